@@ -146,7 +146,7 @@ pub struct FuzzerBuilder {
 
 impl FuzzerBuilder {
     /// Selects the faults and cluster sizes: `default`, `partitions` for network faults only, or the
-    /// TOML text of a profile, such as `masters = 5`. `sim man fuzzing` lists the keys.
+    /// TOML text of a profile, such as `masters = 5`. `sim man fuzz-profiles` lists the keys.
     pub fn profile(self, profile: &str) -> FuzzerBuilder {
         FuzzerBuilder { profile: profile.to_owned(), ..self }
     }

@@ -61,7 +61,7 @@ impl Workload {
     }
 
     /// Sets another key of a scenario's `[[workload]]` table, such as `("reads", "20%")`,
-    /// `("wait", "1")` or `("timeout", "2s")`. `sim man clients` lists the keys.
+    /// `("wait", "1")` or `("timeout", "2s")`. `sim man workloads` lists the keys.
     pub fn option(mut self, key: &str, value: &str) -> Workload {
         self.options.push((key.to_owned(), value.to_owned()));
         self

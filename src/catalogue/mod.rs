@@ -2,7 +2,7 @@
 //!
 //! Real servers have no invariant checker, so each finding has a [`Probe`]: its scenario, with the
 //! assertions replaced by a symptom that a client can observe. `sim versions --weaknesses` runs the
-//! probes, and docs/findings.md is generated from the resulting [`Measurement`]s.
+//! probes, and docs/tables/findings.md is generated from the resulting [`Measurement`]s.
 
 mod measurement;
 mod probe;

@@ -1,7 +1,7 @@
 //! `sim man`, `sim help TOPIC` and `sim completions`.
 //!
 //! The pages in `docs/` are embedded in the program. A topic is a whole page, a section of a page,
-//! or a selection of rows from the tables of steps in `docs/scenario.md`.
+//! or a selection of rows from the tables of steps in `docs/steps.md`.
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
@@ -57,41 +57,68 @@ const GUIDES: &[Page] = pages![
 ];
 
 const REFERENCE: &[Page] = pages![
-    "start",
+    "install",
     "scenario",
-    "testing",
-    "analysis",
-    "operators",
-    "kubernetes",
+    "steps",
+    "workloads",
+    "warnings",
+    "snapshots",
+    "timelines",
+    "sweeps",
+    "rust-library",
+    "predictions",
+    "diagnosis",
+    "listings",
     "logs",
-    "clients",
-    "verdicts",
+    "kubernetes",
+    "failover-questions",
+    "served-clusters",
+    "client-faults",
     "fuzzing",
     "invariants",
-    "findings",
-    "lockstep",
-    "comparison",
+    "server-bugs",
+    "servers",
+    "server-fuzzing",
+    "model-check",
     "teaching",
     "versions",
-    "fidelity",
-    "validation",
+    "limits",
+    "measurements",
+    "downtime",
+    "exit-codes",
+    "safety",
     "upgrading",
     "glossary",
-    "outcomes",
-    "cli",
+];
+
+const TABLES: &[Page] = pages![
+    "tables/json",
+    "tables/measures",
+    "tables/displays",
+    "tables/problems",
+    "tables/helm-and-kubectl",
+    "tables/fuzz-profiles",
+    "tables/invariant-checks",
+    "tables/defects",
+    "tables/findings",
+    "tables/version-rules",
+    "tables/redis-commands",
+    "tables/lua-fixes",
 ];
 
 const INTERNALS: &[Page] = pages![
-    "architecture",
+    "internals/architecture",
+    "internals/extending",
+    "internals/rules",
     "internals/virtual-time",
     "internals/fuzzer",
     "internals/advice",
-    "internals/extending",
-    "rules",
+    "internals/records",
+    "internals/methods",
 ];
 
-const PARTS: [(&str, &[Page]); 3] =
-    [("Guides", GUIDES), ("Reference", REFERENCE), ("Internals", INTERNALS)];
+const PARTS: [(&str, &[Page]); 4] =
+    [("Guides", GUIDES), ("Reference", REFERENCE), ("Tables", TABLES), ("Internals", INTERNALS)];
 
 /// Maps additional topic names to a page and a section heading. A heading of `None` selects the
 /// whole page.
@@ -99,48 +126,57 @@ const PARTS: [(&str, &[Page]); 3] =
 /// If a topic has several entries, all of them are shown. Never remove a topic name that has been
 /// released.
 const TOPICS: &[(&[&str], &str, Option<&str>)] = &[
-    (&["install", "installation"], "start", None),
+    (&["installation", "start"], "install", None),
+    (&["scenario"], "steps", None),
     (&["whatif", "what-if"], "predict-fault", None),
-    (&["whatif", "what-if"], "operators", Some("Predict the effect of a fault")),
+    (&["whatif", "what-if", "operators"], "predictions", None),
     (&["diagnose"], "diagnose-cluster", None),
-    (&["diagnose"], "operators", Some("Diagnose problems")),
-    (&["listings"], "operators", Some("Listings")),
+    (&["diagnose", "operators"], "diagnosis", None),
+    (&["operators"], "listings", None),
     (&["serve"], "test-application", None),
-    (&["serve"], "clients", Some("Serve a cluster")),
-    (&["workloads", "workload"], "clients", Some("Workloads")),
-    (&["timeline"], "analysis", Some("Show the timeline")),
-    (&["why"], "analysis", Some("Ask why")),
-    (&["watch"], "analysis", Some("Watch in the terminal")),
-    (&["page"], "analysis", Some("Share a web page")),
-    (&["sweep"], "analysis", Some("Measure over many seeds")),
+    (&["serve", "clients"], "served-clusters", None),
+    (&["workload", "clients"], "workloads", None),
+    (&["verdicts"], "client-faults", None),
+    (&["timeline"], "timelines", Some("Show the timeline")),
+    (&["why"], "timelines", Some("Ask why")),
+    (&["watch"], "timelines", Some("Watch in the terminal")),
+    (&["page"], "timelines", Some("Share a web page")),
+    (&["watch", "page"], "displays", None),
+    (&["analysis"], "timelines", None),
+    (&["sweep", "analysis"], "sweeps", None),
+    (&["sweep", "analysis"], "measures", None),
     (&["fuzz"], "fuzz-cluster", None),
-    (&["fuzz"], "fuzzing", Some("Fuzz the protocol")),
+    (&["fuzz"], "fuzzing", None),
+    (&["fuzz", "fuzzing"], "server-fuzzing", None),
+    (&["fuzz", "fuzzing"], "fuzz-profiles", None),
+    (&["invariants"], "invariant-checks", None),
+    (&["weaknesses"], "server-bugs", None),
+    (&["weaknesses"], "findings", None),
+    (&["lockstep"], "servers", None),
     (&["verify"], "verify-model", None),
-    (&["verify"], "comparison", None),
+    (&["verify", "comparison"], "model-check", None),
     (&["lesson", "lessons"], "teaching", Some("Lessons")),
     (&["challenge", "challenges"], "teaching", Some("Challenges")),
+    (&["challenges"], "extending", Some("Write a challenge")),
     (&["tradeoff", "experiment"], "teaching", Some("The timeout experiment")),
     (&["playground"], "teaching", Some("Playground")),
-    (&["test", "snapshots"], "testing", None),
+    (&["test", "testing"], "snapshots", None),
     (&["environment"], "scenario", Some("Environment")),
-    (&["environment"], "cli", Some("Memory budget")),
-    (&["timing"], "scenario", Some(TIMED_FAULTS)),
-    (&["names"], "scenario", Some(VARIABLES)),
-    (&["terminal"], "scenario", Some("The terminal")),
-    (&["json"], "cli", Some("Exit codes")),
-    (&["json"], "cli", Some("JSON output")),
-    (&["safety"], "cli", Some("Untrusted scenarios")),
-    (&["defects"], "invariants", Some("Injected defects")),
-    (&["weaknesses"], "findings", None),
+    (&["environment", "safety"], "scenario", Some("Memory budget")),
+    (&["timing"], "steps", Some("Timed faults")),
+    (&["names"], "steps", Some("Variables and loops")),
+    (&["terminal"], "steps", Some("The terminal")),
+    (&["fidelity"], "limits", None),
+    (&["validation"], "measurements", None),
+    (&["outcomes"], "downtime", None),
+    (&["cli", "json"], "exit-codes", None),
+    (&["cli"], "json", None),
+    (&["cli"], "safety", None),
 ];
 
-// The sections of `docs/scenario.md` that describe steps.
-const STEPS: &str = "Steps";
-const TIMED_FAULTS: &str = "Timed faults";
-const VARIABLES: &str = "Variables and loops";
-
 /// The headings of the tables that `sim man faults` shows.
-const FAULT_HEADINGS: [&str; 4] = ["Processes", "Network and clocks", TIMED_FAULTS, "Crash points"];
+const FAULT_HEADINGS: [&str; 4] =
+    ["Processes", "Network and clocks", "Timed faults", "Crash points"];
 
 /// Writes the completion script for a shell.
 pub(super) fn completions(shell: Shell, out: &mut dyn io::Write) -> CliResult {
@@ -239,7 +275,7 @@ fn write_roff(command: &clap::Command, out: &mut dyn io::Write) -> io::Result<()
 
 /// Returns the first page of the manual, followed by the table of contents.
 fn front_page() -> Vec<PageBlock> {
-    let mut front = page("start");
+    let mut front = page("install");
     front.extend(blocks(
         "# Contents\n\nRead a page with `sim man PAGE`. The name of a command or a step also \
          works, as do `steps`, `conditions` and `faults`.",
@@ -294,15 +330,11 @@ fn listed_text(name: &str) -> Vec<PageBlock> {
 /// Returns the text of a topic that is not a command, or an empty list if the topic is unknown.
 fn topic(name: &str) -> Vec<PageBlock> {
     match name {
-        "steps" => {
-            let more = [TIMED_FAULTS, VARIABLES].map(|heading| section("scenario", heading));
-            [section("scenario", STEPS), filter_tables(more.concat(), |_, _, _| true)].concat()
-        }
         "manual" => front_page(),
         "guides" => contents("Guides", GUIDES),
         "conditions" => step_tables(|_, column, _| column.ends_with("condition")),
         "faults" => step_tables(|heading, _, _| FAULT_HEADINGS.contains(&heading)),
-        // `start` is both a page and a step.
+        // `start` is both a topic and a step.
         "start" => [listed_text(name), steps_with_word(name)].concat(),
         _ => match listed_text(name) {
             text if text.is_empty() => steps_with_word(name),
@@ -319,25 +351,15 @@ fn steps_with_word(word: &str) -> Vec<PageBlock> {
     step_tables(|_, _, cell| cell.split([' ', '`']).any(|part| part == word))
 }
 
-/// Applies [`filter_tables`] to all sections that describe steps.
-fn step_tables(keep: impl Fn(&str, &str, &str) -> bool) -> Vec<PageBlock> {
-    let sections = [STEPS, TIMED_FAULTS, VARIABLES].map(|heading| section("scenario", heading));
-    filter_tables(sections.concat(), keep)
-}
-
-/// Returns the table rows for which `keep` returns true, along with their headings. All other
-/// blocks are dropped.
+/// Returns the rows of the tables of steps for which `keep` returns true, with their headings.
 ///
 /// `keep` receives the nearest heading, the title of the first column, and the row's first cell.
-fn filter_tables(
-    blocks: Vec<PageBlock>,
-    keep: impl Fn(&str, &str, &str) -> bool,
-) -> Vec<PageBlock> {
+fn step_tables(keep: impl Fn(&str, &str, &str) -> bool) -> Vec<PageBlock> {
     const HEADING_LEVEL: usize = 3;
 
     let mut title = String::new();
     let mut kept = Vec::new();
-    for block in blocks {
+    for block in page("steps") {
         match block {
             PageBlock::Heading(_, text) => title = text,
             PageBlock::Table(header, mut rows) => {
@@ -375,7 +397,7 @@ mod tests {
             assert!(blocks.len() > 1, "{names:?}");
         }
         for heading in FAULT_HEADINGS {
-            assert!(!section("scenario", heading).is_empty(), "{heading}");
+            assert!(!section("steps", heading).is_empty(), "{heading}");
         }
     }
 

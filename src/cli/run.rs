@@ -162,7 +162,7 @@ fn report_repetition(
         (
             "the server is not deterministic",
             "it may read the CPU's time stamp counter, make system calls without libc or use \
-             uninitialised memory; see `sim help lockstep`",
+             uninitialised memory; see `sim help servers`",
         )
     };
     let message = format!(

@@ -21,7 +21,7 @@ use sim_store::rules::Version;
 #[derive(Debug, clap::Args)]
 pub(super) struct ServerArgs {
     /// Run this `redis-server` or `valkey-server` on virtual time instead of the model (Linux only;
-    /// see `sim help lockstep`). Repeat as `LABEL=PROGRAM` for nodes with `server = "LABEL"`.
+    /// see `sim help servers`). Repeat as `LABEL=PROGRAM` for nodes with `server = "LABEL"`.
     #[arg(long, value_name = "PROGRAM")]
     server: Vec<OsString>,
 }

@@ -9,7 +9,7 @@
 //! access to [`Node`]: it returns decisions, which `process::bus_driver` applies. Data type
 //! commands are in [`sim_store::commands`].
 //!
-//! Comments cite protocol rules by number (`§6.3`). `docs/rules.md` lists them.
+//! Comments cite protocol rules by number (`§6.3`). `docs/internals/rules.md` lists them.
 
 /// Logs a formatted line at the `notice` level.
 macro_rules! notice {

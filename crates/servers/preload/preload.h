@@ -1,4 +1,4 @@
-/* The library that sim preloads into a real server. docs/lockstep.md describes the design.
+/* The library that sim preloads into a real server. See docs/internals/virtual-time.md.
  *
  * A node is a server process with its threads and forked children. Each thread is a task, and only
  * one task runs at a time, so the state below needs no locks. It lives in a shared mapping, which

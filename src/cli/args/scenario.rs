@@ -57,7 +57,7 @@ pub(in crate::cli) struct RunArgs {
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "The snapshot for scenarios/a/b.toml is snapshots/a/b.snap. Scenarios outside scenarios/ use \
-    a snapshots/ directory next to the scenario file. See `sim help testing` for details."
+    a snapshots/ directory next to the scenario file. See `sim help snapshots` for details."
 )]
 pub(in crate::cli) struct TestArgs {
     /// The scenario files or directories to test [default: scenarios].

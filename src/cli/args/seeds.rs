@@ -27,7 +27,8 @@ pub(in crate::cli) struct SweepArgs {
 
     /// The metrics to report. Durations: pfail, fail-first, fail-last, election, promotion, ok,
     /// rejoin, restart-ok, known, or `FROM -> TO`. Counts: lost-writes, lost-keys, stranded-keys,
-    /// failovers, slot-seconds, up, packets, bytes (see `sim man sweep`). By default, all durations
+    /// failovers, slot-seconds, up, packets, bytes (see `sim man measures`).
+    /// By default, all durations
     /// that apply to the scenario are reported.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub(in crate::cli) measure: Vec<String>,
@@ -128,7 +129,7 @@ pub(in crate::cli) struct SearchArgs {
     pub(in crate::cli) set: Vec<String>,
 
     /// The profile used to generate test cases: `default`, `partitions`, or a file (see `sim man
-    /// fuzz`).
+    /// fuzz-profiles`).
     #[arg(long, value_name = "PROFILE", default_value = "default", help_heading = TEST_CASES)]
     pub(in crate::cli) profile: String,
 

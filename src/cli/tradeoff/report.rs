@@ -1,4 +1,4 @@
-//! The output formats of `sim tradeoff`, which are documented in `docs/cli.md`.
+//! The output formats of `sim tradeoff`, which are documented in `docs/tables/json.md`.
 
 use std::io::{self, Write};
 

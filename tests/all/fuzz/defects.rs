@@ -11,7 +11,7 @@ use crate::common;
 #[test]
 #[ignore = "slow"]
 fn common_defects_are_reported_as_new() {
-    let manual = std::fs::read_to_string(common::path("docs/invariants.md")).unwrap();
+    let manual = std::fs::read_to_string(common::path("docs/tables/defects.md")).unwrap();
     let mut checked = 0;
     for line in manual.lines() {
         let cells: Vec<&str> = line.split('|').map(|cell| cell.trim().trim_matches('`')).collect();

@@ -108,7 +108,7 @@ fn generated_settings_differ_from_the_defaults() {
 
 #[test]
 fn manual_shows_the_default_profile() {
-    const PAGE: &str = include_str!("../../../docs/fuzzing.md");
+    const PAGE: &str = include_str!("../../../docs/tables/fuzz-profiles.md");
     let blocks = PAGE.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next());
     let is_profile = |block: &&str| block.contains("[settings]");
     let profiles: Vec<Profile> =

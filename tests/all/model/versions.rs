@@ -585,7 +585,8 @@ fn whatif_detects_the_version_from_its_input() {
 
 #[test]
 fn the_manual_lists_all_versions_and_rules() {
-    let manual = std::fs::read_to_string(common::path("docs/versions.md")).unwrap();
+    let pages = ["docs/versions.md", "docs/tables/version-rules.md"];
+    let manual = pages.map(|page| std::fs::read_to_string(common::path(page)).unwrap()).concat();
     for (name, version) in Version::ALL {
         let row = format!("| `{name}` | {} |", version.title());
         assert!(manual.contains(&row), "{row}");

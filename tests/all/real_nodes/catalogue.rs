@@ -1,4 +1,4 @@
-//! Repeats a few of the measurements in docs/findings.jsonl.
+//! Repeats a few of the measurements in docs/tables/findings.jsonl.
 
 use redis_cluster_sim::catalogue::Measurement;
 

@@ -19,7 +19,7 @@ fn the_suite_passes() {
     }
 }
 
-/// `docs/fidelity.md` lists these bugs.
+/// `docs/tables/findings.md` lists these bugs.
 #[test]
 #[ignore = "real servers"]
 fn valkey_has_bugs_that_the_model_lacks() {

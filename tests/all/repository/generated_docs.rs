@@ -101,7 +101,7 @@ fn annotated_row(current: &str, name: &str, description: &str) -> String {
     let (_, annotations) = current
         .lines()
         .find_map(|line| line.strip_prefix(&prefix)?.strip_suffix(" |")?.split_once(" | "))
-        .unwrap_or_else(|| panic!("add a row for `{name}` to its table in docs/invariants.md"));
+        .unwrap_or_else(|| panic!("add a row for `{name}` to its table in docs/tables"));
     format!("`{name}` | {description} | {annotations}")
 }
 

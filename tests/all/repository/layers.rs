@@ -170,8 +170,8 @@ fn only_compat_has_hidden_aliases() {
 
 #[test]
 fn the_pages_on_internals_name_only_paths_that_exist() {
-    let mut page = std::fs::read_to_string(common::path("docs/architecture.md")).unwrap();
-    page.extend(common::files_below("docs/internals", "md").into_iter().map(|(_, text)| text));
+    let page: String =
+        common::files_below("docs/internals", "md").into_iter().map(|(_, text)| text).collect();
     let is_path = |word: &&str| word.starts_with("src/") || word.starts_with("crates/");
     let paths: Vec<&str> = page.split('`').filter(is_path).collect();
     assert!(paths.len() > 10, "{paths:?}");

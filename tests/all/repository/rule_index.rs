@@ -1,4 +1,4 @@
-//! Checks the rule index in `docs/rules.md` against the source code. Also checks that every
+//! Checks the rule index in `docs/internals/rules.md` against the source code. Also checks that every
 //! recorded redis-cli session is either replayed or listed as skipped.
 
 use std::collections::BTreeSet;
@@ -7,7 +7,7 @@ use std::path::Path;
 
 use crate::common;
 
-const TABLE: &str = "docs/rules.md";
+const TABLE: &str = "docs/internals/rules.md";
 const RECORDINGS: &str = "tests/data/transcripts/README.md";
 
 struct Row {

@@ -1,6 +1,6 @@
 //! The record of service: which slots clients could read and write, over time.
 //!
-//! Every report takes its downtime from here. `docs/outcomes.md` defines the terms.
+//! Every report takes its downtime from here. `docs/downtime.md` defines the terms.
 //!
 //! 1. Each node publishes its [`Admission`](sim_node::effect::admission::Admission).
 //! 2. A [`ServiceLog`] observes the run, and keeps the changes that matter to clients.

@@ -1,4 +1,5 @@
-//! The catalogue of root causes, loaded from `known.toml`. docs/findings.md describes the keys.
+//! The catalogue of root causes, loaded from `known.toml`.
+//! docs/internals/extending.md describes the keys.
 
 use std::collections::BTreeMap;
 use std::fmt;

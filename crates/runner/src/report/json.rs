@@ -1,6 +1,6 @@
 //! JSON Lines output for a run, with one object per record.
 //!
-//! The format is documented in `docs/cli.md`. [`VERSION`] changes only when existing readers would
+//! The format is documented in `docs/tables/json.md`. [`VERSION`] changes only when existing readers would
 //! misinterpret the output. Adding a field or a record type does not change it.
 
 use std::io::{self, Write};

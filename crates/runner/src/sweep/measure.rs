@@ -98,7 +98,7 @@ impl Measure {
     /// Parses a measure such as `fail-last` or `kill -> fail by 7001`.
     ///
     /// `pfail`, `fail-first`, `fail-last`, `election`, `promotion` and `ok` are the times from a
-    /// node's death to that event. `sim man analysis` lists all measures.
+    /// node's death to that event. `sim man measures` lists all measures.
     ///
     /// # Errors
     /// Returns an error if the measure is unknown or can never occur in the scenario.

@@ -17,7 +17,7 @@
 //! 5. **Tools.** If the step names nodes, renumber them in `crates/fuzz/src/shrink/renumber.rs`.
 //!    If real servers cannot run it, refuse it in `crates/servers/src/wall_clock/unsupported.rs`.
 //! 6. **Tests and manual.** Add the step to the round-trip test in `step/text/tests`, and document
-//!    it in `docs/scenario.md`.
+//!    it in `docs/steps.md`.
 //!
 //! The compiler will flag missing match arms in the writer, the validator, the interpreter and the
 //! shrinker. Check `unsupported.rs` and predicates such as `Step::is_assertion` by hand, because

@@ -1,4 +1,4 @@
-//! Runs scenarios on real servers in virtual time. See `docs/lockstep.md`.
+//! Runs scenarios on real servers in virtual time. See `docs/servers.md`.
 //!
 //! [`run()`] executes a plan with the same interpreter, redis-cli model and workloads as the
 //! simulator, but the nodes are unmodified Redis or Valkey processes. It needs Linux. On other

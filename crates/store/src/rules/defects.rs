@@ -2,7 +2,7 @@
 //!
 //! Each defect breaks a rule that is easy to overlook, and many were real bugs in early Redis
 //! releases. This file only holds the names and descriptions. To find the implementation of a
-//! defect, search for its variant. See `docs/invariants.md` for background.
+//! defect, search for its variant. See `docs/tables/defects.md` for background.
 
 /// Generates [`Defect`] from a table of variants, names and descriptions.
 macro_rules! defects {

@@ -3,7 +3,7 @@
 //! Redis 6.2.3 is the baseline. Each difference has a row in the table below and a condition in the
 //! node code. To find the condition, search for the name of the variant. Timeouts are in
 //! [`Timing`], and cluster bus log messages are in `crates/node/src/bus/log_lines.rs`.
-//! `docs/versions.md` documents every rule.
+//! `docs/tables/version-rules.md` documents every rule.
 //!
 //! [`Timing`]: crate::rules::Timing
 

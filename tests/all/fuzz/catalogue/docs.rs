@@ -154,7 +154,7 @@ fn cause_row(cause: &RootCause, measurements: &[Measurement]) -> String {
     references.extend(cause.by_design.clone());
     match &cause.see {
         Some(url) if url.starts_with("https://") => references.push(format!("[manual]({url})")),
-        Some(path) => references.push(format!("[details](../{path})")),
+        Some(path) => references.push(format!("[details](../../{path})")),
         None => {}
     }
 
@@ -182,7 +182,7 @@ fn scenario_row(finding: &Finding, measurements: &[Measurement]) -> String {
         }
     });
     format!(
-        "`{}` | [{name}](../scenarios/{}.toml): {title} | {} | {} | {}",
+        "`{}` | [{name}](../../scenarios/{}.toml): {title} | {} | {} | {}",
         finding.cause().id,
         scenario.name(),
         finding.harm,

@@ -24,7 +24,8 @@ pub const SERVERS: [(&str, &str); 6] = [
 ];
 
 pub fn measurements() -> Vec<Measurement> {
-    Measurement::parse_all(&std::fs::read(common::path("docs/findings.jsonl")).unwrap()).unwrap()
+    Measurement::parse_all(&std::fs::read(common::path("docs/tables/findings.jsonl")).unwrap())
+        .unwrap()
 }
 
 #[test]
@@ -49,8 +50,11 @@ fn measurements_match_the_current_probes() {
     let count = measured.len();
     let measured = measured.into_iter().map(|it| (it.finding, it.server, it.probe)).collect();
     let stale: BTreeSet<_> = expected.symmetric_difference(&measured).map(|it| &it.0).collect();
-    assert!(stale.is_empty(), "measure these findings again (see docs/findings.md): {stale:?}");
-    assert_eq!(count, expected.len(), "docs/findings.jsonl has duplicate lines");
+    assert!(
+        stale.is_empty(),
+        "measure these findings again (see docs/internals/extending.md): {stale:?}"
+    );
+    assert_eq!(count, expected.len(), "docs/tables/findings.jsonl has duplicate lines");
 }
 
 #[test]

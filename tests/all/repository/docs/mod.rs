@@ -17,14 +17,16 @@ use crate::support::process::sim_command;
 use crate::support::project::Project;
 use crate::support::size::sample;
 
-const README: &str = include_str!("../../../../README.md");
-const INDEX: &str = include_str!("../../../../docs/README.md");
-const CLIENTS: &str = include_str!("../../../../docs/clients.md");
-const ANALYSIS: &str = include_str!("../../../../docs/analysis.md");
-const TEACHING: &str = include_str!("../../../../docs/teaching.md");
-const TESTING: &str = include_str!("../../../../docs/testing.md");
-const SCENARIO: &str = include_str!("../../../../docs/scenario.md");
-const CLI: &str = include_str!("../../../../docs/cli.md");
+const README: &str = include_str!("../../README.md");
+const INDEX: &str = include_str!("../../docs/README.md");
+const WORKLOADS: &str = include_str!("../../docs/workloads.md");
+const MEASURES: &str = include_str!("../../docs/tables/measures.md");
+const TEACHING: &str = include_str!("../../docs/teaching.md");
+const SNAPSHOTS: &str = include_str!("../../docs/snapshots.md");
+const SCENARIO: &str = include_str!("../../docs/scenario.md");
+const STEPS: &str = include_str!("../../docs/steps.md");
+const WARNINGS: &str = include_str!("../../docs/warnings.md");
+const JSON: &str = include_str!("../../docs/tables/json.md");
 
 /// Returns the path and text of every page of the manual except the index.
 fn pages() -> Vec<(PathBuf, String)> {
@@ -76,7 +78,7 @@ fn released_topics_show_the_matching_section() {
         ("what-if", "sim whatif"),
         ("lessons", "[lesson]"),
         ("challenges", "[challenge]"),
-        ("fuzzing", "Profiles"),
+        ("fuzzing", "Fuzz profiles"),
         ("weaknesses", "Findings"),
         ("invariants", "one-vote-per-epoch"),
         ("defects", "half-is-a-majority"),
@@ -107,16 +109,16 @@ fn man(topic: &str) -> String {
 fn every_step_and_condition_is_described() {
     for verb in step::verbs().filter(|verb| *verb != "#") {
         let forms = [format!("`{verb} "), format!("`{verb}`")];
-        assert!(forms.iter().any(|form| SCENARIO.contains(form)), "{verb}");
+        assert!(forms.iter().any(|form| STEPS.contains(form)), "{verb}");
     }
     for word in condition::CONDITION_KEYWORDS.iter().chain(&condition::PREDICATES) {
         assert!(
-            SCENARIO.contains(&format!(" {word}")) || SCENARIO.contains(&format!("`{word}")),
+            STEPS.contains(&format!(" {word}")) || STEPS.contains(&format!("`{word}")),
             "{word}"
         );
     }
     for (view, _) in condition::PEER_STATUSES {
-        assert!(SCENARIO.contains(&format!("`{view}`")), "{view}");
+        assert!(STEPS.contains(&format!("`{view}`")), "{view}");
     }
 }
 
@@ -128,7 +130,7 @@ fn every_key_is_described() {
         tables.filter_map(|table| table["properties"].as_object()).flatten().map(|(key, _)| key)
     {
         let shown = ["`{}", "[{}", "[[{}"].map(|form| form.replace("{}", key));
-        let pages = [SCENARIO, CLIENTS, TEACHING, TESTING];
+        let pages = [SCENARIO, STEPS, WARNINGS, WORKLOADS, TEACHING, SNAPSHOTS];
         let is_in = |page: &str| shown.iter().any(|form| page.contains(form));
         assert!(pages.into_iter().any(is_in), "{key}");
     }
@@ -136,7 +138,7 @@ fn every_key_is_described() {
 
 #[test]
 fn every_example_scenario_runs_to_completion() {
-    for document in [SCENARIO, CLIENTS, TEACHING, TESTING] {
+    for document in [STEPS, WORKLOADS, TEACHING, SNAPSHOTS] {
         let examples = blocks(document, "toml");
         assert!(!examples.is_empty());
         for example in sample(2, examples) {
@@ -245,7 +247,7 @@ fn the_sweep_json_example_is_current() {
     let report = SweepReport { title: &plan.header.title, seeds, results: &results };
     let mut printed = Vec::new();
     report.json(&mut printed).unwrap();
-    assert_eq!(blocks(CLI, "json")[1], String::from_utf8(printed).unwrap());
+    assert_eq!(blocks(JSON, "json")[1], String::from_utf8(printed).unwrap());
 }
 
 #[test]
@@ -262,7 +264,7 @@ fn the_example_steps_in_the_schema_are_valid() {
 
 #[test]
 fn json_examples_have_the_current_version() {
-    for line in blocks(CLI, "json").into_iter().flat_map(str::lines) {
+    for line in blocks(JSON, "json").into_iter().flat_map(str::lines) {
         let value: serde_json::Value = serde_json::from_str(line).unwrap();
         assert_eq!(value["v"], sim_runner::report::json::VERSION);
     }
@@ -271,17 +273,17 @@ fn json_examples_have_the_current_version() {
 #[test]
 fn every_measure_and_event_is_described() {
     for (name, _) in sweep::TOTALS {
-        assert!(ANALYSIS.contains(&format!("`{name}`")), "{name}");
+        assert!(MEASURES.contains(&format!("`{name}`")), "{name}");
     }
     for word in sweep::event::words() {
-        assert!(ANALYSIS.contains(&format!("`{word}`")), "{word}");
+        assert!(MEASURES.contains(&format!("`{word}`")), "{word}");
     }
 }
 
 #[test]
 fn the_front_page_of_the_manual_has_the_contents() {
     let project = Project::with(&[]);
-    let parts = ["Getting started", "Guides", "testing     Snapshot tests", "Internals"];
+    let parts = ["Installation", "Guides", "Snapshot tests", "Tables", "Internals"];
     project.sim("help manual").assert(0, &parts).assert_lacks(".TH");
     project.sim("man").assert(0, &parts);
     project.sim("help guides").assert(0, &["teach-class"]).assert_lacks("Internals");

@@ -1,4 +1,4 @@
-//! Derives the state of a slot from replies alone, by the definitions in `docs/outcomes.md`.
+//! Derives the state of a slot from replies alone, by the definitions in `docs/downtime.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

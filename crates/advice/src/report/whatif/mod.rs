@@ -1,5 +1,5 @@
-//! The output of `sim whatif`: a short text report (see `docs/operators.md`), or JSON and CSV
-//! records (see `docs/cli.md`).
+//! The output of `sim whatif`: a short text report (see `docs/predictions.md`), or JSON and CSV
+//! records (see `docs/tables/json.md`).
 
 mod advice;
 mod assumptions;

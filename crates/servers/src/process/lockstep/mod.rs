@@ -2,7 +2,8 @@
 //!
 //! A preloaded library (`crates/servers/preload`) replaces each server's clocks, sockets and other
 //! sources of nondeterminism. The driver, [`Cluster`], lets one node run at a time, so a run depends
-//! only on the program, the calls made to the driver and the seed. See `docs/lockstep.md`.
+//! only on the program, the calls made to the driver and the seed.
+//! See `docs/internals/virtual-time.md`.
 
 pub(crate) mod affinity;
 mod channel;
