@@ -1,7 +1,8 @@
 //! `sim man`, `sim help TOPIC` and `sim completions`.
 //!
 //! The pages in `docs/` are embedded in the program. A topic is a whole page, a section of a page,
-//! or a selection of rows from the tables of steps in `docs/steps.md`.
+//! or a selection of rows from the tables of steps in `docs/steps.md`. Any other word is looked up
+//! in the headings.
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
@@ -33,6 +34,12 @@ impl Page {
     fn title(&self) -> &'static str {
         self.markdown.lines().next().unwrap_or_default().trim_start_matches("# ")
     }
+}
+
+/// A heading that contains the words of a query.
+struct HeadingMatch {
+    page: &'static str,
+    heading: String,
 }
 
 /// Embeds `docs/PATH.md` for each path.
@@ -188,13 +195,15 @@ pub(super) fn completions(shell: Shell, out: &mut dyn io::Write) -> CliResult {
 
 /// Rewrites `sim help TOPIC` to `sim man TOPIC`, unless the topic is also the name of a command.
 pub(super) fn with_pages(mut args: Vec<OsString>) -> Vec<OsString> {
-    if let [_, subcommand, name] = args.as_mut_slice()
+    if let [_, subcommand, name, ..] = args.as_slice()
         && subcommand == "help"
         && let Some(name) = name.to_str()
+        && name != "help"
+        && !name.starts_with('-')
         && command().find_subcommand(name).is_none()
-        && !topic(name).is_empty()
     {
-        *subcommand = "man".into();
+        args[1] = "man".into();
+        args.insert(2, "--read-only".into());
     }
     args
 }
@@ -211,7 +220,8 @@ pub(super) fn man(args: &ManArgs, out: &mut dyn io::Write) -> CliResult {
     root.build();
     let command = names.iter().try_fold(&mut root, |parent, name| parent.find_subcommand_mut(name));
 
-    // The arguments name a subcommand, a topic or an output directory, in that order of precedence.
+    // In order of precedence, the arguments name a subcommand, a topic, an output directory or a
+    // heading.
     let name = names.first().map_or("", String::as_str);
     match (command, args.page.as_slice()) {
         (_, []) if io::stdout().is_terminal() => print(&front_page(), out)?,
@@ -222,16 +232,82 @@ pub(super) fn man(args: &ManArgs, out: &mut dyn io::Write) -> CliResult {
             print(&listed_text(name), out)?;
         }
         (None, [_]) if !topic(name).is_empty() => print(&topic(name), out)?,
-        (None, [directory]) if directory.is_dir() => return write_man_pages(directory),
-        _ => return Err(unknown_page(&names.join(" "))),
+        (None, [directory]) if !args.read_only && directory.is_dir() => {
+            return write_man_pages(directory);
+        }
+        _ => print(&search(&names.join(" "))?, out)?,
     }
     Ok(ExitStatus::Success)
+}
+
+/// Returns the sections whose headings contain `query`, or only their headings if there are many.
+fn search(query: &str) -> Result<Vec<PageBlock>, CliError> {
+    const SECTIONS_MAX: usize = 3;
+
+    let matches = matching_headings(query);
+    if matches.is_empty() {
+        return Err(unknown_page(query));
+    }
+    if matches.len() > SECTIONS_MAX {
+        return Ok(list_headings(&matches));
+    }
+
+    let mut text = Vec::new();
+    for found in matches {
+        // A subsection may already be there as a part of an earlier match.
+        let section = section(found.page, &found.heading);
+        if !text.windows(section.len()).any(|shown| shown == section) {
+            text.extend(section);
+            text.push(PageBlock::Paragraph(format!("(From `sim man {}`.)", found.page)));
+        }
+    }
+    Ok(text)
+}
+
+/// Returns the headings that contain the words of `query` consecutively, in the manual's order.
+fn matching_headings(query: &str) -> Vec<HeadingMatch> {
+    let query = search_terms(query);
+    if query.is_empty() {
+        return Vec::new();
+    }
+
+    let mut matches = Vec::new();
+    for page in all_pages() {
+        for block in blocks(page.markdown) {
+            let PageBlock::Heading(_, heading) = block else { continue };
+            if search_terms(&heading).windows(query.len()).any(|terms| terms == query) {
+                matches.push(HeadingMatch { page: page.name(), heading });
+            }
+        }
+    }
+    matches
+}
+
+/// Splits text into lowercase words, without punctuation or a plural `s`.
+fn search_terms(text: &str) -> Vec<String> {
+    let text = text.to_lowercase();
+    let words = text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
+    words.map(|word| word.strip_suffix('s').unwrap_or(word).to_owned()).collect()
+}
+
+fn list_headings(matches: &[HeadingMatch]) -> Vec<PageBlock> {
+    if matches.is_empty() {
+        return Vec::new();
+    }
+
+    let mut list = vec![PageBlock::Heading(2, "Matching sections".to_owned())];
+    for HeadingMatch { page, heading } in matches {
+        let text = format!("{heading}: `sim man {page}`");
+        list.push(PageBlock::Item { marker: "- ".to_owned(), text });
+    }
+    list
 }
 
 fn unknown_page(name: &str) -> CliError {
     let pages: Vec<&str> = all_pages().map(Page::name).collect();
     let hint = format!(
-        "use a command, a step, `steps`, `conditions`, `faults`, or one of these pages: {}",
+        "use a command, a step, `conditions`, `faults`, a word from a heading, \
+         or one of these pages: {}",
         pages.join(", ")
     );
     CliError::Usage { message: format!("the manual has no page `{name}`"), hint }
@@ -278,7 +354,7 @@ fn front_page() -> Vec<PageBlock> {
     let mut front = page("install");
     front.extend(blocks(
         "# Contents\n\nRead a page with `sim man PAGE`. The name of a command or a step also \
-         works, as do `steps`, `conditions` and `faults`.",
+         works, as do `conditions`, `faults` and any word from a heading.",
     ));
     for (title, pages) in PARTS {
         front.extend(contents(title, pages));
@@ -343,12 +419,17 @@ fn topic(name: &str) -> Vec<PageBlock> {
     }
 }
 
-/// Returns the table rows of the steps and conditions that contain `word`.
+/// Returns the table rows of the steps and conditions that contain `word`. If there are any, the
+/// headings with that word follow.
 fn steps_with_word(word: &str) -> Vec<PageBlock> {
     if word.is_empty() {
         return Vec::new();
     }
-    step_tables(|_, _, cell| cell.split([' ', '`']).any(|part| part == word))
+    let mut text = step_tables(|_, _, cell| cell.split([' ', '`']).any(|part| part == word));
+    if !text.is_empty() {
+        text.extend(list_headings(&matching_headings(word)));
+    }
+    text
 }
 
 /// Returns the rows of the tables of steps for which `keep` returns true, with their headings.
@@ -399,6 +480,29 @@ mod tests {
         for heading in FAULT_HEADINGS {
             assert!(!section("steps", heading).is_empty(), "{heading}");
         }
+    }
+
+    #[test]
+    fn released_names_are_still_topics() {
+        let names = "\
+            advice analysis architecture challenge challenges cli clients comparison conditions \
+            defects diagnose diagnose-cluster drain-worker environment experiment \
+            explain-failover extending faults fidelity findings first-test fuzz fuzz-cluster \
+            fuzzer fuzzing glossary guides install installation invariants json kubernetes \
+            lesson lessons listings lockstep logs manual names operators outcomes page \
+            playground predict-fault real-servers rules safety scenario serve snapshots start \
+            steps sweep teach-class teaching terminal test test-application test-patch testing \
+            timeline timing tradeoff upgrading validation verdicts verify verify-model versions \
+            virtual-time watch weaknesses what-if whatif why workload workloads";
+        for name in names.split(' ') {
+            assert!(!topic(name).is_empty(), "{name}");
+        }
+    }
+
+    #[test]
+    fn page_names_are_unique() {
+        let names: std::collections::BTreeSet<&str> = all_pages().map(Page::name).collect();
+        assert_eq!(names.len(), all_pages().count());
     }
 
     #[test]

@@ -292,11 +292,15 @@ pub(super) struct WeaknessArgs {
 
 #[derive(Debug, clap::Args)]
 pub(super) struct ManArgs {
-    /// A command (`whatif`, `fuzz merge`), a topic (`start`, `glossary`, `scenario`, `steps`,
-    /// `conditions`, `faults`), or a step name. The default is the introduction and the table of
-    /// contents (`manual`). With a command or no argument, piped output is in `man` format.
+    /// A command (`whatif`, `fuzz merge`), a topic (`steps`, `conditions`, `faults`, `limits`), a
+    /// step name, or words from a heading (`pytest`). The default is the introduction and the table
+    /// of contents (`manual`). With a command or no argument, piped output is in `man` format.
     #[arg(value_name = "PAGE")]
     pub(super) page: Vec<PathBuf>,
+
+    /// Never treat PAGE as an output directory. `sim help TOPIC` sets this.
+    #[arg(long, hide = true)]
+    pub(super) read_only: bool,
 
     /// Write man pages for all commands to this directory.
     #[arg(long, alias = "keep", value_name = "DIR", conflicts_with = "page")]

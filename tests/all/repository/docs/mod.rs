@@ -87,6 +87,17 @@ fn released_topics_show_the_matching_section() {
         ("conditions", "nodes agree"),
         ("faults", "before fsync"),
         ("start", "start 7000 7001"),
+        ("start", "cargo install"),
+        ("analysis", "stranded-keys"),
+        ("operators", "sim diagnose"),
+        ("clients", "SIM reset"),
+        ("verdicts", "applied twice"),
+        ("lockstep", "--twice"),
+        ("comparison", "--backend"),
+        ("fidelity", "What is not modelled"),
+        ("validation", "Failover times"),
+        ("outcomes", "doomed"),
+        ("cli", "Exit codes"),
     ];
     for (topics, expected) in sample(4, cases) {
         for topic in topics.split(' ') {
@@ -96,6 +107,48 @@ fn released_topics_show_the_matching_section() {
     for verb in sample(4, step::verbs()) {
         assert!(man(verb).contains(verb), "{verb}");
     }
+}
+
+#[test]
+fn help_finds_pages_and_headings() {
+    let project = Project::with(&[]);
+    let cases = [
+        ("limits", "Limits of the model"),
+        ("exit-codes", "SIGTERM"),
+        ("exit code", "SIGTERM"),
+        ("upgrading", "model revision"),
+        ("pytest", "sim_args"),
+        ("helm", "Bitnami"),
+        ("TLS", "SIM_TLS_CA"),
+        ("server-versions", "valkey-9.1"),
+    ];
+    for (words, expected) in cases {
+        project.sim(&format!("help {words}")).assert(0, &[expected]);
+    }
+    project.sim("man tls").assert(0, &["sim man served-clusters"]).assert_lacks("pytest");
+    assert_eq!(man("helm").matches("defaultConfigOverride").count(), 1);
+}
+
+#[test]
+fn help_lists_the_choices_for_a_common_or_unknown_word() {
+    let project = Project::with(&[]);
+    project.sim("help real").assert(0, &["Add a real server: `sim man served-clusters`"]);
+    project.sim("help failover").assert(0, &["failover 7003", "sim man failover-questions"]);
+    for word in ["no-such-page", "?!"] {
+        project.sim(&format!("help {word}")).assert(2, &["has no page", "first-test", "limits"]);
+    }
+}
+
+#[test]
+fn only_man_treats_a_word_as_an_output_directory() {
+    let project = Project::with(&[]);
+    std::fs::create_dir(project.path("helm")).unwrap();
+
+    project.sim("help helm").assert(0, &["Bitnami"]);
+    assert!(!project.path("helm/sim.1").exists());
+
+    project.sim("man helm").assert(0, &[]);
+    assert!(project.path("helm/sim.1").exists());
 }
 
 /// Returns the output of `sim man TOPIC`.
