@@ -27,9 +27,8 @@ pub(in crate::cli) struct SweepArgs {
 
     /// The metrics to report. Durations: pfail, fail-first, fail-last, election, promotion, ok,
     /// rejoin, restart-ok, known, or `FROM -> TO`. Counts: lost-writes, lost-keys, stranded-keys,
-    /// failovers, slot-seconds, up, packets, bytes (see `sim man measures`).
-    /// By default, all durations
-    /// that apply to the scenario are reported.
+    /// failovers, slot-seconds, up, packets, bytes (see `sim man measures`). By default, all
+    /// durations that apply to the scenario are reported.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub(in crate::cli) measure: Vec<String>,
 

@@ -35,7 +35,6 @@ const GENERATORS: &[(&str, Generator)] = &[
     ("finding-headline", |_| catalogue::docs::headline()),
     ("finding-counts", |_| catalogue::docs::counts()),
     ("findings", |_| catalogue::docs::tables()),
-    ("findings-not-run", |_| catalogue::docs::not_run()),
 ];
 
 #[test]

@@ -1,5 +1,5 @@
-//! Checks the rule index in `docs/internals/rules.md` against the source code. Also checks that every
-//! recorded redis-cli session is either replayed or listed as skipped.
+//! Checks the rule index in `docs/internals/rules.md` against the source code. Also checks that
+//! every recorded redis-cli session is either replayed or listed as skipped.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,7 +1,7 @@
 //! JSON Lines output for a run, with one object per record.
 //!
-//! The format is documented in `docs/tables/json.md`. [`VERSION`] changes only when existing readers would
-//! misinterpret the output. Adding a field or a record type does not change it.
+//! The format is documented in `docs/tables/json.md`. [`VERSION`] changes only when existing
+//! readers would misinterpret the output. Adding a field or a record type does not change it.
 
 use std::io::{self, Write};
 use std::ops::ControlFlow;

@@ -1,8 +1,8 @@
 //! Sweeps: running one scenario with many seeds and collecting measurements.
 //!
 //! A [`Measure`] is either the time between two [`Event`]s or a [`Count`]. Events are defined once,
-//! by an observer of the world, and documented in `docs/tables/measures.md`. Measuring does not affect a
-//! run, so each run matches `sim run --seed`.
+//! by an observer of the world, and documented in `docs/tables/measures.md`. Measuring does not
+//! affect a run, so each run matches `sim run --seed`.
 //!
 //! *Architecture invariant:* the results depend only on the plan, the measures and the seeds, never
 //! on the number of threads or their scheduling. Formatting belongs to the reports.

@@ -1,7 +1,5 @@
 //! Generates the tables and counts of findings in the manual and the README.
 
-use std::collections::BTreeMap;
-
 use redis_cluster_sim::catalogue::{Finding, Measurement};
 use sim_fuzz::causes::catalogue::{RootCause, UpstreamReport, WeaknessKind};
 
@@ -137,9 +135,16 @@ pub fn tables() -> String {
 
     let servers = SERVERS.map(|(server, _)| server).join(" | ");
     let names = RootCause::all().iter().flat_map(|cause| cause.scenarios.keys());
-    let rows = names.map(|name| scenario_row(Finding::named(name).unwrap(), &measurements));
+    let findings = names.map(|name| Finding::named(name).unwrap());
     sections.push(format!("### Scenarios ({})\n", Finding::all().len()));
-    sections.push(table(&format!("cause | scenario | harm | {servers} | fixed upstream"), rows));
+    sections.push(table(
+        "cause | scenario | harm | fixed upstream",
+        findings.clone().map(scenario_row),
+    ));
+
+    let rows = findings.map(|finding| result_row(&finding.name, &measurements));
+    sections.push("### Results by release\n".to_owned());
+    sections.push(table(&format!("scenario | {servers}"), rows));
     sections.join("\n")
 }
 
@@ -162,7 +167,7 @@ fn cause_row(cause: &RootCause, measurements: &[Measurement]) -> String {
     format!("`{}` | {} | {evidence} | {}", cause.id, cause.name, references.join("; "))
 }
 
-fn scenario_row(finding: &Finding, measurements: &[Measurement]) -> String {
+fn scenario_row(finding: &Finding) -> String {
     let name = &finding.name;
     let scenario = finding.scenario();
     let mut title = scenario.title().to_owned();
@@ -170,10 +175,20 @@ fn scenario_row(finding: &Finding, measurements: &[Measurement]) -> String {
         title = format!("{title} (operator error: {mistake})");
     }
 
+    format!(
+        "`{}` | [{name}](../../scenarios/{}.toml): {title} | {} | {}",
+        finding.cause().id,
+        scenario.name(),
+        finding.harm,
+        finding.fixed.join(", "),
+    )
+}
+
+fn result_row(name: &str, measurements: &[Measurement]) -> String {
     let ratios = SERVERS.map(|(server, _)| {
         let result = measurements
             .iter()
-            .find(|result| result.finding == *name && result.server == server)
+            .find(|result| result.finding == name && result.server == server)
             .unwrap_or_else(|| panic!("measure {name} on {server}"));
         match result.ratio() {
             None => "not run".to_owned(),
@@ -181,24 +196,5 @@ fn scenario_row(finding: &Finding, measurements: &[Measurement]) -> String {
             Some(ratio) => format!("**{ratio}**"),
         }
     });
-    format!(
-        "`{}` | [{name}](../../scenarios/{}.toml): {title} | {} | {} | {}",
-        finding.cause().id,
-        scenario.name(),
-        finding.harm,
-        ratios.join(" | "),
-        finding.fixed.join(", "),
-    )
-}
-
-pub fn not_run() -> String {
-    let mut servers: BTreeMap<(String, String), Vec<String>> = BTreeMap::new();
-    for result in measurements() {
-        let Some(reason) = result.reason else { continue };
-        let entry = format!("{} ({})", result.server, result.not_run.len());
-        servers.entry((result.finding, reason.replace('|', "\\|"))).or_default().push(entry);
-    }
-    let rows =
-        servers.iter().map(|((name, why), on)| format!("{name} | {} | {why}", on.join(", ")));
-    table("finding | server (seeds) | reason", rows)
+    format!("`{name}` | {}", ratios.join(" | "))
 }

@@ -1,4 +1,5 @@
-//! Sweep results as a table, CSV, JSON or an SVG plot. The formats are documented in `docs/tables/json.md`.
+//! Sweep results as a table, CSV, JSON or an SVG plot. The formats are documented in
+//! `docs/tables/json.md`.
 
 #[cfg(feature = "plots")]
 mod plot;
