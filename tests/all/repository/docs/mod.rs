@@ -21,11 +21,12 @@ const README: &str = include_str!("../../README.md");
 const INDEX: &str = include_str!("../../docs/README.md");
 const WORKLOADS: &str = include_str!("../../docs/workloads.md");
 const MEASURES: &str = include_str!("../../docs/tables/measures.md");
-const TEACHING: &str = include_str!("../../docs/teaching.md");
+const LESSONS: &str = include_str!("../../docs/tables/lesson-format.md");
 const SNAPSHOTS: &str = include_str!("../../docs/snapshots.md");
 const SCENARIO: &str = include_str!("../../docs/scenario.md");
 const STEPS: &str = include_str!("../../docs/steps.md");
 const WARNINGS: &str = include_str!("../../docs/warnings.md");
+const ENVIRONMENT: &str = include_str!("../../docs/tables/environment.md");
 const JSON: &str = include_str!("../../docs/tables/json.md");
 
 /// Returns the path and text of every page of the manual except the index.
@@ -183,7 +184,7 @@ fn every_key_is_described() {
         tables.filter_map(|table| table["properties"].as_object()).flatten().map(|(key, _)| key)
     {
         let shown = ["`{}", "[{}", "[[{}"].map(|form| form.replace("{}", key));
-        let pages = [SCENARIO, STEPS, WARNINGS, WORKLOADS, TEACHING, SNAPSHOTS];
+        let pages = [SCENARIO, ENVIRONMENT, STEPS, WARNINGS, WORKLOADS, LESSONS, SNAPSHOTS];
         let is_in = |page: &str| shown.iter().any(|form| page.contains(form));
         assert!(pages.into_iter().any(is_in), "{key}");
     }
@@ -191,7 +192,7 @@ fn every_key_is_described() {
 
 #[test]
 fn every_example_scenario_runs_to_completion() {
-    for document in [STEPS, WORKLOADS, TEACHING, SNAPSHOTS] {
+    for document in [STEPS, WORKLOADS, LESSONS, SNAPSHOTS] {
         let examples = blocks(document, "toml");
         assert!(!examples.is_empty());
         for example in sample(2, examples) {
