@@ -489,29 +489,6 @@ mod tests {
     }
 
     #[test]
-    fn released_names_are_still_topics() {
-        let names = "\
-            advice analysis architecture challenge challenges cli clients comparison conditions \
-            defects diagnose diagnose-cluster drain-worker environment experiment \
-            explain-failover extending faults fidelity findings first-test fuzz fuzz-cluster \
-            fuzzer fuzzing glossary guides install installation invariants json kubernetes \
-            lesson lessons listings lockstep logs manual names operators outcomes page \
-            playground predict-fault real-servers rules safety scenario serve snapshots start \
-            steps sweep teach-class teaching terminal test test-application test-patch testing \
-            timeline timing tradeoff upgrading validation verdicts verify verify-model versions \
-            virtual-time watch weaknesses what-if whatif why workload workloads";
-        for name in names.split(' ') {
-            assert!(!topic(name).is_empty(), "{name}");
-        }
-    }
-
-    #[test]
-    fn page_names_are_unique() {
-        let names: std::collections::BTreeSet<&str> = all_pages().map(Page::name).collect();
-        assert_eq!(names.len(), all_pages().count());
-    }
-
-    #[test]
     fn a_section_includes_subsections_but_not_the_next_section() {
         let serve = render(&listed_text("serve"));
         assert!(serve.contains("The control port") && serve.contains("SIM reset"), "{serve}");

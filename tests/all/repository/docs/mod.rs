@@ -45,6 +45,23 @@ fn the_index_links_to_every_page() {
     }
 }
 
+/// Tables and internals are exempt, because nobody reads them from start to end.
+#[test]
+fn the_user_manual_stays_within_its_word_budget() {
+    const BUDGET: usize = 36_500;
+
+    let mut text = [README, INDEX].concat();
+    for (path, page) in pages() {
+        let folder = path.parent().unwrap();
+        if !folder.ends_with("tables") && !folder.ends_with("internals") {
+            text.push_str(&page);
+        }
+    }
+
+    let words = text.split_whitespace().filter(|word| word.contains(char::is_alphanumeric)).count();
+    assert!(words <= BUDGET, "the manual has {words} words: shorten it to {BUDGET}");
+}
+
 #[test]
 fn sim_man_serves_every_page() {
     let project = Project::with(&[]);
@@ -60,6 +77,27 @@ fn sim_man_serves_every_page() {
         let printed = man(name);
         assert_eq!(printed.lines().nth(1), Some(title), "{name}");
         assert!(!printed.contains("\n<!--"), "{name}");
+    }
+}
+
+#[test]
+fn released_names_are_still_topics() {
+    let names = "\
+        advice analysis architecture challenge challenges cli clients comparison conditions \
+        defects diagnose diagnose-cluster drain-worker environment experiment \
+        explain-failover extending faults fidelity findings first-test fuzz fuzz-cluster \
+        fuzzer fuzzing glossary guides install installation invariants json kubernetes \
+        lesson lessons listings lockstep logs manual names operators outcomes page \
+        playground predict-fault real-servers rules safety scenario serve snapshots start \
+        steps sweep teach-class teaching terminal test test-application test-patch testing \
+        timeline timing tradeoff upgrading validation verdicts verify verify-model versions \
+        virtual-time watch weaknesses what-if whatif why workload workloads";
+    let project = Project::with(&[]);
+    for name in names.split(' ') {
+        // A heading that happens to contain the name is no substitute for the topic.
+        let help = project.sim(&format!("help {name}"));
+        help.assert(0, &[]).assert_lacks("(From `sim man");
+        assert!(!help.stdout.trim_start().starts_with("Matching sections"), "{name}");
     }
 }
 
@@ -248,7 +286,7 @@ fn the_readme_steps_for_a_first_scenario_work() {
 }
 
 #[test]
-fn the_picture_in_the_readme_is_current() {
+fn the_picture_of_a_failover_is_current() {
     let mut sim = sim_command();
     let drawn = sim.args(["timeline", "@segfault", "--format", "svg"]).output().unwrap().stdout;
     let stored = include_str!("../../../../docs/failover.svg").replace("\r\n", "\n");
