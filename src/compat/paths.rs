@@ -70,18 +70,18 @@ pub mod fuzz {
     }
 
     pub mod cause {
-        pub use sim_fuzz::cause::{
+        pub use sim_fuzz::causes::{
             RuleChange, ViolationCause as BreachCause, ViolationCause,
             ViolationOrigin as BreachOrigin, ViolationOrigin,
         };
     }
 
     pub mod coverage {
-        pub use sim_fuzz::coverage::{Reached, RuleHit};
+        pub use sim_fuzz::trial::coverage::{Reached, RuleHit};
     }
 
     pub mod effects {
-        pub use sim_fuzz::effects::{RuleEffect, RuleEffects};
+        pub use sim_fuzz::campaign::effects::{RuleEffect, RuleEffects};
     }
 
     pub mod exhaustive {
@@ -93,17 +93,17 @@ pub mod fuzz {
     }
 
     pub mod harm {
-        pub use sim_fuzz::harm::{CaseHarm, HarmCount, HarmKind, of_scenario};
+        pub use sim_fuzz::trial::harm::{CaseHarm, HarmCount, HarmKind, of_scenario};
     }
 
     pub mod kind {
-        pub use sim_fuzz::kind::{
+        pub use sim_fuzz::faults::kind::{
             FaultKind, FaultKind as Kind, FaultSource as Doer, FaultSource, Kinds,
         };
     }
 
     pub mod known {
-        pub use sim_fuzz::known::Weakness;
+        pub use sim_fuzz::causes::known::Weakness;
     }
 
     pub mod on_server {
@@ -117,7 +117,7 @@ pub mod fuzz {
     }
 
     pub mod reached {
-        pub use sim_fuzz::coverage::{Reached, RuleHit, RuleHit as Turn};
+        pub use sim_fuzz::trial::coverage::{Reached, RuleHit, RuleHit as Turn};
     }
 
     pub mod shrink {
@@ -125,11 +125,11 @@ pub mod fuzz {
     }
 
     pub mod tally {
-        pub use sim_fuzz::tally::{Hits, ServedTwice, Tally};
+        pub use sim_fuzz::campaign::tally::{Hits, ServedTwice, Tally};
     }
 
     pub mod triage {
-        pub use sim_fuzz::triage::FailureIndex;
+        pub use sim_fuzz::causes::triage::FailureIndex;
     }
 
     pub mod trial {
@@ -626,35 +626,35 @@ pub mod node {
 
 #[cfg(all(feature = "terminal", unix))]
 pub mod real {
-    pub use sim_servers::real::{POLL_INTERVAL as GLANCE, POLL_INTERVAL, RealError, last_lines};
+    pub use sim_servers::process::{POLL_INTERVAL as GLANCE, POLL_INTERVAL, RealError, last_lines};
 
     pub mod allowlist {
-        pub use sim_servers::real::allowlist::{
+        pub use sim_servers::process::allowlist::{
             Allowlist, CliInput, NotAllowed, is_set_by_the_run,
         };
     }
 
     pub mod checked {
-        pub use sim_servers::real::checked::{
+        pub use sim_servers::process::checked::{
             CheckedCli, CheckedClient, CheckedError, ServerFiles, prepare_server,
         };
     }
 
     pub mod child {
-        pub use sim_servers::real::child::{GRACE, SupervisedCommand, is_ignored};
+        pub use sim_servers::process::child::{GRACE, SupervisedCommand, is_ignored};
     }
 
     pub mod client {
-        pub use sim_servers::real::client::RespClient;
+        pub use sim_servers::process::client::RespClient;
     }
 
     pub mod group {
-        pub use sim_servers::real::group::ProcessGroup;
+        pub use sim_servers::process::group::ProcessGroup;
     }
 
     #[cfg(target_os = "linux")]
     pub mod lockstep {
-        pub use sim_servers::real::lockstep::{
+        pub use sim_servers::process::lockstep::{
             Breakpoint, ClientId, ClientKey, ClientState, Cluster, DivergentTurn, Hang,
             LockstepError, LockstepNodeSetup, LockstepSetup, LoggedLine, MachineStatus,
             ProbedProgram, ServerExit, ServerWrites, Stepped, TurnHistory, unsupported,
@@ -662,23 +662,23 @@ pub mod real {
     }
 
     pub mod network {
-        pub use sim_servers::real::network::ProxyNetwork;
+        pub use sim_servers::process::network::ProxyNetwork;
     }
 
     pub mod ports {
-        pub use sim_servers::real::ports::{BUS_OFFSET, free};
+        pub use sim_servers::process::ports::{BUS_OFFSET, free};
     }
 
     pub mod program {
-        pub use sim_servers::real::program::{Brand, ServerProgram};
+        pub use sim_servers::process::program::{Brand, ServerProgram};
     }
 
     pub mod server {
-        pub use sim_servers::real::server::{LOG, Server};
+        pub use sim_servers::process::server::{LOG, Server};
     }
 
     pub mod terminal {
-        pub use sim_servers::real::terminal::TerminalProgram;
+        pub use sim_servers::process::terminal::TerminalProgram;
     }
 }
 
@@ -1128,7 +1128,7 @@ pub mod time {
 
 #[cfg(all(feature = "terminal", unix))]
 pub mod verify {
-    pub use sim_servers::verify::{
+    pub use sim_servers::comparison::{
         BackendKind, Comparison, CompletionRow, CompletionRow as EndedRow, Experiment, Fallback,
         LineDifference, LineDifference as SaidDifference, RealReproduction,
         RealReproduction as Sightings, RealServer, Refusal, RunBackend, Sample, TextRow, TimeRow,
@@ -1137,11 +1137,11 @@ pub mod verify {
     };
 
     pub mod evidence {
-        pub use sim_servers::verify::evidence::{Evidence, Topic};
+        pub use sim_servers::comparison::evidence::{Evidence, Topic};
     }
 
     pub mod significance {
-        pub use sim_servers::verify::significance::{
+        pub use sim_servers::comparison::significance::{
             RUNS_MIN, SEEDS_MIN, Significance as Likeness, Significance, share, times,
         };
     }

@@ -12,12 +12,13 @@ fn run(servers: &Servers, plan: &Plan) -> Summary {
     virtual_time::run(plan, servers, &Options::default(), &mut Silence).unwrap().summary
 }
 
-/// The table needs hundreds of runs, so it uses only the first server.
+/// The table needs 700 runs, so only a quarter of it is checked unless `WHOLE_TABLE` is set.
 #[test]
 #[ignore = "real servers"]
 fn a_server_gives_the_verdicts_of_the_manual() {
     let server = Servers::single(&servers()[0]).unwrap();
-    table::check(&["expect"], &|plan| run(&server, plan));
+    let stride = if std::env::var_os("WHOLE_TABLE").is_some() { 1 } else { 4 };
+    table::check(stride, &["expect"], &|plan| run(&server, plan));
 }
 
 #[test]

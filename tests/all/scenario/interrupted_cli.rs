@@ -207,6 +207,7 @@ fn script_continues_while_redis_cli_runs_in_the_background() {
         background.as_str(),
         "wait until slot 15 owner 21702 within 5s",
         "redis-cli -p 21701 get x",
+        "expect output contains MOVED",
         "expect not output contains 'Moving'",
         "expect slot 25 owner 21701",
         "wait for redis-cli within 5s",

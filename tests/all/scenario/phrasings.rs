@@ -615,7 +615,8 @@ fn a_number_of_nodes_declares_empty_nodes() {
 #[test]
 fn negated_condition_requires_running_nodes() {
     assert!(found(&["kill 7000", "expect 7000 is not master"]).starts_with("found: 7000 is "));
-    passes(&plan(&["kill 7000", "expect 7000 is not running", "expect not 7000 is master"]));
+    passes(&plan(&["kill 7000", "expect 7000 is not running"]));
+    assert_eq!(found(&["kill 7000", "expect not 7000 is master"]), "found: 7000 is not running");
     passes(&plan(&["expect 7003,7004 are not masters", "expect cluster is not down"]));
     for step in ["expect cluster is not down", "expect cluster_state != fail"] {
         assert!(found(&["isolate 7000", "wait 5s", step]).starts_with("found: 7000 "), "{step}");

@@ -114,7 +114,7 @@ fn a_wait_that_ends_before_the_outage_is_reported_by_every_command() {
     let expected = project.sim("check a.toml").stderr;
     assert!(expected.contains("no node has marked 7002 as failed yet"), "{expected}");
 
-    for command in ["run", "run -q", "test -u", "test --seeds 0..2"] {
+    for command in ["run", "run -q", "test -u", "test --seeds 1..3"] {
         assert_eq!(project.sim(&format!("{command} a.toml")).assert(0, &[]).stderr, expected);
         project.sim(&format!("{command} a.toml --deny-warnings")).assert(1, &["has 1 warning"]);
     }

@@ -167,7 +167,9 @@ fn the_allow_list_refuses_no_shipped_scenario() {
 fn only_the_checked_types_talk_to_real_processes() {
     let inside = common::path("crates/servers/src/process");
     for (path, code) in common::sources().iter().filter(|(path, _)| !path.starts_with(&inside)) {
-        if !code.contains("crate::process") && !code.contains("sim_servers::process") {
+        if !path.starts_with(common::path("crates/servers"))
+            && !code.contains("sim_servers::process")
+        {
             continue;
         }
         // This file only re-exports the released names.

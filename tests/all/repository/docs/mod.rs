@@ -17,17 +17,17 @@ use crate::support::process::sim_command;
 use crate::support::project::Project;
 use crate::support::size::sample;
 
-const README: &str = include_str!("../../README.md");
-const INDEX: &str = include_str!("../../docs/README.md");
-const WORKLOADS: &str = include_str!("../../docs/workloads.md");
-const MEASURES: &str = include_str!("../../docs/tables/measures.md");
-const LESSONS: &str = include_str!("../../docs/tables/lesson-format.md");
-const SNAPSHOTS: &str = include_str!("../../docs/snapshots.md");
-const SCENARIO: &str = include_str!("../../docs/scenario.md");
-const STEPS: &str = include_str!("../../docs/steps.md");
-const WARNINGS: &str = include_str!("../../docs/warnings.md");
-const ENVIRONMENT: &str = include_str!("../../docs/tables/environment.md");
-const JSON: &str = include_str!("../../docs/tables/json.md");
+const README: &str = include_str!("../../../../README.md");
+const INDEX: &str = include_str!("../../../../docs/README.md");
+const WORKLOADS: &str = include_str!("../../../../docs/workloads.md");
+const MEASURES: &str = include_str!("../../../../docs/tables/measures.md");
+const LESSONS: &str = include_str!("../../../../docs/tables/lesson-format.md");
+const SNAPSHOTS: &str = include_str!("../../../../docs/snapshots.md");
+const SCENARIO: &str = include_str!("../../../../docs/scenario.md");
+const STEPS: &str = include_str!("../../../../docs/steps.md");
+const WARNINGS: &str = include_str!("../../../../docs/warnings.md");
+const ENVIRONMENT: &str = include_str!("../../../../docs/tables/environment.md");
+const JSON: &str = include_str!("../../../../docs/tables/json.md");
 
 /// Returns the path and text of every page of the manual except the index.
 fn pages() -> Vec<(PathBuf, String)> {

@@ -5,7 +5,7 @@ use sim_runner::runner::record::Summary;
 use sim_scenario::plan::Plan;
 
 use crate::scenario::assertions::{last_step_passes, plan, run_on_model};
-use crate::support::size::sample;
+use crate::support::size::scaled;
 
 const SETTINGS: &str = "config.cluster-node-timeout = 500";
 const PREPARATION: [&str; 2] = ["set foo 1", "wait until 7005 foo = 1"];
@@ -74,7 +74,7 @@ const NEGATABLE: &[(&str, &str)] = &[
     ("? ? ? ? ?", "on 7000 get foo contains 1"),
     ("T ? ? T ?", "on 7002 dbsize = 1"),
     ("F T T T ?", "on all cluster nodes contains fail"),
-    ("? ? ? ? ?", "on 7000 cluster nodez contains fail"),
+    ("? ? ? ? ?", "on 7000 cluster replicas nobody contains fail"),
     ("T ? ? T ?", "on 7002 7005 dbsize same"),
     ("? ? ? ? ?", "on 7000 7001 get foo same"),
     ("T T T T ?", "on all cluster myid different"),
@@ -112,18 +112,22 @@ const OTHERS: &[(&str, &str)] = &[
 ];
 
 /// Runs each assertion, and compares its verdict with the table. `verbs` has `expect`, and possibly
-/// `wait until`.
-pub fn check(verbs: &[&str], run: &dyn Fn(&Plan) -> Summary) {
+/// `wait until`. Only every `stride`-th cell is checked; a stride that shares no factor with the
+/// number of clusters covers them all.
+pub fn check(stride: usize, verbs: &[&str], run: &dyn Fn(&Plan) -> Summary) {
     let negatable = NEGATABLE.iter().map(|row| (row, &["", "not "][..]));
     let rows = negatable.chain(OTHERS.iter().map(|row| (row, &[""][..])));
 
     let mut wrong = Vec::new();
-    for ((values, text), negations) in sample(12, rows) {
+    for (row, ((values, text), negations)) in rows.enumerate() {
         let mut commands: Vec<&str> = text.split("; ").collect();
         let condition = commands.pop().unwrap();
         let can_wait = commands.is_empty() && negations.len() > 1;
 
-        for (value, (cluster, faults)) in values.split(' ').zip(CLUSTERS) {
+        for (column, (value, (cluster, faults))) in values.split(' ').zip(CLUSTERS).enumerate() {
+            if !(row * CLUSTERS.len() + column).is_multiple_of(stride) {
+                continue;
+            }
             for negation in negations {
                 let should_pass = value == if negation.is_empty() { "T" } else { "F" };
                 for &verb in verbs.iter().filter(|&&verb| can_wait || verb == "expect") {
@@ -146,5 +150,5 @@ pub fn check(verbs: &[&str], run: &dyn Fn(&Plan) -> Summary) {
 
 #[test]
 fn the_model_gives_the_verdicts_of_the_manual() {
-    check(&["expect", "wait until"], &run_on_model);
+    check(scaled(7, 1), &["expect", "wait until"], &run_on_model);
 }
