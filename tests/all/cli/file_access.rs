@@ -140,7 +140,7 @@ fn reading_included_files_always_terminates() {
 
 #[cfg(unix)]
 #[test]
-fn no_command_overwrites_an_input_or_an_unrelated_file() {
+fn no_output_option_overwrites_an_input_or_an_unrelated_file() {
     let scenario = "redis-conf = 'redis.conf'\ncluster = { masters = 3, formed = true }\nscript.steps = ['wait 1s']";
     // This content matches every kind of `sim` output, so only the input file check can prevent an
     // overwrite.
@@ -164,19 +164,43 @@ fn no_command_overwrites_an_input_or_an_unrelated_file() {
             project.sim(&command.replace("FILE", file)).assert(2, &[error]);
         }
     }
+    assert!(!project.has("started"));
+    let files = ["a.toml", "redis.conf", "letter.txt"].map(|name| project.read(name));
+    assert_eq!(files, [scenario, conf, "Dear Ann"]);
+}
+
+#[cfg(unix)]
+#[test]
+fn a_fuzz_report_replaces_only_an_earlier_report() {
+    let project = Project::with(&[("letter.txt", "Dear Ann")]);
     project.sim("fuzz --seeds 0 --out hunt");
     project.sim("fuzz report hunt -o letter.txt").assert(2, &["exists and is not"]);
     for _ in 0..2 {
         project.sim("fuzz report hunt").assert(0, &[]);
     }
+    assert_eq!(project.read("letter.txt"), "Dear Ann");
+}
+
+#[cfg(unix)]
+#[test]
+fn verify_does_not_overwrite_a_kept_run() {
+    let project = Project::with(&[(
+        "a.toml",
+        "cluster = { masters = 3, formed = true }\nscript.steps = ['wait 1s']",
+    )]);
     project.write("kept/run-2/7000/redis.conf", "mine");
     project.sim("verify a.toml --server none --runs 2 --keep kept").assert(2, &["run-2 exists"]);
+    assert_eq!(project.read("kept/run-2/7000/redis.conf"), "mine");
+}
+
+#[cfg(unix)]
+#[test]
+fn no_man_page_is_written_if_one_would_overwrite_an_unrelated_file() {
+    let project = Project::with(&[]);
     project.write("man/sim-run.1", "Dear Bob");
     project.sim("man --out man").assert(2, &["exists and is not"]);
-    assert!(!project.has("started") && !project.has("man/sim.1"));
-    let files =
-        ["a.toml", "redis.conf", "letter.txt", "man/sim-run.1"].map(|name| project.read(name));
-    assert_eq!(files, [scenario, conf, "Dear Ann", "Dear Bob"]);
+    assert!(!project.has("man/sim.1"));
+    assert_eq!(project.read("man/sim-run.1"), "Dear Bob");
 }
 
 #[cfg(unix)]

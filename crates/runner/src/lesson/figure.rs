@@ -142,10 +142,7 @@ mod tests {
             measured.sentence(&runs)
         });
         let sentences: Vec<String> = sentences.collect();
-        assert!(
-            sentences[0].starts_with("A new master after ") && sentences[0].ends_with("), always."),
-            "{sentences:?}"
-        );
+        assert_eq!(sentences[0], "A new master after 3.5 to 4.1 s (median 3.7), always.");
         assert_eq!(sentences[1], "Nobody takes over, always.");
     }
 

@@ -94,6 +94,16 @@ mod tests {
         let [port] = free(1).unwrap()[..] else { panic!("expected exactly one port") };
         let _server = TcpListener::bind((Ipv4Addr::LOCALHOST, port + BUS_OFFSET)).unwrap();
         assert!(!is_free(port));
-        assert!(!free(20).unwrap().contains(&port));
+    }
+
+    #[test]
+    fn port_that_another_process_has_reserved_is_not_claimed() {
+        let mut candidates = PORTS.map(|_| next_candidate());
+        let reservation = candidates.find_map(|port| {
+            let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, port)).ok()?;
+            is_free(port).then_some(socket)
+        });
+        let reservation = reservation.expect("some port is free");
+        assert_eq!(claim(reservation.local_addr().unwrap().port()), None);
     }
 }
