@@ -30,6 +30,13 @@ const TIMELINES: OutputKind = OutputKind {
     },
 };
 
+/// Whether the reader of a story needs to know which writes were lost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Losses {
+    Needed,
+    NotNeeded,
+}
+
 pub(super) fn run(
     args: &TimelineArgs,
     out: &mut dyn io::Write,
@@ -57,8 +64,7 @@ pub(super) fn run(
     } else if args.format() == TimelineFormat::Svg {
         with_deliveries(&plan)
     } else {
-        let needs_losses = false;
-        record(&plan, &options, &RecordingOptions::default(), needs_losses)
+        record(&plan, &options, &RecordingOptions::default(), Losses::NotNeeded)
     };
 
     if let Some(output) = output {
@@ -99,15 +105,15 @@ fn print_timeline(
 pub(super) fn record<'a>(
     plan: &'a Plan,
     options: &Options,
-    attention: &RecordingOptions,
-    needs_losses: bool,
+    recording: &RecordingOptions,
+    losses: Losses,
 ) -> Story<'a> {
     let progress = &Progress::of_run(plan, options.until);
     audited_story(
         plan,
         options,
-        attention,
-        needs_losses,
+        recording,
+        losses == Losses::Needed,
         &mut ProgressSink { sink: Silence, progress },
     )
 }

@@ -6,7 +6,7 @@ use crate::cli::args::{WhyArgs, WhyFormat};
 use crate::cli::error::{CliError, CliResult, ExitStatus, time};
 use crate::cli::load::load_to_run;
 use crate::cli::terminal::width;
-use crate::cli::timeline::{record, timeline_time};
+use crate::cli::timeline::{Losses, record, timeline_time};
 use sim_runner::report::why::{PromptsReport, WhyReport};
 use sim_runner::runner::Options;
 use sim_runner::story::RecordingOptions;
@@ -43,8 +43,11 @@ pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write) -> CliResult {
 fn find(args: &WhyArgs, plan: &Plan, question: &Question) -> CliResult<Result<Answer, NoAnswer>> {
     let judged = matches!(question, Question::Broken(_));
     let options = Options { without_logs: true, judged, ..Options::default() };
-    let needs_losses = matches!(question, Question::Lost(_));
-    let story = record(plan, &options, &question.recording_options(), needs_losses);
+    let losses = match question {
+        Question::Lost(_) => Losses::Needed,
+        _ => Losses::NotNeeded,
+    };
+    let story = record(plan, &options, &question.recording_options(), losses);
     let at = timeline_time("--at", args.at.as_ref(), &story, zero(&story))?;
     Ok(answer(&story, question, at))
 }
@@ -61,8 +64,7 @@ fn suggest_questions(args: &WhyArgs, plan: &Plan, out: &mut dyn io::Write) -> Cl
 
     let options = Options { without_logs: true, judged: true, ..Options::default() };
     let recording = RecordingOptions { refusals: true, ..RecordingOptions::default() };
-    let needs_losses = false;
-    let story = record(plan, &options, &recording, needs_losses);
+    let story = record(plan, &options, &recording, Losses::NotNeeded);
 
     let scenario = args.scenario.file.display().to_string();
     let prompts = prompts(&story);

@@ -26,6 +26,13 @@ const UNREAD_MAX: usize = 64 << 20;
 /// The maximum number of bytes read from one server per turn of the event loop.
 const INPUT_TURN: usize = 1 << 20;
 
+/// The port of a node that a connection leads to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum PeerPort {
+    Bus,
+    Client,
+}
+
 /// The real servers in the cluster and their connections to virtual nodes.
 #[derive(Debug, Default)]
 pub(super) struct RealPeers {
@@ -112,9 +119,11 @@ impl StreamIn {
 }
 
 impl PeerConnection {
-    fn new(stream: TcpStream, state: PeerState, is_bus: bool) -> PeerConnection {
-        let stream_in =
-            if is_bus { StreamIn::Packets(Vec::new()) } else { StreamIn::Replies(Box::default()) };
+    fn new(stream: TcpStream, state: PeerState, port: PeerPort) -> PeerConnection {
+        let stream_in = match port {
+            PeerPort::Bus => StreamIn::Packets(Vec::new()),
+            PeerPort::Client => StreamIn::Replies(Box::default()),
+        };
         PeerConnection { stream, state, stream_in, out: Vec::new() }
     }
 
@@ -255,8 +264,8 @@ impl RealPeers {
             self.unread.insert(token);
         } else if let Some((node, port)) = self.ports.get(&token) {
             while let Some(Ok((stream, _))) = port.listener().map(TcpListener::accept) {
-                let is_bus = true;
-                let connection = PeerConnection::new(stream, PeerState::Unknown(*node), is_bus);
+                let connection =
+                    PeerConnection::new(stream, PeerState::Unknown(*node), PeerPort::Bus);
                 register(connection, next_token, registry, &mut self.connections)?;
             }
         } else {
@@ -362,9 +371,10 @@ impl RealPeers {
                 RemoteEvent::Dialled(to) => match TcpStream::connect(to) {
                     Ok(stream) => {
                         // `servers` holds the client ports, so any other port is a bus port.
-                        let is_bus = !self.servers.iter().any(|(_, server)| *server == to);
+                        let is_client_port = self.servers.iter().any(|(_, server)| *server == to);
+                        let port = if is_client_port { PeerPort::Client } else { PeerPort::Bus };
                         let connection =
-                            PeerConnection::new(stream, PeerState::Dialling(link), is_bus);
+                            PeerConnection::new(stream, PeerState::Dialling(link), port);
                         let token =
                             register(connection, next_token, registry, &mut self.connections)?;
                         self.tokens.insert(link, token);

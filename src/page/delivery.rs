@@ -39,8 +39,8 @@ impl<'a> DeliveryTracker<'a> {
     }
 
     /// Applies the next event to the tracked views.
-    pub(super) fn apply(&mut self, turn: &StoryEvent) {
-        turn.act.apply_to(&mut self.view);
+    pub(super) fn apply(&mut self, event: &StoryEvent) {
+        event.act.apply_to(&mut self.view);
     }
 
     /// Returns the undelivered failure reports sent before `until` that would have counted towards
@@ -67,7 +67,7 @@ impl<'a> DeliveryTracker<'a> {
         };
         receiver.is_responsive()
             && receiver.suspects(about)
-            && self.view.node(by).name().is_some_and(is_new)
+            && self.view.node(by).id().is_some_and(is_new)
     }
 
     /// Returns the responsive nodes that miss the message sent by this event, or receive it too
@@ -81,12 +81,12 @@ impl<'a> DeliveryTracker<'a> {
 
         let mut missed = Vec::new();
         for (peer, peer_view) in self.view.nodes() {
-            let Some(name) = peer_view.name() else { continue };
-            if peer == node || !peer_view.is_responsive() || !sender.knows(name) {
+            let Some(id) = peer_view.id() else { continue };
+            if peer == node || !peer_view.is_responsive() || !sender.knows(id) {
                 continue;
             }
             // A vote request only matters to the masters that can vote.
-            let is_recipient = kind != MessageType::AuthRequest || sender.owns_slots(name);
+            let is_recipient = kind != MessageType::AuthRequest || sender.owns_slots(id);
             if is_recipient && !reached.contains(&peer) {
                 missed.push(peer.0);
             }
@@ -98,21 +98,21 @@ impl<'a> DeliveryTracker<'a> {
     /// unresponsive.
     pub(super) fn blocked_direction(
         &self,
-        turn: &StoryEvent,
+        event: &StoryEvent,
         about: NodeIx,
     ) -> Option<&'static str> {
         let suspect = self.story.node(about)?;
         if !self.view.node(suspect).is_responsive() {
             return None;
         }
-        match self.story.deliveries.lost_half(turn.event, turn.act.node()?, about)? {
+        match self.story.deliveries.lost_half(event.event, event.act.node()?, about)? {
             Half::Ping => Some("ping"),
             Half::Pong => Some("pong"),
         }
     }
 
     /// If the event was caused by a delayed message, returns the time that the message was sent.
-    pub(super) fn sent_late(&self, turn: &StoryEvent, what: &PageEventKind) -> Option<u64> {
+    pub(super) fn sent_late(&self, event: &StoryEvent, what: &PageEventKind) -> Option<u64> {
         let is_message = match what {
             PageEventKind::Reported { .. }
             | PageEventKind::Vote { .. }
@@ -123,6 +123,6 @@ impl<'a> DeliveryTracker<'a> {
         if !is_message {
             return None;
         }
-        self.story.deliveries.late(turn.event).map(|sent| sent.0)
+        self.story.deliveries.late(event.event).map(|sent| sent.0)
     }
 }

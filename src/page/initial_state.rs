@@ -51,8 +51,8 @@ impl InitialPageState {
 /// Returns the index of the first event to display. Events at exactly `zero` are skipped if they
 /// precede the fault or command.
 pub(super) fn begin(story: &Story<'_>, zero: Time) -> usize {
-    let is_action = |turn: &StoryEvent| turn.is_external() || turn.act.ends_or_begins();
-    let is_first = |turn: &StoryEvent| turn.at > zero || turn.at == zero && is_action(turn);
+    let is_action = |event: &StoryEvent| event.is_external() || event.act.ends_or_begins();
+    let is_first = |event: &StoryEvent| event.at > zero || event.at == zero && is_action(event);
     story.turns.iter().position(is_first).unwrap_or(story.turns.len())
 }
 
@@ -93,7 +93,7 @@ fn agreed(view: &View, nodes: &[NodeNo]) -> Owners<NodeIx> {
 }
 
 fn own_slots(view: &NodeView) -> impl Iterator<Item = &OwnedRun<NodeIx>> {
-    view.slots().runs().iter().filter(|run| Some(run.owner) == view.name())
+    view.slots().runs().iter().filter(|run| Some(run.owner) == view.id())
 }
 
 fn node_state(story: &Story<'_>, view: &View, node: NodeNo) -> InitialNodeState {
@@ -128,7 +128,7 @@ fn view_differences(
     let about = peer.0;
     let observer_view = view.node(observer);
     let peer_view = view.node(peer);
-    let Some(peer_id) = peer_view.name().filter(|&id| observer_view.knows(id)) else {
+    let Some(peer_id) = peer_view.id().filter(|&id| observer_view.knows(id)) else {
         return vec![PageEventKind::Forgotten { node, about }];
     };
 

@@ -77,10 +77,10 @@ fn ends_process(act: &Act, node: NodeNo) -> bool {
 
 /// Returns true if the node's process is running or paused.
 fn is_alive(story: &Story<'_>, node: NodeNo, at: Time) -> bool {
-    let earlier = story.turns.iter().rev().filter(|turn| turn.at <= at);
-    let mut since_start =
-        earlier.take_while(|turn| !matches!(turn.act, Act::Started(started, _) if started == node));
-    !since_start.any(|turn| ends_process(&turn.act, node))
+    let earlier = story.turns.iter().rev().filter(|event| event.at <= at);
+    let mut since_start = earlier
+        .take_while(|event| !matches!(event.act, Act::Started(started, _) if started == node));
+    !since_start.any(|event| ends_process(&event.act, node))
 }
 
 /// Returns the time of the node's next full resync, flush or exit.
@@ -89,7 +89,11 @@ fn next_data_drop(story: &Story<'_>, node: NodeNo, from: Time) -> Option<Time> {
         Act::Notice(reporter, Notice::Loaded | Notice::Flushed) => reporter == node,
         _ => ends_process(act, node),
     };
-    story.turns.iter().find(|turn| turn.at >= from && drops_data(&turn.act)).map(|turn| turn.at)
+    story
+        .turns
+        .iter()
+        .find(|event| event.at >= from && drops_data(&event.act))
+        .map(|event| event.at)
 }
 
 fn page_loss(cause: Cause, workloads: BTreeMap<String, u64>) -> PageLoss {

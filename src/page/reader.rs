@@ -95,10 +95,10 @@ impl StoryReader<'_> {
         self.decisions.apply(self.story, event);
     }
 
-    fn event(&self, number: usize, turn: &StoryEvent) -> Option<PageEvent> {
-        let what = self.read(number, turn)?;
-        let sent = self.deliveries.sent_late(turn, &what);
-        Some(PageEvent { at: turn.at.0, found: turn.is_found, sent, what })
+    fn event(&self, number: usize, event: &StoryEvent) -> Option<PageEvent> {
+        let what = self.read(number, event)?;
+        let sent = self.deliveries.sent_late(event, &what);
+        Some(PageEvent { at: event.at.0, found: event.is_found, sent, what })
     }
 
     /// Converts the event with this index in the run. Returns `None` if the page does not show it.
@@ -131,9 +131,9 @@ impl StoryReader<'_> {
     }
 
     /// Returns the text of the first timeline row that covers this event and matches the predicate.
-    fn line(&self, turn: usize, predicate: impl Fn(&RowContent) -> bool) -> Option<&str> {
+    fn line(&self, number: usize, predicate: impl Fn(&RowContent) -> bool) -> Option<&str> {
         let mut lines = self.timeline.lines.iter();
-        let line = lines.find(|line| line.told.contains(&turn) && predicate(&line.plot))?;
+        let line = lines.find(|line| line.told.contains(&number) && predicate(&line.plot))?;
         Some(&line.text)
     }
 
@@ -150,18 +150,18 @@ impl StoryReader<'_> {
                 let group = |group: &Vec<NodeNo>| group.iter().map(|node| node.0).collect();
                 PageEventKind::Partition { groups: groups.iter().map(group).collect() }
             }
-            Fault::Cut(ways) => PageEventKind::Cut(paths(ways)),
-            Fault::Mend(ways) => PageEventKind::Mend(paths(ways)),
+            Fault::Cut(directions) => PageEventKind::Cut(paths(directions)),
+            Fault::Mend(directions) => PageEventKind::Mend(paths(directions)),
             Fault::Heal => PageEventKind::Heal,
             _ => PageEventKind::Fault { text: self.line(number, |_| true)?.to_owned() },
         })
     }
 
-    fn fail_basis(&self, turn: &StoryEvent, about: NodeIx, evidence: FailEvidence) -> FailBasis {
+    fn fail_basis(&self, event: &StoryEvent, about: NodeIx, evidence: FailEvidence) -> FailBasis {
         let is_real = self.story.is_real();
         match evidence {
             FailEvidence::Message(_) => FailBasis::Message,
-            _ if self.decisions.has_lost_address(turn, about) => FailBasis::OtherId,
+            _ if self.decisions.has_lost_address(event, about) => FailBasis::OtherId,
             // A real server logs that it has a quorum, but not the reporters.
             FailEvidence::Majority { reporters, needed }
                 if is_real || self.story.named(reporters).len() >= needed as usize =>
@@ -173,9 +173,9 @@ impl StoryReader<'_> {
         }
     }
 
-    fn notice(&self, turn: &StoryEvent, node: u32, notice: Notice) -> Option<PageEventKind> {
-        self.detection_notice(turn, node, notice)
-            .or_else(|| self.election_notice(turn, node, notice))
+    fn notice(&self, event: &StoryEvent, node: u32, notice: Notice) -> Option<PageEventKind> {
+        self.detection_notice(event, node, notice)
+            .or_else(|| self.election_notice(event, node, notice))
             .or_else(|| self.topology_notice(node, notice))
     }
 
@@ -366,10 +366,10 @@ impl StoryReader<'_> {
     }
 }
 
-fn paths(ways: &[(Site, Site)]) -> PagePaths {
+fn paths(directions: &[(Site, Site)]) -> PagePaths {
     let mut paths = PagePaths::default();
-    for way in ways {
-        match *way {
+    for direction in directions {
+        match *direction {
             (Site::Node(from), Site::Node(to)) => paths.ways.push((from.0, to.0)),
             (Site::Clients, Site::Node(to)) => paths.from_clients.push(to.0),
             (Site::Node(from), Site::Clients) => paths.to_clients.push(from.0),

@@ -66,9 +66,9 @@ impl ShownNodes {
 fn active_nodes(story: &Story<'_>, timeline: &Timeline) -> Vec<NodeNo> {
     let mut affected = Vec::new();
     let mut detectors = Vec::new();
-    for turn in story.turns.iter().filter(|turn| turn.at >= timeline.zero && !turn.is_found) {
-        affected.extend(acting_node(story, turn));
-        match &turn.act {
+    for event in story.turns.iter().filter(|event| event.at >= timeline.zero && !event.is_found) {
+        affected.extend(acting_node(story, event));
+        match &event.act {
             Act::Fault(Fault::Partition(groups)) => affected.extend(interleave(groups)),
             Act::Fault(fault) => affected.extend(fault.nodes()),
             Act::Notice(node, Notice::Fail { about, by: FailEvidence::Majority { .. } }) => {
@@ -82,8 +82,8 @@ fn active_nodes(story: &Story<'_>, timeline: &Timeline) -> Vec<NodeNo> {
 }
 
 /// Returns the node that starts, stops, changes role or gains slots in this event.
-fn acting_node(story: &Story<'_>, turn: &StoryEvent) -> Option<NodeNo> {
-    match turn.act {
+fn acting_node(story: &Story<'_>, event: &StoryEvent) -> Option<NodeNo> {
+    match event.act {
         Act::Started(node, _) | Act::Crashed(node) | Act::Ended(node, _) => Some(node),
         Act::Notice(node, notice) => match notice {
             Notice::Candidate { .. }

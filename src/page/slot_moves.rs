@@ -8,34 +8,49 @@ use std::collections::BTreeMap;
 use crate::page::event::{PageEvent, PageEventKind};
 use sim_engine::network::NodeNo;
 use sim_store::shared_sort::SharedSort;
+use sim_store::time::{Span, Time};
 
-/// The window, in microseconds, within which a node's slot changes are merged.
-const MERGE_WINDOW: u64 = 250_000;
+/// The window within which a node's slot changes are merged.
+const MERGE_WINDOW: Span = Span(250_000);
 
 /// An event list that merges consecutive slot changes as they are added.
 #[derive(Default)]
 pub(super) struct PageEvents {
     events: Vec<PageEvent>,
     /// The most recent slot changes of each node, which later changes may be merged into.
-    open: BTreeMap<u32, OpenEvent>,
+    open: BTreeMap<NodeNo, OpenEvent>,
 }
 
 struct OpenEvent {
-    since: u64,
-    until: u64,
+    since: Time,
+    until: Time,
     /// Indices into the event list. All of these events have the same timestamp.
     events: Vec<usize>,
+}
+
+/// The old and the new owner of some slots.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct OwnerChange {
+    from: Option<NodeNo>,
+    to: Option<NodeNo>,
+}
+
+impl OwnerChange {
+    fn new(from: Option<u32>, to: Option<u32>) -> OwnerChange {
+        OwnerChange { from: from.map(NodeNo), to: to.map(NodeNo) }
+    }
 }
 
 impl PageEvents {
     /// Appends an event, or merges it into an earlier slot change.
     pub(super) fn add(&mut self, mut event: PageEvent) {
         if let PageEventKind::Slots { node, ref mut runs, from, to } = event.what {
-            if let Some(earlier) = self.merge_target(node, event.at, (from, to)) {
-                return extend(earlier, event.at, runs);
+            let node = NodeNo(node);
+            let at = Time(event.at);
+            if let Some(earlier) = self.merge_target(node, at, OwnerChange::new(from, to)) {
+                return extend(earlier, at, runs);
             }
 
-            let at = event.at;
             let index = self.events.len();
             match self.open.get_mut(&node) {
                 Some(open) if open.until == at => open.events.push(index),
@@ -50,26 +65,26 @@ impl PageEvents {
     /// Ends merging for this node, so that later slot changes are not moved ahead of its next
     /// event.
     pub(super) fn flush_node(&mut self, node: NodeNo) {
-        self.open.remove(&node.0);
+        self.open.remove(&node);
     }
 
     /// Returns the earlier event that this slot change can be merged into, if any, and extends the
-    /// node's open group of changes to `now`. `owners` is the old and the new owner.
+    /// node's open group of changes to `now`.
     fn merge_target(
         &mut self,
-        node: u32,
-        now: u64,
-        owners: (Option<u32>, Option<u32>),
+        node: NodeNo,
+        now: Time,
+        change: OwnerChange,
     ) -> Option<&mut PageEvent> {
         let group = self.open.get_mut(&node)?;
         let index = group.events.iter().copied().find(|&index| match self.events[index].what {
-            PageEventKind::Slots { from, to, .. } => (from, to) == owners,
+            PageEventKind::Slots { from, to, .. } => OwnerChange::new(from, to) == change,
             _ => false,
         })?;
 
         // Merging advances the event's time, which must not separate it from simultaneous changes.
         let is_simultaneous = group.until == now;
-        let can_advance = group.events.len() == 1 && now - group.since <= MERGE_WINDOW;
+        let can_advance = group.events.len() == 1 && now <= group.since + MERGE_WINDOW;
         if !is_simultaneous && !can_advance {
             return None;
         }
@@ -86,8 +101,8 @@ impl PageEvents {
 }
 
 /// Adds slot ranges to an event and advances its timestamp to `now`.
-fn extend(event: &mut PageEvent, now: u64, more: &[(u16, u16)]) {
-    event.at = now;
+fn extend(event: &mut PageEvent, now: Time, more: &[(u16, u16)]) {
+    event.at = now.0;
     let PageEventKind::Slots { runs, .. } = &mut event.what else { return };
     for &(first, last) in more {
         match runs.last_mut() {
@@ -99,41 +114,84 @@ fn extend(event: &mut PageEvent, now: u64, more: &[(u16, u16)]) {
 
 #[cfg(test)]
 mod tests {
+    use std::ops::RangeInclusive;
+
     use super::*;
 
-    /// Merges slot moves, each given as `(time, node, from, to, slot)`. Returns
-    /// `(time, node, number of ranges)` for each resulting event.
-    fn joined(moves: &[(u64, u32, u32, u32, u16)]) -> Vec<(u64, u32, usize)> {
+    /// A change of owner in the view of one node.
+    #[derive(Debug, PartialEq)]
+    struct Move {
+        at: Time,
+        seen_by: u32,
+        from: u32,
+        to: u32,
+        slots: Vec<RangeInclusive<u16>>,
+    }
+
+    fn merged(moves: &[Move]) -> Vec<Move> {
         let mut all = PageEvents::default();
-        for &(at, node, from, to, slot) in moves {
-            let runs = vec![(slot, slot)];
-            let what = PageEventKind::Slots { node, runs, from: Some(from), to: Some(to) };
-            all.add(PageEvent { at, found: false, sent: None, what });
+        for &Move { at, seen_by, from, to, ref slots } in moves {
+            let runs = slots.iter().map(|range| (*range.start(), *range.end())).collect();
+            let what = PageEventKind::Slots { node: seen_by, runs, from: Some(from), to: Some(to) };
+            all.add(PageEvent { at: at.0, found: false, sent: None, what });
         }
-        let summary = |event: &PageEvent| match &event.what {
-            PageEventKind::Slots { node, runs, .. } => (event.at, *node, runs.len()),
-            _ => unreachable!("the test only adds slot events"),
+        all.events().into_iter().map(to_move).collect()
+    }
+
+    fn to_move(event: PageEvent) -> Move {
+        let PageEventKind::Slots { node, runs, from: Some(from), to: Some(to) } = event.what else {
+            unreachable!("the tests only add moves between two owners")
         };
-        all.events().iter().map(summary).collect()
+        let slots = runs.into_iter().map(|(first, last)| first..=last).collect();
+        Move { at: Time(event.at), seen_by: node, from, to, slots }
     }
 
     #[test]
     fn consecutive_slot_moves_are_merged() {
-        let moves =
-            [(10, 7, 0, 1, 5), (12, 8, 0, 1, 5), (30_000, 7, 0, 1, 6), (31_000, 8, 0, 1, 6)];
-        assert_eq!(joined(&moves), [(30_000, 7, 1), (31_000, 8, 1)]);
-        assert_eq!(joined(&[(10, 7, 0, 1, 5), (400_000, 7, 0, 1, 6)]).len(), 2);
+        let moves = [
+            Move { at: Time(10), seen_by: 7, from: 0, to: 1, slots: vec![5..=5] },
+            Move { at: Time(12), seen_by: 8, from: 0, to: 1, slots: vec![5..=5] },
+            Move { at: Time(30_000), seen_by: 7, from: 0, to: 1, slots: vec![6..=6] },
+            Move { at: Time(31_000), seen_by: 8, from: 0, to: 1, slots: vec![6..=6] },
+        ];
+        let expected = [
+            Move { at: Time(30_000), seen_by: 7, from: 0, to: 1, slots: vec![5..=6] },
+            Move { at: Time(31_000), seen_by: 8, from: 0, to: 1, slots: vec![5..=6] },
+        ];
+        assert_eq!(merged(&moves), expected);
+    }
+
+    #[test]
+    fn moves_outside_the_window_stay_separate() {
+        let moves = [
+            Move { at: Time(10), seen_by: 7, from: 0, to: 1, slots: vec![5..=5] },
+            Move { at: Time(400_000), seen_by: 7, from: 0, to: 1, slots: vec![6..=6] },
+        ];
+        assert_eq!(merged(&moves), moves);
     }
 
     #[test]
     fn scattered_slots_are_grouped_by_owner() {
-        let moves = [(10, 7, 0, 1, 1), (10, 7, 0, 2, 2), (10, 7, 0, 1, 3), (10, 7, 0, 2, 4)];
-        assert_eq!(joined(&moves), [(10, 7, 2), (10, 7, 2)]);
+        let moves = [
+            Move { at: Time(10), seen_by: 7, from: 0, to: 1, slots: vec![1..=1] },
+            Move { at: Time(10), seen_by: 7, from: 0, to: 2, slots: vec![2..=2] },
+            Move { at: Time(10), seen_by: 7, from: 0, to: 1, slots: vec![3..=3] },
+            Move { at: Time(10), seen_by: 7, from: 0, to: 2, slots: vec![4..=4] },
+        ];
+        let expected = [
+            Move { at: Time(10), seen_by: 7, from: 0, to: 1, slots: vec![1..=1, 3..=3] },
+            Move { at: Time(10), seen_by: 7, from: 0, to: 2, slots: vec![2..=2, 4..=4] },
+        ];
+        assert_eq!(merged(&moves), expected);
     }
 
     #[test]
     fn merging_preserves_the_order_of_moves() {
-        let moves = [(10, 7, 0, 1, 1), (20, 7, 1, 2, 1), (30, 7, 0, 1, 2)];
-        assert_eq!(joined(&moves), [(10, 7, 1), (20, 7, 1), (30, 7, 1)]);
+        let moves = [
+            Move { at: Time(10), seen_by: 7, from: 0, to: 1, slots: vec![1..=1] },
+            Move { at: Time(20), seen_by: 7, from: 1, to: 2, slots: vec![1..=1] },
+            Move { at: Time(30), seen_by: 7, from: 0, to: 1, slots: vec![2..=2] },
+        ];
+        assert_eq!(merged(&moves), moves);
     }
 }

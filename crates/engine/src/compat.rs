@@ -50,6 +50,7 @@ impl NodeView {
     renamed_methods! {
         fn answers(self: &Self) -> bool = is_responsive;
         fn holds_failed(self: &Self, node: NodeIx) -> bool = marks_failed;
+        fn name(self: &Self) -> Option<NodeIx> = id;
         fn runs(self: &Self) -> bool = is_running;
     }
 }

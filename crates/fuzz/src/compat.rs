@@ -19,7 +19,7 @@ use crate::campaign::{Campaign, Finding, ShrinkCache, ShrinkProgress};
 use crate::causes::known::Weakness;
 use crate::causes::{RuleChange, ViolationCause};
 use crate::faults::kind::{FaultKind, FaultSource};
-use crate::on_server::{FuzzedServer, IncompleteRun};
+use crate::on_server::{CaseEnd, FuzzedServer, IncompleteRun};
 use crate::remedy::RemedyReport;
 use crate::shrink::Shrunk;
 use crate::trial::TrialResult;
@@ -76,7 +76,8 @@ impl FuzzedServer {
         ends_at_rest: bool,
         is_cancelled: IsCancelled<'_>,
     ) -> Result<TrialResult, IncompleteRun> {
-        with_token(is_cancelled, |token| token.apply(|| self.judge_case(plan, ends_at_rest)))
+        let end = if ends_at_rest { CaseEnd::AtRest } else { CaseEnd::AfterScript };
+        with_token(is_cancelled, |token| token.apply(|| self.judge_case(plan, end)))
     }
 
     #[doc(hidden)]

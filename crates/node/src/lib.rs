@@ -43,6 +43,7 @@ use std::mem::ManuallyDrop;
 
 pub use self::slot_migration::Milestone;
 use crate::bus::Bus;
+use crate::bus::view_notices::NoticeBatch;
 use crate::clients::client::Clients;
 use crate::clients::command;
 use crate::clients::command::ShutdownState;
@@ -141,8 +142,9 @@ impl Node {
 
         let has_view_observer = ctx.out.beliefs;
         if has_view_observer {
-            let ends_batch = !postpones_before_sleep;
-            self.publish_view(ctx, ends_batch);
+            let batch =
+                if postpones_before_sleep { NoticeBatch::KeepOpen } else { NoticeBatch::End };
+            self.publish_view(ctx, batch);
         } else if cfg!(debug_assertions) {
             // This may be an unobserved copy of an observed node. The admission state that it last
             // published is no longer updated, so the debug audit must not check it.
@@ -175,10 +177,9 @@ impl Node {
         }
     }
 
-    /// Notifies observers of changes in this node's view of the cluster. If `ends_batch` is true,
-    /// also ends the current batch of notices.
+    /// Notifies observers of changes in this node's view of the cluster.
     #[inline(always)]
-    pub(crate) fn publish_view(&mut self, ctx: &mut Ctx<'_>, ends_batch: bool) {
+    pub(crate) fn publish_view(&mut self, ctx: &mut Ctx<'_>, batch: NoticeBatch) {
         let master_link = self.replication.upstream.is_connected();
         if self.bus.is_view_published(ctx, master_link) {
             if self.clients.admission.is_stale {
@@ -188,7 +189,7 @@ impl Node {
         }
         self.publish_admission(ctx);
         self.bus.publish_view(ctx, &self.config, master_link);
-        if ends_batch {
+        if batch == NoticeBatch::End {
             self.bus.end_notice_batch(ctx);
         }
     }

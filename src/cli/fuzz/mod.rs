@@ -21,6 +21,7 @@ use crate::cli::args::{
 };
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::fuzz::printer::ResultPrinter;
+use crate::cli::fuzz::status::CampaignStorage;
 use crate::cli::load;
 use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::progress::note_slow_build;
@@ -141,8 +142,9 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     if !unfinished.is_empty()
         && let Some(signal) = signals.caught()
     {
-        let is_resumable = run.dir.is_some();
-        return Err(status::interruption(signal, &unfinished, is_resumable));
+        let storage =
+            if run.dir.is_some() { CampaignStorage::Directory } else { CampaignStorage::Memory };
+        return Err(status::interruption(signal, &unfinished, storage));
     }
     if status == ExitStatus::Success {
         on_server::check_completed(&run.state.tally)?;
@@ -429,8 +431,7 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
     if !unfinished.is_empty()
         && let Some(signal) = signals.caught()
     {
-        let is_resumable = false;
-        return Err(status::interruption(signal, &unfinished, is_resumable));
+        return Err(status::interruption(signal, &unfinished, CampaignStorage::Memory));
     }
     if lacks_shards {
         return Err(incomplete(&gaps));

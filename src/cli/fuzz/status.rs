@@ -8,6 +8,13 @@ use sim_fuzz::campaign::ShrinkProgress;
 use sim_fuzz::driver::{CampaignActivity, SearchProgress, Throughput, UnfinishedWork};
 use sim_scenario::units::plural;
 
+/// Where a campaign keeps its state. Only one with a directory can be resumed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum CampaignStorage {
+    Directory,
+    Memory,
+}
+
 pub(super) fn activity(activity: &CampaignActivity) -> String {
     match activity {
         CampaignActivity::Searching(progress) => search_progress(progress),
@@ -55,14 +62,13 @@ fn speed(cases: u64, seconds: f64, is_on_server: bool) -> String {
 pub(super) fn interruption(
     signal: Signal,
     unfinished: &[UnfinishedWork],
-    is_resumable: bool,
+    storage: CampaignStorage,
 ) -> CliError {
     let clauses: Vec<String> = unfinished.iter().copied().map(unfinished_work).collect();
     let message = format!("campaign stopped by {}: {}", signal.name(), clauses.join(", and "));
-    let hint = if is_resumable {
-        "run the same command again to resume"
-    } else {
-        "pass `--out DIR` to make a campaign resumable"
+    let hint = match storage {
+        CampaignStorage::Directory => "run the same command again to resume",
+        CampaignStorage::Memory => "pass `--out DIR` to make a campaign resumable",
     };
     CliError::Partial { message, hint: hint.to_owned(), exit_code: signal.exit_code() }
 }

@@ -161,7 +161,7 @@ impl TourRecorder {
         let mut flags = vec!["ok"; node_count];
         let mut reporters = vec![Vec::new(); node_count];
         for index in 0..node_count {
-            let Some(peer) = self.view.node(NodeNo(index as u32)).name() else { continue };
+            let Some(peer) = self.view.node(NodeNo(index as u32)).id() else { continue };
             if view.marks_failed(peer) {
                 flags[index] = "fail";
             } else if view.suspects(peer) {
@@ -170,7 +170,7 @@ impl TourRecorder {
             reporters[index] = self.indices(quorum.reporters(view, peer));
         }
 
-        let slots = view.slots().runs().iter().filter(|run| Some(run.owner) == view.name());
+        let slots = view.slots().runs().iter().filter(|run| Some(run.owner) == view.id());
 
         let mut migrating = Vec::new();
         let mut importing = Vec::new();

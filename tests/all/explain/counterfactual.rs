@@ -54,14 +54,14 @@ fn effects(faults: &[NodeFault], kept: &BTreeSet<u32>) -> Effects {
     let options = Options { without_logs: true, ..Options::default() };
     let story = Story::of(&plan, &options, &mut Silence);
     let causes = Causes::of(&story);
-    let hit = |turn: usize| match &story.turns[turn].act {
+    let hit = |index: usize| match &story.turns[index].act {
         Act::Fault(Fault::Partition(groups)) => Some(groups[0][0].0),
         Act::Fault(Fault::Pause(node)) | Act::Ended(node, _) | Act::Crashed(node) => Some(node.0),
         _ => None,
     };
     let mut effects = Effects::new();
-    for (at, turn) in story.turns.iter().enumerate() {
-        let Act::Notice(node, notice) = turn.act else { continue };
+    for (at, event) in story.turns.iter().enumerate() {
+        let Act::Notice(node, notice) = event.act else { continue };
         let effect = match notice {
             Notice::Fail { about, .. } => Effect::MarkedFail(node, story.node(about).unwrap()),
             Notice::Promoted { over, .. } => Effect::Promotion(node, story.node(over).unwrap()),

@@ -55,8 +55,8 @@ impl Results {
     }
 
     fn add(&mut self, seed: u64, cause: ViolationCause, lost_keys: u64, downtime: u64) {
-        let way = format!("violation {seed} {}", "with a long description ".repeat(9)).into();
-        let signature = Signature { invariant: Invariant::Durability, way };
+        let message = format!("violation {seed} {}", "with a long description ".repeat(9)).into();
+        let signature = Signature { invariant: Invariant::Durability, way: message };
         let harm = Harm { lost_keys, downtime: Span::secs(downtime), ..Harm::default() };
         self.add_unshrunk(signature.clone(), seed, harm);
         let (file, versions) = (self.file.clone(), Vec::new());

@@ -57,9 +57,9 @@ impl Remedy {
         histories: Vec<&'static str>,
     ) -> Option<Remedy> {
         let first_branches = steps.iter().filter_map(|step| step.first());
-        let way = first_branches.clone().next()?.way;
+        let kind = first_branches.clone().next()?.way;
         let commands = first_branches.flat_map(|branch| branch.commands.clone()).collect();
-        Some(Remedy { way, commands, steps, histories })
+        Some(Remedy { way: kind, commands, steps, histories })
     }
 }
 
@@ -83,9 +83,9 @@ pub struct AdviceBranch {
 }
 
 impl AdviceBranch {
-    pub(super) fn new(way: RemedyKind, commands: Vec<String>) -> AdviceBranch {
+    pub(super) fn new(kind: RemedyKind, commands: Vec<String>) -> AdviceBranch {
         AdviceBranch {
-            way,
+            way: kind,
             case: None,
             condition: None,
             master: None,

@@ -133,9 +133,9 @@ impl Diagnosis {
     }
 
     /// Returns the branch that performs `actions`, or a request for the IDs that they need.
-    pub(super) fn branch_of(&self, way: RemedyKind, actions: &[Action]) -> AdviceBranch {
+    pub(super) fn branch_of(&self, kind: RemedyKind, actions: &[Action]) -> AdviceBranch {
         let shell = self.shell();
-        let mut branch = AdviceBranch::new(way, Vec::new());
+        let mut branch = AdviceBranch::new(kind, Vec::new());
         for action in actions {
             match action.commands(&shell) {
                 Ok(commands) => branch.commands.extend(commands),
@@ -151,7 +151,7 @@ impl Diagnosis {
     /// Requests CLUSTER NODES from a node other than `queried`, preferably not one of `suspects`.
     pub(super) fn ask_for_nodes(
         &self,
-        way: RemedyKind,
+        kind: RemedyKind,
         queried: Option<NodeId>,
         suspects: &[NodeId],
     ) -> AdviceBranch {
@@ -166,7 +166,7 @@ impl Diagnosis {
         shell.alias(member, NodeAccess { host: "MEMBER".to_owned(), port, pod: None });
 
         let address = other.map_or(member, |node| node.address);
-        AdviceBranch::new(way, vec![shell.command(address, &argv!["cluster", "nodes"])])
+        AdviceBranch::new(kind, vec![shell.command(address, &argv!["cluster", "nodes"])])
     }
 
     /// Attaches the advice for each broken shard to the problem that describes it best.

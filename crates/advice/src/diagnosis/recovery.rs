@@ -286,14 +286,14 @@ impl Diagnosis {
         &self,
         shard: &BrokenShard,
         repair: ShardRepair,
-        way: RemedyKind,
+        kind: RemedyKind,
         actions: &[Action],
     ) -> AdviceBranch {
         // CLUSTER SHARDS omits the slots of a shard that is down, so they may have been guessed.
         if repair == ShardRepair::Reassign && !self.views.is_empty() && self.may_hide_owners() {
             return self.ask_for_nodes(RemedyKind::Identify, None, &[]);
         }
-        let mut branch = self.branch_of(way, actions);
+        let mut branch = self.branch_of(kind, actions);
         if branch.way == RemedyKind::Identify {
             return branch;
         }

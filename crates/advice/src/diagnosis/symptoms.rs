@@ -9,6 +9,13 @@ use sim_scenario::listing::{
 };
 use sim_store::slot::SLOTS;
 
+/// What the input shows about the majority of the masters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Majority {
+    Lost,
+    NotShownLost,
+}
+
 /// A sign of trouble with known causes. Causes are ordered before their effects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
@@ -115,8 +122,7 @@ pub(super) fn of_signal(signal: &Signal, signals: &[Signal]) -> Option<Symptom> 
         SignalKind::WorkerNotReady => Symptom::WorkerNotReady,
         SignalKind::DamagedEntry { flags, has_slots } => {
             // A single entry cannot show that the majority is lost.
-            let is_minority = false;
-            of_flags(*flags, *has_slots, is_minority)?
+            of_flags(*flags, *has_slots, Majority::NotShownLost)?
         }
         SignalKind::ConnectionFailed(host, port) => {
             let redirect = SignalKind::Redirected(host.clone(), *port);
@@ -140,11 +146,11 @@ fn of_listing(listing: &NodeListing) -> Vec<(Symptom, String)> {
         peers.iter().any(|peer| matches!(peer.host, Some(ListedHost::Ip(ip)) if !ip.is_loopback()));
     let covers_all_slots = assigned_slots(listing).len() == SLOTS;
     let is_minority = covers_all_slots && failing_owners(listing) * 2 >= owners(listing);
+    let majority = if is_minority { Majority::Lost } else { Majority::NotShownLost };
 
     let mut found = Vec::new();
     for entry in &listing.entries {
-        let mut symptoms =
-            Vec::from_iter(of_flags(entry.flags, !entry.slots.is_empty(), is_minority));
+        let mut symptoms = Vec::from_iter(of_flags(entry.flags, !entry.slots.is_empty(), majority));
         if !entry.open.is_empty() && listing.has_epochs() {
             symptoms.push(Symptom::OpenSlots);
         }
@@ -169,7 +175,7 @@ fn of_listing(listing: &NodeListing) -> Vec<(Symptom, String)> {
     found
 }
 
-fn of_flags(flags: ListedFlags, has_slots: bool, is_minority: bool) -> Option<Symptom> {
+fn of_flags(flags: ListedFlags, has_slots: bool, majority: Majority) -> Option<Symptom> {
     if flags.handshake {
         return Some(Symptom::Handshake);
     }
@@ -179,7 +185,7 @@ fn of_flags(flags: ListedFlags, has_slots: bool, is_minority: bool) -> Option<Sy
 
     match flags.health {
         ListedHealth::Healthy => None,
-        _ if has_slots && is_minority => Some(Symptom::Minority),
+        _ if has_slots && majority == Majority::Lost => Some(Symptom::Minority),
         ListedHealth::Suspected => Some(Symptom::Suspected),
         ListedHealth::Failed if has_slots => Some(Symptom::FailedMaster),
         ListedHealth::Failed => Some(Symptom::FailedNode),

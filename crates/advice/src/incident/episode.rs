@@ -126,6 +126,14 @@ impl<'l> Episode<'l> {
         log.is_master_at(self.onset())
     }
 
+    pub(super) fn has_known_role(&self, logs: &[NodeLog]) -> bool {
+        self.is_master(logs).is_some()
+    }
+
+    pub(super) fn is_known_master(&self, logs: &[NodeLog]) -> bool {
+        self.is_master(logs) == Some(true)
+    }
+
     pub(super) fn may_be_master(&self, logs: &[NodeLog]) -> bool {
         self.is_master(logs) != Some(false)
     }

@@ -303,7 +303,7 @@ impl<'l> OutcomeFinder<'_, 'l> {
         others.any(|other| {
             let is_concurrent = (other.onset() - self.episode.onset()).abs() < DETECTION_MAX;
             let is_replaced = other.promotion.is_some_and(|sign| sign.entry.at <= at + 1_000);
-            is_concurrent && !is_replaced && other.is_master(self.logs) == Some(true)
+            is_concurrent && !is_replaced && other.is_known_master(self.logs)
         })
     }
 
@@ -319,7 +319,7 @@ impl<'l> OutcomeFinder<'_, 'l> {
     /// Explains why no replica started an election, although the master was flagged as FAIL.
     fn no_election(&self) -> Option<Explained<'l>> {
         let episode = self.episode;
-        if !episode.election.is_empty() || episode.is_master(self.logs).is_none() {
+        if !episode.election.is_empty() || !episode.has_known_role(self.logs) {
             return None;
         }
 

@@ -111,13 +111,26 @@ impl Renumbering {
 
     /// Renumbers the shards and nodes of a run, so that it becomes a run of `plan`.
     fn apply(&self, run: &Run, plan: &Plan) -> Run {
-        let mut renumbered = run.clone();
-        renumbered.down = self.sorted_nodes(&run.down);
-        for (_, absent) in &mut renumbered.absences {
-            *absent = self.sorted_nodes(absent);
-        }
+        // Every field is listed, so that a new one cannot be overlooked. The pod events are copied
+        // as they are, with the node numbers of the simulated run.
+        let Run {
+            shards,
+            down,
+            nodes,
+            absences,
+            pods: _,
+            lost_writes: _,
+            started_healthy: _,
+            cuts_clients: _,
+            failure: _,
+        } = run;
 
-        for (outcome, &index) in run.shards.iter().zip(&self.shards) {
+        let mut renumbered = run.clone();
+        renumbered.down = self.sorted_nodes(down);
+        renumbered.absences =
+            absences.iter().map(|(since, absent)| (*since, self.sorted_nodes(absent))).collect();
+
+        for (outcome, &index) in shards.iter().zip(&self.shards) {
             let shard = &mut renumbered.shards[index];
             shard.clone_from(outcome);
             shard.promoted = shard.promoted.map(|node| self.node(node));
@@ -127,7 +140,7 @@ impl Renumbering {
         }
 
         // A node has the ID and the address of its new number, unless the fault changed them.
-        for (state, &node) in run.nodes.iter().zip(&self.nodes) {
+        for (state, &node) in nodes.iter().zip(&self.nodes) {
             let planned = &plan.nodes[node.index()];
             let id = if state.is_stranger { state.id } else { planned.id };
             let has_moved = plan.roster.at(state.address).is_none();

@@ -22,7 +22,7 @@ impl ShardLog {
         for (node, view) in state.view.nodes() {
             let master = match view.role() {
                 NodeRole::Replica(master) => master,
-                _ => view.name(),
+                _ => view.id(),
             };
             let Some(master) = master else { continue };
             let slots = state.ownership.slots_of(master);

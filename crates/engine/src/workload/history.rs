@@ -24,7 +24,7 @@ use crate::workload::event::Cause;
 use crate::workload::history::copies::ReplicaCopy;
 use crate::workload::history::handovers::Handovers;
 use crate::workload::history::key_history::{AckedWrite, Element, KeyHistory, Origin, Tip};
-use crate::workload::history::lineage::{DatasetLineages, LineageNo};
+use crate::workload::history::lineage::{DatasetLineages, LineageNo, LineageRole};
 use crate::workload::history::owners::{
     bus_of, claimed_by_newer_masters, find_by_id, importers, imports, own_slots, owner, owners,
 };
@@ -313,7 +313,7 @@ impl WriteHistory {
         let key_history = &self.keys[key.0 as usize];
         // Search the datasets that the node has held since the command was sent, newest first.
         for period in self.lineages.periods_since(writer, written.sent).iter().rev() {
-            if period.is_replica {
+            if period.role == LineageRole::Replica {
                 continue;
             }
             if period.since <= written.sent {
@@ -424,8 +424,8 @@ impl WriteHistory {
         if let Some(lineage) = self.lineages.lookup(server) {
             // The lineage is already known, so this must be a replica that is resuming replication
             // or applying a flush from its master.
-            let is_replica = !bus.is_master();
-            self.lineages.enter(node, at, lineage, is_replica);
+            let role = if bus.is_master() { LineageRole::Master } else { LineageRole::Replica };
+            self.lineages.enter(node, at, lineage, role);
             return;
         }
 
@@ -467,8 +467,7 @@ impl WriteHistory {
         };
         let lineage = self.lineages.begin(parent, at, incident, inherited);
         self.lineages.register(server, lineage);
-        let is_replica = false;
-        self.lineages.enter(node, at, lineage, is_replica);
+        self.lineages.enter(node, at, lineage, LineageRole::Master);
 
         for (first, last) in slots.runs() {
             self.last_owners.assign(first, last, Some(node));
@@ -572,8 +571,7 @@ impl WriteHistory {
             Some(lineage) => lineage,
             None => self.lineages.current_or_new(node),
         };
-        let is_replica = true;
-        self.lineages.enter(node, at, lineage, is_replica);
+        self.lineages.enter(node, at, lineage, LineageRole::Replica);
     }
 }
 

@@ -26,8 +26,7 @@ impl<P: Program> World<P> {
             replies: Vec::new(),
         };
         self.make_busy(node, Busy::Calling(call));
-        let is_stalled = true;
-        self.report_stall(node, is_stalled);
+        self.report_stall_start(node);
 
         // The requests wait in the send buffer until the handshake completes.
         self.dial_from(node, link, Kind::Call, to);
@@ -114,7 +113,7 @@ impl<P: Program> World<P> {
 
         let input = ProcessInput::CallDone(CallResult { replies, error });
         running.inbox.push_front(Pending { id: self.current, cause: self.cause, input });
-        self.report_stall(node, false);
+        self.report_stall_end(node);
         self.wake(node);
     }
 }

@@ -227,7 +227,7 @@ impl<P: Program> World<P> {
         }
         self.make_busy(node, busy);
         if span >= LONG_STALL {
-            self.report_stall(node, true);
+            self.report_stall_start(node);
         }
         self.set_timer(node, span, ProcessTimer::Awake);
         EffectFlow::Defer
@@ -327,16 +327,24 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Reports the start or the end of a stall to observers.
+    /// Reports the start of a stall to observers.
     #[inline]
-    pub(super) fn report_stall(&mut self, node: NodeNo, is_stalled: bool) {
+    pub(super) fn report_stall_start(&mut self, node: NodeNo) {
         let Some(running) = &mut self.machines[node.index()].running else { return };
-        if running.is_stalled == is_stalled {
-            return;
+        if !running.is_stalled {
+            running.is_stalled = true;
+            self.record(RecordPayload::Service(node, ServiceUpdate::Blocked));
         }
-        running.is_stalled = is_stalled;
-        let update = if is_stalled { ServiceUpdate::Blocked } else { ServiceUpdate::Unblocked };
-        self.record(RecordPayload::Service(node, update));
+    }
+
+    /// Reports the end of a stall to observers.
+    #[inline]
+    pub(super) fn report_stall_end(&mut self, node: NodeNo) {
+        let Some(running) = &mut self.machines[node.index()].running else { return };
+        if running.is_stalled {
+            running.is_stalled = false;
+            self.record(RecordPayload::Service(node, ServiceUpdate::Unblocked));
+        }
     }
 
     fn listen(&mut self, node: NodeNo) {

@@ -411,7 +411,7 @@ impl<P: Program> World<P> {
         );
 
         running.busy = Busy::No;
-        self.report_stall(node, false);
+        self.report_stall_end(node);
         self.wake(node);
     }
 

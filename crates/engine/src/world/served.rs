@@ -45,7 +45,7 @@ fn slots_of_acting_masters(
 
         // A master serves the slots that it owns in its own view.
         for run in node_view.slots().runs() {
-            if Some(run.owner) == node_view.name() {
+            if Some(run.owner) == node_view.id() {
                 served.insert_run(run.first, run.last);
             }
         }

@@ -29,7 +29,7 @@
 //! world.run_until(Time::ZERO + Span::secs(60))?;
 //!
 //! let view = view.borrow();
-//! let dead = view.node(NodeNo(0)).name().expect("the node has started");
+//! let dead = view.node(NodeNo(0)).id().expect("the node has started");
 //! assert!(view.node(NodeNo(1)).holds_failed(dead));
 //! assert_eq!(view.node(NodeNo(3)).role(), NodeRole::Master, "the replica should be promoted");
 //! # Ok::<(), Box<dyn std::error::Error>>(())
@@ -56,7 +56,7 @@ use sim_store::time::Millis;
 pub struct View {
     nodes: Vec<NodeView>,
     /// The last node to use each node ID, indexed by `NodeIx`.
-    names: Vec<Option<NodeNo>>,
+    nodes_by_id: Vec<Option<NodeNo>>,
 }
 
 /// One node's view of the cluster. Peers are identified by node ID.
@@ -67,7 +67,7 @@ pub struct NodeView {
     /// True if the node has reported that it holds or refuses writes.
     pub(super) turns_clients_away: bool,
     pub(super) is_stalled: bool,
-    name: Option<NodeIx>,
+    id: Option<NodeIx>,
     state_ok: bool,
     suspected: BTreeSet<NodeIx>,
     failed: BTreeSet<NodeIx>,
@@ -111,7 +111,7 @@ impl View {
             RecordPayload::Started { node, mode, .. } => {
                 // Only the node ID carries over from the previous process.
                 let view = self.node_mut(node);
-                *view = NodeView { is_running: mode == Mode::Cluster, ..NodeView::new(view.name) };
+                *view = NodeView { is_running: mode == Mode::Cluster, ..NodeView::new(view.id) };
             }
             RecordPayload::Crashed { node } | RecordPayload::Fault(&Fault::Pause(node)) => {
                 self.node_mut(node).unresponsive = true;
@@ -125,8 +125,8 @@ impl View {
                 self.node_mut(node).is_stalled = matches!(update, ServiceUpdate::Blocked);
             }
             RecordPayload::Notice { node, notice } => {
-                if let Notice::Myself(name) = notice {
-                    self.register_name(name, node);
+                if let Notice::Myself(id) = notice {
+                    self.register_id(id, node);
                 }
                 self.node_mut(node).apply_notice(notice);
             }
@@ -134,12 +134,12 @@ impl View {
         }
     }
 
-    fn register_name(&mut self, name: NodeIx, node: NodeNo) {
-        let index = name.0 as usize;
-        if index >= self.names.len() {
-            self.names.resize(index + 1, None);
+    fn register_id(&mut self, id: NodeIx, node: NodeNo) {
+        let index = id.0 as usize;
+        if index >= self.nodes_by_id.len() {
+            self.nodes_by_id.resize(index + 1, None);
         }
-        self.names[index] = Some(node);
+        self.nodes_by_id[index] = Some(node);
     }
 
     fn node_mut(&mut self, node: NodeNo) -> &mut NodeView {
@@ -177,23 +177,23 @@ impl View {
     /// Returns true if any node flags this node as PFAIL.
     #[must_use]
     pub fn is_suspected(&self, node: NodeNo) -> bool {
-        let name = self.node(node).name;
-        name.is_some_and(|name| self.nodes.iter().any(|other| other.suspects(name)))
+        let id = self.node(node).id;
+        id.is_some_and(|id| self.nodes.iter().any(|other| other.suspects(id)))
     }
 
     /// Returns true if any node marks this node as FAIL.
     #[must_use]
     pub fn has_failed(&self, node: NodeNo) -> bool {
-        let name = self.node(node).name;
-        name.is_some_and(|name| self.nodes.iter().any(|other| other.marks_failed(name)))
+        let id = self.node(node).id;
+        id.is_some_and(|id| self.nodes.iter().any(|other| other.marks_failed(id)))
     }
 
     /// Returns the node that currently has the given node ID.
     #[doc(hidden)]
     #[must_use]
-    pub fn named(&self, name: NodeIx) -> Option<NodeNo> {
-        let node = self.names.get(name.0 as usize).copied().flatten();
-        node.filter(|&node| self.node(node).name == Some(name))
+    pub fn named(&self, id: NodeIx) -> Option<NodeNo> {
+        let node = self.nodes_by_id.get(id.0 as usize).copied().flatten();
+        node.filter(|&node| self.node(node).id == Some(id))
     }
 
     /// Returns true if a node knows every responsive node and has no handshake in progress.
@@ -205,8 +205,8 @@ impl View {
         }
 
         let mut responsive = self.nodes.iter().filter(|other| other.is_responsive());
-        responsive.all(|other| match other.name {
-            Some(name) => view.name == Some(name) || view.knows(name),
+        responsive.all(|other| match other.id {
+            Some(id) => view.id == Some(id) || view.knows(id),
             None => false,
         })
     }
@@ -223,13 +223,13 @@ impl Observer for View {
 }
 
 impl NodeView {
-    const fn new(name: Option<NodeIx>) -> NodeView {
+    const fn new(id: Option<NodeIx>) -> NodeView {
         NodeView {
             is_running: false,
             unresponsive: false,
             turns_clients_away: false,
             is_stalled: false,
-            name,
+            id,
             state_ok: false,
             suspected: BTreeSet::new(),
             failed: BTreeSet::new(),
@@ -269,15 +269,15 @@ impl NodeView {
             }
 
             // Membership.
-            Notice::Myself(name) => {
+            Notice::Myself(id) => {
                 // The node may have started before this view began receiving records.
                 self.is_running = true;
-                if let Some(old_name) = self.name
-                    && old_name != name
+                if let Some(old_id) = self.id
+                    && old_id != id
                 {
-                    self.forget(old_name);
+                    self.forget(old_id);
                 }
-                self.name = Some(name);
+                self.id = Some(id);
             }
             Notice::Stranger(about) => {
                 self.handshakes.insert(about);
@@ -356,8 +356,8 @@ impl NodeView {
 
     /// Returns the node's own ID, once it has one. The ID is retained while the node is down.
     #[must_use]
-    pub fn name(&self) -> Option<NodeIx> {
-        self.name
+    pub fn id(&self) -> Option<NodeIx> {
+        self.id
     }
 
     /// Returns true if the node's cluster state is OK.
@@ -403,7 +403,7 @@ impl NodeView {
 
     #[must_use]
     pub fn role(&self) -> NodeRole {
-        self.name.map_or(NodeRole::Unknown, |name| self.role_of(name))
+        self.id.map_or(NodeRole::Unknown, |id| self.role_of(id))
     }
 
     /// Returns true if this node's slot map assigns any slot to the given node.
@@ -433,7 +433,7 @@ impl NodeView {
 
     #[must_use]
     pub fn config_epoch(&self) -> Epoch {
-        self.name.map_or(Epoch(0), |name| self.config_epoch_of(name))
+        self.id.map_or(Epoch(0), |id| self.config_epoch_of(id))
     }
 
     /// Returns the node's current epoch.

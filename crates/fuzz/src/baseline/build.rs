@@ -1,7 +1,7 @@
 //! Runs a scenario on one side of a comparison.
 
 use crate::baseline::symptom::Symptom;
-use crate::on_server::{FuzzedServer, IncompleteRun};
+use crate::on_server::{CaseEnd, FuzzedServer, IncompleteRun};
 use crate::trial;
 use crate::trial::signature::Signature;
 use sim_engine::invariants::{Invariant, Report};
@@ -164,9 +164,8 @@ impl Build {
     }
 
     fn search(&self, plan: &Plan) -> Result<RunOutcome, IncompleteRun> {
-        let ends_at_rest = true;
         let result = match self.server() {
-            Some(server) => server.judge_case(plan, ends_at_rest)?,
+            Some(server) => server.judge_case(plan, CaseEnd::AtRest)?,
             None => trial::judge_with_promises(plan),
         };
         if result.is_cut_short() {

@@ -30,6 +30,15 @@ const FINDINGS: &str = "findings";
 /// The results of an earlier checker, which form a campaign directory of their own.
 const EARLIER: &str = "earlier-checker";
 
+/// Which subdirectories of findings to write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum FindingsUpdate {
+    /// Leaves the existing subdirectories alone.
+    AddNew,
+    /// Also rewrites the existing subdirectories, and removes stale ones.
+    ReplaceAll,
+}
+
 /// A campaign directory, as given by `--out`.
 #[derive(Debug)]
 pub struct CampaignDir(PathBuf);
@@ -128,24 +137,23 @@ impl CampaignDir {
         self.write(STATE, &text)
     }
 
-    /// Writes a subdirectory for each new finding. If `is_final` is true, also rewrites the
-    /// existing subdirectories and removes stale ones.
+    /// Writes a subdirectory for each finding.
     pub(super) fn write_findings(
         &self,
         campaign: &Campaign,
         state: &CampaignState,
         findings: &[Finding],
         replays: &ReplayCache,
-        is_final: bool,
+        update: FindingsUpdate,
     ) -> CampaignResult<()> {
         let names: Vec<String> =
             findings.iter().map(|finding| self.finding_name(finding, findings)).collect();
-        if is_final {
+        if update == FindingsUpdate::ReplaceAll {
             self.remove_findings_except(&names);
         }
 
         for (finding, name) in findings.iter().zip(&names) {
-            if !is_final && self.findings().join(name).exists() {
+            if update == FindingsUpdate::AddNew && self.findings().join(name).exists() {
                 continue;
             }
 

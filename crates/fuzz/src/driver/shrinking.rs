@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::campaign::{Finding, ShrinkProgress};
+use crate::driver::directory::FindingsUpdate;
 use crate::driver::earlier;
 use crate::driver::error::CampaignResult;
 use crate::driver::observer::{CampaignActivity, CampaignObserver};
@@ -44,8 +45,7 @@ impl CampaignRun {
         {
             findings.push(counterexample.clone());
         }
-        let is_final = true;
-        self.write_findings(&findings, is_final)?;
+        self.write_findings(&findings, FindingsUpdate::ReplaceAll)?;
         Ok(CampaignOutcome { findings, unfinished })
     }
 
@@ -71,8 +71,7 @@ impl CampaignRun {
 
             self.save()?;
             // Write new findings immediately. They are rewritten at the end with the final counts.
-            let is_final = false;
-            self.write_findings(&findings, is_final)?;
+            self.write_findings(&findings, FindingsUpdate::AddNew)?;
 
             let is_complete = gate.has_admitted_all();
             if is_complete || phase.token.is_cancelled() {
@@ -115,9 +114,9 @@ impl CampaignRun {
         })
     }
 
-    fn write_findings(&self, findings: &[Finding], is_end: bool) -> CampaignResult<()> {
+    fn write_findings(&self, findings: &[Finding], update: FindingsUpdate) -> CampaignResult<()> {
         let Some(dir) = &self.dir else { return Ok(()) };
-        dir.write_findings(&self.campaign, &self.state, findings, &self.replays, is_end)
+        dir.write_findings(&self.campaign, &self.state, findings, &self.replays, update)
     }
 }
 

@@ -8,7 +8,7 @@ use crate::campaign::dedup::{self, FailureSource, Postponed};
 use crate::campaign::tally::Tally;
 use crate::campaign::{Campaign, Finding, ShrinkCache, ShrinkProgress};
 use crate::causes::{ViolationCause, ViolationOrigin};
-use crate::on_server::{FuzzedServer, ServerEvidence};
+use crate::on_server::{CaseEnd, FuzzedServer, ServerEvidence};
 use crate::shrink::{self, Effort, ShrinkScope, Shrunk, focused_on, shrink_while};
 use crate::trial::harm;
 use crate::trial::signature::Signature;
@@ -210,20 +210,20 @@ impl ServerOracle<'_> {
 
     /// Runs `file` only until the cluster has settled.
     fn violates(&self, file: &ScenarioFile) -> bool {
-        self.failing_run(file, true).is_some()
+        self.failing_run(file, CaseEnd::AtRest).is_some()
     }
 
     /// Runs `file` to its end, and returns the result if it has the violation.
     fn confirm(&self, file: &ScenarioFile) -> Option<TrialResult> {
-        self.failing_run(file, false)
+        self.failing_run(file, CaseEnd::AfterScript)
     }
 
-    fn failing_run(&self, file: &ScenarioFile, ends_at_rest: bool) -> Option<TrialResult> {
+    fn failing_run(&self, file: &ScenarioFile, end: CaseEnd) -> Option<TrialResult> {
         if self.server.must_stop() {
             return None;
         }
         let plan = trial::load(file).ok()?;
-        let result = self.server.judge_case(&plan, ends_at_rest).ok()?;
+        let result = self.server.judge_case(&plan, end).ok()?;
         result.broken.contains(self.target).then_some(result)
     }
 }

@@ -27,6 +27,15 @@ use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::{self, RealFinished, RunError, Servers};
 use sim_store::rng::Seed;
 
+/// When the run of a test case ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CaseEnd {
+    /// As soon as the cluster has settled.
+    AtRest,
+    /// When the whole script has run.
+    AfterScript,
+}
+
 /// A server program on which test cases are run.
 #[derive(Debug, Clone)]
 pub struct FuzzedServer {
@@ -150,21 +159,21 @@ impl FuzzedServer {
         let plan = trial::load(&file)?;
 
         let mut tally = Tally::default();
-        match self.judge_case(&plan, true) {
+        match self.judge_case(&plan, CaseEnd::AtRest) {
             Ok(result) => tally.add(seed, Kinds::of(&file), &result),
             Err(error) => tally.add_incomplete(seed, error.to_string()),
         }
         Ok(tally)
     }
 
-    /// Runs a test case. With `ends_at_rest`, it ends as soon as the cluster has settled.
+    /// Runs a test case.
     ///
     /// # Errors
     /// Fails if a server hangs or does not start, or if the script does not finish.
-    pub fn judge_case(
+    pub(crate) fn judge_case(
         &self,
         plan: &Plan,
-        ends_at_rest: bool,
+        end: CaseEnd,
     ) -> Result<TrialResult, IncompleteRun> {
         if cancellation::is_cancelled() {
             return Err(IncompleteRun::Cancelled);
@@ -173,7 +182,7 @@ impl FuzzedServer {
         // Promises, which are the user's `expect` steps, must see the same state as in `sim run`,
         // so their runs never end early.
         let has_promises = plan.steps.iter().any(|planned| is_promise(&planned.step));
-        let ends_at_rest = ends_at_rest && !has_promises;
+        let ends_at_rest = end == CaseEnd::AtRest && !has_promises;
         let options = Options { judged: true, ends_at_rest, ..Options::default() };
 
         // The plan is rerun after each broken promise, so the last run gets furthest.
@@ -216,12 +225,11 @@ impl FuzzedServer {
         runs: usize,
     ) -> Result<Option<usize>, IncompleteRun> {
         let mut plan = plan.clone();
-        let ends_at_rest = true;
 
         let mut count = 0;
         let mut has_evidence = false;
         for _ in 0..runs {
-            let result = self.judge_case(&plan, ends_at_rest)?;
+            let result = self.judge_case(&plan, CaseEnd::AtRest)?;
             let is_reproduced = result.broken.iter().any(|signature| {
                 signature.invariant == target.invariant && signature.promise() == target.promise()
             });

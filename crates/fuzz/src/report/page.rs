@@ -134,8 +134,9 @@ mod tests {
     #[test]
     fn chart_steps_at_each_first_seed() {
         let mut tally = Tally { plans: 11, ..Tally::default() };
-        for (way, first) in [("one", 0), ("two", 5)] {
-            let signature = Signature { invariant: Invariant::OneVotePerEpoch, way: way.into() };
+        for (message, first) in [("one", 0), ("two", 5)] {
+            let signature =
+                Signature { invariant: Invariant::OneVotePerEpoch, way: message.into() };
             let hits = Hits { count: 1, first: Some(first), ..Hits::default() };
             tally.broken.insert(signature, hits);
         }

@@ -79,15 +79,15 @@ fn header(broken: &Signature, explanation: &ViolationExplanation) -> String {
 
 /// Renders the files for a finding whose signature occurred in `hits` out of `plans` test cases.
 #[must_use]
-pub fn explained(finding: &Finding, (hits, plans): (u64, u64)) -> Replay {
-    explained_with(finding, (hits, plans), &ReplayCache::default())
+pub fn explained(finding: &Finding, (hits, cases): (u64, u64)) -> Replay {
+    explained_with(finding, (hits, cases), &ReplayCache::default())
 }
 
 /// Like [`explained`], but reuses the runs in `replays`.
 #[must_use]
 pub fn explained_with(
     finding: &Finding,
-    (hits, plans): (u64, u64),
+    (hits, cases): (u64, u64),
     replays: &ReplayCache,
 ) -> Replay {
     let file = &finding.shrunk.file;
@@ -95,7 +95,7 @@ pub fn explained_with(
     let mut scenario = header(&finding.signature, &explanation);
     let seed = finding.seed.0;
     scenario.push_str(&format!(
-        "# This kind of violation, from any cause, occurred in {hits} of {plans} test cases.\n\
+        "# This kind of violation, from any cause, occurred in {hits} of {cases} test cases.\n\
          # Shrunk from seed {seed} (first.toml).\n"
     ));
     scenario.push_str(&diagnosis(finding, replays));

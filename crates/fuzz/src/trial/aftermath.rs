@@ -34,7 +34,7 @@ impl Aftermath {
         let view = view.take();
         // A node has a name only once it has run.
         let dead = plan.roster.members().filter(|&node| {
-            world.status(node) == ProcessStatus::Down && view.node(node).name().is_some()
+            world.status(node) == ProcessStatus::Down && view.node(node).id().is_some()
         });
 
         let report = finished.report.unwrap_or_default();

@@ -83,8 +83,8 @@ impl Signature {
             return Some(Signature::of_promise(kind));
         }
         let message = legacy::message(legacy::id(kind).unwrap_or(kind));
-        let way = message.map_or_else(|| kind.to_owned().into(), Cow::Borrowed);
-        Some(Signature { invariant: Invariant::named(invariant)?, way })
+        let message = message.map_or_else(|| kind.to_owned().into(), Cow::Borrowed);
+        Some(Signature { invariant: Invariant::named(invariant)?, way: message })
     }
 
     /// Returns the violation in `report` that has this signature.

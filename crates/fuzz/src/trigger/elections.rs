@@ -107,7 +107,7 @@ impl ElectionHistory {
     /// triggers of known weaknesses that the decision shows.
     pub(super) fn notice(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: &Notice) {
         let state = &mut self.nodes[node.index()];
-        let myself = cluster.view.node(node).name();
+        let myself = cluster.view.node(node).id();
         match *notice {
             // The node as a candidate.
             Notice::Candidate { .. } => self.on_election_scheduled(cluster, node),
@@ -331,8 +331,7 @@ impl ElectionHistory {
         self.nodes[replica.index()].unreached_voters.remove(&voter);
 
         let replica_view = cluster.view.node(replica);
-        let role_seen_by_voter =
-            replica_view.name().map(|name| cluster.view.node(voter).role_of(name));
+        let role_seen_by_voter = replica_view.id().map(|id| cluster.view.node(voter).role_of(id));
         if role_seen_by_voter != Some(replica_view.role()) {
             cluster.fire(Trigger::DeniedForStaleRole, replica);
         }
@@ -537,8 +536,8 @@ impl Candidacy {
 fn has_stale_epoch_of(cluster: &ClusterState, peer: NodeNo, master: NodeNo) -> bool {
     let peer_view = cluster.view.node(peer);
     let master_view = cluster.view.node(master);
-    let Some(name) = master_view.name() else { return false };
-    peer_view.knows(name) && peer_view.config_epoch_of(name) < master_view.config_epoch()
+    let Some(id) = master_view.id() else { return false };
+    peer_view.knows(id) && peer_view.config_epoch_of(id) < master_view.config_epoch()
 }
 
 /// Returns true if the master that `winner` has replaced can go on replicating to another node.

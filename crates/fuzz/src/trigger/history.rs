@@ -193,7 +193,7 @@ impl ClusterState {
     /// Returns true if `node` owns slots in its own view.
     pub(super) fn claims_slots(&self, node: NodeNo) -> bool {
         let view = self.view.node(node);
-        view.name().is_some_and(|name| view.owns_slots(name))
+        view.id().is_some_and(|id| view.owns_slots(id))
     }
 
     /// Returns the masters with slots that have not been replaced, including those that are down.
@@ -297,7 +297,7 @@ impl ClusterState {
                 }
             }
             Notice::Role { of, role: NodeRole::Replica(master) }
-                if self.view.node(node).name() == Some(of) =>
+                if self.view.node(node).id() == Some(of) =>
             {
                 self.follow(node, master.and_then(|master| self.view.named(master)));
             }

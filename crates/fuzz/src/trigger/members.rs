@@ -110,7 +110,7 @@ impl MemberHistory {
         }
 
         match *notice {
-            Notice::Myself(name) if view.name().is_some_and(|old| old != name) => {
+            Notice::Myself(id) if view.id().is_some_and(|old| old != id) => {
                 state.before_restart = None;
                 state.forgotten.clear();
                 cluster.fire_everywhere(Trigger::IdChanges);
@@ -126,7 +126,7 @@ impl MemberHistory {
                 self.was_disrupted = true;
             }
             Notice::Obeyed(AdminCommand::Reset) => state.has_been_ok = false,
-            Notice::Slots { to: Some(owner), .. } if view.name() == Some(owner) => {
+            Notice::Slots { to: Some(owner), .. } if view.id() == Some(owner) => {
                 let has_restarted_alone =
                     cluster.node(node).is_restarted && view.known().len() == 0;
                 if has_restarted_alone {
@@ -215,7 +215,7 @@ impl MemberHistory {
     fn on_promotion(&mut self, cluster: &mut ClusterState, node: NodeNo) {
         self.nodes[node.index()].was_promoted = true;
 
-        if cluster.view.node(node).name().is_some_and(|name| self.forget_targets.contains(&name)) {
+        if cluster.view.node(node).id().is_some_and(|id| self.forget_targets.contains(&id)) {
             cluster.fire_everywhere(Trigger::OwnerForgotten);
         }
         if self.has_outdated_quorum(cluster, node) {
@@ -248,13 +248,13 @@ impl MemberHistory {
             if !cluster.is_up(node) {
                 continue;
             }
-            let Some(name) = cluster.view.node(node).name() else { continue };
+            let Some(id) = cluster.view.node(node).id() else { continue };
 
             self.check_final_failure_flags(cluster, node);
-            self.check_final_membership(cluster, node, name);
+            self.check_final_membership(cluster, node, id);
             self.check_final_role(cluster, node);
             if owners.contains(&node) {
-                self.check_final_owner(cluster, node, name, &owners);
+                self.check_final_owner(cluster, node, id, &owners);
             }
         }
     }
@@ -278,17 +278,18 @@ impl MemberHistory {
         }
     }
 
-    /// Records a trigger for each way in which `node`, whose ID is `name`, finally disagrees with
+    /// Records a trigger for each way in which `node`, whose ID is `id`, finally disagrees with
     /// its peers about the members of the cluster.
-    fn check_final_membership(&self, cluster: &mut ClusterState, node: NodeNo, name: NodeIx) {
+    fn check_final_membership(&self, cluster: &mut ClusterState, node: NodeNo, id: NodeIx) {
         let view = cluster.view.node(node);
         let is_one_sided = cluster.responsive().any(|peer| {
             let peer_view = cluster.view.node(peer);
-            let knows_peer = peer_view.name().is_some_and(|id| id != name && view.knows(id));
-            knows_peer && !peer_view.knows(name)
+            let knows_peer =
+                peer_view.id().is_some_and(|peer_id| peer_id != id && view.knows(peer_id));
+            knows_peer && !peer_view.knows(id)
         });
         let has_missed_forget = self.nodes[node.index()].forgotten.is_empty()
-            && self.forget_targets.iter().any(|&peer| peer != name && view.knows(peer));
+            && self.forget_targets.iter().any(|&peer| peer != id && view.knows(peer));
 
         if is_one_sided {
             cluster.fire_everywhere(Trigger::OneSidedMembership);
@@ -320,18 +321,18 @@ impl MemberHistory {
         }
     }
 
-    /// Records a trigger if the master `owner`, whose ID is `name`, ends up without a reachable
+    /// Records a trigger if the master `owner`, whose ID is `id`, ends up without a reachable
     /// replica, or has forgotten a dead master that still owns slots.
     fn check_final_owner(
         &self,
         cluster: &mut ClusterState,
         owner: NodeNo,
-        name: NodeIx,
+        id: NodeIx,
         owners: &[NodeNo],
     ) {
         let has_replica = cluster
             .responsive()
-            .any(|peer| cluster.master_of(peer) == Some(name) && !cluster.are_cut(peer, owner));
+            .any(|peer| cluster.master_of(peer) == Some(id) && !cluster.are_cut(peer, owner));
         if !has_replica {
             cluster.fire_everywhere(Trigger::OrphanedMaster);
         }
@@ -435,7 +436,7 @@ impl MemberHistory {
             return true;
         }
         let view = cluster.view.node(node);
-        view.reporters(failed).filter_map(|name| cluster.view.named(name)).any(is_slotless)
+        view.reporters(failed).filter_map(|id| cluster.view.named(id)).any(is_slotless)
     }
 
     /// Records the peers that the FAIL broadcast from `sender` does not reach at once.

@@ -27,7 +27,7 @@ pub(super) fn is_stranded(cluster: &ClusterState, node: NodeNo) -> bool {
     // A node that has lost nodes.conf claims slots, but under an ID that is not in the cluster.
     let mut owners = cluster.owners();
     owners.retain(|&owner| {
-        owner == node || cluster.view.node(owner).name().is_some_and(|name| view.knows(name))
+        owner == node || cluster.view.node(owner).id().is_some_and(|id| view.knows(id))
     });
     let is_cut_off = owners.iter().any(|&owner| cluster.are_cut(node, owner));
     if !owners.contains(&node) || !is_cut_off {
@@ -45,9 +45,9 @@ pub(super) fn is_stranded(cluster: &ClusterState, node: NodeNo) -> bool {
 
 /// Returns true if `observer` flags `subject` as PFAIL or FAIL.
 pub(super) fn flags_as_failing(cluster: &ClusterState, observer: NodeNo, subject: NodeNo) -> bool {
-    let Some(name) = cluster.view.node(subject).name() else { return false };
+    let Some(id) = cluster.view.node(subject).id() else { return false };
     let view = cluster.view.node(observer);
-    view.suspects(name) || view.marks_failed(name)
+    view.suspects(id) || view.marks_failed(id)
 }
 
 /// Returns true if `node` marks a master as FAIL that it cannot reach, although it is connected to
@@ -59,14 +59,14 @@ pub(super) fn keeps_stale_fail(cluster: &ClusterState, node: NodeNo) -> bool {
     }
 
     for owner in cluster.owners() {
-        let Some(name) = cluster.view.node(owner).name() else { continue };
-        if !view.marks_failed(name) || !cluster.are_cut(node, owner) {
+        let Some(id) = cluster.view.node(owner).id() else { continue };
+        if !view.marks_failed(id) || !cluster.are_cut(node, owner) {
             continue;
         }
 
         for peer in cluster.all() {
             let is_bridge = cluster.are_connected(node, peer) && cluster.are_connected(peer, owner);
-            if is_bridge && !cluster.view.node(peer).marks_failed(name) {
+            if is_bridge && !cluster.view.node(peer).marks_failed(id) {
                 return true;
             }
         }

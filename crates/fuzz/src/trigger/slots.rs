@@ -54,7 +54,7 @@ impl MigrationHistory {
     fn track_lost_slots(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: &Notice) {
         match *notice {
             Notice::Slots { first, last, from, to: to @ Some(_) } => {
-                let myself = cluster.view.node(node).name();
+                let myself = cluster.view.node(node).id();
                 if from == myself && !cluster.is_replica(node) {
                     self.lost.entry(node).or_default().insert_run(first, last);
                 } else if to == myself
@@ -65,7 +65,7 @@ impl MigrationHistory {
                 }
             }
             Notice::Role { of, role: NodeRole::Replica(_) }
-                if cluster.view.node(node).name() == Some(of) =>
+                if cluster.view.node(node).id() == Some(of) =>
             {
                 self.lost.remove(&node);
             }
@@ -88,7 +88,7 @@ impl MigrationHistory {
                 self.on_atomic_import(cluster, node, from, first)
             }
             Notice::Promoted { over, .. } => self.on_promotion(cluster, node, over),
-            Notice::ConfigEpoch { of, epoch } if cluster.view.node(node).name() == Some(of) => {
+            Notice::ConfigEpoch { of, epoch } if cluster.view.node(node).id() == Some(of) => {
                 self.bumped.insert(node);
                 // The new epoch may outrank a node to which this one has migrated slots.
                 for &route in self.routes.keys().filter(|route| route.source == node) {

@@ -50,7 +50,11 @@ impl Bus {
                 bus.update_state(ctx);
             }
             if todo.any(Todo::SAVE) {
-                bus.save_config(ctx, todo.any(Todo::FSYNC));
+                if todo.any(Todo::FSYNC) {
+                    bus.save_and_sync_config(ctx);
+                } else {
+                    bus.save_config(ctx);
+                }
             }
             if todo.any(Todo::TELL_ALL) {
                 bus.broadcast_pong(ctx, PongTo::All);
@@ -82,7 +86,7 @@ mod tests {
         lab.clear_records();
         lab.act(0, |node, ctx| {
             node.bus.todo.add(Todo::SAVE | Todo::FSYNC);
-            node.bus.save_config(ctx, false);
+            node.bus.save_config(ctx);
             assert_eq!(node.bus.todo, Todo::FSYNC);
         });
         assert_eq!(lab.saves, [(0, false)]);

@@ -232,7 +232,7 @@ mod tests {
     fn an_effect_may_not_overtake_a_decision() {
         Lab::formed(3, 0, 3_000).on_bus(0, |bus, ctx| {
             ctx.decide(Decision::BecomeMaster);
-            bus.save_config(ctx, false);
+            bus.save_config(ctx);
         });
     }
 }

@@ -85,7 +85,7 @@ impl Bus {
         }
         let other_id = self.id_of(ctx.ids, other);
         let epoch = self.take_next_epoch(ctx);
-        self.save_config(ctx, true);
+        self.save_and_sync_config(ctx);
         self.log(ctx, BusLine::EpochCollision { with: other_id, epoch });
         later::broadcast_new_epoch(self);
     }

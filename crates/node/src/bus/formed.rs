@@ -221,7 +221,7 @@ mod tests {
     #[test]
     fn formed_cluster_matches_loaded_config_12_3() {
         let mut formed = Lab::formed(3, 4, 15_000);
-        formed.act(1, |node, ctx| node.bus.save_config(ctx, false));
+        formed.act(1, |node, ctx| node.bus.save_config(ctx));
         let text = formed.saved[1].clone().unwrap();
         let disk = |_| Disk { nodes_conf: Some(text.clone()), ..Disk::default() };
         let mut loaded = Lab::start(1, disk, Config::default());

@@ -163,7 +163,7 @@ mod tests {
     fn names_are_read_again_from_nodes_conf() {
         for version in ["redis-7.0", "redis-8.2", "valkey-9.1"] {
             let mut lab = named(version);
-            lab.act(0, |node, ctx| node.bus.save_config(ctx, false));
+            lab.act(0, |node, ctx| node.bus.save_config(ctx));
             let names = AnnouncedNames::in_nodes_conf(lab.saved[0].as_ref().unwrap());
             let names: Vec<&str> = names.iter().map(|(_, names)| names.host.as_str()).collect();
             assert_eq!(names, ["b.example"], "{version}");

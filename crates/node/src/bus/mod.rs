@@ -87,7 +87,7 @@ mod todo;
 mod variation;
 #[cfg(test)]
 mod version_tests;
-mod view_notices;
+pub(crate) mod view_notices;
 mod vote;
 
 #[cfg(test)]

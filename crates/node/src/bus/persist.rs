@@ -46,7 +46,7 @@ impl Bus {
         if FIRST_CONFIG_HAS_PORTS.is_in(ctx.config.version.release()) {
             self.take_configured_ports(ctx);
         }
-        self.save_config(ctx, true);
+        self.save_and_sync_config(ctx);
     }
 
     /// Logs that nodes.conf was loaded.
@@ -155,11 +155,18 @@ impl Bus {
         }
     }
 
-    /// Saves `nodes.conf` immediately (§12.2).
-    pub(crate) fn save_config(&mut self, ctx: &mut Ctx<'_>, fsync: bool) {
-        self.todo.clear(if fsync { Todo::SAVE | Todo::FSYNC } else { Todo::SAVE });
+    /// Saves `nodes.conf` immediately, without an fsync (§12.2).
+    pub(crate) fn save_config(&mut self, ctx: &mut Ctx<'_>) {
+        self.todo.clear(Todo::SAVE);
         let text = self.config_text(ctx.ids);
-        ctx.out.effects.push(Effect::SaveConfig { text, fsync });
+        ctx.out.effects.push(Effect::SaveConfig { text, fsync: false });
+    }
+
+    /// Saves `nodes.conf` immediately, with an fsync (§12.2).
+    pub(crate) fn save_and_sync_config(&mut self, ctx: &mut Ctx<'_>) {
+        self.todo.clear(Todo::SAVE | Todo::FSYNC);
+        let text = self.config_text(ctx.ids);
+        ctx.out.effects.push(Effect::SaveConfig { text, fsync: true });
     }
 
     /// Overrides this node's ports from `nodes.conf` with the configured ports. The IP is left
@@ -208,8 +215,7 @@ impl Bus {
         }
 
         if changed {
-            let fsync = true;
-            self.save_config(ctx, fsync);
+            self.save_and_sync_config(ctx);
         }
         slots_to_clear
     }
@@ -249,7 +255,7 @@ mod tests {
             node.bus.table.set_flags(failing, Flags::FAIL);
             node.bus.slots.migrating.insert(slot(3), failing);
             node.bus.last_vote_epoch = crate::wire::packet::Epoch(2);
-            node.bus.save_config(ctx, false);
+            node.bus.save_config(ctx);
         });
         let text = lab.saved[0].clone().unwrap();
         assert!(text.ends_with("vars currentEpoch 3 lastVoteEpoch 2\n"));
@@ -320,9 +326,9 @@ mod tests {
     #[test]
     fn saved_config_is_a_snapshot_12_2() {
         let mut lab = Lab::formed(3, 1, 15_000);
-        lab.act(0, |node, ctx| node.bus.save_config(ctx, true));
+        lab.act(0, |node, ctx| node.bus.save_and_sync_config(ctx));
         lab.node(0).bus.del_slot(slot(0));
-        lab.act(0, |node, ctx| node.bus.save_config(ctx, true));
+        lab.act(0, |node, ctx| node.bus.save_and_sync_config(ctx));
         let later = lab.saved[0].clone().unwrap();
         let (other, replica) = (lab.peer(0, 1), lab.peer(0, 3));
         let bus = &mut lab.node(0).bus;

@@ -16,6 +16,13 @@ use crate::table::PeerIx;
 use sim_store::id::{EndpointIx, NodeIx};
 use sim_store::slot::owners::{OwnedRun, Owners};
 
+/// Whether publishing a view ends the current batch of notices.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum NoticeBatch {
+    End,
+    KeepOpen,
+}
+
 /// The view as last published to observers.
 #[derive(Debug, Clone, Default)]
 pub struct PublishedView {

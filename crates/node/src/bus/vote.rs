@@ -173,6 +173,7 @@ impl Bus {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::bus::election::PromotedBy;
     use crate::lab::{Lab, id};
     use crate::wire::packet::Epoch;
     use sim_store::rules::{Defect, Rule, Version};
@@ -303,7 +304,7 @@ mod tests {
             // Node 4 wins an election, and node 3 asks it for a vote in the same epoch.
             lab.act(4, |node, ctx| {
                 node.with_bus(ctx, |bus, ctx| bus.request_votes(ctx));
-                node.with_bus(ctx, |bus, ctx| bus.replace_my_master(ctx, true));
+                node.with_bus(ctx, |bus, ctx| bus.replace_my_master(ctx, PromotedBy::Election));
             });
             request.current_epoch = lab.node(4).bus.current_epoch;
             let from = lab.peer(4, 3);

@@ -6,6 +6,7 @@
 
 use crate::Node;
 use crate::clients::command;
+use crate::clients::output::ReplyKind;
 use crate::effect::{Ctx, Effect, LinkEnd, LinkId};
 use crate::wire::replication::ReplMessage;
 use sim_store::resp3::Reply;
@@ -59,7 +60,12 @@ impl Node {
         if self.admits_another() {
             self.clients.get_or_insert(client, ctx.now.secs());
         } else {
-            self.clients.send(ctx, client, Reply::Error(self.refusal().to_owned()), true);
+            self.clients.send(
+                ctx,
+                client,
+                Reply::Error(self.refusal().to_owned()),
+                ReplyKind::Completing,
+            );
             ctx.out.effects.push(Effect::CloseClient(client));
         }
     }

@@ -10,7 +10,7 @@ pub mod command;
 pub(crate) mod endpoint;
 pub mod info;
 mod notifications;
-mod output;
+pub(crate) mod output;
 pub mod pubsub;
 pub mod redirect;
 mod requests;

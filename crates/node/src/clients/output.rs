@@ -10,14 +10,22 @@ use sim_store::rules::Since;
 /// has published after the reply.
 const REPLY_PRECEDES_OWN_MESSAGES: Since = Since::redis(7, 2);
 
+/// Whether a reply ends its command. See [`Frame::ends_command`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ReplyKind {
+    Completing,
+    Additional,
+}
+
 impl Clients {
     /// Sends an out-of-band message.
     pub(crate) fn push(&self, ctx: &mut Ctx<'_>, link: LinkId, message: Reply) {
-        self.send(ctx, link, message, false);
+        self.send(ctx, link, message, ReplyKind::Additional);
     }
 
-    /// Sends a reply. See [`Frame::ends_command`].
-    pub(crate) fn send(&self, ctx: &mut Ctx<'_>, link: LinkId, reply: Reply, ends_command: bool) {
+    /// Sends a reply.
+    pub(crate) fn send(&self, ctx: &mut Ctx<'_>, link: LinkId, reply: Reply, kind: ReplyKind) {
+        let ends_command = kind == ReplyKind::Completing;
         let is_resp3 = self.get(link).is_some_and(|client| client.speaks_resp3);
         ctx.out.effects.push(Effect::Frame(link, Frame { reply, is_resp3, ends_command }));
     }

@@ -308,19 +308,20 @@ pub(crate) fn for_missing_key(
     decide(node, flags, request, &keys, slot, owner)
 }
 
-/// Rejects a command that the cluster state does not allow (§11.3).
-#[inline]
-pub(crate) fn check_state(
-    node: &Node,
-    is_channel: bool,
-    writes: impl Fn() -> bool,
-) -> Result<(), Redirect> {
+/// Rejects a command on shard channels that the cluster state does not allow (§11.3).
+fn check_state_for_channels(node: &Node) -> Result<(), Redirect> {
     if node.bus.state_ok {
         return Ok(());
     }
-    if is_channel {
-        let setting = node.config.get("cluster-allow-pubsubshard-when-down");
-        return if setting.as_deref() == Some("no") { Err(Redirect::Down) } else { Ok(()) };
+    let setting = node.config.get("cluster-allow-pubsubshard-when-down");
+    if setting.as_deref() == Some("no") { Err(Redirect::Down) } else { Ok(()) }
+}
+
+/// Rejects a command on keys that the cluster state does not allow (§11.3).
+#[inline]
+pub(crate) fn check_state_for_keys(node: &Node, writes: impl Fn() -> bool) -> Result<(), Redirect> {
+    if node.bus.state_ok {
+        return Ok(());
     }
     if !node.config.allow_reads_when_down {
         return Err(Redirect::Down);
@@ -340,7 +341,11 @@ fn decide(
     owner: PeerIx,
 ) -> Result<(), Redirect> {
     let RoutedCommand { spec, args, queue } = request;
-    check_state(node, keys.has_channels, || is_write(node, spec, args))?;
+    if keys.has_channels {
+        check_state_for_channels(node)?;
+    } else {
+        check_state_for_keys(node, || is_write(node, spec, args))?;
+    }
 
     // MIGRATE moves the keys of an open slot, so it runs on either side.
     if keys.is_slot_open() && spec.name == "migrate" && node.bus.is_master() {

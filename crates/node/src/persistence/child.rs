@@ -174,12 +174,19 @@ impl Node {
         ctx.out.effects.push(Effect::Fork { pid, runs: CHILD_EXIT_DELAY });
     }
 
-    /// Starts a `BGSAVE`. If another child is running, the save is queued when `schedule` is set
-    /// and rejected otherwise.
-    pub(crate) fn save_in_background(&mut self, ctx: &mut Ctx<'_>, schedule: bool) -> Started {
+    /// Starts a `BGSAVE`, or queues it if another child is running.
+    pub(crate) fn save_or_schedule(&mut self, ctx: &mut Ctx<'_>) -> Started {
         if self.server.storage.child.is_some() {
-            self.server.storage.save_scheduled |= schedule;
-            return if schedule { Started::Later } else { Started::Not };
+            self.server.storage.save_scheduled = true;
+            return Started::Later;
+        }
+        self.save_in_background(ctx)
+    }
+
+    /// Starts a `BGSAVE`, unless another child is running.
+    pub(crate) fn save_in_background(&mut self, ctx: &mut Ctx<'_>) -> Started {
+        if self.server.storage.child.is_some() {
+            return Started::Not;
         }
         let pid = self.fork(ctx, ChildTask::Save);
         notice!(self, ctx, "Background saving started by pid {pid}");

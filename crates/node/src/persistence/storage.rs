@@ -376,7 +376,7 @@ impl Node {
         }
         if self.server.storage.child.is_none() && self.server.storage.save_scheduled {
             self.server.storage.save_scheduled = false;
-            self.save_in_background(ctx, false);
+            self.save_in_background(ctx);
         }
     }
 
@@ -415,7 +415,7 @@ impl Node {
             .copied();
         if let Some(point) = due {
             notice!(self, ctx, "{} changes in {} seconds. Saving...", point.changes, point.seconds);
-            self.save_in_background(ctx, false);
+            self.save_in_background(ctx);
         }
     }
 

@@ -7,6 +7,7 @@
 use crate::Node;
 use crate::bus::Bus;
 use crate::bus::nodes_conf::{NodesConf, NodesConfError};
+use crate::bus::view_notices::NoticeBatch;
 use crate::clients::client::Clients;
 use crate::config::Mode;
 use crate::effect::{Ctx, Effect, Exit, LinkId, Notice};
@@ -298,8 +299,7 @@ impl Node {
 
         let has_view_observer = ctx.out.beliefs;
         if has_view_observer {
-            let ends_batch = true;
-            self.publish_view(ctx, ends_batch);
+            self.publish_view(ctx, NoticeBatch::End);
         } else {
             self.bus.announce_all(ctx);
         }
@@ -313,8 +313,7 @@ impl Node {
     fn return_to_cluster(&mut self, ctx: &mut Ctx<'_>) -> (Span, Span) {
         if self.config.version.has(Rule::MovedSlotsAreSynced) {
             // The previous process may have died before it synced the file.
-            let fsync = true;
-            self.bus.save_config(ctx, fsync);
+            self.bus.save_and_sync_config(ctx);
         }
 
         let defers_to_replica = self.bus.rules.version.has(Rule::RestartedMastersGiveWay)
@@ -600,7 +599,7 @@ mod tests {
         assert_eq!(lab.node(0).bus.table.fail_reports(peer).len(), 1);
         lab.act(0, |node, ctx| {
             node.bus.start_handshake(ctx, crate::lab::endpoint(9));
-            node.bus.save_config(ctx, true);
+            node.bus.save_and_sync_config(ctx);
         });
         let before = lab.node(0).bus.table.order().len();
         lab.kill(0);

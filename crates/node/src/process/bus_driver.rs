@@ -6,6 +6,7 @@ use crate::bus::{Bus, BusCtx, BusStep, Decision, Publication};
 use crate::effect::Notice;
 use crate::effect::key_log::DropCause;
 use crate::effect::{Ctx, Effect, LinkEnd};
+use crate::replication::upstream::OldHistory;
 use crate::wire::packet::Packet;
 use sim_store::rules::Rule;
 use sim_store::slot::{Slot, SlotSet};
@@ -115,7 +116,8 @@ impl Node {
         match decision {
             Decision::Follow(master) => self.follow(ctx, master),
             Decision::SwitchMaster { master, keeps_history } => {
-                self.follow_with(ctx, master, keeps_history);
+                let history = if keeps_history { OldHistory::Keep } else { OldHistory::Discard };
+                self.follow_with(ctx, master, history);
                 self.replication.set_offset_stale(version.has(Rule::OldOffsetsDoNotCount));
             }
             Decision::BecomeMaster => self.unfollow(ctx),

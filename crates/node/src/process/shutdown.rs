@@ -156,8 +156,7 @@ impl Node {
             }
             if SAVES_NODES_CONF.is_in(release) {
                 notice!(self, ctx, "Saving the cluster configuration file before exiting.");
-                let fsync = true;
-                self.bus.save_config(ctx, fsync);
+                self.bus.save_and_sync_config(ctx);
             }
         }
 

@@ -3,6 +3,7 @@
 use crate::Node;
 use crate::clients::client::Pause;
 use crate::clients::command::{Spec, redirect_blocked_clients};
+use crate::clients::output::ReplyKind;
 use crate::effect::admission::PauseReason;
 use crate::effect::{Ctx, Effect, Input, LinkId, LinkLoss};
 use crate::replication::upstream::loss_text;
@@ -128,8 +129,7 @@ impl Node {
 
             let error = "UNBLOCKED force unblock from blocking operation, instance state changed \
                          (master -> replica?)";
-            let ends_command = true;
-            self.clients.send(ctx, link, Reply::Error(error.to_owned()), ends_command);
+            self.clients.send(ctx, link, Reply::Error(error.to_owned()), ReplyKind::Completing);
             ctx.out.effects.push(Effect::CloseClient(link));
             self.clients.remove(link);
         }

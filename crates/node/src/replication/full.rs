@@ -185,8 +185,7 @@ impl Node {
             self.stream_in_background(ctx, format);
         } else {
             notice!(self, ctx, "Starting BGSAVE for SYNC with target: disk");
-            let schedule_if_busy = false;
-            self.save_in_background(ctx, schedule_if_busy);
+            self.save_in_background(ctx);
             self.server.storage.is_file_for_replicas = true;
         }
 

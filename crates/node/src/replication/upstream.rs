@@ -8,6 +8,14 @@ use crate::wire::replication::{Position, ReplMessage};
 use sim_store::id::Endpoint;
 use sim_store::keys::position::ReplicationId;
 
+/// What a node does with its replication history when it leaves a master.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OldHistory {
+    /// Allows a partial resync later.
+    Keep,
+    Discard,
+}
+
 /// The state of the link to the master, equivalent to `repl_state` in Redis (A.1).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Upstream {
@@ -142,11 +150,11 @@ pub(super) const fn loss_text(loss: LinkLoss) -> &'static str {
 impl Node {
     /// Starts replicating `master` (`replicationSetMaster`, A.5).
     pub(crate) fn follow(&mut self, ctx: &mut Ctx<'_>, master: Endpoint) {
-        self.follow_with(ctx, master, true);
+        self.follow_with(ctx, master, OldHistory::Keep);
     }
 
-    /// Starts replicating `master`. A partial resync is attempted only if `keeps_history` is true.
-    pub(crate) fn follow_with(&mut self, ctx: &mut Ctx<'_>, master: Endpoint, keeps_history: bool) {
+    /// Starts replicating `master`. A partial resync is attempted only if the history is kept.
+    pub(crate) fn follow_with(&mut self, ctx: &mut Ctx<'_>, master: Endpoint, history: OldHistory) {
         let was_master = self.replication.master.is_none();
 
         // Clear the master's address before dropping the old link. This prevents a reconnect. It
@@ -157,7 +165,7 @@ impl Node {
         // master.
         if self.replication.upstream.is_connected() {
             self.close_upstream(ctx);
-            self.cache_master(ctx, keeps_history);
+            self.cache_master(ctx, history);
         }
         self.disconnect_blocked_clients(ctx);
 
@@ -170,7 +178,7 @@ impl Node {
         self.close_upstream(ctx);
 
         // A former master requests a partial resync from its own position.
-        if was_master && keeps_history {
+        if was_master && history == OldHistory::Keep {
             self.discard_cached_master(ctx);
             self.cache_myself(ctx);
         }
@@ -204,8 +212,7 @@ impl Node {
         // unfinished sync is aborted afterwards.
         if self.replication.upstream.is_connected() {
             self.close_upstream(ctx);
-            let keeps_history = true;
-            self.cache_master(ctx, keeps_history);
+            self.cache_master(ctx, OldHistory::Keep);
         }
         self.discard_cached_master(ctx);
         self.close_upstream(ctx);
@@ -290,18 +297,18 @@ impl Node {
 
     /// Caches the replication position of a lost link and reconnects immediately (A.10).
     fn master_lost(&mut self, ctx: &mut Ctx<'_>) {
-        self.cache_master(ctx, true);
+        self.cache_master(ctx, OldHistory::Keep);
         self.connect_upstream(ctx, "Reconnecting to MASTER", "");
     }
 
-    fn cache_master(&mut self, ctx: &mut Ctx<'_>, keeps_history: bool) {
+    fn cache_master(&mut self, ctx: &mut Ctx<'_>, history: OldHistory) {
         let Upstream::Connected { known, .. } = self.replication.upstream else { return };
         let incoming = std::mem::take(&mut self.replication.incoming);
         self.replication.has_dropped_writes = incoming.holds_back_writes();
         warning!(self, ctx, "Connection with master lost.");
         // If a client pause has blocked the stream, the offset includes a command that was never
         // executed. Such an offset must not be cached (§8.5.3b).
-        if keeps_history && !incoming.is_held_back() {
+        if history == OldHistory::Keep && !incoming.is_held_back() {
             notice!(self, ctx, "Caching the disconnected master state.");
             self.replication.cached_master = Some(known);
         }

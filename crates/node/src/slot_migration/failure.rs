@@ -2,6 +2,7 @@
 
 use crate::Node;
 use crate::effect::{Ctx, LinkId};
+use crate::slot_migration::MigrationEvent;
 use crate::slot_migration::job::JobSide;
 use crate::slot_migration::task::{TaskSide, TaskState, ranges};
 use sim_store::id::NodeIx;
@@ -45,7 +46,7 @@ impl Node {
 
         // Only notify observers of the first failure, not of every retry.
         if task.retries == 0 {
-            ctx.out.notice(task.notice(false));
+            ctx.out.notice(task.notice(MigrationEvent::Failed));
         }
 
         for link in links.into_iter().flatten() {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use crate::Node;
 use crate::effect::{Ctx, Effect, LinkId, LinkLoss};
-use crate::slot_migration::report_milestone;
 use crate::slot_migration::task::{SlotTask, TaskSide, TaskState, ranges};
+use crate::slot_migration::{MigrationEvent, report_milestone};
 use crate::table::PeerIx;
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
 use sim_store::rules::Rule;
@@ -163,8 +163,7 @@ impl Node {
         let has_new_source = task.source != source;
         task.source = source;
         if task.retries == 0 || has_new_source {
-            let begins = true;
-            ctx.out.notice(task.notice(begins));
+            ctx.out.notice(task.notice(MigrationEvent::Started));
         }
 
         task.enter(ctx, TaskState::Connecting);

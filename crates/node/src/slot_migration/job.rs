@@ -3,8 +3,8 @@
 
 use crate::Node;
 use crate::effect::{Ctx, LinkId, Notice};
-use crate::slot_migration::report_milestone;
 use crate::slot_migration::task::{named_states, ranges};
+use crate::slot_migration::{MigrationEvent, report_milestone};
 use crate::wire::migration::MigrationId;
 use crate::wire::replication::Write;
 use sim_store::id::NodeIx;
@@ -172,7 +172,8 @@ impl SlotJob {
     }
 
     /// Returns the notice for the job's start or failure, or `None` on a replica.
-    pub(super) fn notice(&self, begins: bool) -> Option<Notice> {
+    pub(super) fn notice(&self, event: MigrationEvent) -> Option<Notice> {
+        let begins = event == MigrationEvent::Started;
         let JobNodes { source, target } = self.nodes?;
         Some(Notice::SlotMigration { from: source, to: target, slots: self.slots.len(), begins })
     }

@@ -3,8 +3,8 @@
 use crate::Node;
 use crate::effect::Ctx;
 use crate::persistence::child::ChildTask;
-use crate::slot_migration::OwnershipVersion;
 use crate::slot_migration::job::{JobSide, JobState};
+use crate::slot_migration::{MigrationEvent, OwnershipVersion};
 use crate::wire::migration::SlotSignal;
 use sim_store::resp::args;
 use sim_store::slot::Slot;
@@ -60,8 +60,7 @@ impl Node {
     fn report_job_outcome(&mut self, ctx: &mut Ctx<'_>, index: usize, message: &str) {
         let job = &self.slot_migration.jobs[index];
         let succeeded = job.state == JobState::Success;
-        let begins = false;
-        if !succeeded && let Some(failure) = job.notice(begins) {
+        if !succeeded && let Some(failure) = job.notice(MigrationEvent::Failed) {
             ctx.out.notice(failure);
         }
 

@@ -7,8 +7,8 @@ use crate::bus::{Bus, Todo};
 use crate::clients::command::NOT_AUTHENTICATED;
 use crate::effect::{Ctx, LinkId, Notice};
 use crate::slot_migration::job::{JobNodes, JobSide, JobState, SlotJob};
-use crate::slot_migration::report_milestone;
 use crate::slot_migration::trim::{parse_ranges, range_bounds};
+use crate::slot_migration::{MigrationEvent, report_milestone};
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
 use sim_store::id::NodeIx;
 use sim_store::resp::args;
@@ -93,8 +93,7 @@ impl Node {
         report_milestone(ctx, state.name());
         let label = job.describe(ctx);
         notice!(self, ctx, "New slot import job created: {label}.");
-        let begins = true;
-        if let Some(started) = job.notice(begins) {
+        if let Some(started) = job.notice(MigrationEvent::Started) {
             ctx.out.notice(started);
         }
 

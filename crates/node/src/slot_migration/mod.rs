@@ -41,6 +41,13 @@ use sim_store::slot::{Slot, SlotSet};
 const MIGRATES_WITH_JOBS: Since = Since::VALKEY;
 const HIDES_UNOWNED_KEYS: Since = Since::redis_only(8, 4);
 
+/// The event that a notice about a migration reports.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum MigrationEvent {
+    Started,
+    Failed,
+}
+
 /// A migration state, identified by its name in `CLUSTER MIGRATION STATUS` or
 /// `CLUSTER GETSLOTMIGRATIONS`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

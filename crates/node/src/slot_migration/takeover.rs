@@ -26,8 +26,7 @@ impl Node {
             ctx.out.notice(Notice::Imported { from: source, first, last });
         }
         self.with_bus(ctx, Bus::bump_epoch_without_consensus);
-        let fsync = true;
-        self.bus.save_config(ctx, fsync);
+        self.bus.save_and_sync_config(ctx);
 
         // The cluster state is not updated here, so `cluster_size` stays stale until the next
         // update.

@@ -1,8 +1,8 @@
 //! The state of a Redis 8.4 migration task, and its representation in `CLUSTER MIGRATION STATUS`.
 
 use crate::effect::{Ctx, LinkId, Notice};
-use crate::slot_migration::SlotMigrations;
 use crate::slot_migration::report_milestone;
+use crate::slot_migration::{MigrationEvent, SlotMigrations};
 use crate::wire::migration::MigrationId;
 use crate::wire::replication::Write;
 use sim_store::id::NodeIx;
@@ -202,7 +202,8 @@ impl SlotTask {
     }
 
     /// Returns the notice for the task's start or failure.
-    pub(super) fn notice(&self, begins: bool) -> Notice {
+    pub(super) fn notice(&self, event: MigrationEvent) -> Notice {
+        let begins = event == MigrationEvent::Started;
         Notice::SlotMigration {
             from: self.source,
             to: self.destination,

@@ -299,7 +299,7 @@ mod tests {
         hot_state: &mut HotState,
         seed: u64,
         wanted: usize,
-        way: Method,
+        method: Method,
     ) -> (Vec<PeerIx>, usize) {
         let mut briefs = CompactGossip::default();
         hot_state.prepare_probabilities(wanted);
@@ -307,11 +307,11 @@ mod tests {
         let mut quota = Quota { draws: 3 * wanted, wanted };
         let mut lottery = Sampler::new(hot_state, burst(seed));
         let mut all: Vec<PeerIx> = Vec::new();
-        if way == Method::Early {
+        if method == Method::Early {
             lottery.sample_bulk(&mut briefs, &mut quota, &mut all);
             quota.wanted -= all.len();
         }
-        while let Some(ix) = match way {
+        while let Some(ix) = match method {
             Method::OneByOne => lottery.draw_any(&mut quota),
             _ => lottery.sample_fast_path(&mut briefs, &mut quota),
         } {
@@ -359,10 +359,10 @@ mod tests {
     fn bulk_pass_has_the_same_distribution_4_4() {
         const PACKETS: u64 = 3_000;
         let mut hot_state = hot_state(301);
-        let mut shares = |way| {
+        let mut shares = |method| {
             let mut kinds = [0; 4];
             for seed in 0..PACKETS {
-                let (all, _) = sample(&mut hot_state, seed, 30, way);
+                let (all, _) = sample(&mut hot_state, seed, 30, method);
                 assert_eq!(all.len(), 30);
                 assert!(all.windows(2).all(|pair| pair[0] < pair[1]), "samples should be distinct");
                 for ix in all {

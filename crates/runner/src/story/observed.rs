@@ -89,9 +89,10 @@ impl<'a> ObservedStory<'a> {
         self.event = EventId(self.event.0 + 1);
     }
 
-    /// Adds an act to the current event. `is_found` marks state that a node had when it started.
-    pub fn push(&mut self, act: Act, is_found: bool, ids: &Ids) {
-        self.recorder.observed(self.at, self.event, act, is_found, ids);
+    /// Adds an act to the current event. `is_loaded_state` marks state that a node had when it
+    /// started.
+    pub fn push(&mut self, act: Act, is_loaded_state: bool, ids: &Ids) {
+        self.recorder.observed(self.at, self.event, act, is_loaded_state, ids);
     }
 
     /// Adds a change in a node's treatment of clients to the current event.

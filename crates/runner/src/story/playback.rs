@@ -236,7 +236,7 @@ impl<'s> Playback<'s> {
 
         let mut peers = BTreeMap::new();
         for ping in self.unanswered_pings().filter(|ping| ping.node == node) {
-            if self.node(ping.about).name().is_some_and(|id| node_view.knows(id)) {
+            if self.node(ping.about).id().is_some_and(|id| node_view.knows(id)) {
                 peers.insert(ping.about, PeerHealth::Silent);
             }
         }
@@ -266,7 +266,7 @@ impl<'s> Playback<'s> {
     /// flagged `about` as failing.
     #[must_use]
     pub fn failure_reports(&self, node: NodeNo, about: NodeNo) -> (u32, u32) {
-        let Some(about) = self.node(about).name() else { return (0, 0) };
+        let Some(about) = self.node(about).id() else { return (0, 0) };
         let quorum = self.quorum(node);
         (quorum.reporters(self.node(node), about).len() as u32, quorum.needed)
     }
@@ -290,7 +290,7 @@ impl<'s> Playback<'s> {
 
     /// Returns true if `node` knows `peer`, and flags it as neither PFAIL nor FAIL.
     fn is_unflagged(&self, node: NodeNo, peer: NodeNo) -> bool {
-        let Some(id) = self.node(peer).name() else { return false };
+        let Some(id) = self.node(peer).id() else { return false };
         let node_view = self.node(node);
         node_view.knows(id) && !node_view.suspects(id) && !node_view.marks_failed(id)
     }
@@ -300,7 +300,7 @@ impl<'s> Playback<'s> {
     #[must_use]
     pub fn own_slots(&self, node: NodeNo) -> SlotSet {
         let node_view = self.node(node);
-        match node_view.name() {
+        match node_view.id() {
             Some(id) if node_view.role() == NodeRole::Master => slots_of(node_view, id),
             _ => SlotSet::default(),
         }

@@ -32,7 +32,7 @@ impl Quorum {
             majority(masters)
         };
         let counts_itself = if view.settings().version.has(Rule::SlotOwnersReport) {
-            view.name().is_some_and(|name| owners.contains(&name))
+            view.id().is_some_and(|id| owners.contains(&id))
         } else {
             view.role() == NodeRole::Master
         };
@@ -44,7 +44,7 @@ impl Quorum {
     pub fn reporters(self, view: &NodeView, about: NodeIx) -> Vec<NodeIx> {
         let mut reporters = Vec::new();
         if self.counts_itself && (view.suspects(about) || view.marks_failed(about)) {
-            reporters.extend(view.name());
+            reporters.extend(view.id());
         }
         reporters.extend(view.reporters(about));
         reporters

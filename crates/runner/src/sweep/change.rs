@@ -148,7 +148,7 @@ pub(super) fn is_in_effect(
         return true;
     }
 
-    let victim_id = victim.and_then(|victim| view.node(victim).name());
+    let victim_id = victim.and_then(|victim| view.node(victim).id());
     match change {
         NodeChange::Pfail => {
             victim_id.is_some_and(|id| node_view.suspects(id) || node_view.marks_failed(id))

@@ -171,7 +171,7 @@ fn changed_node(
     }
 
     if kind.is_about_victim() {
-        let victim_id = view.node(victim?).name()?;
+        let victim_id = view.node(victim?).id()?;
         if peer != Some(victim_id) {
             return None;
         }

@@ -175,9 +175,11 @@ impl<'a, 's> Builder<'a, 's> {
             self.assign_zones(&zones.value, &zones.span, masters as usize);
         }
 
-        // This comes before the early return, because it also reports keys that have no effect in
-        // an unformed cluster.
-        let (start, spread) = start::read(cluster, is_formed, self.header, self.reader);
+        if !is_formed {
+            start::reject_keys(cluster, self.reader);
+        }
+        // Invalid values are reported even for an unformed cluster.
+        let (start, spread) = start::read(cluster, self.header, self.reader);
         if !is_formed {
             return None;
         }

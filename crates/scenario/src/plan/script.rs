@@ -26,6 +26,13 @@ use sim_store::time::Wall;
 /// The maximum number of steps after expanding `repeat` blocks. A larger count is probably a typo.
 const STEPS_MAX: u64 = 100_000;
 
+/// Whether a step is inside a `repeat` block.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Nesting {
+    TopLevel,
+    InRepeat,
+}
+
 /// The steps that could be parsed.
 pub(super) struct Script {
     pub(super) steps: Vec<PlannedStep>,
@@ -65,8 +72,7 @@ pub(super) fn read(
         invalid_offsets: Vec::new(),
         reader,
     };
-    let in_repeat = false;
-    let steps = step_reader.read(&script.value.steps, in_repeat);
+    let steps = step_reader.read(&script.value.steps, Nesting::TopLevel);
     // Record where invalid lines were dropped, so that validation avoids follow-on errors.
     let gaps = step_reader
         .invalid_offsets
@@ -114,8 +120,8 @@ struct ScriptWrites {
 }
 
 impl StepReader<'_, '_> {
-    /// Parses a list of entries and unrolls its loops. `in_repeat` is true inside a `repeat` block.
-    fn read(&mut self, entries: &[Located<ScriptStep>], in_repeat: bool) -> Vec<PlannedStep> {
+    /// Parses a list of entries and unrolls its loops.
+    fn read(&mut self, entries: &[Located<ScriptStep>], nesting: Nesting) -> Vec<PlannedStep> {
         let mut steps: Vec<PlannedStep> = Vec::new();
         // Input lines that follow an invalid step are skipped, to avoid follow-on errors.
         let mut last_is_valid = true;
@@ -134,14 +140,14 @@ impl StepReader<'_, '_> {
             match Sequence::split(Line::new(text.clone(), entry.span.clone(), self.source)) {
                 Ok(Sequence { rounds: None, steps: lines }) => {
                     for line in lines {
-                        last_is_valid = self.read_line(line, in_repeat, last_is_valid, &mut steps);
+                        last_is_valid = self.read_line(line, nesting, last_is_valid, &mut steps);
                     }
                 }
                 Ok(Sequence { rounds: Some(rounds), steps: lines }) => {
-                    let in_repeat = true;
                     let mut block = Vec::new();
                     for line in lines {
-                        last_is_valid = self.read_line(line, in_repeat, last_is_valid, &mut block);
+                        last_is_valid =
+                            self.read_line(line, Nesting::InRepeat, last_is_valid, &mut block);
                     }
                     steps.extend(self.unroll(block, &rounds, steps.len()));
                 }
@@ -163,7 +169,7 @@ impl StepReader<'_, '_> {
     fn read_line(
         &mut self,
         line: Line,
-        in_repeat: bool,
+        nesting: Nesting,
         last_is_valid: bool,
         steps: &mut Vec<PlannedStep>,
     ) -> bool {
@@ -176,13 +182,13 @@ impl StepReader<'_, '_> {
                 return false;
             }
         };
-        if let Some(error) = self.placeholder_error(&line, in_repeat) {
+        if let Some(error) = self.placeholder_error(&line, nesting) {
             self.reject(&line.text, &span, error);
             return false;
         }
 
         // Placeholders are resolved at run time, so parse the line with sample values.
-        let expanded = template::expand(&line.text, |name| self.sample_value(name, in_repeat));
+        let expanded = template::expand(&line.text, |name| self.sample_value(name, nesting));
         let has_names = expanded.text != line.text;
         let parsed = if has_names {
             self.parse(&Line::example(expanded, span.clone(), self.source))
@@ -192,7 +198,7 @@ impl StepReader<'_, '_> {
         self.earlier_lines.push(line.text.clone());
 
         if let Ok(entry) = &parsed {
-            let warnings = self.misreadings(&written, &line, entry, steps.last(), in_repeat);
+            let warnings = self.misreadings(&written, &line, entry, steps.last(), nesting);
             self.reader.warnings.extend(warnings);
         }
 
@@ -249,10 +255,10 @@ impl StepReader<'_, '_> {
         canonical: &Line,
         entry: &Entry,
         previous: Option<&PlannedStep>,
-        in_repeat: bool,
+        nesting: Nesting,
     ) -> Vec<Diagnostic> {
         let mut warnings = Vec::new();
-        warnings.extend(self.scope(in_repeat).literal_counter(written, entry));
+        warnings.extend(self.scope(nesting).literal_counter(written, entry));
 
         // The input of `redis-cli -x` is data, and cannot be quoted.
         if let Entry::Typed(_) = entry
@@ -263,7 +269,7 @@ impl StepReader<'_, '_> {
         }
 
         let expand =
-            |text: &str| template::expand(text, |name| self.sample_value(name, in_repeat)).text;
+            |text: &str| template::expand(text, |name| self.sample_value(name, nesting)).text;
         let step = WrittenStep { written, canonical, context: self.context, expand: &expand };
         warnings.extend(step.warning(entry));
         warnings.extend(phrases::caution(written, &canonical.text));
@@ -355,7 +361,7 @@ impl StepReader<'_, '_> {
 
     /// Expands a `repeat` block.
     fn repeat(&mut self, table: &RepeatTable, span: &ByteSpan, before: usize) -> Vec<PlannedStep> {
-        let block = self.read(&table.steps, true);
+        let block = self.read(&table.steps, Nesting::InRepeat);
         if table.repeat.value == 0 || table.steps.is_empty() {
             let error = Diagnostic::new(
                 "empty `repeat` block",
@@ -404,23 +410,23 @@ impl StepReader<'_, '_> {
     }
 
     /// Returns an error if the line contains an unknown placeholder.
-    fn placeholder_error(&self, line: &Line, in_repeat: bool) -> Option<Diagnostic> {
-        let scope = self.scope(in_repeat);
+    fn placeholder_error(&self, line: &Line, nesting: Nesting) -> Option<Diagnostic> {
+        let scope = self.scope(nesting);
         if step::is_comment(line) { scope.in_comment(line) } else { scope.in_step(line) }
     }
 
-    fn scope(&self, in_repeat: bool) -> PlaceholderScope<'_> {
+    fn scope(&self, nesting: Nesting) -> PlaceholderScope<'_> {
         PlaceholderScope {
             roster: self.context.roster,
             names: &self.names,
             all_names: &self.all_names,
-            in_repeat,
+            in_repeat: nesting == Nesting::InRepeat,
         }
     }
 
     /// Returns a sample value for a placeholder, so that the step can be validated before the real
     /// value is known.
-    fn sample_value(&self, placeholder: &str, in_repeat: bool) -> Option<String> {
+    fn sample_value(&self, placeholder: &str, nesting: Nesting) -> Option<String> {
         let roster = self.context.roster;
         match template::resolve(placeholder, roster, |name| self.names.get(name).copied())? {
             PlaceholderValue::Name(_) | PlaceholderValue::Port(_) if roster.is_empty() => None,
@@ -429,7 +435,7 @@ impl StepReader<'_, '_> {
             PlaceholderValue::Number(number) => Some(number.to_string()),
             PlaceholderValue::Id(_) => Some("0".repeat(40)),
             PlaceholderValue::SavedId(id) => Some(id.to_string()),
-            PlaceholderValue::Round => in_repeat.then(|| "1".to_owned()),
+            PlaceholderValue::Round => (nesting == Nesting::InRepeat).then(|| "1".to_owned()),
         }
     }
 }

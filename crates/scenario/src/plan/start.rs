@@ -17,15 +17,9 @@ const NAMED: [(&str, Start); 2] = [("settled", Start::Settled), ("cold", Start::
 /// cold start. Setting `spread` without `start` implies a cold start.
 pub(super) fn read(
     table: &ClusterTable,
-    formed: bool,
     header: &Header,
     reader: &mut ValueReader<'_>,
 ) -> (Start, Span) {
-    if !formed {
-        report_needs_formed("spread", table.spread.as_ref(), reader);
-        report_needs_formed("start", table.start.as_ref(), reader);
-    }
-
     let start = match (&table.start, &table.spread) {
         (Some(start_key), _) => named(start_key, reader),
         (None, Some(_)) => Start::Cold,
@@ -42,6 +36,12 @@ pub(super) fn read(
         reader.report(error.see(start_key.span.clone(), "the start mode is set here").hint(hint));
     }
     (start, spread(table.spread.as_ref(), header, reader))
+}
+
+/// Reports `spread` and `start` in the table of a cluster that is not formed.
+pub(super) fn reject_keys(table: &ClusterTable, reader: &mut ValueReader<'_>) {
+    report_needs_formed("spread", table.spread.as_ref(), reader);
+    report_needs_formed("start", table.start.as_ref(), reader);
 }
 
 fn report_needs_formed(key: &str, given: Option<&Located<String>>, reader: &mut ValueReader<'_>) {

@@ -7,7 +7,7 @@ use crate::process::RealError;
 use crate::virtual_time::TraceEvent;
 use crate::wall_clock::cluster::{RealCluster, wall};
 use crate::wall_clock::poller::NodePoller;
-use crate::wall_clock::sockets::Sockets;
+use crate::wall_clock::sockets::{Addressing, Sockets};
 use crate::wall_clock::terminal::{FinishedCli, RealTerminal};
 use crate::wall_clock::view::RealView;
 use crate::wall_clock::workload::{RealWorkload, can_be_counted};
@@ -59,12 +59,11 @@ impl<'a, 's> RealRun<'a, 's> {
         let started = Instant::now();
         let ports = plan.roster.all().map(|node| cluster.direct_port(node));
         let poller = NodePoller::start(started, ports);
-        let translates_addresses = true;
         let sockets = Sockets::new(
             started,
             cluster.addresses.clone(),
             cluster.allowlist.clone(),
-            translates_addresses,
+            Addressing::Scenario,
         );
 
         RealRun {
@@ -340,7 +339,8 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
 
     fn start_workload(&mut self, name: &str) {
         let RealCluster { addresses, allowlist, .. } = &self.cluster;
-        let sockets = Sockets::new(self.started, addresses.clone(), allowlist.clone(), false);
+        let sockets =
+            Sockets::new(self.started, addresses.clone(), allowlist.clone(), Addressing::Real);
         if let Some(workload) = self.workload(name) {
             workload.start(sockets);
         }

@@ -15,6 +15,14 @@ use sim_engine::world::{ClientEvent, ClientNo, ClientNotification, WorkloadClien
 use sim_store::resp::{Args, args};
 use sim_store::time::{EventId, Time};
 
+/// The addresses that the user of the sockets works with.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Addressing {
+    /// Those of the scenario, which are translated to and from the real ones.
+    Scenario,
+    Real,
+}
+
 /// A [`Transport`] over TCP. Its clock measures the wall-clock time since the start of the script.
 #[derive(Debug)]
 pub(crate) struct Sockets {
@@ -42,9 +50,10 @@ impl Sockets {
         begun: Instant,
         addresses: AddressBook,
         allowlist: Allowlist,
-        translates: bool,
+        addressing: Addressing,
     ) -> Sockets {
         let sockets = BTreeMap::new();
+        let translates = addressing == Addressing::Scenario;
         Sockets { begun, addresses, allowlist, translates, sockets, opened: 0, refusal: None }
     }
 

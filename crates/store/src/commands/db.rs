@@ -169,7 +169,12 @@ impl<'a> Db<'a> {
 
     /// Returns the value of an input key of a command that `stores` its result or replies with it.
     pub(super) fn source(&mut self, key: Key<'_>, stores: bool) -> Option<&Value> {
-        if stores && !SOURCES_ARE_READS.is_in(self.release) {
+        if stores { self.source_to_store(key) } else { self.read(key) }
+    }
+
+    /// Returns the value of an input key of a command that stores its result.
+    pub(super) fn source_to_store(&mut self, key: Key<'_>) -> Option<&Value> {
+        if !SOURCES_ARE_READS.is_in(self.release) {
             self.expire_if_needed(key);
             return self.keys().get(key).map(|entry| &entry.value);
         }

@@ -284,8 +284,7 @@ pub fn copy(db: &mut Db<'_>) -> CommandResult {
     if source == target && source_db == target_db {
         return Err(CommandError::SAME_OBJECT);
     }
-    let stores_result = true;
-    if db.source(source.into(), stores_result).is_none() {
+    if db.source_to_store(source.into()).is_none() {
         return Ok(Reply::Int(0));
     }
 

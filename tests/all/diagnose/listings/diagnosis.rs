@@ -52,8 +52,8 @@ fn only_finding(text: &str) -> (Problem, RemedyKind, String) {
     let report = printed(&diagnosis, &findings);
     assert_eq!(findings.len(), 1, "{report}");
     let finding = findings.remove(0);
-    let way = finding.remedy.unwrap_or_else(|| panic!("no remedy: {report}")).way;
-    (finding.trouble, way, report)
+    let kind = finding.remedy.unwrap_or_else(|| panic!("no remedy: {report}")).way;
+    (finding.trouble, kind, report)
 }
 
 const DOWN: (&str, &str) =
@@ -90,33 +90,33 @@ fn a_dead_master_without_replicas_has_to_start_again() {
 #[ignore = "slow"]
 fn without_a_majority_a_replica_is_promoted_by_force() {
     let third = ("16379 master - 0 1 3 connected", "16379 master,fail - 1 1 3 disconnected");
-    let (trouble, way, report) = only_finding(&changed(&[DOWN, third]));
+    let (trouble, kind, report) = only_finding(&changed(&[DOWN, third]));
     assert!(matches!(trouble, Problem::NoMajority { of: 3, .. }), "{report}");
-    assert_eq!(way, RemedyKind::TakeOver);
+    assert_eq!(kind, RemedyKind::TakeOver);
     assert!(report.contains("redis-cli -h 10.0.0.3 -p 6380 cluster failover takeover"), "{report}");
 }
 
 #[test]
 fn a_dead_master_with_a_replica_is_replaced() {
-    let (trouble, way, _) = only_finding(&changed(&[DOWN]));
+    let (trouble, kind, _) = only_finding(&changed(&[DOWN]));
     assert!(matches!(trouble, Problem::NotReplacedYet(_)));
-    assert_eq!(way, RemedyKind::Wait);
+    assert_eq!(kind, RemedyKind::Wait);
 }
 
 #[test]
 fn slots_without_an_owner_go_back_to_their_master() {
-    let (trouble, way, report) = only_finding(&changed(&[("5461-10922", "5461-8000 8002-10922")]));
+    let (trouble, kind, report) = only_finding(&changed(&[("5461-10922", "5461-8000 8002-10922")]));
     assert!(matches!(trouble, Problem::Unowned(slots) if slots.len() == 1));
-    assert_eq!(way, RemedyKind::AddSlots);
+    assert_eq!(kind, RemedyKind::AddSlots);
     assert!(report.contains("-h 10.0.0.2 -p 6379 cluster addslots 8001"), "{report}");
 }
 
 #[test]
 fn interrupted_migration_is_fixed() {
     let to = "0-5460 [93->-2222222222222222222222222222222222222222]";
-    let (trouble, way, report) = only_finding(&changed(&[("0-5460", to)]));
+    let (trouble, kind, report) = only_finding(&changed(&[("0-5460", to)]));
     assert!(matches!(trouble, Problem::OpenSlots(moves) if moves.len() == 1));
-    assert_eq!(way, RemedyKind::Fix);
+    assert_eq!(kind, RemedyKind::Fix);
     assert!(report.contains("from 10.0.0.1:6379 to 10.0.0.2:6379"), "{report}");
 }
 
@@ -124,9 +124,9 @@ fn interrupted_migration_is_fixed() {
 fn masters_are_spread_over_hosts() {
     // Move the second master to the host of the first.
     let text = changed(&[("10.0.0.2:6379@16379", "10.0.0.1:6381@16381")]);
-    let (trouble, way, report) = only_finding(&text);
+    let (trouble, kind, report) = only_finding(&text);
     assert!(matches!(trouble, Problem::MastersOnOneHost { of: 3, .. }), "{report}");
-    assert_eq!(way, RemedyKind::FailOver);
+    assert_eq!(kind, RemedyKind::FailOver);
 }
 
 #[test]
@@ -136,9 +136,9 @@ fn a_master_gets_a_replica() {
         .filter(|line| !line.contains("slave 2222"))
         .map(|line| format!("{line}\n"))
         .collect();
-    let (trouble, way, report) = only_finding(&gone);
+    let (trouble, kind, report) = only_finding(&gone);
     assert!(matches!(trouble, Problem::NoReplica(masters) if masters.len() == 1), "{report}");
-    assert_eq!(way, RemedyKind::AddNode);
+    assert_eq!(kind, RemedyKind::AddNode);
     let spare =
         "dddddddddddddddddddddddddddddddddddddddd 10.0.0.4:6379@16379 master - 0 1 0 connected\n";
     let diagnosis = diagnosis(&[&(gone + spare)]);
@@ -150,9 +150,9 @@ fn a_master_gets_a_replica() {
 #[test]
 fn nodes_that_have_gone_are_forgotten() {
     let gone = "dddddddddddddddddddddddddddddddddddddddd :0@0 slave,noaddr - 1 1 0 disconnected\n";
-    let (trouble, way, report) = only_finding(&(HEALTHY.to_owned() + gone));
+    let (trouble, kind, report) = only_finding(&(HEALTHY.to_owned() + gone));
     assert!(matches!(trouble, Problem::Leftovers(_)));
-    assert_eq!(way, RemedyKind::Forget);
+    assert_eq!(kind, RemedyKind::Forget);
     assert!(report.contains("--cluster call 10.0.0.1:6379 cluster forget"), "{report}");
 }
 
@@ -267,9 +267,9 @@ fn a_shard_whose_nodes_have_all_failed_has_to_start_again() {
     let first = shard("0\n5460", first, "online");
     // Redis 8 lists no slots for a shard whose nodes have all failed.
     let one = first.clone() + &shard("5461\n10922", second, "online") + &shard("", third, "fail");
-    let (trouble, way, report) = only_finding(&one);
+    let (trouble, kind, report) = only_finding(&one);
     assert!(matches!(trouble, Problem::NoHeir(masters) if masters.len() == 1), "{report}");
-    assert_eq!(way, RemedyKind::Start);
+    assert_eq!(kind, RemedyKind::Start);
     assert!(
         in_one_line(&report).starts_with(
             "1. Slots 10923-16383 are unavailable: 10.0.0.3:6379 and 10.0.0.1:6380 are down (a master and its \
@@ -314,13 +314,13 @@ fn check_without(away: &[&str]) -> String {
 #[test]
 #[ignore = "slow"]
 fn nodes_that_redis_cli_could_not_reach_need_a_full_listing() {
-    let (trouble, way, report) = only_finding(&check_without(&["10.0.0.1:6380", "10.0.0.3:6379"]));
+    let (trouble, kind, report) = only_finding(&check_without(&["10.0.0.1:6380", "10.0.0.3:6379"]));
     assert!(matches!(trouble, Problem::NoHeir(masters) if masters.len() == 1), "{report}");
-    assert_eq!(way, RemedyKind::Identify);
+    assert_eq!(kind, RemedyKind::Identify);
     assert!(report.contains("10.0.0.1:6380") && report.contains("10.0.0.3:6379"), "{report}");
-    let (trouble, way, report) = only_finding(&check_without(&["10.0.0.1:6380"]));
+    let (trouble, kind, report) = only_finding(&check_without(&["10.0.0.1:6380"]));
     assert!(matches!(trouble, Problem::Down(nodes) if nodes.len() == 1), "{report}");
-    assert_eq!(way, RemedyKind::Identify);
+    assert_eq!(kind, RemedyKind::Identify);
     assert!(
         report.contains("10.0.0.1:6380 is down, which leaves 10.0.0.3:6379 without a replica"),
         "{report}"
@@ -341,12 +341,12 @@ fn nodes_that_redis_cli_could_not_reach_need_a_full_listing() {
 fn node_flagged_pfail_by_one_peer_is_not_assumed_dead() {
     let suspicion = ("16379 master - 0 1 2 connected", "16379 master,fail? - 1 1 2 connected");
     let text = changed(&[suspicion]);
-    let (trouble, way, report) = only_finding(&text);
+    let (trouble, kind, report) = only_finding(&text);
     assert!(
         matches!(trouble, Problem::Suspected { suspects, .. } if suspects.len() == 1),
         "{report}"
     );
-    assert_eq!(way, RemedyKind::Ask);
+    assert_eq!(kind, RemedyKind::Ask);
     assert!(report.contains("redis-cli -h 10.0.0.3 -p 6379 cluster nodes"), "{report}");
     assert!(!report.contains("takeover"), "{report}");
     let other = as_listed_by(HEALTHY, "10.0.0.3:6379@16379");
@@ -365,12 +365,12 @@ fn pfail_in_all_listings_means_a_lost_majority() {
     };
     let (second, third) = (suspected(2), suspected(3));
     let text = changed(&[(&second.0, &second.1), (&third.0, &third.1)]);
-    let (trouble, way, report) = only_finding(&text);
+    let (trouble, kind, report) = only_finding(&text);
     assert!(
         matches!(trouble, Problem::Suspected { suspects, .. } if suspects.len() == 2),
         "{report}"
     );
-    assert_eq!(way, RemedyKind::Ask);
+    assert_eq!(kind, RemedyKind::Ask);
     let troubles = diagnosis(&[&text, &as_listed_by(&text, "10.0.0.2:6380@16380")]).troubles();
     assert!(matches!(&troubles[..], [Problem::NoMajority { of: 3, .. }]), "{troubles:?}");
 }
@@ -379,9 +379,9 @@ const NO_FAILOVER: (&str, &str) = ("16380 slave 2222", "16380 slave,nofailover 2
 
 #[test]
 fn nofailover_replica_is_reported() {
-    let (trouble, way, report) = only_finding(&changed(&[NO_FAILOVER]));
+    let (trouble, kind, report) = only_finding(&changed(&[NO_FAILOVER]));
     assert!(matches!(trouble, Problem::NoFailover(masters) if masters.len() == 1), "{report}");
-    assert_eq!(way, RemedyKind::Allow);
+    assert_eq!(kind, RemedyKind::Allow);
     assert!(report.starts_with("1. 10.0.0.3:6380 has automatic failover disabled"), "{report}");
     assert!(
         report.contains("-h 10.0.0.3 -p 6380 config set cluster-replica-no-failover no"),
@@ -392,9 +392,9 @@ fn nofailover_replica_is_reported() {
 #[test]
 #[ignore = "slow"]
 fn nofailover_replica_of_a_dead_master_is_promoted() {
-    let (trouble, way, report) = only_finding(&changed(&[NO_FAILOVER, DOWN]));
+    let (trouble, kind, report) = only_finding(&changed(&[NO_FAILOVER, DOWN]));
     assert!(matches!(trouble, Problem::HeldBack(masters) if masters.len() == 1), "{report}");
-    assert_eq!(way, RemedyKind::Promote);
+    assert_eq!(kind, RemedyKind::Promote);
     assert!(report.contains("redis-cli -h 10.0.0.3 -p 6380 cluster failover force"), "{report}");
 }
 
@@ -420,8 +420,8 @@ fn cluster_slots_does_not_show_which_nodes_are_down() {
     // may still exist and merely be down.
     let replica = format!(",[\"10.0.0.3\",6380,\"{}\",[]]", "b".repeat(40));
     assert!(text.contains(&replica));
-    let (_, way, report) = only_finding(&text.replace(&replica, ""));
-    assert_eq!(way, RemedyKind::Ask, "{report}");
+    let (_, kind, report) = only_finding(&text.replace(&replica, ""));
+    assert_eq!(kind, RemedyKind::Ask, "{report}");
     let with_nodes = diagnosis(&[&text, HEALTHY]);
     assert!(printed(&with_nodes, &with_nodes.findings()).starts_with("Healthy"));
 }

@@ -79,8 +79,8 @@ fn a_replica_with_keys_is_preferred_to_a_master_that_lost_its_identity() {
     let outsider = LONE.replace("connected", "connected 0-5460");
     let both = format!("{STRANGER}$ redis-cli -h 10.1.0.11 cluster nodes\n{outsider}");
     let remedy = diagnosis(&both).findings().remove(0).remedy.unwrap();
-    let ways: Vec<RemedyKind> = remedy.steps[0].iter().map(|branch| branch.way).collect();
-    assert_eq!(ways, [RemedyKind::Promote, RemedyKind::Adopt]);
+    let kinds: Vec<RemedyKind> = remedy.steps[0].iter().map(|branch| branch.way).collect();
+    assert_eq!(kinds, [RemedyKind::Promote, RemedyKind::Adopt]);
 }
 
 #[test]
@@ -88,8 +88,8 @@ fn a_replica_with_keys_is_preferred_to_a_master_that_lost_its_identity() {
 fn a_master_without_its_identity_is_readmitted_after_the_other_repairs() {
     let text = include_str!("../../../data/diagnose/lost-identity-and-no-quorum.txt");
     let findings = diagnosis(text).findings();
-    let way = |at: usize| findings[at].remedy.as_ref().map(|remedy| remedy.steps[0][0].way);
-    assert_eq!((way(0), way(1)), (Some(RemedyKind::TakeOver), Some(RemedyKind::Adopt)));
+    let kind = |at: usize| findings[at].remedy.as_ref().map(|remedy| remedy.steps[0][0].way);
+    assert_eq!((kind(0), kind(1)), (Some(RemedyKind::TakeOver), Some(RemedyKind::Adopt)));
 }
 
 #[test]

@@ -208,19 +208,19 @@ fn event_times_match_the_logs() {
             let lines =
                 logged.0.iter().filter(|(.., text)| words.iter().any(|it| text.contains(it)));
             let lines: Vec<(u32, u64)> = lines.map(|(node, at, _)| (*node, at.0 / 1_000)).collect();
-            let turns = story.turns.iter().filter(|turn| !turn.is_found).filter_map(|turn| {
-                let at = plan.header.start + Span(turn.at.0);
-                match &turn.act {
+            let events = story.turns.iter().filter(|event| !event.is_found).filter_map(|event| {
+                let at = plan.header.start + Span(event.at.0);
+                match &event.act {
                     Act::Notice(node, notice) if is_match(notice) => Some((node.0, at.0 / 1_000)),
                     _ => None,
                 }
             });
-            let turns: Vec<(u32, u64)> = turns.collect();
+            let events: Vec<(u32, u64)> = events.collect();
             // The startup of a preformed cluster appears in the logs but not in the timeline.
-            let first = turns.first().map_or(0, |turn| turn.1);
+            let first = events.first().map_or(0, |event| event.1);
             let lines: Vec<(u32, u64)> = lines.into_iter().filter(|line| line.1 >= first).collect();
-            assert_eq!(turns, lines, "{name}: {words:?}");
-            turns.len()
+            assert_eq!(events, lines, "{name}: {words:?}");
+            events.len()
         };
         compared += compare(&["as failing (quorum reached)", "FAIL message received"], &|notice| {
             matches!(notice, Notice::Fail { .. })

@@ -31,8 +31,8 @@ fn violation_ids(report: &Report, invariant: Invariant) -> Vec<&'static str> {
 fn empty_master_restart_loses_replicated_writes() {
     let steps =
         r#""wait 5s", "kill 7000", "start 7000", "wait 2s", "stop workload shop", "wait 1m""#;
-    let way = "master-restarted-without-write";
-    for (appendonly, expected) in [(false, &[way][..]), (true, &[])] {
+    let id = "master-restarted-without-write";
+    for (appendonly, expected) in [(false, &[id][..]), (true, &[])] {
         let report = run_with_workload(steps, appendonly);
         assert_eq!(violation_ids(&report, Invariant::ReplicatedWritesSurvive), expected);
         assert!(report.count(Invariant::ReplicatedWritesSurvive) > 0);
@@ -92,8 +92,8 @@ fn election_after_two_failovers(is_cut: bool) -> Report {
 #[test]
 fn majority_is_counted_over_the_actual_masters() {
     let elected = Invariant::ElectedByMajority;
-    let way = "elected-with-stale-master-set";
-    assert_eq!(violation_ids(&election_after_two_failovers(true), elected), [way]);
+    let id = "elected-with-stale-master-set";
+    assert_eq!(violation_ids(&election_after_two_failovers(true), elected), [id]);
     let report = election_after_two_failovers(false);
     assert_eq!(violation_ids(&report, elected), [""; 0]);
     assert!(report.count(elected) >= 3);
@@ -124,8 +124,8 @@ fn minority_cannot_become_a_majority_by_assigning_slots() {
 #[test]
 fn recently_demoted_replica_must_take_over() {
     let masters = Invariant::ShardsGetNewMasters;
-    let way = "master-not-replaced";
-    for (link, expected) in [("cut 7004 -> 7001 for 1500ms", &[way][..]), ("wait 1ms", &[])] {
+    let id = "master-not-replaced";
+    for (link, expected) in [("cut 7004 -> 7001 for 1500ms", &[id][..]), ("wait 1ms", &[])] {
         let steps =
             [link, "redis-cli -p 7004 cluster failover force", "wait 1s", "kill 7004", "wait 2m"];
         let report = cluster(3, 2_000, "", &steps);
@@ -152,8 +152,8 @@ fn stale_message_that_unassigns_slots_is_detected() {
         "wait 3s",
     ];
     let report = cluster(3, 5_000, "", &steps);
-    let way = "unassigned-by-stale-message";
-    assert_eq!(violation_ids(&report, Invariant::OwnedSlotsStayAssigned), [way]);
+    let id = "unassigned-by-stale-message";
+    assert_eq!(violation_ids(&report, Invariant::OwnedSlotsStayAssigned), [id]);
 }
 
 #[test]

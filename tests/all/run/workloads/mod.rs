@@ -472,11 +472,11 @@ const FAULTS: [(&str, &str); 4] = [
 #[ignore = "slow"]
 fn outages_of_a_slot_never_overlap() {
     let fault = (0..FAULTS.len(), 0..6_u32, 1_000..8_000_u32, 10..3_000_u32);
-    let plans = (1..60_u32, 1..60_u32, 0..1_000_u64, prop::collection::vec(fault, 1..5));
+    let cases = (1..60_u32, 1..60_u32, 0..1_000_u64, prop::collection::vec(fault, 1..5));
     let config = Config { cases: 12, failure_persistence: None, ..Config::default() };
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[7; 32]);
     let outcome =
-        TestRunner::new_with_rng(config, rng).run(&plans, |(clients, rate, seed, faults)| {
+        TestRunner::new_with_rng(config, rng).run(&cases, |(clients, rate, seed, faults)| {
             let steps = faults.iter().map(|&(fault, node, during, after)| {
                 let [begin, end] = [FAULTS[fault].0, FAULTS[fault].1]
                     .map(|step| step.replace("NN", &format!("0{node}")));

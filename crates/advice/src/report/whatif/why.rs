@@ -182,9 +182,6 @@ impl WhatifReport<'_> {
 
     /// Points out that `restart host` only restarts the processes, and suggests `reboot` instead.
     pub(super) fn reboot(&self, listing: &str, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        if !step::verbs().any(|verb| verb == "reboot") {
-            return Ok(());
-        }
         let Some(restart) = self.question.faults.iter().find(|fault| restarts_hosts(fault)) else {
             return Ok(());
         };

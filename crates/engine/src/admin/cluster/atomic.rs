@@ -15,6 +15,13 @@ const MIN_SERVER_VERSION: (u32, u32) = (8, 4);
 
 const POLL_INTERVAL: Span = Span::secs(1);
 
+/// Whether the progress of a migration task is printed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum TaskProgress {
+    Shown,
+    Hidden,
+}
+
 /// Parses the major and minor version from an `INFO` reply.
 fn release(info: &str) -> Option<(u32, u32)> {
     let text = info.lines().find_map(|line| line.strip_prefix("redis_version:"))?;
@@ -44,7 +51,7 @@ impl<H: Host> Manager<'_, H> {
         source: MemberIx,
         target: MemberIx,
         slots: impl IntoIterator<Item = Slot>,
-        is_quiet: bool,
+        progress: TaskProgress,
     ) -> Result<(), Stop> {
         let slots: SlotSet = slots.into_iter().collect();
         let mut command = args(["CLUSTER", "MIGRATION", "IMPORT"]);
@@ -54,11 +61,11 @@ impl<H: Host> Manager<'_, H> {
         let reply = self.send_checked(target, command).await?;
         let task = text_of(&reply);
 
-        if !is_quiet {
+        if progress == TaskProgress::Shown {
             self.print(format!("Waiting for migration task {task} to complete"));
         }
-        let outcome = self.wait_for_task(source, target, task, is_quiet).await;
-        if !is_quiet {
+        let outcome = self.wait_for_task(source, target, task, progress).await;
+        if progress == TaskProgress::Shown {
             self.print("\n");
         }
         outcome.map_err(|error| self.fail(format_args!("clusterManagerAtomicMoveSlots: {error}\n")))
@@ -70,10 +77,10 @@ impl<H: Host> Manager<'_, H> {
         source: MemberIx,
         target: MemberIx,
         task: &str,
-        is_quiet: bool,
+        progress: TaskProgress,
     ) -> Result<(), &'static str> {
         loop {
-            if !is_quiet {
+            if progress == TaskProgress::Shown {
                 self.print(".");
             }
             self.host.sleep(POLL_INTERVAL).await;

@@ -4,6 +4,7 @@ use super::hash_order::HashOrdered;
 use super::model::ranges_text;
 use super::move_slot::{MoveMode, SlotMove};
 use super::{CliTerms, Host, Manager, MemberIx, Stop};
+use crate::admin::cluster::fix_owners::SlotMarks;
 use sim_store::slot::{Slot, SlotSet};
 
 /// An uncovered slot and the nodes that hold keys in it.
@@ -138,7 +139,7 @@ impl<H: Host> Manager<'_, H> {
     async fn cover_with(&mut self, node: MemberIx, slot: Slot) -> Result<(), Stop> {
         let address = self[node].address.clone();
         self.info(format_args!(">>> Covering slot {slot} with {address}\n"));
-        self.take_ownership(node, slot, false).await?;
+        self.take_ownership(node, slot, SlotMarks::Keep).await?;
         self[node].slots.insert(slot);
         Ok(())
     }
@@ -150,7 +151,7 @@ impl<H: Host> Manager<'_, H> {
         let target = self.with_most_keys(&uncovered.holders, slot).await.ok_or(Stop::Failed)?;
         let address = self[target].address.clone();
         self.info(format_args!(">>> Covering slot {slot} moving keys to {address}\n"));
-        self.take_ownership(target, slot, true).await?;
+        self.take_ownership(target, slot, SlotMarks::Clear).await?;
         self[target].slots.insert(slot);
         for &source in uncovered.holders.iter().filter(|&&node| node != target) {
             self.expect_set_slot(source, slot, "NODE", target).await?;

@@ -3,6 +3,7 @@
 use super::model::OpenSlotEntry;
 use super::move_slot::{MoveMode, SlotMove};
 use super::{ENTRY_NODE, Host, Manager, MemberIx, Stop};
+use crate::admin::cluster::fix_owners::SlotMarks;
 use sim_store::resp::{Reply, args};
 use sim_store::rules::Since;
 use sim_store::slot::Slot;
@@ -121,7 +122,7 @@ impl<H: Host> Manager<'_, H> {
         let address = self[owner].address.clone();
         self.warn(format_args!("*** Configuring {address} as the slot owner\n"));
         self.set_stable(owner, slot).await?;
-        self.take_ownership(owner, slot, false).await?;
+        self.take_ownership(owner, slot, SlotMarks::Keep).await?;
         self[owner].slots.insert(slot);
         if !self.release.has(SKIPS_SECOND_BUMP) {
             self.bump_epoch(owner).await?;

@@ -8,6 +8,13 @@ use sim_store::slot::Slot;
 /// The index of `ADDSLOTS` in the transaction. Errors from the other commands are ignored.
 const ADDSLOTS_INDEX: usize = 1;
 
+/// What to do with a slot's migrating or importing state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum SlotMarks {
+    Keep,
+    Clear,
+}
+
 impl<H: Host> Manager<'_, H> {
     /// Reduces a slot with multiple owners to a single owner. This fails if any other owner holds
     /// keys: the slot is not open on that node, so `MIGRATE` is redirected to the new owner.
@@ -16,8 +23,7 @@ impl<H: Host> Manager<'_, H> {
         let owner = self.with_most_keys(owners, slot).await.unwrap_or(owners[0]);
         let address = self[owner].address.clone();
         self.info(format_args!(">>> Setting slot {slot} owner: {address}\n"));
-        let set_stable = false;
-        self.take_ownership(owner, slot, set_stable).await?;
+        self.take_ownership(owner, slot, SlotMarks::Keep).await?;
 
         let mut others = self.masters();
         others.retain(|&node| node != owner);
@@ -57,20 +63,19 @@ impl<H: Host> Manager<'_, H> {
         best.map(|(_, node)| node)
     }
 
-    /// Assigns a slot to a node in a single transaction. `set_stable` also clears the slot's
-    /// migrating or importing state.
+    /// Assigns a slot to a node in a single transaction.
     pub(super) async fn take_ownership(
         &mut self,
         owner: MemberIx,
         slot: Slot,
-        set_stable: bool,
+        marks: SlotMarks,
     ) -> Result<(), Stop> {
         self.send_checked(owner, args(["MULTI"])).await?;
 
         // Errors while queueing commands are printed but otherwise ignored.
         let _ = self.delete_slot(owner, slot).await;
         let _ = self.send_checked(owner, args(["CLUSTER", "ADDSLOTS", &slot.to_string()])).await;
-        if set_stable {
+        if marks == SlotMarks::Clear {
             let _ = self.set_stable(owner, slot).await;
         }
         let _ = self.bump_epoch(owner).await;

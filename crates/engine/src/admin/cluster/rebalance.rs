@@ -3,6 +3,7 @@
 use super::move_slot::{MoveMode, SlotMove};
 use super::plan::PlannedMove;
 use super::{Host, Manager, MemberIx, Stop};
+use crate::admin::cluster::atomic::TaskProgress;
 use crate::admin::cluster::check::{NodeList, succeeded};
 use crate::admin::numbers::{atof, to_int};
 use crate::admin::release::MOVES_SLOT_RANGES;
@@ -172,8 +173,7 @@ impl<H: Host> Manager<'_, H> {
 
         if atomic {
             let slots = plan.iter().map(|planned| planned.slot);
-            let is_quiet = true;
-            self.migrate_atomically(source, target, slots, is_quiet).await?;
+            self.migrate_atomically(source, target, slots, TaskProgress::Hidden).await?;
         }
         // After an atomic migration, only the bookkeeping and the progress marks are left.
         for PlannedMove { source, slot } in plan {

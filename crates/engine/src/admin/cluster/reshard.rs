@@ -6,6 +6,7 @@ use super::move_slot::{MoveMode, SlotMove};
 use super::plan::PlannedMove;
 use super::table::Batch;
 use super::{Host, Manager, MemberIx, Stop};
+use crate::admin::cluster::atomic::TaskProgress;
 use crate::admin::numbers::atoi;
 use crate::admin::release::MOVES_SLOT_RANGES;
 use sim_store::slot::{SLOTS, Slot};
@@ -96,7 +97,7 @@ impl<H: Host> Manager<'_, H> {
             }
 
             self.print(format!("Moving {} slots {}\n", slots.len(), self.route(source, target)));
-            self.migrate_atomically(source, target, slots, false).await?;
+            self.migrate_atomically(source, target, slots, TaskProgress::Shown).await?;
         }
         Ok(())
     }

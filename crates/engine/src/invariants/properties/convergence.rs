@@ -140,7 +140,7 @@ fn check_membership(core: &Core<'_>, deadline: Time, report: &mut Report) {
         if !peer_view.is_responsive() || !state.faults.is_healthy(peer) {
             continue;
         }
-        let Some(peer_id) = peer_view.name() else { continue };
+        let Some(peer_id) = peer_view.id() else { continue };
 
         // The members of a core know each other by definition.
         if core.contains(peer_id) {

@@ -46,7 +46,7 @@ impl<'a> Core<'a> {
         let mut clusters: BTreeMap<NodeIx, Vec<(NodeIx, NodeNo)>> = BTreeMap::new();
         for (node, view) in state.view.nodes() {
             let is_healthy = view.is_responsive() && state.faults.is_healthy(node);
-            if is_healthy && let Some(id) = view.name() {
+            if is_healthy && let Some(id) = view.id() {
                 clusters.entry(state.ownership.cluster(id)).or_default().push((id, node));
             }
         }

@@ -77,7 +77,7 @@ impl FailoverLog {
         match *payload {
             RecordPayload::Started { node, .. } => *self.started.of(node) = at,
             RecordPayload::Ended { node, .. } => {
-                if let Some(id) = state.view.node(node).name() {
+                if let Some(id) = state.view.node(node).id() {
                     self.stop_tracking_winner(id);
                 }
             }
@@ -135,7 +135,7 @@ impl FailoverLog {
 
     /// Stops expecting a node to keep the role that the last failover gave it.
     fn record_reconfiguration(&mut self, node: NodeNo, state: &ObservedState) {
-        let Some(id) = state.view.node(node).name() else { return };
+        let Some(id) = state.view.node(node).id() else { return };
         self.replaced.remove(&id);
         self.stop_tracking_winner(id);
     }
@@ -177,7 +177,7 @@ impl FailoverLog {
             return;
         }
 
-        let Some(id) = view.name() else { return };
+        let Some(id) = view.id() else { return };
         let NodeRole::Replica(Some(master)) = view.role() else { return };
         if let Some(shard) = state.ownership.shard(master) {
             self.accepted.insert(shard, id);
@@ -223,7 +223,7 @@ impl FailoverLog {
         }
 
         // Remember the new roles, and retire any CLUSTER FAILOVER that the shard was waiting for.
-        let Some(winner_id) = view.name() else { return };
+        let Some(winner_id) = view.id() else { return };
         let Some(shard) = state.ownership.shard(old_id) else { return };
         self.replaced.remove(&winner_id);
         self.replaced.insert(old_id);

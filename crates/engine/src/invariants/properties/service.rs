@@ -48,7 +48,7 @@ fn served_ranges(state: &ObservedState) -> Vec<ServedRange> {
     let mut ranges = Vec::new();
     for (node, view) in state.view.nodes() {
         if state.is_serving(node)
-            && let Some(id) = view.name()
+            && let Some(id) = view.id()
         {
             let slots = state.ownership.slots_of(id);
             ranges.extend(slots.iter().map(|&(first, last)| ServedRange { first, last, node }));
@@ -232,6 +232,6 @@ pub(super) fn check_minority_partitions(core: &Core<'_>, deadline: Time, report:
 }
 
 fn owns_slots_in(state: &ObservedState, node: NodeNo, cluster: NodeIx) -> bool {
-    let Some(id) = state.view.node(node).name() else { return false };
+    let Some(id) = state.view.node(node).id() else { return false };
     !state.ownership.slots_of(id).is_empty() && state.ownership.cluster(id) == cluster
 }

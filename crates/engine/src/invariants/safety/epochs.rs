@@ -115,7 +115,7 @@ impl EpochChecks {
             Notice::Myself(id) => self.0.of(node).on_start(id),
             Notice::CurrentEpoch(epoch) => check_current_epoch(ctx, report, node, epoch),
             Notice::ConfigEpoch { of, epoch } => {
-                if ctx.view(node).name() == Some(of) {
+                if ctx.view(node).id() == Some(of) {
                     self.check_own_config_epoch(ctx, report, node, epoch);
                 } else if !is_start {
                     check_peer_epoch(ctx, report, node, epoch);

@@ -38,7 +38,7 @@ impl MembershipChecks {
             RecordPayload::Notice { node, notice } => match notice {
                 Notice::Obeyed(AdminCommand::Meet) => {
                     self.meet_senders.insert(node);
-                    self.meet_sender_ids.extend(ctx.view(node).name());
+                    self.meet_sender_ids.extend(ctx.view(node).id());
                 }
                 Notice::Obeyed(AdminCommand::Forget(peer)) => {
                     report.checked(Invariant::ForgottenNodesStayAway);

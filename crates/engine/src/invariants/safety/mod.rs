@@ -51,7 +51,7 @@ impl EventContext<'_> {
     fn quorum(&self, node: NodeNo) -> usize {
         let view = self.view(node);
         let mut masters: BTreeSet<NodeIx> = view.voters().into_iter().collect();
-        let Some(id) = view.name() else { return majority(masters.len()) };
+        let Some(id) = view.id() else { return majority(masters.len()) };
 
         let true_owners = self.state.ownership.cluster_owners(id);
         for mismatch in true_owners.changes(view.slots()) {

@@ -39,7 +39,7 @@ impl ReportHistory {
                 *self.read_backlog.of(node) = Some(at);
             }
             RecordPayload::Notice { node, notice } => {
-                let Some(id) = ctx.view(node).name() else { return };
+                let Some(id) = ctx.view(node).id() else { return };
                 match notice {
                     Notice::PfailCleared(about) | Notice::FailCleared(about) => {
                         self.cleared.insert((id, about), at);
@@ -94,7 +94,7 @@ impl ReportHistory {
         since: Time,
     ) -> bool {
         let view = ctx.view(node);
-        let lost_slots = view.name().and_then(|id| self.lost_slots.get(&(id, reporter)));
+        let lost_slots = view.id().and_then(|id| self.lost_slots.get(&(id, reporter)));
         view.owns_slots(reporter)
             || lost_slots.is_some_and(|&at| at >= since)
             || ctx.state.ownership.had_slots_since(reporter, since)

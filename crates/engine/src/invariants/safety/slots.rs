@@ -119,7 +119,7 @@ fn check_claim(
     new_owner: NodeIx,
 ) {
     let view = ctx.view(node);
-    if view.name() == Some(new_owner) {
+    if view.id() == Some(new_owner) {
         return;
     }
 
@@ -152,14 +152,14 @@ fn check_unassignment(
     let live_claimant = ctx.state.view.nodes().find(|&(peer, view)| {
         peer != node
             && view.is_responsive()
-            && view.name().is_some_and(|id| claims_any(ctx, id, slots))
+            && view.id().is_some_and(|id| claims_any(ctx, id, slots))
     });
     let Some((claimant, claimant_view)) = live_claimant else { return };
 
     let is_seen_as_replica = matches!(ctx.view(node).role_of(old_owner), NodeRole::Replica(_));
     let kind = if !is_seen_as_replica {
         ViolationKind::UnassignedWhileOwned
-    } else if claimant_view.name() == Some(old_owner) {
+    } else if claimant_view.id() == Some(old_owner) {
         ViolationKind::UnassignedByStaleMessage
     } else {
         ViolationKind::UnassignedBeforeNewClaim

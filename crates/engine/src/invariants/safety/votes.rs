@@ -49,7 +49,7 @@ impl VoteChecks {
                 Notice::VoteReceived { from, epoch, .. } => {
                     self.check_vote(ctx, report, node, from, epoch);
                 }
-                Notice::ConfigEpoch { of, .. } if ctx.view(node).name() == Some(of) => {
+                Notice::ConfigEpoch { of, .. } if ctx.view(node).id() == Some(of) => {
                     self.bumped.insert(of, at);
                 }
                 Notice::Promoted { over: old_master, epoch, by: basis } => {
@@ -126,7 +126,7 @@ impl VoteChecks {
             is_legitimate = false;
         }
         if let Some(rival) = previous_winner {
-            let has_rival_voted = ctx.view(rival).name().is_some_and(|id| voters.contains(&id));
+            let has_rival_voted = ctx.view(rival).id().is_some_and(|id| voters.contains(&id));
             let kind = if has_rival_voted {
                 ViolationKind::WinnerVotedForRival
             } else {

@@ -68,6 +68,6 @@ impl ObservedState {
 
     #[inline]
     fn knows(&self, node: NodeNo, peer: NodeNo) -> bool {
-        self.view.node(peer).name().is_some_and(|id| self.view.node(node).knows(id))
+        self.view.node(peer).id().is_some_and(|id| self.view.node(node).knows(id))
     }
 }

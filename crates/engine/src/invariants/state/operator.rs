@@ -52,7 +52,7 @@ impl OperatorActions {
 
     /// Updates the open slots and the slot moves from a notice of `node`.
     fn apply_notice(&mut self, node: NodeNo, notice: Notice, view: &View) {
-        let own_id = view.node(node).name();
+        let own_id = view.node(node).id();
         match notice {
             Notice::Obeyed(command) => self.apply_command(node, command, view),
             // An atomic migration needs no further confirmation.
@@ -97,7 +97,7 @@ impl OperatorActions {
                 self.removed.insert(peer);
             }
             AdminCommand::Reset => {
-                self.removed.extend(view.node(node).name());
+                self.removed.extend(view.node(node).id());
                 self.cancel_moves(node, view);
             }
             _ => {}
@@ -125,7 +125,7 @@ impl OperatorActions {
             *current = self.superseded.remove(&(slot, to)).unwrap_or(new_move);
         }
 
-        let id = view.node(node).name();
+        let id = view.node(node).id();
         if id == current.from {
             current.is_confirmed_by_source = true;
         }
@@ -148,7 +148,7 @@ impl OperatorActions {
     fn cancel_moves(&mut self, node: NodeNo, view: &View) {
         self.close_slots(node);
 
-        let Some(id) = view.node(node).name() else { return };
+        let Some(id) = view.node(node).id() else { return };
         for slot_move in self.moves.values_mut() {
             if slot_move.to == id {
                 slot_move.is_confirmed_by_target = false;

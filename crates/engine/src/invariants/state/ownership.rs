@@ -117,7 +117,7 @@ impl Ownership {
         trigger: NoticeTrigger,
         view: &NodeView,
     ) -> bool {
-        let Some(id) = view.name() else { return false };
+        let Some(id) = view.id() else { return false };
         if changes_own_state(notice, id) {
             // The nodes of a formed cluster report their initial state outside of any batch.
             if at == Time::ZERO && matches!(notice, Notice::State { .. }) {

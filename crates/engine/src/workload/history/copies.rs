@@ -15,6 +15,13 @@ use sim_node::Node;
 use sim_node::bus::Bus;
 use sim_store::time::Time;
 
+/// The state of a replica's link to its master.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum MasterLink {
+    Up,
+    Down,
+}
+
 /// The data that a replica has received.
 #[derive(Debug, Clone)]
 pub(super) struct ReplicaCopy {
@@ -52,13 +59,14 @@ struct HolderQuery {
 
 impl WriteHistory {
     /// Takes a snapshot of the workload's keys on a replica.
-    fn copy_of(&self, node: NodeNo, server: &Node, is_linked: bool) -> Option<ReplicaCopy> {
+    fn copy_of(&self, node: NodeNo, server: &Node, link: MasterLink) -> Option<ReplicaCopy> {
         if !self.has_started {
             return None;
         }
 
         // A partial resync changes a replica's lineage without any notice, so go by replication ID.
         let lineage = self.lineages.lookup(server).or(self.lineages.current(node))?;
+        let is_linked = link == MasterLink::Up;
         Some(ReplicaCopy {
             node,
             lineage,
@@ -74,7 +82,7 @@ impl WriteHistory {
     /// Records a node's data after its replication link has gone down.
     pub(super) fn record_copy(&mut self, node: NodeNo, server: &Node) {
         self.drop_copy(node);
-        self.copies.extend(self.copy_of(node, server, false));
+        self.copies.extend(self.copy_of(node, server, MasterLink::Down));
     }
 
     /// Removes a node's current copy, because its process has ended or a client has flushed it.
@@ -111,8 +119,7 @@ impl WriteHistory {
             if let Some(server) = world.node(node)
                 && server.replication.upstream.is_connected()
             {
-                let is_linked = true;
-                linked_copies.extend(self.copy_of(node, server, is_linked));
+                linked_copies.extend(self.copy_of(node, server, MasterLink::Up));
             }
         }
 

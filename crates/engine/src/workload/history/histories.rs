@@ -248,8 +248,8 @@ fn check(case: &HistoryFixture) -> Result<(), TestCaseError> {
 fn histories(cases: u32, seed: u8) {
     let config = Cases { cases, failure_persistence: None, ..Cases::default() };
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]);
-    let plans = (0..1_000_u64, any::<bool>(), prop::collection::vec(step(), 1..30));
-    let outcome = TestRunner::new_with_rng(config, rng).run(&plans, |(seed, appendonly, steps)| {
+    let cases = (0..1_000_u64, any::<bool>(), prop::collection::vec(step(), 1..30));
+    let outcome = TestRunner::new_with_rng(config, rng).run(&cases, |(seed, appendonly, steps)| {
         let mut case = HistoryFixture::new(seed, appendonly);
         for step in steps {
             case.act(step);

@@ -14,6 +14,13 @@ use sim_node::Node;
 use sim_store::keys::position::ReplicationId;
 use sim_store::time::Time;
 
+/// The role in which a node holds the data of a lineage.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum LineageRole {
+    Master,
+    Replica,
+}
+
 /// The index of a lineage. Newer lineages have higher indices.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct LineageNo(u32);
@@ -54,7 +61,7 @@ pub(super) struct LineagePeriod {
     pub(super) since: Time,
     pub(super) lineage: LineageNo,
     /// Whether the node was a replica. Replicas cannot acknowledge writes.
-    pub(super) is_replica: bool,
+    pub(super) role: LineageRole,
 }
 
 /// Identifies a lineage by its replication ID and flush count. The flush count is needed because a
@@ -95,7 +102,7 @@ impl DatasetLineages {
             return lineage;
         }
         let lineage = self.begin(None, Time::ZERO, None, Box::default());
-        self.enter(node, Time::ZERO, lineage, false);
+        self.enter(node, Time::ZERO, lineage, LineageRole::Master);
         lineage
     }
 
@@ -145,12 +152,12 @@ impl DatasetLineages {
         node: NodeNo,
         since: Time,
         lineage: LineageNo,
-        is_replica: bool,
+        role: LineageRole,
     ) {
         if self.periods.len() <= node.index() {
             self.periods.resize(node.index() + 1, Vec::new());
         }
-        self.periods[node.index()].push(LineagePeriod { since, lineage, is_replica });
+        self.periods[node.index()].push(LineagePeriod { since, lineage, role });
     }
 
     /// Looks up a node's lineage by its replication ID and flush count.
@@ -187,7 +194,7 @@ mod tests {
 
         for since in [Time(10), Time(20)] {
             let lineage = lineages.begin(lineages.current(node), since, None, Box::default());
-            lineages.enter(node, since, lineage, false);
+            lineages.enter(node, since, lineage, LineageRole::Master);
         }
         for (time, first) in [(5, 10), (19, 10), (20, 20), (30, 20)] {
             assert_eq!(lineages.periods_since(node, Time(time))[0].since, Time(first));

@@ -93,7 +93,7 @@ fn agrees(world: &World, view: &View, no: NodeNo) -> bool {
         return false;
     }
     assert_eq!(node_view.is_responsive(), world.status(no) != ProcessStatus::Paused);
-    assert_eq!(node_view.name(), Some(table.node(bus.myself)));
+    assert_eq!(node_view.id(), Some(table.node(bus.myself)));
     assert_eq!(
         (node_view.state_ok(), node_view.current_epoch()),
         (bus.state_ok, bus.current_epoch)

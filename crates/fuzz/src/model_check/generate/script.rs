@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use crate::generate::{FIRST_PORT, pick};
 use crate::model_check::generate::actions::ACTIONS;
 use crate::model_check::generate::one_of;
+use crate::model_check::generate::slots::Migration;
 use crate::model_check::probes::cli;
 use sim_store::rng::SmallStream;
 use sim_store::shared_sort::SharedSort;
@@ -112,8 +113,7 @@ impl Script {
         if self.one_in(2) {
             let slot_index = 0;
             let new_shard = self.shards.len() - 1;
-            let is_faulty = false;
-            self.migrate_slot(slot_index, new_shard, is_faulty);
+            self.migrate_slot(slot_index, new_shard, Migration::Complete);
             self.wait(Span::secs(1));
         }
         added

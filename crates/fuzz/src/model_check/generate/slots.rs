@@ -3,13 +3,20 @@
 use crate::generate::pick;
 use crate::model_check::generate::script::Script;
 
+/// How a generated slot migration is carried out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Migration {
+    Complete,
+    Faulty,
+}
+
 impl Script {
     pub(super) fn migration(&mut self) {
         let slot = self.slot();
         self.shard = self.slots[slot].shard;
         let target = self.other_shard();
-        let is_faulty = !self.one_in(3);
-        self.migrate_slot(slot, target, is_faulty);
+        let migration = if self.one_in(3) { Migration::Complete } else { Migration::Faulty };
+        self.migrate_slot(slot, target, migration);
         if self.one_in(2) {
             self.shard = target;
         }
@@ -17,7 +24,12 @@ impl Script {
 
     /// Moves a slot with the commands that redis-cli uses. A faulty migration omits one of them or
     /// stops early.
-    pub(super) fn migrate_slot(&mut self, slot_index: usize, target_shard: usize, is_faulty: bool) {
+    pub(super) fn migrate_slot(
+        &mut self,
+        slot_index: usize,
+        target_shard: usize,
+        migration: Migration,
+    ) {
         let number = self.slots[slot_index].number;
         let keys = self.slots[slot_index].keys.join(" ");
         let source = self.master_of(self.slots[slot_index].shard);
@@ -31,7 +43,7 @@ impl Script {
         }
         let assignment = (target, setslot("node", target));
         commands.extend([assignment.clone(), (source, setslot("node", target))]);
-        if is_faulty {
+        if migration == Migration::Faulty {
             let index = pick(&mut self.rng, commands.len());
             if self.one_in(2) {
                 commands.truncate(index.max(1));

@@ -37,6 +37,13 @@ use sim_store::id::NodeIx;
 use sim_store::rng::Stream;
 use sim_store::time::Millis;
 
+/// How a replica came to replace its master.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum PromotedBy {
+    Election,
+    Takeover,
+}
+
 /// The state of this node's latest election: the `failover_auth_*` fields in Redis (§8.1).
 #[derive(Debug, Clone)]
 pub struct Election {
@@ -313,12 +320,12 @@ impl Bus {
             self.set_config_epoch(ctx, self.myself, epoch);
             self.log(ctx, BusLine::EpochWon { epoch });
         }
-        self.replace_my_master(ctx, true);
+        self.replace_my_master(ctx, PromotedBy::Election);
     }
 
     /// Promotes this replica, takes over its master's slots and announces the change
-    /// (`clusterFailoverReplaceYourMaster`, §8.6). `elected` is false for a takeover.
-    pub(super) fn replace_my_master(&mut self, ctx: &mut BusCtx<'_>, elected: bool) {
+    /// (`clusterFailoverReplaceYourMaster`, §8.6).
+    pub(super) fn replace_my_master(&mut self, ctx: &mut BusCtx<'_>, by: PromotedBy) {
         if self.is_master() {
             return;
         }
@@ -328,7 +335,7 @@ impl Bus {
         let shard = self.shard_id(ctx.ids, self.myself);
         self.log(ctx, BusLine::NewMaster { shard, old: self.id_of(ctx.ids, old_master) });
         self.make_master(ctx, self.myself);
-        observe::promotion(self, ctx, old_master, elected);
+        observe::promotion(self, ctx, old_master, by == PromotedBy::Election);
         ctx.decide(Decision::BecomeMaster);
 
         // Once the node has applied that decision, take over the old master's slots.
@@ -343,7 +350,7 @@ impl Bus {
 
     /// Saves and broadcasts the new configuration, and ends any manual failover (§8.6).
     fn finish_promotion(&mut self, ctx: &mut BusCtx<'_>) {
-        self.save_config(ctx, true);
+        self.save_and_sync_config(ctx);
         if later::defers_promotion_broadcast(self) {
             self.todo.add(Todo::TELL_ALL);
         } else {

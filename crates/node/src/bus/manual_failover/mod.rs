@@ -8,6 +8,7 @@
 //!
 //! `FORCE` skips the first three steps, and `TAKEOVER` also skips the election.
 
+use crate::bus::election::PromotedBy;
 use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo, defect, later, observe, proposed};
 use crate::effect::{LinkId, Notice};
 use crate::table::PeerIx;
@@ -145,8 +146,7 @@ impl Bus {
             FailoverStart::TakeOver => {
                 proposed::skip_missed_epochs(self, ctx);
                 self.bump_epoch_without_consensus(ctx);
-                let elected = false;
-                self.replace_my_master(ctx, elected);
+                self.replace_my_master(ctx, PromotedBy::Takeover);
             }
             FailoverStart::Ask(link) => {
                 let request = self.message(ctx, MessageType::MfStart);

@@ -18,6 +18,13 @@ const HAS_FIELD_FILTERS: Since = Since::valkey(9, 0);
 const FLAG_LETTERS: &[u8] = b"ABEIMNOPRSTUbcdeirtux";
 const CAPABILITY_LETTERS: &[u8] = b"r";
 
+/// The value of the SKIPME option, which excludes the calling client.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum SkipMe {
+    Yes,
+    No,
+}
+
 /// A condition on a connection.
 #[derive(Debug)]
 enum ClientCriterion<'a> {
@@ -90,12 +97,12 @@ impl<'a> ClientFilter<'a> {
         ClientFilter { options, skips_caller: false }
     }
 
-    /// Parses the arguments after the subcommand. `skips_caller` is the default of SKIPME.
+    /// Parses the arguments after the subcommand. `default` applies if they omit SKIPME.
     pub(super) fn parse(
         call: &CommandCall<'a, '_>,
-        skips_caller: bool,
+        default: SkipMe,
     ) -> Result<ClientFilter<'a>, CommandError> {
-        let mut filter = ClientFilter { options: Vec::new(), skips_caller };
+        let mut filter = ClientFilter { options: Vec::new(), skips_caller: default == SkipMe::Yes };
         let mut remaining = &call.args[2..];
         while let [option, values @ ..] = remaining {
             let consumed = filter.parse_option(call, keyword(option), values)?;

@@ -2,7 +2,7 @@
 
 use crate::Node;
 use crate::clients::client::Client;
-use crate::clients::command::client_filter::{ClientFilter, SHARES_FILTERS};
+use crate::clients::command::client_filter::{ClientFilter, SHARES_FILTERS, SkipMe};
 pub(crate) use crate::clients::command::client_line::{ClientLine, PeerKind};
 use crate::clients::command::error::{CommandResult, integer, is_keyword};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult};
@@ -85,8 +85,7 @@ pub(super) fn list(call: &CommandCall<'_, '_>) -> CommandResult {
         return Ok(describe_all(call, |_| true));
     }
     if SHARES_FILTERS.is_in(call.release()) {
-        let skips_caller = false;
-        let filter = ClientFilter::parse(call, skips_caller)?;
+        let filter = ClientFilter::parse(call, SkipMe::No)?;
         return Ok(describe_all(call, |line| filter.matches(line, call.client)));
     }
 
@@ -112,10 +111,7 @@ pub(super) fn kill(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let filter = match options {
         [] => return Err(CommandError::SYNTAX),
         [address] => ClientFilter::of_address(address),
-        _ => {
-            let skips_caller = true;
-            ClientFilter::parse(call, skips_caller)?
-        }
+        _ => ClientFilter::parse(call, SkipMe::Yes)?,
     };
     let targets: Vec<KillTarget> = lines(call.node)
         .iter()

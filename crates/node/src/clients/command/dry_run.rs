@@ -112,9 +112,8 @@ impl Node {
     #[inline(always)]
     fn obstacle_to(&self, command: &SampleCommand, is_out_of_memory: bool) -> Option<Obstacle> {
         let SampleCommand { spec, args } = command;
-        let is_channel = false;
         let is_write = || spec.flags.any(super::CommandFlags::WRITE);
-        if redirect::check_state(self, is_channel, is_write).is_err() {
+        if redirect::check_state_for_keys(self, is_write).is_err() {
             return Some(Obstacle::ClusterDown(self.bus.down_reason));
         }
 

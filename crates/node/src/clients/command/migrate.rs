@@ -2,7 +2,7 @@
 
 use crate::Node;
 use crate::clients::command::error::{CommandResult, integer, text};
-use crate::clients::command::outcome::{CommandOutcome, conclude};
+use crate::clients::command::outcome::{AskingFlag, CommandOutcome, conclude};
 use crate::clients::command::transaction::{self, Execution};
 use crate::clients::command::{CommandCall, CommandError, ControlResult, known, wait};
 use crate::effect::key_log::WriteOrigin;
@@ -304,8 +304,7 @@ pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
         None => CommandOutcome::Reply(reply),
     };
     node.select_database(0);
-    let keeps_asking = false;
-    conclude(node, client, outcome, keeps_asking, ctx);
+    conclude(node, client, outcome, AskingFlag::Clear, ctx);
     wait::process_pending(node, client, ctx);
 }
 

@@ -73,6 +73,7 @@ use std::sync::Arc;
 use crate::Node;
 use crate::clients::client::{Block, Client, ClientFlags};
 use crate::clients::command::monitor::MonitorSource;
+use crate::clients::command::outcome::AskingFlag;
 use crate::clients::command::spec::Action;
 use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
 use crate::clients::redirect;
@@ -97,6 +98,14 @@ const READONLY: &str = "READONLY You can't write against a read only replica.";
 const MASTER_DOWN: CommandError = CommandError::fixed(
     "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
 );
+
+/// Whether a command runs by itself or as a part of another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum CallLevel {
+    TopLevel,
+    /// In a transaction or a script.
+    Nested,
+}
 
 /// Executes a client command, or queues it if the client is blocked. The reply is emitted as an
 /// effect.
@@ -133,7 +142,8 @@ fn process(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>)
     let start = ctx.out.effects.len();
     let outcome = dispatch(node, client, args, ctx);
     node.select_database(0);
-    let asking = args[0].eq_ignore_ascii_case(b"asking");
+    let is_asking = args[0].eq_ignore_ascii_case(b"asking");
+    let asking = if is_asking { AskingFlag::Keep } else { AskingFlag::Clear };
     outcome::conclude(node, client, outcome, asking, ctx);
 
     node.send_invalidations(ctx);
@@ -177,8 +187,7 @@ fn dispatch(
         transaction::enqueue(node, client, args);
         CommandOutcome::Reply(Reply::Status("QUEUED".to_owned()))
     } else {
-        let in_exec = false;
-        call(node, client, spec, args, slot, in_exec, ctx)
+        call(node, client, spec, args, slot, CallLevel::TopLevel, ctx)
     };
 
     // A blocked command only counts towards its slot's statistics once it is served.
@@ -306,9 +315,10 @@ fn call(
     spec: &'static Spec,
     args: &Arc<Args>,
     slot: Option<Slot>,
-    in_exec: bool,
+    level: CallLevel,
     ctx: &mut Ctx<'_>,
 ) -> CommandOutcome {
+    let in_exec = level == CallLevel::Nested;
     node.process.cached_time = ctx.now.millis();
     let dirty_before = node.server.storage.dirty;
     let offset_before = node.replication.history.offset;

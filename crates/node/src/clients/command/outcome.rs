@@ -4,6 +4,7 @@ use crate::Node;
 use crate::clients::client::{Block, ReplyMode};
 use crate::clients::command::CommandError;
 use crate::clients::command::migrate::PendingMigrate;
+use crate::clients::output::ReplyKind;
 use crate::effect::{Ctx, Effect, LinkId};
 use sim_store::commands::blocking::BlockingOutcome;
 use sim_store::resp3::Reply;
@@ -11,6 +12,13 @@ use sim_store::rules::Since;
 
 /// CLIENT REPLY does not suppress the confirmations of subscriptions.
 const PUSHES_IGNORE_REPLY_MODE: Since = Since::redis(7, 0).and_redis_6_2(12);
+
+/// What happens to a client's ASKING flag when a command finishes outside a transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum AskingFlag {
+    Keep,
+    Clear,
+}
 
 /// The result of executing a command.
 pub(crate) enum CommandOutcome {
@@ -49,23 +57,22 @@ pub(super) fn conclude(
     node: &mut Node,
     client: LinkId,
     outcome: CommandOutcome,
-    keeps_asking: bool,
+    asking: AskingFlag,
     ctx: &mut Ctx<'_>,
 ) {
-    let ends_command = true;
     let stays_open = node.clients.get(client).is_none_or(|state| !state.closes_after_reply);
     match outcome {
         CommandOutcome::Reply(reply) if stays_open => {
-            let wants_reply = finish_command(node, client, keeps_asking);
-            send_reply(node, client, reply, wants_reply, ends_command, ctx);
+            let wants_reply = finish_command(node, client, asking);
+            send_reply(node, client, reply, wants_reply, ReplyKind::Completing, ctx);
         }
         CommandOutcome::Replies(replies) => {
-            let wants_reply = finish_command(node, client, keeps_asking);
+            let wants_reply = finish_command(node, client, asking);
             send_replies(node, client, replies, wants_reply, ctx);
         }
         CommandOutcome::Reply(reply) | CommandOutcome::ReplyAndClose(reply) => {
-            let wants_reply = finish_command(node, client, keeps_asking);
-            send_reply(node, client, reply, wants_reply, ends_command, ctx);
+            let wants_reply = finish_command(node, client, asking);
+            send_reply(node, client, reply, wants_reply, ReplyKind::Completing, ctx);
             node.clients.remove(client);
             ctx.out.effects.push(Effect::CloseClient(client));
         }
@@ -76,11 +83,11 @@ pub(super) fn conclude(
 
 /// Resets the flags that only apply to one command. Returns false if CLIENT REPLY suppresses the
 /// reply.
-fn finish_command(node: &mut Node, client: LinkId, keeps_asking: bool) -> bool {
+fn finish_command(node: &mut Node, client: LinkId, asking: AskingFlag) -> bool {
     let Some(state) = node.clients.get_mut(client) else { return true };
 
     // ASKING applies to one command, or to a whole transaction (§11.11).
-    if !keeps_asking && state.transaction.is_none() {
+    if asking == AskingFlag::Clear && state.transaction.is_none() {
         state.asking = false;
     }
     state.is_acknowledged = false;
@@ -119,8 +126,9 @@ fn send_replies(
     let forces_pushes = PUSHES_IGNORE_REPLY_MODE.is_in(node.config.version.release());
     for (index, reply) in replies.into_iter().enumerate() {
         let is_forced = forces_pushes && matches!(reply, Reply::Push(_));
-        let ends_command = index == completing_index;
-        send_reply(node, client, reply, wants_reply || is_forced, ends_command, ctx);
+        let kind =
+            if index == completing_index { ReplyKind::Completing } else { ReplyKind::Additional };
+        send_reply(node, client, reply, wants_reply || is_forced, kind, ctx);
     }
 }
 
@@ -130,13 +138,13 @@ fn send_reply(
     client: LinkId,
     reply: Reply,
     wants_reply: bool,
-    ends_command: bool,
+    kind: ReplyKind,
     ctx: &mut Ctx<'_>,
 ) {
     if let Some(error) = reply.error() {
         node.server.stats.count_error(error);
     }
     if wants_reply {
-        node.clients.send(ctx, client, reply, ends_command);
+        node.clients.send(ctx, client, reply, kind);
     }
 }

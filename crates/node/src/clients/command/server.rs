@@ -177,8 +177,10 @@ pub(super) fn bgsave(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let started = if call.in_exec && EXEC_SCHEDULES_SAVES.is_in(call.release()) {
         call.node.server.storage.save_scheduled = true;
         Started::Later
+    } else if schedule {
+        call.node.save_or_schedule(call.ctx)
     } else {
-        call.node.save_in_background(call.ctx, schedule)
+        call.node.save_in_background(call.ctx)
     };
     let status = match started {
         Started::Now => "Background saving started",

@@ -7,8 +7,8 @@ use crate::Node;
 use crate::clients::client::Transaction;
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{
-    CommandCall, CommandError, CommandFlags, CommandOutcome, ControlResult, Spec, acl, call,
-    catalog, lookup, propagate, state,
+    CallLevel, CommandCall, CommandError, CommandFlags, CommandOutcome, ControlResult, Spec, acl,
+    call, catalog, lookup, propagate, state,
 };
 use crate::effect::{Ctx, LinkId};
 use sim_store::keys::footprint::Footprint;
@@ -278,8 +278,7 @@ fn run(
         }
 
         let slot = None;
-        let in_exec = true;
-        match call(node, client, spec, &args, slot, in_exec, ctx) {
+        match call(node, client, spec, &args, slot, CallLevel::Nested, ctx) {
             CommandOutcome::Reply(reply) => execution.push(node, ctx, reply),
             CommandOutcome::ReplyAndClose(reply) => {
                 state(node, client, ctx).closes_after_reply = true;

@@ -3,7 +3,7 @@
 use crate::Node;
 use crate::clients::client::{Acknowledgements, Block, Pause};
 use crate::clients::command::error::is_keyword;
-use crate::clients::command::outcome::{CommandOutcome, conclude};
+use crate::clients::command::outcome::{AskingFlag, CommandOutcome, conclude};
 use crate::clients::command::{
     CommandCall, CommandError, CommandFlags, ControlResult, Spec, catalog, process, script, state,
     transaction,
@@ -145,7 +145,7 @@ fn complete_blocked_command(node: &mut Node, link: LinkId, block: Block, ctx: &m
 /// Unblocks a client and sends it `reply`.
 pub(super) fn end_wait(node: &mut Node, link: LinkId, reply: Reply, ctx: &mut Ctx<'_>) {
     node.clients.unblock(link);
-    conclude(node, link, CommandOutcome::Reply(reply), false, ctx);
+    conclude(node, link, CommandOutcome::Reply(reply), AskingFlag::Clear, ctx);
 }
 
 /// Executes the commands that a client sent while it was blocked, until it blocks again.

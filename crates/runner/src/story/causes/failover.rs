@@ -20,7 +20,7 @@ impl Tracer<'_> {
         notice: Notice,
     ) -> Vec<usize> {
         let facts = &self.facts;
-        let own_id = self.view.node(node).name();
+        let own_id = self.view.node(node).id();
         match notice {
             Notice::Candidate { .. } => self.cause_of_candidacy(node),
             Notice::DataTooOld { .. } => {

@@ -169,7 +169,7 @@ impl<'s> TimelineBuilder<'s> {
             Act::Started(_, Mode::Standalone) => None,
             Act::Started(node, Mode::Cluster) => {
                 self.crashed.remove(&node);
-                let has_run = self.view.node(node).name().is_some();
+                let has_run = self.view.node(node).id().is_some();
                 let how = if has_run { StartKind::Restarted } else { StartKind::Started };
                 Some(RowContent::Back(how, vec![node]))
             }
@@ -256,7 +256,7 @@ impl<'s> TimelineBuilder<'s> {
 
     fn stopped(&self, how: StopCause, node: NodeNo) -> RowContent {
         let node_view = self.view.node(node);
-        let slots = node_view.name().map(|name| slots_of(node_view, name)).unwrap_or_default();
+        let slots = node_view.id().map(|id| slots_of(node_view, id)).unwrap_or_default();
         let is_master = node_view.role() == NodeRole::Master;
         RowContent::Gone(how, vec![(node, if is_master { slots } else { SlotSet::default() })])
     }
@@ -328,7 +328,7 @@ impl<'s> TimelineBuilder<'s> {
                 Some(RowContent::Migrates { node, from: story.node(from)?, to: story.node(to)? })
             }
             Notice::Role { of, role: role @ NodeRole::Replica(Some(master)) } => {
-                let has_new_master = node_view.name() == Some(of) && node_view.role() != role;
+                let has_new_master = node_view.id() == Some(of) && node_view.role() != role;
                 // A replica migration already has a row.
                 if !has_new_master || self.migrated == Some(event.event) {
                     return None;
@@ -346,7 +346,7 @@ impl<'s> TimelineBuilder<'s> {
                 slots.insert_run(first, last);
                 self.owner_change(node, slots, from, to)
             }
-            Notice::ConfigEpoch { of, epoch } if node_view.name() == Some(of) => {
+            Notice::ConfigEpoch { of, epoch } if node_view.id() == Some(of) => {
                 if node_view.role() != NodeRole::Master || self.is_promotion(event) {
                     return None;
                 }
@@ -399,7 +399,7 @@ impl<'s> TimelineBuilder<'s> {
         why: Coverage,
     ) -> Option<RowContent> {
         let node_view = self.view.node(node);
-        let has_slots = node_view.name().is_some_and(|name| node_view.owns_slots(name));
+        let has_slots = node_view.id().is_some_and(|id| node_view.owns_slots(id));
         let stays_master =
             node_view.role() == NodeRole::Master && !self.becomes_replica(index, node);
         let is_shown = self.selected_events.is_some()
@@ -429,7 +429,7 @@ impl<'s> TimelineBuilder<'s> {
     ) -> Option<RowContent> {
         // Show the change once: on the new owner, or on the old one if the slots become unassigned.
         let owner = to.or(from)?;
-        if self.view.node(node).name() != Some(owner) {
+        if self.view.node(node).id() != Some(owner) {
             return None;
         }
 

@@ -153,7 +153,7 @@ impl TimelineBuilder<'_> {
         let tally = MasterCount {
             count: reporters.len() as u32,
             needed,
-            with_itself: node_view.name().is_some_and(|id| reporters.contains(&id)),
+            with_itself: node_view.id().is_some_and(|id| reporters.contains(&id)),
         };
 
         // The sender completed the quorum only if there was one. Valkey sets FAIL without it if a
@@ -188,7 +188,7 @@ impl TimelineBuilder<'_> {
             match &mut draft.content {
                 RowContent::Decides { node: decider, refuses, .. } if *decider == node => {
                     let node_view = self.view.node(node);
-                    let has_slots = node_view.name().is_some_and(|name| node_view.owns_slots(name));
+                    let has_slots = node_view.id().is_some_and(|id| node_view.owns_slots(id));
                     *refuses = node_view.role() == NodeRole::Master && has_slots;
                     return None;
                 }

@@ -85,7 +85,7 @@ pub(super) fn absences(story: &Story<'_>, node: NodeNo, events: Range<usize>) ->
 fn absences_before(story: &Story<'_>, node: NodeNo, end: usize) -> Vec<Absence> {
     let mut periods = Vec::new();
     let mut cuts = Cuts::default();
-    let mut id = story.initial_view().node(node).name();
+    let mut id = story.initial_view().node(node).id();
     // The periods that are still open. A node can be down and partitioned at once.
     let mut downtime: Option<Absence> = None;
     let mut partition: Option<Absence> = None;

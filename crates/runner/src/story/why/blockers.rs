@@ -73,7 +73,7 @@ impl Explainer<'_> {
         let name = self.names.of_node(node);
         let view = self.view_before(end);
         let own_view = view.node(node);
-        if own_view.name().is_some_and(|id| slots_of(own_view, id).contains(slot)) {
+        if own_view.id().is_some_and(|id| slots_of(own_view, id).contains(slot)) {
             let because = format!("not every node has accepted the claim of {name}");
             return Some(Blocker::new(because, self.last_promotion(node, end)));
         }

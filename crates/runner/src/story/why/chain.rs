@@ -76,7 +76,7 @@ impl<'i, 's> Chain<'i, 's> {
         if is_external { self.drafts.last() } else { None }
     }
 
-    pub(super) fn turns(&self) -> &BTreeSet<usize> {
+    pub(super) fn events(&self) -> &BTreeSet<usize> {
         &self.events
     }
 

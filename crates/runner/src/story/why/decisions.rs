@@ -92,7 +92,7 @@ impl Explainer<'_> {
 
     /// Explains a FAIL flag that was set without a quorum (`other-id-means-fail`).
     pub(super) fn other_id(&self, failed: NodeIx, chain: &Chain<'_, '_>) -> Option<String> {
-        let lost_address = chain.turns().iter().any(|&event| match self.story.turns[event].act {
+        let lost_address = chain.events().iter().any(|&event| match self.story.turns[event].act {
             Act::Notice(_, Notice::AddressLost { about, .. }) => about == failed,
             _ => false,
         });

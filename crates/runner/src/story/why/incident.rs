@@ -217,7 +217,7 @@ impl Explainer<'_> {
         let begin = self.hindsight.first_action.min(end);
         let mut downtimes = Vec::new();
         for (node, view) in self.view_before(begin).nodes() {
-            if view.name().is_some_and(|id| view.owns_slots(id)) {
+            if view.id().is_some_and(|id| view.owns_slots(id)) {
                 for absence in absences(self.story, node, begin..end) {
                     downtimes.push((node, absence.length(self.story.ended)));
                 }

@@ -60,6 +60,15 @@ const TOPICS: [(QuestionTopic, &str); 12] = [
     ),
 ];
 
+/// The reason why a text is not a question in plain English.
+#[derive(Debug)]
+pub(super) enum NotUnderstood {
+    /// The first word that is not recognised.
+    UnknownWord(String),
+    /// All words are known, but they do not form a supported question.
+    UnsupportedQuestion,
+}
+
 /// Returns true if a space-separated list contains the word.
 fn is_in(list: &str, word: &str) -> bool {
     list.split_whitespace().any(|known| known == word)
@@ -82,11 +91,7 @@ enum QuestionTopic {
 }
 
 /// Parses a question in plain English.
-///
-/// # Errors
-/// Returns the first unknown word, or `None` if all words are known but do not form a supported
-/// question.
-pub(super) fn read(text: &str, roster: &Roster) -> Result<Question, Option<String>> {
+pub(super) fn read(text: &str, roster: &Roster) -> Result<Question, NotUnderstood> {
     if let Some(key) = lost_key(text, roster) {
         return Ok(Question::Lost(Some(key.to_owned())));
     }
@@ -106,7 +111,7 @@ pub(super) fn read(text: &str, roster: &Roster) -> Result<Question, Option<Strin
         } else {
             let Some(&(topic, _)) = TOPICS.iter().find(|(_, keywords)| is_in(keywords, word))
             else {
-                return Err(Some(word.clone()));
+                return Err(NotUnderstood::UnknownWord(word.clone()));
             };
             if !topics.contains(&topic) {
                 topics.push(topic);
@@ -129,9 +134,9 @@ pub(super) fn read(text: &str, roster: &Roster) -> Result<Question, Option<Strin
         return Ok(Question::Outage(slot));
     }
     if slot.is_some() {
-        return Err(None);
+        return Err(NotUnderstood::UnsupportedQuestion);
     }
-    question(&nodes, &topics, is_negated).ok_or(None)
+    question(&nodes, &topics, is_negated).ok_or(NotUnderstood::UnsupportedQuestion)
 }
 
 /// Splits a question into lowercase words without punctuation. Phrases such as "take over" and

@@ -111,12 +111,12 @@ impl Explainer<'_> {
         begin: usize,
         end: usize,
     ) -> Option<Blocker> {
-        let name = self.view_before(begin).node(node).name()?;
+        let id = self.view_before(begin).node(node).id()?;
         let candidacy = Candidacy {
             explainer: self,
             replica: observer,
             master: node,
-            master_id: name,
+            master_id: id,
             begin,
             end,
         };
@@ -175,16 +175,16 @@ impl Explainer<'_> {
     /// Explains why a node had not been marked as FAIL by the time of event `end`.
     pub(super) fn no_failure(&self, node: NodeNo, end: usize) -> Blocker {
         let begin = self.hindsight.first_action.min(end);
-        let name = [begin, end].into_iter().find_map(|at| self.view_before(at).node(node).name());
+        let id = [begin, end].into_iter().find_map(|at| self.view_before(at).node(node).id());
         let others = self.story.plan.roster.members();
         let observer = others
             .filter(|&other| other != node)
             .find(|&other| self.view_before(end).node(other).is_responsive());
-        let (Some(name), Some(replica)) = (name, observer) else {
+        let (Some(id), Some(replica)) = (id, observer) else {
             return Blocker { because: None, events: Vec::new() };
         };
         let candidacy =
-            Candidacy { explainer: self, replica, master: node, master_id: name, begin, end };
+            Candidacy { explainer: self, replica, master: node, master_id: id, begin, end };
         match candidacy.absence_closest_to_failover() {
             Some(absence) => candidacy.not_failed(&absence),
             None => Blocker::new("it never stopped replying".to_owned(), Vec::new()),
@@ -301,7 +301,7 @@ impl Candidacy<'_, '_> {
         let mut fail_cleared = None;
         for (index, notice) in self.explainer.decisions_of(self.replica, self.end) {
             match notice {
-                Notice::Role { of, .. } if replica_view.name() == Some(of) => {
+                Notice::Role { of, .. } if replica_view.id() == Some(of) => {
                     role_change = Some(index)
                 }
                 Notice::DataTooOld { .. } | Notice::ElectionExpired { .. } => {

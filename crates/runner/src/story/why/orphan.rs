@@ -19,7 +19,7 @@ impl Explainer<'_> {
         orphan: NodeNo,
         end: usize,
     ) -> Option<ViewEvidence> {
-        let orphan_id = view.node(orphan).name()?;
+        let orphan_id = view.node(orphan).id()?;
         let candidate = self.migration_candidate(view, orphan)?;
         let candidate_view = view.node(candidate);
         let orphan_name = self.names.of_node(orphan);
@@ -27,7 +27,7 @@ impl Explainer<'_> {
         let replicas = listed_replicas(candidate_view, orphan_id);
         let obstacle = if !candidate_view.is_responsive() {
             "it is down".to_owned()
-        } else if view.node(orphan).marks_failed(candidate_view.name()?) {
+        } else if view.node(orphan).marks_failed(candidate_view.id()?) {
             "it is marked as FAIL".to_owned()
         } else if let Some(&replica) =
             replicas.iter().find(|&&replica| !candidate_view.marks_failed(replica))

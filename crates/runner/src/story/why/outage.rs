@@ -69,7 +69,7 @@ impl Explainer<'_> {
     /// Returns a note if a master was replaced but `node` still believes that the old master owns
     /// the slots.
     fn unknown_successor(&self, view: &View, node: NodeNo, master: NodeNo) -> Option<String> {
-        let master_id = view.node(master).name()?;
+        let master_id = view.node(master).id()?;
         let (promoted_at, successor) =
             self.story.turns.iter().rev().find_map(|event| match event.act {
                 Act::Notice(successor, Notice::Promoted { over, .. }) if over == master_id => {
@@ -87,7 +87,7 @@ impl Explainer<'_> {
         let node_view = view.node(node);
         let successor_view = view.node(successor);
         let knows_new_epoch = successor_view
-            .name()
+            .id()
             .is_some_and(|id| node_view.config_epoch_of(id) == successor_view.config_epoch());
         if !knows_new_epoch {
             return Some(format!("{took_over}, but {observer} has not learned of the failover"));

@@ -278,7 +278,7 @@ impl Explainer<'_> {
         }
 
         // Another node may have counted the quorum, so search the whole chain.
-        for &cause in chain.turns().iter().rev() {
+        for &cause in chain.events().iter().rev() {
             if let Act::Notice(_, Notice::Fail { about, by }) = self.story.turns[cause].act
                 && about == peer
                 && let FailEvidence::Majority { reporters, .. } = by
@@ -302,7 +302,7 @@ impl Explainer<'_> {
     ) -> Option<String> {
         Some(match coverage {
             Coverage::Minority { reachable, masters }
-                if self.has_stale_address(node, chain.turns().iter().copied()) =>
+                if self.has_stale_address(node, chain.events().iter().copied()) =>
             {
                 let reaches = format!("reaches {reachable} of {masters} masters");
                 format!("{subject} has stale addresses for its peers and {reaches}")

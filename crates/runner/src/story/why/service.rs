@@ -166,7 +166,7 @@ impl Explainer<'_> {
     /// its own promotion if no node replicates it.
     fn missing_replicas(&self, master: NodeNo, end: usize) -> Vec<usize> {
         let view = self.view_before(end);
-        let replica_of_master = NodeRole::Replica(view.node(master).name());
+        let replica_of_master = NodeRole::Replica(view.node(master).id());
         let mut replicas =
             view.nodes().filter(|(_, node)| node.role() == replica_of_master).peekable();
         if replicas.peek().is_none() {

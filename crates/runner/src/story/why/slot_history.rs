@@ -67,7 +67,7 @@ impl Explainer<'_> {
 
         let Notice::Slots { first, last, from, to } = notice else { return None };
         let node_view = view.node(node);
-        let own_id = Some(node_view.name()?);
+        let own_id = Some(node_view.id()?);
         let is_relevant = observers.contains(&node) || from == own_id || to == own_id;
         if !is_relevant || !(first..=last).contains(&slot) {
             return None;
@@ -139,7 +139,7 @@ impl Explainer<'_> {
             let mut note = format!("{name} claims slot {slot} with config epoch {epoch}");
             for &observer in observers.iter().filter(|&&observer| observer != claimant) {
                 if let Some(doubt) =
-                    node_view.name().and_then(|id| describe_doubt(view.node(observer), id))
+                    node_view.id().and_then(|id| describe_doubt(view.node(observer), id))
                 {
                     note += &format!("; {} {doubt}", self.names.of_node(observer));
                 }
@@ -155,7 +155,7 @@ impl Explainer<'_> {
 }
 
 fn claims(view: &NodeView, slot: Slot) -> bool {
-    view.name().is_some() && view.slots().owner(slot) == view.name()
+    view.id().is_some() && view.slots().owner(slot) == view.id()
 }
 
 /// Describes how `observer` sees a claimant, unless it sees a healthy peer.

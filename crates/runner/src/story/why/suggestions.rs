@@ -177,7 +177,7 @@ impl Explainer<'_> {
     fn not_replaced(&self) -> Vec<Prompt> {
         let mut prompts = Vec::new();
         for (node, view) in self.view_before(self.hindsight.first_action).nodes() {
-            if let Some(id) = view.name()
+            if let Some(id) = view.id()
                 && view.owns_slots(id)
             {
                 prompts.extend(self.prompt_if_not_replaced(node, id));

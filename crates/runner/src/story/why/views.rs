@@ -201,7 +201,7 @@ impl Explainer<'_> {
 
         for (node, master) in [(replica, followed_id), (followed, master_id)] {
             let change =
-                Notice::Role { of: view.node(node).name()?, role: NodeRole::Replica(Some(master)) };
+                Notice::Role { of: view.node(node).id()?, role: NodeRole::Replica(Some(master)) };
             if let Some(event) = self.last_notice(node, end, |notice| notice == change) {
                 let node = self.names.of_node(node);
                 evidence.add_row(
@@ -226,13 +226,10 @@ impl Explainer<'_> {
         end: usize,
     ) -> Option<ViewEvidence> {
         // `stranger` knows `unaware`, but is missing from its node table.
-        let (stranger, unaware) = if view.node(one).knows(view.node(other).name()?) {
-            (one, other)
-        } else {
-            (other, one)
-        };
-        let stranger_id = view.node(stranger).name()?;
-        let unaware_id = view.node(unaware).name()?;
+        let (stranger, unaware) =
+            if view.node(one).knows(view.node(other).id()?) { (one, other) } else { (other, one) };
+        let stranger_id = view.node(stranger).id()?;
+        let unaware_id = view.node(unaware).id()?;
         let stranger_name = self.names.of_node(stranger);
         let unaware_name = self.names.of_node(unaware);
 
@@ -273,7 +270,7 @@ impl Explainer<'_> {
         master: NodeNo,
         end: usize,
     ) -> Option<ViewEvidence> {
-        let master_id = view.node(master).name()?;
+        let master_id = view.node(master).id()?;
         let event = self.last_notice(
             replica,
             end,

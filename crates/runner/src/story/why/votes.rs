@@ -22,7 +22,7 @@ impl Candidacy<'_, '_> {
 
         // Collect the voters' decisions in this election.
         let view = self.explainer.view_before(event);
-        let candidate = view.node(self.replica).name();
+        let candidate = view.node(self.replica).id();
         let denials = self.notices(self.begin, |_, notice| match notice {
             Notice::VoteRefused { to, epoch: requested, .. } => {
                 Some(to) == candidate && requested == epoch
@@ -94,7 +94,7 @@ impl Candidacy<'_, '_> {
                     evidence.push(index);
                 }
                 Notice::VoteRefused { to, epoch: refused_epoch, .. }
-                    if Some(to) == replica_view.name() && refused_epoch == epoch =>
+                    if Some(to) == replica_view.id() && refused_epoch == epoch =>
                 {
                     evidence.push(index)
                 }
@@ -125,7 +125,7 @@ impl Candidacy<'_, '_> {
     fn too_few_voters(&self, view: &View, voters_left: usize, needed: u32) -> String {
         let replica_view = view.node(self.replica);
         let slotless_masters = view.nodes().filter(|(_, node_view)| {
-            let has_slots = node_view.name().is_none_or(|name| replica_view.owns_slots(name));
+            let has_slots = node_view.id().is_none_or(|id| replica_view.owns_slots(id));
             node_view.is_responsive() && node_view.role() == NodeRole::Master && !has_slots
         });
         let slotless_masters: Vec<NodeNo> = slotless_masters.map(|(node, _)| node).collect();

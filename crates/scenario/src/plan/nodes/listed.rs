@@ -66,8 +66,7 @@ impl Builder<'_, '_> {
             }
         }
 
-        let is_formed = true;
-        let (start, spread) = start::read(cluster, is_formed, self.header, self.reader);
+        let (start, spread) = start::read(cluster, self.header, self.reader);
         let running = u32::try_from(up.len()).ok()?;
         let current_epoch = listing.current_epoch.map(Epoch);
         let formation = Formation { running, current_epoch, start, spread };

@@ -21,6 +21,14 @@ use sim_engine::world::fingerprint::Fingerprint;
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time, Wall};
 
+/// The reason why a node gets a turn.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum TurnKind {
+    Scheduled,
+    /// An extra turn in which the node only has to answer a query of the driver.
+    Peek,
+}
+
 /// The inputs of a run.
 #[derive(Debug, Clone)]
 pub struct LockstepSetup {
@@ -297,7 +305,7 @@ impl Cluster {
             DueWork::NetworkEvent => Ok(Some(self.step_network())),
             DueWork::Turn(node) => {
                 self.check_breakpoint(node)?;
-                self.run_turn(node, false)?;
+                self.run_turn(node, TurnKind::Scheduled)?;
                 Ok(Some(Stepped::Turn(node)))
             }
         }
@@ -318,8 +326,8 @@ impl Cluster {
     }
 
     /// Gives a node a turn, and records its log and any exit. The node is killed if the turn fails.
-    /// `is_peek` marks an extra turn in which the node only has to answer a query of the driver.
-    pub(super) fn run_turn(&mut self, number: NodeNo, is_peek: bool) -> Result<(), LockstepError> {
+    pub(super) fn run_turn(&mut self, number: NodeNo, kind: TurnKind) -> Result<(), LockstepError> {
+        let is_peek = kind == TurnKind::Peek;
         let node = &mut self.nodes[number.index()];
         let now = self.now;
 

@@ -3,6 +3,7 @@
 //! They travel over a hidden connection that bypasses the network. The server sees it as an
 //! ordinary client, so it appears in CLIENT LIST and counts towards `maxclients`.
 
+use crate::process::lockstep::cluster::TurnKind;
 use crate::process::lockstep::node::Running;
 use crate::process::lockstep::{Cluster, LockstepError};
 use sim_engine::codec::{Replies, split_args, write_command};
@@ -168,8 +169,7 @@ impl Cluster {
         let address = self.address(node);
         let mut replies = Vec::new();
         while replies.len() < count {
-            let is_peek = true;
-            self.run_turn(node, is_peek)?;
+            self.run_turn(node, TurnKind::Peek)?;
             let Some(running) = self.unpaused_process(node) else { return Ok(None) };
 
             let new_replies = running.take_replies().ok_or(LockstepError::InvalidReply(address))?;

@@ -121,7 +121,7 @@ impl<S: EventSink> TraceReader<'_, S> {
     fn logged_vote(&mut self, voter: NodeNo, candidate: NodeId, epoch: Epoch) {
         let to = self.ids.intern(candidate);
         let voters = self.votes.entry((to, epoch)).or_default();
-        voters.extend(self.view.node(voter).name());
+        voters.extend(self.view.node(voter).id());
         self.notice(voter, Notice::Vote { to, epoch });
     }
 

@@ -167,7 +167,7 @@ impl<'p, S: EventSink> TraceReader<'p, S> {
 
     fn admin_command(&self, node: NodeNo, args: &Args) -> Option<AdminCommand> {
         let view = self.view.node(node);
-        let is_listed = |name: &NodeIx| view.knows(*name) || view.name() == Some(*name);
+        let is_listed = |id: &NodeIx| view.knows(*id) || view.id() == Some(*id);
         AdminCommand::parse(args, |id| self.ids.find(id).filter(is_listed))
     }
 

@@ -207,7 +207,7 @@ impl<S: EventSink> TraceReader<'_, S> {
         // The first snapshot shows the state with which the process has started.
         let is_initial_state = !process.has_snapshot;
         process.has_snapshot = true;
-        if is_initial_state || self.view.node(node).name() != Some(table.myself) {
+        if is_initial_state || self.view.node(node).id() != Some(table.myself) {
             self.push(Act::Notice(node, Notice::Myself(table.myself)), is_initial_state);
         }
         if is_initial_state {

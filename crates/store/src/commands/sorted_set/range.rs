@@ -221,7 +221,7 @@ pub fn zrangestore(db: &mut Db<'_>) -> CommandResult {
     let target = db.key(1);
     let source = db.key(2);
     let release = db.release;
-    let found = match db.source(source, true) {
+    let found = match db.source_to_store(source) {
         None => SortedSet::default(),
         Some(Value::SortedSet(set)) => options.select(set, release).into_iter().cloned().collect(),
         Some(_) => return Err(CommandError::WRONG_TYPE),

@@ -26,6 +26,13 @@ const ID_TOO_SMALL: CommandError = CommandError::fixed(
     "ERR The ID specified in XADD is equal or smaller than the target stream top item",
 );
 
+/// A command that accepts the options for trimming a stream.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum TrimmingCommand {
+    Xadd,
+    Xtrim,
+}
+
 /// The MAXLEN or MINID option of XADD and XTRIM.
 #[derive(Debug, Clone, Copy)]
 struct TrimThreshold {
@@ -86,18 +93,21 @@ struct AddOptions<'a> {
 
 impl<'a> AddOptions<'a> {
     /// Parses the options and, for XADD, the ID. Also returns the index of the next argument.
-    fn parse(db: &Db<'a>, is_xadd: bool) -> Result<(AddOptions<'a>, usize), CommandError> {
+    fn parse(
+        db: &Db<'a>,
+        command: TrimmingCommand,
+    ) -> Result<(AddOptions<'a>, usize), CommandError> {
         let mut options = AddOptions::default();
         let mut index = 2;
         while index < db.args.len() && options.new_id.is_none() {
             index = match options.parse_trim_option(db, index)? {
                 Some(next_index) => next_index,
-                None if is_xadd => options.parse_xadd_option(db, index)?,
+                None if command == TrimmingCommand::Xadd => options.parse_xadd_option(db, index)?,
                 None => return Err(CommandError::SYNTAX),
             };
         }
 
-        options.check(db, is_xadd)?;
+        options.check(db, command)?;
         Ok((options, index))
     }
 
@@ -163,7 +173,7 @@ impl<'a> AddOptions<'a> {
     }
 
     /// Rejects missing and conflicting options.
-    fn check(&self, db: &Db<'_>, is_xadd: bool) -> Result<(), CommandError> {
+    fn check(&self, db: &Db<'_>, command: TrimmingCommand) -> Result<(), CommandError> {
         // A master replaces `*` with the generated ID, so a replica must accept an explicit one.
         let has_explicit_id = self.new_id.is_some_and(|id| id != NewId::Next);
         if self.idempotent.is_some() && has_explicit_id && !db.server.is_from_master() {
@@ -177,7 +187,7 @@ impl<'a> AddOptions<'a> {
                 "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy",
             ));
         }
-        if self.threshold.is_none() && !is_xadd {
+        if self.threshold.is_none() && command == TrimmingCommand::Xtrim {
             return Err(CommandError::fixed(
                 "ERR syntax error, XTRIM must be called with a trimming strategy",
             ));
@@ -286,8 +296,7 @@ impl Trimming {
 pub fn xadd(db: &mut Db<'_>) -> CommandResult {
     let Db { args, now, release, .. } = *db;
     let key = db.key(1);
-    let is_xadd = true;
-    let (options, first_field) = AddOptions::parse(db, is_xadd)?;
+    let (options, first_field) = AddOptions::parse(db, TrimmingCommand::Xadd)?;
     let pairs = field_pairs(db, first_field)?;
     let requested_id = options.new_id.unwrap_or(NewId::Next);
     if requested_id == NewId::Given(StreamId::default()) {
@@ -346,7 +355,7 @@ pub fn xadd(db: &mut Db<'_>) -> CommandResult {
 /// Implements `XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count]`.
 pub fn xtrim(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
-    let (options, _) = AddOptions::parse(db, false)?;
+    let (options, _) = AddOptions::parse(db, TrimmingCommand::Xtrim)?;
     let Some(trimming) = options.trimming(db) else { return Ok(Reply::Int(0)) };
     let mut propagated = db.args.to_vec();
     let Some(stream) = write(db, key)? else { return Ok(Reply::Int(0)) };

@@ -79,7 +79,7 @@ pub(super) fn bump_epoch(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Implements `CLUSTER SAVECONFIG` (§9.11).
 pub(super) fn save_config(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    call.node.bus.save_config(call.ctx, true);
+    call.node.bus.save_and_sync_config(call.ctx);
     Ok(Reply::ok())
 }
 

@@ -9,8 +9,8 @@ use crate::Node;
 use crate::clients::command::spec::Action;
 use crate::clients::command::tracking::TRACKS_SCRIPT_CALLS;
 use crate::clients::command::{
-    CommandCall, CommandError, CommandFlags, CommandOutcome, ControlResult, MASTER_DOWN, Spec, acl,
-    call, catalog, lookup, maxmemory, memory_demand, propagate, unknown,
+    CallLevel, CommandCall, CommandError, CommandFlags, CommandOutcome, ControlResult, MASTER_DOWN,
+    Spec, acl, call, catalog, lookup, maxmemory, memory_demand, propagate, unknown,
 };
 use crate::clients::redirect::{self, Redirect};
 use crate::effect::{Ctx, LinkId};
@@ -282,7 +282,7 @@ impl<'a, 'c> NodeHost<'a, 'c> {
         let args = Arc::new(command);
         let scanned = memory_demand::scanned_bytes(self.node, spec, &args);
         let work_before = self.ctx.out.memory.work();
-        let outcome = call(self.node, self.client, spec, &args, slot, true, self.ctx);
+        let outcome = call(self.node, self.client, spec, &args, slot, CallLevel::Nested, self.ctx);
         self.processed_bytes += scanned + self.ctx.out.memory.work().wrapping_sub(work_before);
 
         match outcome {

@@ -163,7 +163,7 @@ impl ProtocolMonitor {
 
     /// Returns true if a peer's table has shown a promotion before the winner's own table.
     fn is_known_as_master(&self, node: NodeNo, epoch: Epoch) -> bool {
-        let Some(id) = self.view(node).name() else { return false };
+        let Some(id) = self.view(node).id() else { return false };
         let mut views = self.checker.view().nodes();
         views.any(|(_, view)| view.owns_slots(id) && view.config_epoch_of(id) >= epoch)
     }

@@ -96,7 +96,7 @@ impl ProtocolMonitor {
             }
         }
 
-        if let Some(myself) = view.name()
+        if let Some(myself) = view.id()
             && view.role() == NodeRole::Master
             && self.may_report(node, myself)
         {

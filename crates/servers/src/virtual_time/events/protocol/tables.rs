@@ -189,7 +189,7 @@ impl ProtocolMonitor {
 
     /// Reports the command or the promotion that explains a table.
     fn begin_batch(&mut self, node: NodeNo, table: &ListedTable) {
-        if self.view(node).name() != Some(table.myself) {
+        if self.view(node).id() != Some(table.myself) {
             self.notice(node, Notice::Ordered(AdminCommand::Reset), &[]);
             self.notice(node, Notice::Obeyed(AdminCommand::Reset), &[]);
             self.notice(node, Notice::Myself(table.myself), &[]);
@@ -256,7 +256,7 @@ impl ProtocolMonitor {
         let (rule, is_certain) = match change {
             Notice::Slots { from: Some(from), to: Some(to), .. } => {
                 // The source of an atomic migration may give up its slots whatever the epochs.
-                let may_be_granted = self.has_seen_atomic_migration && view.name() == Some(from);
+                let may_be_granted = self.has_seen_atomic_migration && view.id() == Some(from);
                 let is_explained = self.is_only_claim(node, from) || self.is_only_claim(node, to);
                 let has_epoch = view.role_of(to) == NodeRole::Master;
                 (Invariant::NewerClaimsWin, is_explained && has_epoch && !may_be_granted)
