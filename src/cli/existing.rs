@@ -9,6 +9,7 @@ use crate::cli::input::{ScenarioFiles, note, read};
 use crate::cli::load::{listing, name, print_diagnostics, print_notes};
 use sim_advice::diagnosis::Diagnosis;
 use sim_advice::settings::{self, SettingsAccount};
+use sim_advice::start::Credentials;
 use sim_scenario::listing::Origin;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::PodOptions;
@@ -194,6 +195,7 @@ fn apply_settings(diagnosis: &mut Diagnosis, config: &ConfigFile, version: &str)
 
     let account = config.account.completed(&plan, diagnosis.cluster());
     diagnosis.set_unknown_settings(Vec::from_iter(account.not_understood));
+    diagnosis.set_credentials(&Credentials::read(config.name.as_deref(), config, &[]));
     diagnosis.set_directives(settings::non_default(&plan.nodes[0].config));
     Ok(())
 }

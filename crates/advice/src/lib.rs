@@ -7,6 +7,7 @@ pub mod incident;
 pub mod remedy;
 pub mod report;
 pub mod settings;
+pub mod start;
 pub mod traffic;
 pub mod trial;
 pub mod whatif;

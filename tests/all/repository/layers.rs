@@ -90,7 +90,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
         &[
             &["settings", "traffic"],
             &["trial"],
-            &["remedy"],
+            &["remedy", "start"],
             &["whatif", "diagnosis", "incident"],
             &["report"],
         ],

@@ -2,6 +2,7 @@
 
 mod agreement;
 mod charts;
+mod evidence;
 mod partitions;
 mod planned;
 mod pods;

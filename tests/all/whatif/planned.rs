@@ -30,8 +30,7 @@ fn restart_and_reboot_advise_a_prior_failover() {
     let reboot = printed(THREE_HOSTS, "reboot host 10.0.0.1 for 20s");
     assert!(!reboot.contains("To simulate a reboot"), "{reboot}");
     for text in [restart, reboot] {
-        let before =
-            "Before For planned maintenance, fail over to a replica first: redis-cli -h 10.0.0.";
+        let before = "Before For planned maintenance, fail over to a replica first: Stop unless INFO on 10.0.0.";
         assert!(text.contains(before) && text.contains("cluster failover"), "{text}");
     }
 }

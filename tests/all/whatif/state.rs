@@ -14,25 +14,25 @@ use crate::support::process::sim_command;
 use crate::support::size::sample;
 
 /// Three masters with a replica each, on six hosts.
-const SIX_HOSTS: &str = include_str!("../../data/whatif/six-hosts.txt");
-const SHORT_TIMEOUT: &str = "config.cluster-node-timeout=2000";
+pub(super) const SIX_HOSTS: &str = include_str!("../../data/whatif/six-hosts.txt");
+pub(super) const SHORT_TIMEOUT: &str = "config.cluster-node-timeout=2000";
 const NO_SNAPSHOTS: &str = "config.save=";
 
-fn ask(listing: &str, faults: &[&str], set: &[&str]) -> WhatifQuestion<'static> {
+pub(super) fn ask(listing: &str, faults: &[&str], set: &[&str]) -> WhatifQuestion<'static> {
     let owned = |texts: &[&str]| texts.iter().map(|&text| text.to_owned()).collect();
     let cluster = draft::cluster("nodes.txt", listing.as_bytes()).unwrap();
     WhatifQuestion { cluster, faults: owned(faults), set: owned(set), rate: 20, ..question("", 1) }
 }
 
 /// Returns the answer, and its report with the whitespace collapsed.
-fn report(question: &WhatifQuestion<'_>) -> (Answer, String) {
+pub(super) fn report(question: &WhatifQuestion<'_>) -> (Answer, String) {
     let answer = answer(question);
     let text = render(question, &answer).split_whitespace().collect::<Vec<_>>().join(" ");
     (answer, text)
 }
 
 #[track_caller]
-fn assert_contains(text: &str, parts: &[&str]) {
+pub(super) fn assert_contains(text: &str, parts: &[&str]) {
     for part in parts {
         assert!(text.contains(part), "no `{part}` in: {text}");
     }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::diagnosis::{Diagnosis, Problem, Symptom, symptoms};
+use crate::start::CredentialError;
 use sim_scenario::listing::{ListedHealth, ListedHost, NodeListing, Signal, SignalKind};
 use sim_store::id::NodeId;
 use sim_store::slot::{SLOTS, SlotSet};
@@ -24,6 +25,8 @@ pub enum Concern {
     /// A symptom that no problem describes, with one piece of its evidence.
     Symptom(Symptom, String),
     Gap(EvidenceGap),
+    /// The settings keep these replicas from syncing, and no INFO shows their links up.
+    Credentials(CredentialError, Vec<NodeId>),
 }
 
 /// A reason why input without any sign of trouble still does not show a healthy cluster.
@@ -48,6 +51,12 @@ impl Diagnosis {
     #[must_use]
     pub fn concerns(&self, problems: &[Problem]) -> Vec<Concern> {
         let mut concerns = self.symptoms_beyond(problems);
+        if let Some(error) = self.credential_error {
+            let replicas = self.unsynced_replicas();
+            if !replicas.is_empty() {
+                concerns.push(Concern::Credentials(error, replicas));
+            }
+        }
         concerns.extend(self.evidence_gaps(problems).into_iter().map(Concern::Gap));
         for (signal, count) in count_distinct(&self.signals) {
             if !self.is_explained(signal, problems) {
@@ -77,6 +86,12 @@ impl Diagnosis {
             concerns.push(Concern::PartlyAssigned(Box::new(slots)));
         }
         concerns
+    }
+
+    /// Returns the replicas of running masters that any evidence shows as empty or disconnected.
+    pub(crate) fn unsynced_replicas(&self) -> Vec<NodeId> {
+        let state = self.starting_state();
+        self.ids(|node| state.disconnection(node.address).is_some())
     }
 
     /// Returns the lines that were not understood and do not look like errors, with their counts.
@@ -200,9 +215,10 @@ impl Diagnosis {
                 self.is_known_to_be_down(host, port)
                     || symptoms::of_signal(signal, &self.signals).is_some()
             }
-            SignalKind::NotInSync => signal
-                .node
-                .is_some_and(|replica| self.is_known_to_be_out_of_sync(replica, problems)),
+            SignalKind::NotInSync => signal.node.is_some_and(|node| {
+                self.is_known_to_be_out_of_sync(node, problems)
+                    || self.misses_only_reported_replicas(node, problems)
+            }),
 
             // A pod's status is worth showing even if its node is known to be down.
             SignalKind::PodNotReady
@@ -224,6 +240,23 @@ impl Diagnosis {
             _ => false,
         });
         is_reported || master.is_some_and(|master| !master.is_up)
+    }
+
+    /// Returns true if `problems` name as many replicas as the INFO of `master` lacks online.
+    fn misses_only_reported_replicas(&self, master: NodeId, problems: &[Problem]) -> bool {
+        let Some(info) = self.node(master).and_then(|node| node.facts.info.as_ref()) else {
+            return false;
+        };
+        let Some(entries) = &info.replicas else { return false };
+        if info.is_loading == Some(true) || entries.iter().any(|entry| entry.is_lagging) {
+            return false;
+        }
+
+        let online = entries.iter().filter(|entry| entry.is_online).count();
+        let (reported, others): (Vec<_>, Vec<_>) = self
+            .live_replicas(master)
+            .partition(|replica| self.is_known_to_be_out_of_sync(replica.id, problems));
+        !reported.is_empty() && others.len() <= online
     }
 
     fn is_known_to_be_down(&self, host: &ListedHost, port: u16) -> bool {

@@ -46,6 +46,7 @@ pub use zones::{ZoneProblem, ZoneRisk};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
+use crate::start::CredentialError;
 use sim_scenario::file::Directives;
 use sim_scenario::listing::{
     ClusterSurvey, ListedCluster, ListedNode, ListingError, NodeListing, Origin, Signal,
@@ -67,6 +68,7 @@ pub struct Diagnosis {
     version: &'static str,
     /// The redis.conf directives used to test remedies.
     directives: Directives,
+    credential_error: Option<CredentialError>,
     /// The masters whose replicas lack recent data according to the logs.
     logged_staleness: Vec<(NodeId, Staleness)>,
 }
@@ -214,6 +216,7 @@ impl Diagnosis {
             outsiders,
             version,
             directives: Directives::default(),
+            credential_error: None,
             logged_staleness: Vec::new(),
         })
     }
@@ -237,6 +240,7 @@ impl Diagnosis {
             outsiders: Vec::new(),
             version: Version::newest(),
             directives: Directives::default(),
+            credential_error: None,
             logged_staleness: Vec::new(),
         }
     }

@@ -1,6 +1,7 @@
 //! Adds information from the command line that the listings do not contain.
 
 use crate::diagnosis::{Diagnosis, Staleness};
+use crate::start::Credentials;
 use sim_scenario::file::Directives;
 use sim_store::id::NodeId;
 
@@ -24,6 +25,12 @@ impl Diagnosis {
         self.survey.cluster.deployment.needs_password |=
             directives.0.iter().any(|directive| directive.is("requirepass"));
         self.directives = directives;
+    }
+
+    /// Records whether clients need a password, and whether replicas can authenticate.
+    pub fn set_credentials(&mut self, credentials: &Credentials) {
+        self.survey.cluster.deployment.needs_password |= credentials.has_password();
+        self.credential_error = credentials.error();
     }
 
     /// Records the settings that were not understood, so that the report names them.

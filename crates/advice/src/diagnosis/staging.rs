@@ -6,6 +6,7 @@ use crate::diagnosis::evidence::endpoint_of;
 use crate::diagnosis::layout::MIN_MASTERS;
 use crate::diagnosis::{Diagnosis, RemedyError};
 use crate::remedy::{self, Action, NodeAccess, Score, Shell};
+use crate::start::StartingState;
 use crate::trial::{self, Run};
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, World};
@@ -25,8 +26,8 @@ const HORIZON: Span = Span::secs(180);
 /// In a larger cluster, most of the shards that are not involved are left out of the simulation.
 const FULL_SIZE: usize = 30;
 
-/// The directives that are not passed on. The histories determine what is on each disk, and the
-/// simulated redis-cli has no password.
+/// The directives that are not passed on. The histories and INFO determine what is on each disk,
+/// and the simulated redis-cli has no password.
 const OVERRIDDEN: [&str; 4] = ["save", "appendonly", "requirepass", "masterauth"];
 
 /// The data in a running node's memory, or on a stopped node's disk.
@@ -124,7 +125,8 @@ impl Diagnosis {
     }
 
     /// Starts a trial on `cluster`, with all nodes up and keys in every shard. `involved` are the
-    /// nodes that must be simulated even if the cluster is large.
+    /// nodes that must be simulated even if the cluster is large. Running nodes whose shard has a
+    /// master start in the observed state, and the caller's history decides the data of the rest.
     pub(super) fn stage(
         &self,
         mut cluster: ListedCluster,
@@ -133,6 +135,8 @@ impl Diagnosis {
         if self.is_scaled_down() {
             scale_down(&mut cluster, involved);
         }
+        let mut state = self.starting_state();
+        state.nodes.retain(|node| self.is_outside_history(node.address, &cluster));
         for node in &mut cluster.nodes {
             node.is_up = true;
         }
@@ -149,15 +153,50 @@ impl Diagnosis {
         }
 
         let mut staging = Staging {
-            script: ScriptBuilder::new(sim_scenario::load_settings(file)?),
+            script: state.begin_trial(sim_scenario::load_settings(file)?),
             cluster,
             is_partitioned: false,
             claimants: Vec::new(),
             since_fault: Span::ZERO,
         };
-        trial::begin(&mut staging.script);
+        self.write_missed_keys(&mut staging, &state);
         staging.process(ProcessAction::Start, &joining);
         Ok(staging)
+    }
+
+    /// Returns the evidence about the running nodes.
+    pub(crate) fn starting_state(&self) -> StartingState {
+        StartingState::of(self.cluster(), self.credential_error)
+    }
+
+    /// Returns true if a node and its master are running at their listed addresses in `before`,
+    /// the cluster in which a history begins.
+    fn is_outside_history(&self, address: SocketAddr, before: &ListedCluster) -> bool {
+        let Some(node) = before.nodes.iter().find(|node| node.address == address) else {
+            return false;
+        };
+        let Some(master) = before.nodes.iter().find(|other| other.id == shard_of(node)) else {
+            return false;
+        };
+        let Some(listed) = self.node(master.id) else { return false };
+        node.is_up && master.is_up && listed.is_up && listed.address == master.address
+    }
+
+    /// Writes a key that each disconnected replica lacks, so that its promotion counts as a loss.
+    fn write_missed_keys(&self, staging: &mut Staging, state: &StartingState) {
+        for (address, _) in state.disconnected() {
+            let replica = self.cluster().nodes.iter().find(|node| node.address == address);
+            let Some(slots) = replica.and_then(|node| self.master_of(node)?.slots()) else {
+                continue;
+            };
+
+            // The key counts of an open slot decide how it is repaired.
+            let open: SlotSet =
+                self.entries().flat_map(|entry| &entry.open).map(|open| open.slot).collect();
+            if let Some(slot) = slots.iter().find(|slot| !open.contains(*slot)) {
+                staging.write_key(slot, "missed");
+            }
+        }
     }
 
     /// Returns the empty outsiders with their IDs, and a new server, which has no ID yet.

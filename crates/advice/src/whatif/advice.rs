@@ -206,9 +206,15 @@ impl Advisor<'_> {
         shards
     }
 
+    /// Returns true if every run recovers without promoting a disconnected replica. An action can
+    /// also do that indirectly, by restoring the quorum.
+    fn recovers(&self, trial: &Trial) -> bool {
+        trial.always_recovered() && !self.answer.promotes_disconnected(trial)
+    }
+
     /// Returns true if every run recovers, and loses no more keys than from the fault alone.
     fn is_safe(&self, trial: &Trial) -> bool {
-        trial.always_recovered() && self.extra_losses(trial).is_empty()
+        self.recovers(trial) && self.extra_losses(trial).is_empty()
     }
 
     /// Returns `advice`, preceded by a warning if it loses keys.
@@ -230,14 +236,20 @@ impl Advisor<'_> {
         self.answer.down.contains(&node)
     }
 
+    /// Returns true if a replica is running, and is not known to lack its master's data.
+    fn is_promotable(&self, node: NodeNo) -> bool {
+        !self.is_down(node) && self.answer.disconnection(node).is_none()
+    }
+
     fn may_take_over(&self, node: NodeNo) -> bool {
-        !self.is_down(node) && !self.plan().nodes[node.index()].config.replica_no_failover
+        self.is_promotable(node) && !self.plan().nodes[node.index()].config.replica_no_failover
     }
 
     /// Returns the best running replica to promote. Replicas with automatic failover enabled are
     /// preferred.
     fn promotion_candidate(&self, master: &FormedMaster) -> Option<NodeNo> {
-        let mut left = master.replicas.iter().copied().filter(|&replica| !self.is_down(replica));
+        let mut left =
+            master.replicas.iter().copied().filter(|&replica| self.is_promotable(replica));
         left.clone().find(|&replica| self.may_take_over(replica)).or_else(|| left.next())
     }
 

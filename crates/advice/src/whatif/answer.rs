@@ -2,8 +2,9 @@
 
 use std::net::SocketAddr;
 
-use crate::remedy::{NodeAccess, Shell};
+use crate::remedy::{Action, FailoverMode, NodeAccess, Shell};
 use crate::settings::SettingsAccount;
+use crate::start::{Disconnection, Link, StartingState};
 use crate::whatif::faults::{self, Extent};
 use crate::whatif::outages::OUTAGE_TOLERANCE;
 use crate::whatif::question::WaitTimes;
@@ -60,12 +61,32 @@ pub struct Answer {
     /// The assumed and unused parts of the settings.
     pub settings: SettingsAccount,
     pub(crate) cluster: ListedCluster,
+    pub(crate) start: StartingState,
+}
+
+/// A line of advice that the operator follows.
+#[derive(Debug)]
+pub(crate) enum Instruction {
+    Command(String),
+    /// The next command promotes this replica, whose link the input does not show.
+    CheckLink(NodeNo, FailoverMode),
 }
 
 impl Answer {
     /// Returns the command lines that carry out a piece of advice.
     #[must_use]
     pub fn commands(&self, advice: &Advice) -> Vec<String> {
+        let mut commands = Vec::new();
+        for instruction in self.instructions(advice) {
+            if let Instruction::Command(line) = instruction {
+                commands.push(line);
+            }
+        }
+        commands
+    }
+
+    /// Returns the commands of a piece of advice, each after the check that it depends on.
+    pub(crate) fn instructions(&self, advice: &Advice) -> Vec<Instruction> {
         let mut shell = Shell::of(&self.cluster);
         for node in self.plan.roster.all() {
             let listed = self.plan.roster.address(node);
@@ -77,10 +98,41 @@ impl Answer {
 
         let mut lines = Vec::new();
         for action in advice.actions(self) {
-            let commands = action.commands(&shell);
-            lines.extend(commands.expect("no action in `Advice::actions` takes a node ID"));
+            if let Action::Failover(address, mode) = action {
+                lines.extend(self.link_check(address, mode));
+            }
+            let commands =
+                action.commands(&shell).expect("no action in `Advice::actions` takes a node ID");
+            lines.extend(commands.into_iter().map(Instruction::Command));
         }
         lines
+    }
+
+    fn link_check(&self, replica: SocketAddr, mode: FailoverMode) -> Option<Instruction> {
+        let roster = &self.plan.roster;
+        let node = match mode {
+            FailoverMode::Planned => roster.at(replica)?,
+            // These follow the fault, which may have moved the node.
+            FailoverMode::Force | FailoverMode::Takeover => {
+                roster.all().find(|&node| self.address(node) == replica)?
+            }
+        };
+        if self.start.link(roster.address(node)) == Some(Link::Up) {
+            return None;
+        }
+        Some(Instruction::CheckLink(node, mode))
+    }
+
+    /// Returns the state of a replica whose link is down before the fault.
+    pub(crate) fn disconnection(&self, node: NodeNo) -> Option<Disconnection> {
+        self.start.disconnection(self.plan.roster.address(node))
+    }
+
+    /// Returns true if any run of `trial` promotes a replica whose link is down.
+    pub(crate) fn promotes_disconnected(&self, trial: &Trial) -> bool {
+        let shards = trial.results().iter().flat_map(|run| &run.shards);
+        let mut successors = shards.flat_map(|shard| &shard.successors);
+        successors.any(|&(_, node)| self.disconnection(node).is_some())
     }
 
     /// Returns how an operator reaches a node that has moved to `address`.
@@ -125,6 +177,10 @@ impl WhatifQuestion<'_> {
 
     /// Simulates the possible mitigations and adds the effective ones to `answer`.
     pub fn advise(&self, bench: &TrialRunner<'_>, answer: &mut Answer) {
+        // Every mitigation needs control over failover, placement or the servers' settings.
+        if self.cluster.deployment.managed.is_some() {
+            return;
+        }
         (answer.advice, answer.untested) = advice::of(self, bench, answer);
         answer.pod_advice = super::pods::advice(bench, answer);
     }
@@ -156,10 +212,11 @@ impl WhatifQuestion<'_> {
 
         // Network settings can make the latency depend on where a node is.
         let is_network_uniform = !self.set.iter().any(|set| set.trim().starts_with("network"));
+        let start = self.starting_state();
         let mut simulated: Vec<(CanonicalForm, usize)> = Vec::new();
         let mut answers: Vec<Answer> = Vec::new();
         for (index, plan) in plans.into_iter().enumerate() {
-            let form = if is_network_uniform { CanonicalForm::of(&plan) } else { None };
+            let form = if is_network_uniform { CanonicalForm::of(&plan, &start) } else { None };
 
             // Reuse the results of an equivalent case, if there is one.
             if let Some(form) = &form
@@ -207,6 +264,7 @@ impl WhatifQuestion<'_> {
             same_as: None,
             settings: SettingsAccount::default().completed(&plan, &self.cluster),
             cluster: self.cluster.clone(),
+            start: self.starting_state(),
             plan,
             trial,
         }

@@ -10,7 +10,6 @@
 
 pub mod advice;
 pub mod answer;
-mod credentials;
 mod each;
 mod faults;
 mod hints;
@@ -22,10 +21,10 @@ mod symmetry;
 mod together;
 mod verdict;
 
+pub use crate::start::CredentialError;
 pub use crate::trial::{SortedSample, Trial, TrialRunner};
 pub use crate::whatif::advice::Advice;
 pub use crate::whatif::answer::Answer;
-pub use crate::whatif::credentials::CredentialError;
 pub use crate::whatif::each::{Case, Each};
 pub use crate::whatif::faults::as_typed;
 pub use crate::whatif::question::WhatifQuestion;

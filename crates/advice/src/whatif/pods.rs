@@ -137,6 +137,11 @@ pub(super) fn advice(bench: &TrialRunner<'_>, answer: &Answer) -> Option<PodAdvi
         steps(&answer.plan).any(|step| setting.applied_to(step, step.options) != step.options)
     });
 
+    // The hook could hand a shard over to a replica that lacks its keys.
+    if answer.start.disconnected().next().is_some() {
+        settings.retain(|&setting| setting != PodSetting::FailoverHook);
+    }
+
     // The baseline is `None` if the fault does lasting damage.
     let baseline = outage_if_safe(&answer.plan, &answer.trial);
     let is_harmless = baseline.is_some_and(|outage| outage <= TOLERANCE);

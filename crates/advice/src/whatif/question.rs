@@ -3,9 +3,10 @@
 use std::net::IpAddr;
 
 use crate::remedy::{self, Action};
+use crate::start::{CredentialError, Credentials, Link, StartingState};
 use crate::trial;
 use crate::whatif::faults::{Extent, FAULT, stays_cut};
-use crate::whatif::{credentials, hints, together};
+use crate::whatif::{hints, together};
 use sim_engine::world::Fault;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::listing::{ListedCluster, ListedNode};
@@ -71,10 +72,38 @@ impl WhatifQuestion<'_> {
         self.load(&[], files)
     }
 
+    fn credentials(&self) -> Credentials {
+        Credentials::read(self.redis_conf.as_deref(), &self.files, &self.set)
+    }
+
+    /// Returns true if the listing or the settings show that clients need a password.
+    pub(crate) fn needs_password(&self) -> bool {
+        self.cluster.deployment.needs_password || self.credentials().has_password()
+    }
+
+    /// Checks that replicas can authenticate with their masters, unless INFO shows their links.
+    ///
+    /// # Errors
+    /// Fails if the redis.conf and the overrides require a password that replicas do not send.
+    pub fn check_credentials(&self) -> Result<(), CredentialError> {
+        let Some(error) = self.credentials().error() else { return Ok(()) };
+        let observed = StartingState::of(&self.cluster, None);
+        if observed.nodes.iter().any(|node| node.link == Some(Link::Unknown)) {
+            return Err(error);
+        }
+        Ok(())
+    }
+
+    pub(super) fn starting_state(&self) -> StartingState {
+        let mut state = StartingState::of(&self.cluster, self.credentials().error());
+        state.apply_overrides(&self.set);
+        state
+    }
+
     fn load(&self, set: &[String], files: &dyn FileSource) -> Result<Plan, Box<Rejected>> {
         // The simulated servers run without passwords.
         let mut set = [&self.set, set].concat();
-        set.retain(|setting| !credentials::is_set_by(setting));
+        set.retain(|setting| !Credentials::are_set_by(setting));
 
         let head = self.head();
         let mut plan =
@@ -96,8 +125,10 @@ impl WhatifQuestion<'_> {
         mitigation: &Mitigation,
         generated: &[TimedStep],
     ) -> Result<Plan, Box<Rejected>> {
-        let mut script = ScriptBuilder::new(self.load(&mitigation.set, &self.files)?);
-        trial::begin(&mut script);
+        let settings = self.load(&mitigation.set, &self.files)?;
+        let mut state = self.starting_state();
+        state.apply_overrides(&mitigation.set);
+        let mut script = state.begin_trial(settings);
         push_actions(&mut script, &mitigation.before);
 
         trial::mark_fault(&mut script);

@@ -2,10 +2,11 @@
 //!
 //! Two faults on the same cluster are equivalent if some renumbering of the shards and of the
 //! replicas within each shard turns one into the other. The renumbering must preserve each node's
-//! role, its state in the listing, its `nofailover` flag and its part in every fault step, as well
+//! role, its starting state, its `nofailover` flag and its part in every fault step, as well
 //! as the number of slots of each shard to within rounding. Addresses, IDs and epochs may differ:
 //! they only break ties, which the seeds vary anyway.
 
+use crate::start::{Disconnection, StartingState};
 use crate::trial::{NodeState, Run, Trial};
 use crate::whatif::faults;
 use sim_engine::network::NodeNo;
@@ -21,6 +22,8 @@ struct NodePart {
     groups: Vec<bool>,
     is_absent: bool,
     never_takes_over: bool,
+    has_aof: bool,
+    disconnection: Option<Disconnection>,
 }
 
 /// A shard's size, and its master followed by its replicas in canonical order.
@@ -64,7 +67,7 @@ fn loses_files(fault: &Fault) -> bool {
 
 /// Returns the part of each node in the faults, by node number, or `None` if the faults may depend
 /// on more than that.
-fn node_parts(plan: &Plan) -> Option<Vec<NodePart>> {
+fn node_parts(plan: &Plan, start: &StartingState) -> Option<Vec<NodePart>> {
     let mut all_groups = Vec::new();
     for planned in faults::steps(plan) {
         if planned.has_names {
@@ -78,6 +81,8 @@ fn node_parts(plan: &Plan) -> Option<Vec<NodePart>> {
         groups: all_groups.iter().map(|group| group.contains(&node)).collect(),
         is_absent: absent.contains(&node),
         never_takes_over: planned.config.replica_no_failover,
+        has_aof: planned.config.appendonly,
+        disconnection: start.disconnection(planned.address),
     });
     Some(parts.collect())
 }
@@ -156,8 +161,8 @@ impl CanonicalForm {
     /// which differ only in node numbering can share one simulation.
     ///
     /// Returns `None` if the faults are of a kind whose equivalence cannot be established.
-    pub(super) fn of(plan: &Plan) -> Option<CanonicalForm> {
-        let node_parts = node_parts(plan)?;
+    pub(super) fn of(plan: &Plan, start: &StartingState) -> Option<CanonicalForm> {
+        let node_parts = node_parts(plan, start)?;
 
         let mut shards = Vec::new();
         for (index, master) in plan.masters.iter().enumerate() {

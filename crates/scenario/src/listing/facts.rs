@@ -46,6 +46,11 @@ pub struct NodeInfo {
     pub is_link_up: Option<bool>,
     /// `master_link_down_since_seconds`, unless the link has never been up.
     pub link_down_seconds: Option<u64>,
+    /// Whether `master_link_down_since_seconds` is -1.
+    pub was_link_never_up: bool,
+    /// The connected replicas, if the output shows all of them.
+    pub replicas: Option<Vec<ReplicaInfo>>,
+    pub is_aof_enabled: Option<bool>,
     pub is_loading: Option<bool>,
     /// The number of keys, if the output has a Keyspace section.
     pub keys: Option<u64>,
@@ -54,6 +59,17 @@ pub struct NodeInfo {
     pub uptime_seconds: Option<u64>,
     /// The server and its version.
     pub origin: Option<Origin>,
+}
+
+/// A line such as `slave0:ip=10.0.0.4,port=6379,state=online` in a master's INFO output.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ReplicaInfo {
+    pub host: String,
+    pub port: u16,
+    pub is_online: bool,
+    /// Whether the replica is online, but has not acknowledged data for over 10 s.
+    pub is_lagging: bool,
 }
 
 /// Describes how a cluster is deployed.

@@ -8,7 +8,7 @@ use crate::listing::command::Target;
 use crate::listing::host::ListedHost;
 use crate::listing::lines::{TextLine, lines};
 use crate::listing::noise::{self, NoiseLine};
-use crate::listing::{ListedCluster, ListedNode, NodeInfo, Origin, host};
+use crate::listing::{ListedCluster, ListedNode, NodeInfo, Origin, ReplicaInfo, host};
 use sim_store::id::NodeId;
 
 /// The fields of one INFO reply.
@@ -20,7 +20,8 @@ pub(super) struct InfoReply {
 }
 
 /// The fields that make a reply worth adding to its node. CLUSTER INFO has none of them.
-const KEY_FIELDS: [&str; 4] = ["redis_version", "role", "loading", "db0"];
+const KEY_FIELDS: [&str; 6] =
+    ["redis_version", "role", "loading", "db0", "aof_enabled", "master_link_status"];
 
 /// Returns the INFO replies in a text.
 pub(super) fn replies(text: &str) -> Vec<InfoReply> {
@@ -100,7 +101,9 @@ pub(super) fn assign(
     let node = &mut cluster.nodes[index];
 
     // The assumption does not matter if the output only states the version.
-    let has_state = reply.has_keyspace || reply.has_any(&["role", "loading", "availability_zone"]);
+    let state_fields =
+        ["role", "loading", "availability_zone", "aof_enabled", "master_link_status"];
+    let has_state = reply.has_keyspace || reply.has_any(&state_fields);
     if identified.is_none() && has_state {
         let name = node.display_name();
         let note = format!("assuming that the INFO output is from {name}, like the listing");
@@ -148,18 +151,40 @@ impl InfoReply {
     fn update(&self, info: &mut NodeInfo) {
         let is_link_up = self.get("master_link_status").map(|status| status == "up");
         let link_down_seconds = self.number("master_link_down_since_seconds");
+        let was_link_never_up = self.get("master_link_down_since_seconds").map(|age| age == "-1");
         let origin = self.origin("valkey_version").or_else(|| self.origin("redis_version"));
 
         *info = NodeInfo {
             is_master: self.is_master().or(info.is_master),
             is_link_up: is_link_up.or(info.is_link_up),
             link_down_seconds: link_down_seconds.or(info.link_down_seconds),
+            was_link_never_up: was_link_never_up.unwrap_or(info.was_link_never_up),
+            replicas: self.replicas().or(info.replicas.take()),
+            is_aof_enabled: self
+                .number("aof_enabled")
+                .map(|flag| flag != 0)
+                .or(info.is_aof_enabled),
             is_loading: self.number("loading").map(|flag| flag != 0).or(info.is_loading),
             keys: self.key_count().or(info.keys),
             offset: self.number("master_repl_offset").or(info.offset),
             uptime_seconds: self.number("uptime_in_seconds").or(info.uptime_seconds),
             origin: origin.or(info.origin),
         };
+    }
+
+    fn replicas(&self) -> Option<Vec<ReplicaInfo>> {
+        let mut replicas = Vec::new();
+        for number in 0..self.number("connected_slaves")? {
+            let line = self.get(&format!("slave{number}"))?;
+            let is_online = part(line, "state")? == "online";
+            replicas.push(ReplicaInfo {
+                host: part(line, "ip")?.to_owned(),
+                port: part(line, "port")?.parse().ok()?,
+                is_online,
+                is_lagging: is_online && health::is_lagging(line),
+            });
+        }
+        Some(replicas)
     }
 
     fn origin(&self, version_field: &str) -> Option<Origin> {

@@ -44,7 +44,9 @@ pub use crate::listing::entry::{
     EntryDetails, ListedEntry, ListedFlags, ListedHealth, ListedOpenSlot,
 };
 pub use crate::listing::error::{ListingError, ListingErrorKind};
-pub use crate::listing::facts::{Deployment, Kubernetes, ManagedService, NodeFacts, NodeInfo};
+pub use crate::listing::facts::{
+    Deployment, Kubernetes, ManagedService, NodeFacts, NodeInfo, ReplicaInfo,
+};
 pub use crate::listing::host::{ListedHost, is_synthetic};
 pub use crate::listing::line::NodeLine;
 pub use crate::listing::merge::ClusterSurvey;

@@ -185,12 +185,11 @@ fn link_states_in_a_nodes_conf_are_outdated() {
 }
 
 #[test]
-fn whatif_warns_of_a_replica_that_is_not_in_sync() {
-    let text =
-        format!("{HEALTHY}$ redis-cli -h 10.0.0.4 info\nrole:slave\nmaster_link_status:down\n");
+fn whatif_warns_of_a_node_that_is_loading() {
+    let text = format!("{HEALTHY}$ redis-cli -h 10.0.0.4 info\nrole:slave\nloading:1\n");
     Project::with(&[("nodes.txt", &text)])
         .sim("whatif nodes.txt kill 10.0.0.5:6379 --runs 1")
-        .assert(0, &["too optimistic", "10.0.0.4:6379: master_link_status:down"]);
+        .assert(0, &["too optimistic", "10.0.0.4:6379: loading:1"]);
 }
 
 #[test]

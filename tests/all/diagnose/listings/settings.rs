@@ -29,7 +29,8 @@ fn config_get_is_read_in_all_formats() {
         "$ redis-cli config get save cluster-node-timeout\nsave\n\ncluster-node-timeout\n5000\n",
         "1) \"cluster-node-timeout\"\r\n2) \"5000\"\r\n3) \"save\"\r\n4) \"\"\r\n",
         "1# \"cluster-node-timeout\" => \"5000\"\n2# \"save\" => \"\"\n",
-        "{\"cluster-node-timeout\":\"5000\",\"save\":\"\",\"requirepass\":\"secret\"}\n",
+        "{\"cluster-node-timeout\":\"5000\",\"save\":\"\",\"requirepass\":\"secret\",\
+         \"masterauth\":\"secret\"}\n",
     ] {
         diagnose(config, "")
             .assert(0, &["cluster-node-timeout 5000", "save \"\""])

@@ -70,6 +70,15 @@ impl ConcernRecord {
                 let (kind, text) = explain_gap(*gap);
                 Self::unquoted(kind, text.to_owned(), Vec::new())
             }
+            Concern::Credentials(error, ids) => {
+                let nodes = node_names(diagnosis, ids);
+                let text = format!(
+                    "In --config, {error}. Set `masterauth` on every node. If it is set elsewhere, \
+                     pass INFO that shows master_link_status:up for {}.",
+                    join_names(&nodes)
+                );
+                Self::unquoted("credentials", text, nodes)
+            }
             Concern::LogWarnings => {
                 let text = "The listing shows no problem, but it does not account for the logs.";
                 Self::unquoted("log-warnings", text.to_owned(), Vec::new())
@@ -177,9 +186,13 @@ fn explain(kind: &SignalKind) -> (&'static str, String) {
 /// # Errors
 /// Fails if writing to `out` fails.
 pub fn write_unsimulated(diagnosis: &Diagnosis, out: &mut dyn Write) -> io::Result<()> {
-    // Simulated replicas start in sync.
+    // The simulation reproduces broken links, but not a node that is loading.
     let mut problems = diagnosis.troubles();
-    problems.retain(|problem| !matches!(problem, Problem::LinkDown(_) | Problem::Loading(_)));
+    problems.retain(|problem| !matches!(problem, Problem::Loading(_)));
+    let unsynced = diagnosis.unsynced_replicas();
+    if !unsynced.is_empty() {
+        problems.push(Problem::LinkDown(unsynced));
+    }
     let mut concerns = diagnosis.concerns(&problems);
     concerns.retain(|concern| !matches!(concern, Concern::Gap(_)));
     if concerns.is_empty() {
@@ -189,8 +202,8 @@ pub fn write_unsimulated(diagnosis: &Diagnosis, out: &mut dyn Write) -> io::Resu
     wrapped(
         out,
         "",
-        "The prediction may be too optimistic, because the simulated cluster starts from the \
-         listing. Check these with `sim diagnose` first:",
+        "The prediction may be too optimistic, because the following is not simulated. Check \
+         it with `sim diagnose` first:",
     )?;
     write_list(diagnosis, &concerns, out)?;
     writeln!(out)

@@ -2,18 +2,22 @@
 
 use std::io;
 
+use crate::remedy::FailoverMode;
 use crate::report::whatif::words::{
     WrappingWriter, approx_duration, names, share, slots_of, wrapped, write_command,
 };
 use crate::report::whatif::{WhatifReport, display_names};
 use crate::report::words::{access_reminder, join_names};
 use crate::whatif::advice::Repair;
-use crate::whatif::{self, Advice, FaultOutcome, SortedSample, roles_at_end};
+use crate::whatif::answer::Instruction;
+use crate::whatif::{self, Advice, Answer, FaultOutcome, SortedSample, roles_at_end};
 use sim_engine::network::NodeNo;
 use sim_runner::story::narration::capitalize;
 use sim_runner::story::narration::count;
 use sim_store::rules::Rule;
 use sim_store::time::Span;
+
+const DIAGNOSE_FIRST: &str = "After the fault, run `sim diagnose` on the real state: the next step can erase a copy of the data.";
 
 impl WhatifReport<'_> {
     /// Writes all advice, followed by a reminder if its commands need a password or TLS.
@@ -22,14 +26,16 @@ impl WhatifReport<'_> {
         let is_stuck =
             matches!(self.answer.verdict, FaultOutcome::Stuck(_) | FaultOutcome::Sometimes(_));
         if is_stuck && !all_advice.iter().any(is_remedy) {
-            let text = "None of the simulated remedies restores all slots. If this happens, save \
-                CLUSTER NODES from every running node and pass the files to `sim diagnose`.";
-            wrapped(out, "Do", text)?;
+            wrapped(out, "Do", &self.without_remedy())?;
         }
 
+        let first_risk = all_advice.iter().position(|advice| advice.needs_diagnosis(self.answer));
         // `LosesKeys` is a warning about the advice that follows it.
         let mut lost_shards: &[usize] = &[];
-        for advice in all_advice {
+        for (index, advice) in all_advice.iter().enumerate() {
+            if first_risk == Some(index) {
+                wrapped(out, "Check", DIAGNOSE_FIRST)?;
+            }
             self.write_advice(advice, lost_shards, out)?;
             lost_shards = if let Advice::LosesKeys(shards) = advice { shards } else { &[] };
         }
@@ -43,8 +49,31 @@ impl WhatifReport<'_> {
         Ok(())
     }
 
+    fn without_remedy(&self) -> String {
+        if let Some(service) = self.question.cluster.deployment.managed {
+            return format!("If this happens, use the console or the support of {service}.");
+        }
+        let condition = if self.answer.start.disconnected().next().is_some() {
+            " without promoting a disconnected replica"
+        } else {
+            ""
+        };
+        format!(
+            "None of the simulated remedies restores all slots{condition}. If this happens, save \
+             CLUSTER NODES from every running node and pass the files to `sim diagnose`."
+        )
+    }
+
     fn write_commands(&self, advice: &Advice, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        self.answer.commands(advice).iter().try_for_each(|line| write_command(out, line))
+        for instruction in self.answer.instructions(advice) {
+            match instruction {
+                Instruction::Command(line) => write_command(out, &line)?,
+                Instruction::CheckLink(replica, mode) => {
+                    wrapped(out, "", &link_check(self.answer, replica, mode))?;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Writes one piece of advice. Its action loses the keys of `lost_shards`.
@@ -204,7 +233,9 @@ impl WhatifReport<'_> {
             );
         }
 
-        let reload = if self.answer.hit.len() == 1 {
+        let reload = if self.hit_masters_have_aof() {
+            "an AOF can lack the last writes, and the replicas".to_owned()
+        } else if self.answer.hit.len() == 1 {
             "the master reloads its last RDB snapshot, and its replicas".to_owned()
         } else {
             let their = if is_single { "its" } else { "their" };
@@ -241,7 +272,9 @@ impl WhatifReport<'_> {
         }
 
         let reload = if is_single { "it reloads its" } else { "they reload their" };
-        let text = if is_fine_with_aof {
+        let text = if self.hit_masters_have_aof() {
+            "Writes that are not in the AOF on disk are lost.".to_owned()
+        } else if is_fine_with_aof {
             format!("Without AOF, {reload} last RDB snapshot and newer writes are lost.")
         } else {
             format!("{} last RDB snapshot, and newer writes are lost.", capitalize(reload))
@@ -318,6 +351,12 @@ impl WhatifReport<'_> {
         wrapped(out, "", &text)
     }
 
+    fn hit_masters_have_aof(&self) -> bool {
+        let Answer { plan, hit, .. } = self.answer;
+        let mut masters = hit.iter().map(|&shard| plan.masters[shard].node);
+        !hit.is_empty() && masters.all(|node| plan.nodes[node.index()].config.appendonly)
+    }
+
     fn failed_nodes(&self) -> FailedNodes {
         let plan = &self.answer.plan;
         let absent = plan.absent();
@@ -331,6 +370,31 @@ impl WhatifReport<'_> {
 struct FailedNodes {
     names: String,
     is_single: bool,
+}
+
+/// Returns the checks that precede a piece of advice, as sentences.
+pub(super) fn checks(answer: &Answer, advice: &Advice) -> Vec<String> {
+    let mut checks = Vec::new();
+    if advice.needs_diagnosis(answer) {
+        checks.push(DIAGNOSE_FIRST.to_owned());
+    }
+    for instruction in answer.instructions(advice) {
+        if let Instruction::CheckLink(replica, mode) = instruction {
+            checks.push(link_check(answer, replica, mode));
+        }
+    }
+    checks
+}
+
+fn link_check(answer: &Answer, replica: NodeNo, mode: FailoverMode) -> String {
+    let name = whatif::names::node(&answer.plan, replica);
+    match mode {
+        FailoverMode::Planned => format!("Stop unless INFO on {name} shows master_link_status:up."),
+        // The link to a failed master is always down.
+        FailoverMode::Force | FailoverMode::Takeover => {
+            format!("Stop unless {name} had master_link_status:up until the fault.")
+        }
+    }
 }
 
 fn is_remedy(advice: &Advice) -> bool {

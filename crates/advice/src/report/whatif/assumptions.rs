@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 
 use crate::report::whatif::words::{WrappingWriter, approx_duration, names, with_verb, wrapped};
-use crate::report::whatif::{pods, sides};
+use crate::report::whatif::{pods, sides, start};
 use crate::settings;
 use crate::whatif::{self, Answer};
 
@@ -17,6 +17,7 @@ pub(super) fn of(answer: &Answer) -> Vec<String> {
     let replaces_pods = whatif::pods::steps(plan).next().is_some();
     let mut assumed = of_servers(answer, replaces_pods || answer.has_restarts());
     assumed.extend_from_slice(&answer.settings.assumptions);
+    assumed.extend(start::link_assumptions(answer));
     assumed.extend(of_faults(answer));
     assumed.extend(pods::assumptions(plan));
     if replaces_pods || plan.roster.chart.is_some() {
@@ -44,10 +45,17 @@ fn of_servers(answer: &Answer, has_restarts: bool) -> Vec<String> {
     if is_default("cluster-require-full-coverage") {
         assumed.push("full coverage required".to_owned());
     }
-    if has_restarts && is_default("appendonly") {
+
+    // `masterauth` only serves to keep a simulated link down.
+    let mut directives = settings::changed(&node.config);
+    directives.retain(|line| !line.starts_with("masterauth "));
+    if let Some(per_node) = start::aof_assumptions(answer) {
+        directives.retain(|line| !line.starts_with("appendonly "));
+        assumed.extend(per_node);
+    } else if has_restarts && is_default("appendonly") {
         assumed.push("no AOF".to_owned());
     }
-    assumed.extend(settings::changed(&node.config));
+    assumed.extend(directives);
     assumed
 }
 

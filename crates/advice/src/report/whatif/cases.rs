@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use crate::report::whatif::words::{
     WrappingWriter, approx_duration, paragraph, share, share_of_slots, slots_of,
 };
-use crate::report::whatif::{MARKED, RUNS_FOR_P99, assumptions};
+use crate::report::whatif::{MARKED, RUNS_FOR_P99, assumptions, start};
 use crate::report::words::join_names;
 use crate::whatif::{Answer, FaultOutcome, Reason, names, pods};
 use sim_engine::network::NodeNo;
@@ -178,8 +178,9 @@ impl Cases<'_> {
 
         writeln!(out, "\nFor advice on one case, run: {}", self.example)?;
         assumptions::write_not_understood(&answers, out)?;
+        let observed = start::observed_sentence(&answers);
         let assumed = assumptions::of_any(&answers).join(", ");
-        paragraph(out, &format!("{} Assumptions: {assumed}.", self.describe_runs()))
+        paragraph(out, &format!("{}{observed} Assumptions: {assumed}.", self.describe_runs()))
     }
 
     fn write_rows(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
@@ -426,6 +427,9 @@ fn describe_missing_replicas(answer: &Answer, masters: &[NodeNo]) -> String {
 /// Reports the lost writes if there are any, and otherwise the promoted replicas.
 fn describe_failovers(answer: &Answer) -> String {
     let Answer { plan, trial, hit, .. } = answer;
+    if answer.promotes_disconnected(trial) {
+        return "disconnected replica promoted: writes LOST".to_owned();
+    }
     let lost_writes = trial.lost().median();
     if lost_writes > 0 {
         return format!("{} writes lost", count(lost_writes));

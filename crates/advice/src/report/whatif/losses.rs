@@ -59,10 +59,18 @@ impl WhatifReport<'_> {
             text += "Without RDB snapshots or AOF, a stopped process keeps no data. ";
         }
 
-        if masters.iter().all(|&master| has_returned(run, master)) {
+        let promotes_empty_replica =
+            run.shards.iter().flat_map(|shard| &shard.successors).any(|&(_, node)| {
+                self.answer.disconnection(node).is_some_and(|link| link.is_empty)
+            });
+        if promotes_empty_replica {
+            text += "An empty replica is promoted.";
+        } else if masters.iter().all(|&master| has_returned(run, master)) {
             let names = display_names(plan, &masters);
             text += &format!("{} back empty", with_verb(&names, "comes", "come"));
-            if replicas.iter().all(|replica| self.answer.away.contains(replica)) {
+            if replicas.iter().any(|&replica| self.answer.disconnection(replica).is_some()) {
+                text += ".";
+            } else if replicas.iter().all(|replica| self.answer.away.contains(replica)) {
                 text += ", and no replica has kept the keys.";
             } else {
                 text += " before a replica is promoted, and a full resync wipes the replicas too.";

@@ -8,6 +8,7 @@ mod losses;
 mod pods;
 mod records;
 mod sides;
+mod start;
 mod stuck;
 mod varied;
 mod why;
@@ -77,17 +78,19 @@ impl WhatifReport<'_> {
         self.why(out)?;
         self.why_writes_fail(out)?;
         self.why_keys_are_lost(out)?;
+        self.broken_links(out)?;
         self.reboot(listing, out)?;
         self.advice(out)?;
         self.pod_advice(out)?;
         assumptions::write_not_understood(&answers, out)?;
 
         let runs = plural(self.answer.trial.runs(), "run");
+        let observed = start::observed_sentence(&answers);
         let mut assumed = vec![self.answer.plan.version().title()];
         assumed.extend(assumptions::of(self.answer));
         paragraph(
             out,
-            &format!("Based on {runs}. Assumptions: {} (see --set).", assumed.join(", ")),
+            &format!("Based on {runs}.{observed} Assumptions: {} (see --set).", assumed.join(", ")),
         )
     }
 
@@ -181,7 +184,15 @@ impl WhatifReport<'_> {
     /// Returns a sentence about lost writes, unless there are none or whole keys are lost.
     fn lost_writes_sentence(&self) -> String {
         let lost = self.answer.trial.lost();
-        if lost.median() == 0 || self.loses_keys() {
+        if self.loses_keys() {
+            return String::new();
+        }
+        if self.answer.promotes_disconnected(&self.answer.trial) {
+            return " A disconnected replica can win the election, which LOSES every write since \
+                its last sync. The count below omits those that it has missed so far."
+                .to_owned();
+        }
+        if lost.median() == 0 {
             return String::new();
         }
         format!(

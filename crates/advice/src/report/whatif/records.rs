@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use serde_json::{Value, json as object};
 
 use crate::report::whatif::WhatifCaseResult;
+use crate::report::whatif::advice::checks;
 use crate::whatif::{Advice, Answer, FaultOutcome, Reason, SortedSample, names, pods};
 use sim_runner::report::csv::write_row;
 use sim_runner::report::json::VERSION;
@@ -18,8 +19,16 @@ use sim_store::time::Span;
 pub fn json(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
     for WhatifCaseResult { name, answer } in tried {
         let trial = &answer.trial;
-        let advice: Vec<Value> =
-            answer.advice.iter().map(|advice| advice_json(answer, advice)).collect();
+        let mut advice = Vec::new();
+        for item in &answer.advice {
+            let mut record = advice_json(answer, item);
+            let checks = checks(answer, item);
+            if !checks.is_empty() {
+                record["checks"] = checks.into();
+            }
+            advice.push(record);
+        }
+
         let mut record = object!({
             "v": VERSION,
             "type": "whatif",
@@ -39,6 +48,7 @@ pub fn json(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
             "same_as": answer.same_as,
             "advice": advice,
             "stalled_runs": pods::stalled_runs(trial),
+            "observed": super::start::observations(answer),
             "assumptions": super::assumptions::of(answer),
             "not_understood": answer.settings.not_understood,
         });

@@ -110,7 +110,7 @@ fn other_cause(plan: &Plan, reason: &Reason) -> Option<String> {
         ),
         Reason::NotPromoted(masters) => format!(
             "{} down, and no replica wins an election although a quorum is left. A replica does not \
-             stand if it has restarted since its last sync, or if its data is too old.",
+             stand if it has not synced since it started, or if its data is too old.",
             nodes_with_verb(plan, masters, "is", "are")
         ),
         Reason::Unclear => {

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use crate::report::whatif::WhatifCaseResult;
 use crate::report::whatif::assumptions;
 use crate::report::whatif::cases::{DOWN_ALREADY, is_down_already, servers};
+use crate::report::whatif::start::observed_sentence;
 use crate::report::whatif::words::{
     WrappingWriter, approx_duration, paragraph, share_of_slots, slots_of,
 };
@@ -66,9 +67,13 @@ impl Varied<'_> {
             "cluster.version" => String::new(),
             _ => format!(", simulating {}", servers(self.tried)),
         };
+        let observed = observed_sentence(&answers);
         let assumed = assumptions::of_all(&answers).join(", ");
         let runs = first.trial.runs();
-        paragraph(out, &format!("Based on {runs} runs per value{servers}. Assumptions: {assumed}."))
+        paragraph(
+            out,
+            &format!("Based on {runs} runs per value{servers}.{observed} Assumptions: {assumed}."),
+        )
     }
 
     /// Writes the two header lines, and returns the width of the value column.

@@ -6,6 +6,29 @@ use sim_engine::network::NodeNo;
 use sim_scenario::plan::Plan;
 
 impl Advice {
+    /// Returns true if the advice follows the fault and can make a node discard the best copy of a
+    /// shard, should the real state differ from the simulated one.
+    pub(crate) fn needs_diagnosis(&self, answer: &Answer) -> bool {
+        match self {
+            Advice::TakeOver { .. } | Advice::Force { .. } | Advice::Start { .. } => true,
+            Advice::Repair { repair, .. } => !repair.meet.is_empty() || !repair.promote.is_empty(),
+            // A replaced master resyncs from its successor, which may lack some of its writes.
+            Advice::StartSoon(_) => answer.trial.replaced() > 0,
+
+            // These erase nothing.
+            Advice::ServeTheRest { .. } | Advice::DoNotStart { .. } | Advice::LosesKeys(_) => false,
+
+            // These precede the fault.
+            Advice::FailOverFirst { .. }
+            | Advice::SpreadSlots(_)
+            | Advice::MoveMasters(_)
+            | Advice::MoveReplica(..)
+            | Advice::AddReplica(..)
+            | Advice::AppendOnly { .. }
+            | Advice::MinReplicas { .. } => false,
+        }
+    }
+
     /// Returns the actions for which the report prints commands.
     pub(in crate::whatif) fn actions(&self, answer: &Answer) -> Vec<Action> {
         match self {

@@ -52,7 +52,7 @@ impl Advisor<'_> {
     /// Simulates promoting `replicas`. Returns `None` unless every run recovers.
     fn attempt_promotion(&self, replicas: &[NodeNo], mode: FailoverMode) -> Option<Trial> {
         let failovers = actions::promote(self.answer, replicas, mode);
-        self.attempt_after(failovers).filter(Trial::always_recovered)
+        self.attempt_after(failovers).filter(|trial| self.recovers(trial))
     }
 
     fn attempt_restart(&self) -> Option<Trial> {
@@ -73,7 +73,7 @@ impl Advisor<'_> {
 
     /// Tries restarting the failed nodes.
     pub(super) fn start(&self) -> Vec<Advice> {
-        let Some(trial) = self.attempt_restart().filter(Trial::always_recovered) else {
+        let Some(trial) = self.attempt_restart().filter(|trial| self.recovers(trial)) else {
             return Vec::new();
         };
         let advice = Advice::Start {

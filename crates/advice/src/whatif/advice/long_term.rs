@@ -8,7 +8,7 @@ use crate::whatif::advice::{Advice, Advisor, actions};
 use crate::whatif::names;
 use crate::whatif::question::Mitigation;
 use sim_engine::network::NodeNo;
-use sim_scenario::listing::{ListedNode, ListedRole};
+use sim_scenario::listing::{ListedNode, ListedRole, NodeFacts, NodeInfo};
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
 use sim_store::slot::{SLOTS, Slot};
@@ -40,7 +40,7 @@ impl Advisor<'_> {
 
         let trial = self.attempt_on(&question, &Mitigation::default())?;
         let entry_node = self.plan().roster.at(entry_address)?;
-        trial.always_recovered().then_some(Advice::SpreadSlots(entry_node))
+        self.recovers(&trial).then_some(Advice::SpreadSlots(entry_node))
     }
 
     /// Tries failing over as few masters as possible in advance, so that the cluster keeps its
@@ -90,6 +90,10 @@ impl Advisor<'_> {
             moved.address = new_address;
             moved.facts.worker = host_facts.worker;
             moved.facts.zone = host_facts.zone;
+            if self.answer.disconnection(replica).is_none() {
+                // The master's INFO only has the old address.
+                moved.facts.info.get_or_insert_default().is_link_up = Some(true);
+            }
             Advice::MoveReplica(replica, host)
         } else {
             let master_address = self.plan().roster.address(master);
@@ -160,6 +164,7 @@ fn unused_address(nodes: &[ListedNode], host: IpAddr) -> Option<SocketAddr> {
 
 /// Creates the listing entry for a new replica of `master`.
 fn replica(master: NodeId, address: SocketAddr) -> Option<ListedNode> {
+    let info = NodeInfo { is_link_up: Some(true), ..NodeInfo::default() };
     Some(ListedNode {
         id: "f".repeat(40).parse().ok()?,
         address,
@@ -169,6 +174,6 @@ fn replica(master: NodeId, address: SocketAddr) -> Option<ListedNode> {
         is_up: true,
         never_takes_over: false,
         place: 0..0,
-        facts: sim_scenario::listing::NodeFacts::default(),
+        facts: NodeFacts { info: Some(info), ..NodeFacts::default() },
     })
 }

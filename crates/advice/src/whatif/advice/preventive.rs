@@ -31,7 +31,7 @@ impl Advisor<'_> {
         let baseline = self.answer.trial.outage(&self.shards()).median();
         let is_better = outage.worst() == Span::ZERO || outage.median().times(2) < baseline;
         let is_lossless = lost.worst() == 0 && trial.shards_losing_keys().is_empty();
-        if !trial.always_recovered() || !is_better || !is_lossless {
+        if !self.recovers(&trial) || !is_better || !is_lossless {
             return None;
         }
         Some(Advice::FailOverFirst { replicas, outage, lost })

@@ -54,7 +54,7 @@ impl Advisor<'_> {
         let mut successful = Vec::new();
         for repair in self.candidates() {
             let Some(trial) = self.attempt_after(repair.actions(self.answer)) else { continue };
-            if trial.always_recovered() {
+            if self.recovers(&trial) {
                 successful.push((repair, trial));
             }
         }
@@ -123,7 +123,10 @@ impl Advisor<'_> {
             .masters
             .iter()
             .filter(|master| !master.slots.is_empty() && !self.is_member(run, master.node))
-            .filter_map(|master| master.replicas.iter().find(|&&node| self.is_member(run, node)))
+            .filter_map(|master| {
+                let mut replicas = master.replicas.iter();
+                replicas.find(|&&node| self.is_member(run, node) && self.is_promotable(node))
+            })
             .copied()
             .collect()
     }

@@ -10,6 +10,11 @@ use sim_store::id::NodeId;
 /// The lag in seconds above which a replica is not in sync, as for `min-replicas-max-lag`.
 const LAG_MAX: u64 = 10;
 
+/// Returns true if a master's line about a replica shows too much lag.
+pub(super) fn is_lagging(line: &str) -> bool {
+    part(line, "lag").and_then(|lag| lag.parse::<u64>().ok()).is_some_and(|lag| lag > LAG_MAX)
+}
+
 fn running_master<'n>(replica: &ListedNode, nodes: &'n [ListedNode]) -> Option<&'n ListedNode> {
     let master = replica.master()?;
     nodes.iter().find(|node| node.id == master && node.is_up)
@@ -61,8 +66,7 @@ impl InfoReply {
         if name.starts_with("slave")
             && let Some(state) = part(value, "state")
         {
-            let lag = part(value, "lag").and_then(|lag| lag.parse::<u64>().ok());
-            let is_in_sync = state == "online" && lag.is_none_or(|lag| lag <= LAG_MAX);
+            let is_in_sync = state == "online" && !is_lagging(value);
             return if is_in_sync { None } else { Some(SignalKind::NotInSync) };
         }
 

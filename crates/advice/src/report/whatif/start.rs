@@ -1,0 +1,150 @@
+//! Describes the state in which the simulated cluster starts.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use crate::report::whatif::WhatifReport;
+use crate::report::whatif::words::{WrappingWriter, approx_duration, slots_of, wrapped};
+use crate::report::words::join_names;
+use crate::start::{Disconnection, Link, LinkAge};
+use crate::whatif::{Answer, names};
+use sim_scenario::units::plural;
+use sim_store::time::Span;
+
+/// Returns the facts from the input that the simulation reproduces, one clause each.
+pub(super) fn observations(answer: &Answer) -> Vec<String> {
+    let mut observed = Vec::new();
+    let connected = count_links(answer, Link::Up);
+    if connected > 0 {
+        observed.push(format!("{} connected", plural(connected, "replica")));
+    }
+
+    let mut by_state: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for node in answer.plan.roster.members() {
+        if let Some(link) = answer.disconnection(node) {
+            by_state.entry(describe(link)).or_default().push(names::node(&answer.plan, node));
+        }
+    }
+    for (state, replicas) in by_state {
+        observed.push(format!("{} {state}", join_names(&replicas)));
+    }
+
+    for has_aof in [true, false] {
+        let count = answer.start.nodes.iter().filter(|node| node.has_aof == Some(has_aof)).count();
+        if count > 0 {
+            observed.push(aof_clause(has_aof, count, "node"));
+        }
+    }
+    observed
+}
+
+/// Returns a sentence with the observations that all cases share, or an empty string.
+pub(super) fn observed_sentence(answers: &[&Answer]) -> String {
+    let Some((first, others)) = answers.split_first() else { return String::new() };
+    let mut shared = observations(first);
+    for answer in others {
+        let own = observations(answer);
+        shared.retain(|clause| own.contains(clause));
+    }
+    if shared.is_empty() { String::new() } else { format!(" Observed: {}.", shared.join("; ")) }
+}
+
+/// Returns the assumptions that complete the evidence about the replication links.
+pub(super) fn link_assumptions(answer: &Answer) -> Vec<String> {
+    let mut assumed = Vec::new();
+    let links = answer.start.nodes.iter().filter(|node| node.link.is_some()).count();
+    match count_links(answer, Link::Unknown) {
+        0 => {}
+        unknown if unknown == links => assumed.push("replicas in sync".to_owned()),
+        unknown => assumed.push(format!("{} in sync", plural(unknown, "other replica"))),
+    }
+
+    let down: Vec<Disconnection> = answer.start.disconnected().map(|(_, link)| link).collect();
+    if !down.is_empty() {
+        assumed.push("broken replication links stay down".to_owned());
+    }
+    if down.iter().any(|link| link.age == LinkAge::Unknown) {
+        assumed.push("a link without a reported downtime broke long ago".to_owned());
+    }
+    if down.iter().any(|link| !link.is_empty) {
+        assumed.push("a disconnected replica has the old keys unless shown to be empty".to_owned());
+        assumed.push("the writes that it has missed so far are not counted".to_owned());
+    }
+    assumed
+}
+
+/// Returns the AOF setting of the nodes for which it was not observed. Returns `None` if one
+/// assumed value applies to all nodes.
+pub(super) fn aof_assumptions(answer: &Answer) -> Option<Vec<String>> {
+    let Answer { plan, start, .. } = answer;
+    let unobserved = start.nodes.iter().filter(|node| node.has_aof.is_none());
+    let settings: Vec<bool> = unobserved
+        .filter_map(|node| plan.roster.at(node.address))
+        .map(|node| plan.nodes[node.index()].config.appendonly)
+        .collect();
+    let noun = if settings.len() < start.nodes.len() { "other node" } else { "node" };
+
+    let mut assumed = Vec::new();
+    for has_aof in [true, false] {
+        let count = settings.iter().filter(|&&setting| setting == has_aof).count();
+        if count == start.nodes.len() {
+            return None;
+        }
+        if count > 0 {
+            assumed.push(aof_clause(has_aof, count, noun));
+        }
+    }
+    Some(assumed)
+}
+
+fn aof_clause(has_aof: bool, count: usize, noun: &str) -> String {
+    format!("{} on {}", if has_aof { "AOF" } else { "no AOF" }, plural(count, noun))
+}
+
+fn count_links(answer: &Answer, link: Link) -> usize {
+    answer.start.nodes.iter().filter(|node| node.link == Some(link)).count()
+}
+
+/// Completes "the replica is ...".
+fn describe(link: Disconnection) -> String {
+    let state = match link.age {
+        LinkAge::Seconds(seconds) => {
+            format!("disconnected for {}", approx_duration(Span::secs(seconds)))
+        }
+        LinkAge::Unknown | LinkAge::NeverUp => "not in sync".to_owned(),
+    };
+    if link.is_empty { format!("empty and {state}") } else { state }
+}
+
+impl WhatifReport<'_> {
+    /// States the data that each disconnected replica of an affected shard lacks.
+    pub(super) fn broken_links(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
+        let plan = &self.answer.plan;
+        let mut text = String::new();
+        for &shard in &self.answer.hit {
+            for &replica in &plan.masters[shard].replicas {
+                let Some(link) = self.answer.disconnection(replica) else { continue };
+                let slots = slots_of(plan, &[shard]);
+                let loss = if link.is_empty {
+                    format!("ALL KEYS of {slots}")
+                } else {
+                    format!("every write to {slots} since its last sync")
+                };
+                text += &format!(
+                    "Replica {} is {}, so its promotion loses {loss}. ",
+                    names::node(plan, replica),
+                    describe(link)
+                );
+            }
+        }
+        if text.is_empty() {
+            return Ok(());
+        }
+
+        text += "Restore replication before any maintenance.";
+        if self.answer.promotes_disconnected(&self.answer.trial) {
+            text += " After such a failover, copy the old master's files before it rejoins.";
+        }
+        wrapped(out, "Link", &text)
+    }
+}

@@ -1,0 +1,161 @@
+//! Builds the cluster from which `sim whatif` and `sim diagnose` start their trials.
+//!
+//! A listing gives the topology, and a [`StartingState`] adds the evidence from INFO and the
+//! settings. Each fact is either observed or unknown. An unknown link is simulated as up, and an
+//! unknown AOF follows the settings.
+//!
+//! *Architecture invariant:* the state is set up with directives and steps only, so a scenario file
+//! can express it.
+
+mod credentials;
+mod link;
+
+pub use credentials::{CredentialError, Credentials};
+pub(crate) use link::{Disconnection, Link, LinkAge};
+
+use std::cmp::Reverse;
+use std::net::SocketAddr;
+
+use crate::trial;
+use sim_engine::world::Fault;
+use sim_scenario::argv;
+use sim_scenario::listing::ListedCluster;
+use sim_scenario::plan::{Plan, ScriptBuilder};
+use sim_scenario::step::{RedisCli, Step};
+use sim_store::shared_sort::SharedSort;
+use sim_store::time::Span;
+
+/// A `masterauth` that the simulated masters reject. It keeps a replication link down without
+/// affecting the cluster bus.
+const REJECTED_PASSWORD: &str = "link-is-down";
+/// The greatest simulated age of a link, which is far beyond any useful validity of a replica.
+const AGE_MAX_SECS: u64 = 30 * 24 * 3_600;
+
+/// The evidence about the running nodes of a cluster.
+#[derive(Debug, Clone)]
+pub(crate) struct StartingState {
+    pub(crate) nodes: Vec<StartingNode>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct StartingNode {
+    pub(crate) address: SocketAddr,
+    /// `None` unless the node replicates a running master.
+    pub(crate) link: Option<Link>,
+    /// `None` if the settings decide.
+    pub(crate) has_aof: Option<bool>,
+}
+
+impl StartingState {
+    /// Collects the evidence. A credential error applies to the links that INFO does not show.
+    pub(crate) fn of(cluster: &ListedCluster, error: Option<CredentialError>) -> StartingState {
+        let mut nodes = Vec::new();
+        for node in cluster.nodes.iter().filter(|node| node.is_up) {
+            let mut link = Link::of(node, cluster);
+            if link == Some(Link::Unknown) && error.is_some() {
+                link = Some(Link::Down(Disconnection::NEVER_SYNCED));
+            }
+            let has_aof = node.facts.info.as_ref().and_then(|info| info.is_aof_enabled);
+            nodes.push(StartingNode { address: node.address, link, has_aof });
+        }
+        StartingState { nodes }
+    }
+
+    /// Drops the observations that scenario overrides such as `config.appendonly=no` replace.
+    pub(crate) fn apply_overrides(&mut self, overrides: &[String]) {
+        for text in overrides.iter().filter(|text| text.to_lowercase().contains("appendonly")) {
+            let port = port_of_override(text);
+            for node in &mut self.nodes {
+                if port.is_none_or(|port| port == node.address.port()) {
+                    node.has_aof = None;
+                }
+            }
+        }
+    }
+
+    pub(crate) fn link(&self, address: SocketAddr) -> Option<Link> {
+        self.nodes.iter().find(|node| node.address == address)?.link
+    }
+
+    pub(crate) fn disconnection(&self, address: SocketAddr) -> Option<Disconnection> {
+        self.link(address)?.disconnection()
+    }
+
+    /// Returns the replicas whose link is down although their master is running.
+    pub(crate) fn disconnected(&self) -> impl Iterator<Item = (SocketAddr, Disconnection)> {
+        self.nodes.iter().filter_map(|node| Some((node.address, node.link?.disconnection()?)))
+    }
+
+    /// Begins a trial on `plan`, and brings its nodes into this state.
+    pub(crate) fn begin_trial(&self, mut plan: Plan) -> ScriptBuilder {
+        for node in &self.nodes {
+            let Some(number) = plan.roster.at(node.address) else { continue };
+            let config = &mut plan.nodes[number.index()].config;
+            for (name, value) in node.directives() {
+                config.set(name, value).expect("every version has these directives");
+                config.edit(name, value);
+            }
+        }
+
+        // An empty replica loses its link before the trial writes its keys.
+        let mut script = ScriptBuilder::new(plan);
+        let mut stale = Vec::new();
+        for (address, link) in self.disconnected() {
+            if !link.is_empty {
+                stale.push((address, link));
+            } else if !link.starts_unsynced() {
+                disconnect(&mut script, address, link.age);
+            }
+        }
+        trial::begin(&mut script);
+
+        // The replica that is furthest behind goes first, so that elections rank it last.
+        stale.shared_sort_by_key(|(_, link)| (link.offset, Reverse(link.age)));
+        for (address, link) in &stale {
+            disconnect(&mut script, *address, link.age);
+            script.push(Step::wait(Span::millis(100)));
+        }
+        if !stale.is_empty() {
+            // The masters accept writes that these replicas miss.
+            script.push(Step::wait(Span::secs(1)));
+        }
+        script
+    }
+}
+
+impl StartingNode {
+    /// Returns the directives that this node has in addition to the shared settings.
+    fn directives(&self) -> Vec<(&'static str, &'static str)> {
+        let mut directives = Vec::new();
+        if let Some(has_aof) = self.has_aof {
+            directives.push(("appendonly", if has_aof { "yes" } else { "no" }));
+        }
+        if self.link.and_then(Link::disconnection).is_some_and(Disconnection::starts_unsynced) {
+            directives.push(("masterauth", REJECTED_PASSWORD));
+        }
+        directives
+    }
+}
+
+/// Returns the port in an override such as `node.7000.config.appendonly=no`.
+fn port_of_override(text: &str) -> Option<u16> {
+    text.trim().strip_prefix("node.")?.split(['.', '=']).next()?.parse().ok()
+}
+
+/// Breaks a replica's link, so that it stays down even after a restart.
+fn disconnect(script: &mut ScriptBuilder, replica: SocketAddr, age: LinkAge) {
+    let Some(node) = script.plan.roster.at(replica) else { return };
+    script.push(RedisCli::to(replica, argv!["config", "set", "masterauth", REJECTED_PASSWORD]));
+    script.push(RedisCli::to(replica, argv!["config", "rewrite"]));
+    script.push(RedisCli::to(replica, argv!["client", "kill", "type", "master"]));
+
+    // A replica measures the age of its data on its own clock (§8.2.2), so a jump has the same
+    // effect on elections as simulating the whole time.
+    let seconds = match age {
+        LinkAge::Seconds(seconds) => seconds.min(AGE_MAX_SECS),
+        LinkAge::Unknown | LinkAge::NeverUp => AGE_MAX_SECS,
+    };
+    if seconds > 0 {
+        script.push(Fault::ClockJump(node, Span::secs(seconds).as_micros() as i64));
+    }
+}
