@@ -139,15 +139,19 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
         }
     }
 
+    let storage =
+        if run.dir.is_some() { CampaignStorage::Directory } else { CampaignStorage::Memory };
     if !unfinished.is_empty()
         && let Some(signal) = signals.caught()
     {
-        let storage =
-            if run.dir.is_some() { CampaignStorage::Directory } else { CampaignStorage::Memory };
         return Err(status::interruption(signal, &unfinished, storage));
     }
     if status == ExitStatus::Success {
         on_server::check_completed(&run.state.tally)?;
+        let remaining = run.state.remaining(limits.last);
+        if run.campaign.profile.exhaustive.is_some() && remaining > 0 {
+            return Err(status::out_of_time(remaining, storage));
+        }
     }
     Ok(status)
 }

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use crate::cli::error::CliError;
+use crate::cli::fuzz::INCOMPLETE;
 use crate::cli::signal::Signal;
 use sim_fuzz::campaign::ShrinkProgress;
 use sim_fuzz::driver::{CampaignActivity, SearchProgress, Throughput, UnfinishedWork};
@@ -66,11 +67,22 @@ pub(super) fn interruption(
 ) -> CliError {
     let clauses: Vec<String> = unfinished.iter().copied().map(unfinished_work).collect();
     let message = format!("campaign stopped by {}: {}", signal.name(), clauses.join(", and "));
+    CliError::Partial { message, hint: resume_hint(storage), exit_code: signal.exit_code() }
+}
+
+/// Returns the error for an exhaustive search that `--for` has cut short.
+pub(super) fn out_of_time(remaining: u64, storage: CampaignStorage) -> CliError {
+    let left = plural(remaining as usize, "test case");
+    let message = format!("the search is incomplete: `--for` ended it with {left} remaining");
+    CliError::Partial { message, hint: resume_hint(storage), exit_code: INCOMPLETE }
+}
+
+fn resume_hint(storage: CampaignStorage) -> String {
     let hint = match storage {
         CampaignStorage::Directory => "run the same command again to resume",
         CampaignStorage::Memory => "pass `--out DIR` to make a campaign resumable",
     };
-    CliError::Partial { message, hint: hint.to_owned(), exit_code: signal.exit_code() }
+    hint.to_owned()
 }
 
 fn unfinished_work(work: UnfinishedWork) -> String {

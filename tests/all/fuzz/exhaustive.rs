@@ -59,7 +59,7 @@ fn only_a_complete_search_claims_that_there_is_no_violation() {
 #[test]
 fn search_that_runs_out_of_time_is_incomplete_and_resumes() {
     let dir = scratch_dir("exhaustive-resume");
-    let (stdout, _) = sim(&dir, &format!("fuzz {BRIEF} --out hunt --for 1us"), 0);
+    let (stdout, _) = sim(&dir, &format!("fuzz {BRIEF} --out hunt --for 1us"), 4);
     assert!(stdout.contains("Incomplete search: 0 of 3"), "{stdout}");
     assert!(!stdout.contains("none among"), "{stdout}");
     let (stdout, _) = sim(&dir, &format!("fuzz {BRIEF} --out hunt"), 0);
