@@ -268,6 +268,41 @@ fn a_retry_is_judged_by_its_effect_on_the_data() {
 }
 
 #[test]
+fn the_declined_retry_of_an_unseen_claim_is_reported() {
+    let cases: [(&[&str], u64); 13] = [
+        (&["SET {a}# 1 EX 600 nx"], 1),
+        (&["SET {a}# token-@ NX"], 1),
+        (&["SETNX {a}# 1", "EXPIRE {a}# 600"], 1),
+        (&["MSETNX {a}# 1 {a}other# 1"], 1),
+        (&["HSETNX a # 1"], 1),
+        (&["ZADD a NX @ #"], 1),
+        (&["SET a 1", "COPY a {a}#"], 1),
+        (&["MULTI", "SETNX {a}# 1", "EXEC"], 1),
+        (&["SET {a}# nx"], 0),
+        (&["SADD a #"], 0),
+        (&["SET {a}# me NX", "GET {a}#"], 0),
+        (&["SET {a}# me NX PX 100"], 0),
+        (&["EVAL return(redis.call('setnx',KEYS[1],1)) 1 {a}#"], 0),
+    ];
+    for (commands, expected) in cases {
+        assert_eq!(retried(commands, &[]).unseen_claims, expected, "{commands:?}");
+    }
+}
+
+#[test]
+fn an_unseen_lease_counts_until_it_is_acquired_again() {
+    let acquire = "SET a me NX PX 3000";
+    let mut run = Audited::new("");
+    run.call_in_vain(&[acquire]);
+    assert_eq!(run.writes().unseen_claims, 0);
+    run.call(7002, &[acquire]);
+    assert_eq!(run.writes().first_unseen_claim.as_deref(), Some("SET a"));
+    run.steps(&["wait 3s"]);
+    run.call(7002, &[acquire, acquire]);
+    assert_eq!(run.writes().unseen_claims, 0);
+}
+
+#[test]
 fn measuring_a_retry_does_not_change_the_data() {
     let mut run = Audited::new("");
     run.call_in_vain(&["INCR a"]);

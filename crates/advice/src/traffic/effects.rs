@@ -71,7 +71,7 @@ impl EffectLog {
     }
 }
 
-fn for_each_string(reply: &Reply, visit: &mut dyn FnMut(u64)) {
+pub(super) fn for_each_string(reply: &Reply, visit: &mut dyn FnMut(u64)) {
     match reply {
         Reply::Bulk(bytes) => visit(digest(bytes)),
         Reply::Array(parts) => {

@@ -45,6 +45,9 @@ pub struct MeasuredWrites {
     /// Writes, such as pops, that took data which no client ever received.
     pub undelivered: u64,
     pub first_undelivered: Option<String>,
+    /// Conditional writes that succeeded unseen, and whose retry was declined.
+    pub unseen_claims: u64,
+    pub first_unseen_claim: Option<String>,
 }
 
 impl MeasuredWrites {
@@ -58,6 +61,8 @@ impl MeasuredWrites {
             first_applied_twice_unknown: findings.first_maybe_twice.clone(),
             undelivered: findings.undelivered,
             first_undelivered: findings.first_undelivered.clone(),
+            unseen_claims: findings.unseen_claims,
+            first_unseen_claim: findings.first_unseen_claim.clone(),
             ..MeasuredWrites::default()
         };
         for lost in findings.lost.iter().filter(|lost| lost.is_real) {

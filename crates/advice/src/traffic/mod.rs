@@ -9,6 +9,7 @@
 
 mod ancestry;
 mod attempts;
+mod claims;
 mod command;
 mod effects;
 mod fault_name;

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
 use crate::traffic::ancestry::HistoryTree;
+use crate::traffic::claims::{Claim, ClaimLog};
 use crate::traffic::command::{AppliedWrite, ReplyClass, SentCommand, digest};
 use crate::traffic::effects::EffectLog;
 use crate::traffic::kinds::{self, NameTable};
@@ -34,12 +35,19 @@ struct OpenTransaction {
     digest: u64,
     ids: IdWords,
     operations: BTreeSet<String>,
+    claim: Option<Claim>,
 }
 
 impl OpenTransaction {
     fn into_signature(self) -> CommandSignature {
         let operation = format!("MULTI {}", Vec::from_iter(self.operations).join("+"));
-        CommandSignature { key: self.key, digest: self.digest, ids: self.ids, operation }
+        CommandSignature {
+            key: self.key,
+            digest: self.digest,
+            ids: self.ids,
+            operation,
+            claim: self.claim,
+        }
     }
 }
 
@@ -49,6 +57,7 @@ struct CommandSignature {
     digest: u64,
     ids: IdWords,
     operation: String,
+    claim: Option<Claim>,
 }
 
 /// A WAIT or WAITAOF whose reply has not arrived.
@@ -121,6 +130,7 @@ impl AuditedConnection {
     ) -> CommandSignature {
         let (operation, operands) = kinds::operation(name, args);
         let command_digest = digest((&operation, operands));
+        let mut claim = key.and_then(|(key, _)| Claim::of(name, key, args));
 
         match name {
             "exec" => return self.transaction.take().unwrap_or_default().into_signature(),
@@ -131,6 +141,7 @@ impl AuditedConnection {
             _ => {
                 if let Some(transaction) = &mut self.transaction {
                     transaction.key = transaction.key.or(key);
+                    transaction.claim = transaction.claim.or(claim.take());
                     transaction.digest = digest((transaction.digest, command_digest));
                     transaction.ids.extend(operands);
                     transaction.operations.insert(operation.clone());
@@ -140,7 +151,7 @@ impl AuditedConnection {
 
         let mut ids = IdWords::default();
         ids.extend(operands);
-        CommandSignature { key, digest: command_digest, ids, operation }
+        CommandSignature { key, digest: command_digest, ids, operation, claim }
     }
 }
 
@@ -156,6 +167,7 @@ pub struct TrafficAudit {
     pub(super) error_codes: NameTable,
     pub(super) subscriptions: Subscriptions,
     pub(super) effects: EffectLog,
+    pub(super) claims: ClaimLog,
     /// True if the effect of the last command should be measured.
     wants_rehearsal: bool,
     /// The write whose reply is in the next record.
@@ -243,6 +255,9 @@ impl TrafficAudit {
         if signature.key.is_some() {
             connection.keyed.push(index);
         }
+        if let Some(claim) = signature.claim {
+            self.claims.sent(index, claim);
+        }
         self.commands.push(SentCommand {
             name,
             connection: connection_index as u32,
@@ -314,7 +329,10 @@ impl TrafficAudit {
         }
 
         let connection = &self.connections[command.connection as usize];
-        if connection.is_real && command.key.is_some() {
+        if connection.is_real
+            && let Some((key, _)) = command.key
+        {
+            self.claims.client_received(index, key, reply);
             if command.is_served() {
                 self.first_served.get_or_insert(at);
             } else {

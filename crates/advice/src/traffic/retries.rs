@@ -171,6 +171,10 @@ impl TrafficAudit {
         findings.first_maybe_twice = self.describe_first(&harmful.maybe_twice, &keys);
         findings.undelivered = harmful.undelivered.len() as u64;
         findings.first_undelivered = self.describe_first(&harmful.undelivered, &keys);
+
+        let claims = self.unseen_claims(writes);
+        findings.unseen_claims = claims.len() as u64;
+        findings.first_unseen_claim = self.describe_first(&claims, &keys);
     }
 
     fn describe_first(&self, commands: &BTreeSet<usize>, keys: &[Cow<'_, str>]) -> Option<String> {

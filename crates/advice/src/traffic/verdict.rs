@@ -236,6 +236,14 @@ impl<'a> FaultVerdict<'a> {
             );
             self.add(FaultGrade::Unknown, text);
         }
+        if let Some(first) = &writes.first_unseen_claim {
+            let count = write_count(writes.unseen_claims);
+            let text = format!(
+                "{count} with a condition succeeded unseen, starting with {first}: the next \
+                 attempt was declined, so the program may take its own write for another client's"
+            );
+            self.add(FaultGrade::Unknown, text);
+        }
         if writes.lost_unknown > 0 {
             let text = format!("the fate of {} is unknown", write_count(writes.lost_unknown));
             self.add(FaultGrade::Unknown, text);

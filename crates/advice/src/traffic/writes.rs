@@ -50,6 +50,9 @@ pub struct WriteFindings {
     /// The number of writes, such as pops, that took data which no client ever received.
     pub undelivered: u64,
     pub first_undelivered: Option<String>,
+    /// The number of conditional writes that succeeded unseen, and whose retry was declined.
+    pub unseen_claims: u64,
+    pub first_unseen_claim: Option<String>,
 }
 
 impl TrafficAudit {
