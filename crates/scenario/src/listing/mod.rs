@@ -29,6 +29,7 @@ mod noise;
 mod origin;
 mod pods;
 mod reply;
+mod session;
 mod signals;
 mod sources;
 mod strangers;
@@ -51,6 +52,7 @@ pub use crate::listing::host::{ListedHost, is_synthetic};
 pub use crate::listing::line::NodeLine;
 pub use crate::listing::merge::ClusterSurvey;
 pub use crate::listing::origin::Origin;
+pub use crate::listing::session::PastedSession;
 pub use crate::listing::signals::{Signal, SignalKind};
 pub use crate::listing::views::NodeListing;
 

@@ -291,11 +291,14 @@ fn is_log_line(text: &str) -> bool {
 /// Returns true if the line is from a client's log, or has several words of which none could belong
 /// to a node entry.
 fn is_prose(text: &str) -> bool {
-    let has_timestamp = text.split_whitespace().take(5).any(is_time_of_day);
-    if has_timestamp {
+    if has_timestamp(text) {
         return true;
     }
     text.split_whitespace().count() > 1 && !text.split_whitespace().any(may_be_entry_column)
+}
+
+pub(super) fn has_timestamp(text: &str) -> bool {
+    text.split_whitespace().take(5).any(is_time_of_day)
 }
 
 fn may_be_entry_column(word: &str) -> bool {
@@ -315,15 +318,18 @@ fn is_time_of_day(word: &str) -> bool {
     }
 }
 
+pub(super) fn is_redis_prompt(text: &str) -> bool {
+    let first = text.split_whitespace().next().unwrap_or_default();
+    first.split_once('>').is_some_and(|(address, _)| entry::is_endpoint(address))
+}
+
 fn is_prompt(text: &str) -> bool {
     let first = text.split_whitespace().next().unwrap_or_default();
-    let prompt = first.split('>').next().unwrap_or_default();
-    let is_redis_prompt = first.contains('>') && entry::is_endpoint(prompt);
     // A shell prompt, as in `[root@db1 ~]#cat nodes.conf`.
     let is_shell_prompt = text.starts_with('[') && (text.contains("]#") || text.contains("]$"));
     let is_user_prompt = first.contains('@') && first.ends_with(['#', '$']);
     let ends = text.ends_with(['#', '$', '%', '>']);
-    is_redis_prompt || is_shell_prompt || is_user_prompt || ends
+    is_redis_prompt(text) || is_shell_prompt || is_user_prompt || ends
 }
 
 /// Extracts the queried host from a line such as `10.0.0.1:6379> cluster nodes` or

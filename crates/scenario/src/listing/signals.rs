@@ -243,7 +243,7 @@ fn generic_kind(text: &str, class: &NoiseLine) -> Option<SignalKind> {
     }
 }
 
-fn has_error_word(text: &str) -> bool {
+pub(super) fn has_error_word(text: &str) -> bool {
     let text = text.to_ascii_lowercase();
     text.split(|character: char| !character.is_ascii_alphanumeric() && character != '\'').any(
         |word| {

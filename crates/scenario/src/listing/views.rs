@@ -9,6 +9,7 @@ use crate::listing::ids::{self, ListedIds};
 use crate::listing::lines::{TextLine, TextWord, lines};
 use crate::listing::noise::{self, NoiseLine};
 use crate::listing::reply::{self, ReplyForm};
+use crate::listing::session::PastedSession;
 use crate::listing::signals::{self, Signal, SignalKind};
 use crate::listing::{ListingError, ListingErrorKind, TextRange, check};
 use sim_store::id::NodeId;
@@ -105,6 +106,8 @@ struct ListingReader {
     at_boundary: bool,
     queried_host: Option<ListedHost>,
     target: Target,
+    session: PastedSession,
+    has_skipped_reply: bool,
     filter: Option<TextRange>,
     /// Whether the reader is inside `redis-cli --cluster` output, where unrecognised lines are
     /// ignored.
@@ -215,11 +218,26 @@ impl ListingReader {
             return self.read_entries(line, words, &starts, following);
         }
 
-        if let Some(form) = reply::detect_format(line_and_following) {
+        if let Some(form) = reply::detect_format(line_and_following)
+            && !self.only_resembles(form, line)
+        {
             return self.read_reply(form, line_and_following);
         }
-        self.read_other_line(line, &words);
+        if self.session.skip(line.text) {
+            self.has_skipped_reply |= self.session.is_in_redis_command();
+        } else {
+            self.read_other_line(line, &words);
+        }
         0
+    }
+
+    /// Returns true for numbers in the middle of another reply, such as the ports and offsets of
+    /// ROLE, which look like the start of CLUSTER SLOTS.
+    fn only_resembles(&self, form: ReplyForm, line: TextLine<'_>) -> bool {
+        let text = line.text.trim();
+        let may_start_listing =
+            matches!(text, "" | "0") || text.starts_with("1)") || text.starts_with('[');
+        form == ReplyForm::Slots && self.session.is_in_redis_command() && !may_start_listing
     }
 
     /// Parses the CLUSTER NODES entries that begin at the word indices in `starts`. Returns the
@@ -283,6 +301,8 @@ impl ListingReader {
     }
 
     fn add_entry(&mut self, entry: ListedEntry, kind: ListingKind) {
+        self.session.end_output();
+
         // A listing has each ID and the `myself` flag only once.
         let is_repeated =
             self.ids.contains(&entry.id) || (self.has_seen_myself && entry.flags.myself);
@@ -396,6 +416,11 @@ impl ListingReader {
     }
 
     fn finish(mut self, lines: &[TextLine<'_>]) -> ParsedListings {
+        if self.has_skipped_reply {
+            let problem = ListingErrorKind::OtherCommand("another command");
+            self.set_fallback_error(problem, no_listing_error(lines).place);
+        }
+
         // If the text is not a listing at all, report that once instead of for every line.
         let only_unknown_lines =
             self.errors.iter().all(|error| error.problem == ListingErrorKind::NoNode);

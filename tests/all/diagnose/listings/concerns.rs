@@ -107,6 +107,70 @@ rdb_last_bgsave_status:ok
     assert_concerns(&[&format!("{before}{HEALTHY}{after}")], &[]);
 }
 
+const PROMPTS: [&str; 4] = [
+    "$ redis-cli -h 10.0.0.1",
+    "root@db1:~# valkey-cli",
+    "kubectl exec cache-0 -- redis-cli",
+    "10.0.0.1:6379>",
+];
+
+#[test]
+fn the_output_of_other_commands_is_skipped() {
+    let exchanges = [
+        "dbsize\n100",
+        "DBSIZE\n(integer) 100",
+        "cluster myid\n1111111111111111111111111111111111111111",
+        "config get cluster-node-timeout\ncluster-node-timeout\n5000",
+        "config get *\nlogfile\n\ntimeout\n0\nsave\n3600 1",
+        "config get timeout\n1) \"timeout\"\n2) \"0\"",
+        "role\nmaster\n9000\n10.0.0.4\n6379\n9000\n10.0.0.5\n6379\n9000",
+        "keys *\nuser:1\nfailed",
+        "bgsave\nBackground saving started",
+        "client info\nid=1 name= cmd=client|info",
+        "config get *\nmaxmemory-clients\n10%\ntimeout\n0",
+    ];
+    let mut sessions = vec![
+        "bash-5.1$ date\nTue Mar  3 08:00:00 UTC 2026\n".to_owned(),
+        "$ grep node-timeout redis.conf\ncluster-node-timeout 5000\n".to_owned(),
+        "$ redis-cli --cluster call a:1 dbsize\n>>> Calling dbsize\n10.0.0.1:6379: 7\n".to_owned(),
+    ];
+    for prompt in PROMPTS {
+        sessions.extend(exchanges.map(|exchange| format!("{prompt} {exchange}\n")));
+    }
+    for session in sessions {
+        assert_concerns(&[&format!("{session}{HEALTHY}{session}")], &[]);
+    }
+    assert_concerns(&[HEALTHY, "$ redis-cli dbsize\n100\n"], &[]);
+}
+
+#[test]
+fn errors_and_evidence_after_another_command_are_kept() {
+    let cases = [
+        ("(error) ERR unknown command", "not-understood"),
+        ("WRONGTYPE Operation against a key", "not-understood"),
+        ("bash: redis-cli: command not found", "not-understood"),
+        ("Error from server (NotFound): no such pod", "not-understood"),
+        ("command terminated with exit code 137", "not-understood"),
+        ("NOAUTH Authentication required.", "command-rejected"),
+        ("CLUSTERDOWN The cluster is down", "cluster-down"),
+        ("1\ncluster_state:fail", "cluster-down"),
+        ("1\naof_last_write_status:err", "persistence-error"),
+        ("1\n2026-03-03 08:00:40 no route for slot 7", "not-understood"),
+        ("Unable to connect to the server: EOF", "not-understood"),
+        ("Segmentation fault", "not-understood"),
+        ("Killed", "not-understood"),
+        ("1\nHalf of our keys are gone", "not-understood"),
+    ];
+    for prompt in PROMPTS {
+        for (reply, kind) in cases {
+            assert_concerns(&[&format!("{HEALTHY}{prompt} get a\n{reply}\n")], &[kind]);
+        }
+    }
+    for output in ["connection refused", "MOVED 1 a:1", "2026-03-03 08:00:40 no route"] {
+        assert_concerns(&[&format!("{HEALTHY}$ ./check\n{output}\n")], &["not-understood"]);
+    }
+}
+
 #[test]
 fn unknown_lines_are_listed_with_counts() {
     let (text, json) = report(&[&format!("{HEALTHY}Any ideas?\n[ERR] Odd\n[ERR] Odd\n")]);
