@@ -1,5 +1,5 @@
 //! Looks up log messages in `messages.toml`. A message that is not there is never routine, unless
-//! it is below the default log level or a module's notice, and has no word that suggests an error.
+//! it is a module's notice, or is below the default log level and has no word for an error.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -143,6 +143,10 @@ fn occurs_in(lines: &[String], pattern: &str) -> bool {
 
 /// Classifies the message of a server's log record.
 pub(super) fn classify(message: &str, level: LogLevel) -> MessageClass {
+    if matches!(level, LogLevel::Notice | LogLevel::Verbose) && is_from_module(message) {
+        return MessageClass::Routine;
+    }
+
     let text = canonical(message);
     let threads = ["replica bio thread: ", "<dual channel> ", "dual channel replication: "];
     let text = threads.iter().find_map(|thread| text.strip_prefix(thread)).unwrap_or(&text);
@@ -153,12 +157,16 @@ pub(super) fn classify(message: &str, level: LogLevel) -> MessageClass {
         return MessageClass::Known(topic("crash"));
     }
 
-    let is_module_notice = level == LogLevel::Notice && message.starts_with('<');
-    let is_chatter = level == LogLevel::Verbose || is_module_notice;
-    if is_decoration(text) || (is_chatter && !is_alarming(text)) {
+    if is_decoration(text) || (level == LogLevel::Verbose && !is_alarming(text)) {
         return MessageClass::Routine;
     }
     MessageClass::Unknown
+}
+
+/// Recognises the `<name>` that the server puts before each message of a module.
+fn is_from_module(message: &str) -> bool {
+    let first = message.split_whitespace().next().unwrap_or_default();
+    first.starts_with('<') && first.ends_with('>')
 }
 
 /// Classifies a line of unknown format, in which a known message may follow any prefix.

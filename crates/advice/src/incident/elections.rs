@@ -176,7 +176,7 @@ impl<'l> EpisodeFinder<'l> {
     pub(super) fn add_votes(&mut self) {
         for sign in self.signs(|entry| named_candidate(&entry.fact).is_some()) {
             let Some(id) = named_candidate(&sign.entry.fact) else { continue };
-            if self.is_belated(sign) {
+            if self.is_belated(sign) || self.is_vote_of_old_master(sign) {
                 continue;
             }
 
@@ -217,6 +217,17 @@ impl<'l> EpisodeFinder<'l> {
             return None;
         }
         Some(self.begin_episode(unknown_master, at))
+    }
+
+    /// Returns true if the voter then steps down for the candidate. In a manual failover, the old
+    /// master votes too, and must not be taken for a bystander.
+    fn is_vote_of_old_master(&self, vote: Sign<'_>) -> bool {
+        const STEP_DOWN_MAX_MS: i64 = 5_000;
+
+        let LogFact::Vote { to, .. } = vote.entry.fact else { return false };
+        let at = vote.entry.at;
+        let following = self.logs[vote.log].between(at, at + STEP_DOWN_MAX_MS);
+        following.iter().any(|entry| entry.fact == LogFact::Follows(to))
     }
 
     /// Returns true for a vote in an earlier election. A stalled Valkey master grants one to its own

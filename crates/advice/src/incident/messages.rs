@@ -10,6 +10,7 @@ use crate::incident::line::LogLevel;
 use crate::incident::log::NodeLog;
 use crate::incident::reader::LogEntry;
 use crate::incident::sequences;
+use crate::incident::symptoms::{self, EndedProblem};
 use crate::incident::tally::{LineGroup, LineTally};
 use sim_scenario::listing::NodeListing;
 
@@ -41,20 +42,17 @@ pub(super) fn explain(
             if is_covered(incidents, catalogue::topic(name), log, entry) {
                 continue;
             }
-            tallies.entry(name).or_default().add(LineGroup {
-                file: files[entry.file].clone(),
-                line: entry.line,
-                level: LogLevel::Notice,
-                text: entry.text.clone(),
-                count: 1,
-            });
+            tallies
+                .entry(name)
+                .or_default()
+                .add(LineGroup { count: 1, ..group(entry, LogLevel::Notice, files) });
         }
     }
 
     let mut explained = Vec::new();
     for topic in catalogue::topics() {
         if let Some(lines) = tallies.remove(topic.name.as_str()) {
-            explained.extend(explain_topic(topic, lines, logs, incidents));
+            explained.extend(explain_topic(topic, lines, logs, files, incidents));
         }
     }
     explained
@@ -65,11 +63,12 @@ fn is_stray_line(log: &NodeLog, files: &[String]) -> bool {
     matches!(&log.entries[..], [only] if log.name != files[only.file])
 }
 
-/// Explains the lines of a topic, unless they are all part of an incident or of a normal startup.
+/// Explains the lines of a topic, except those that are part of an incident or of a normal startup.
 fn explain_topic(
     topic: &'static LogTopic,
-    lines: LineTally,
+    mut lines: LineTally,
     logs: &[NodeLog],
+    files: &[String],
     incidents: &[LoggedIncident],
 ) -> Option<ExplainedLines> {
     // Lines without a time, and lines that were dropped to save memory, are counted but missing
@@ -77,20 +76,67 @@ fn explain_topic(
     let entries = logs.iter().flat_map(|log| entries_about(log, topic));
     let are_all_in_logs = entries.map(|entry| entry.count).sum::<u64>() == lines.count();
 
-    let are_all_in_incidents = logs
-        .iter()
-        .all(|log| entries_about(log, topic).all(|entry| is_covered(incidents, topic, log, entry)));
-    if are_all_in_logs && are_all_in_incidents {
-        return None;
-    }
-
-    let has_ended = are_all_in_logs && logs.iter().all(|log| has_ended(log, topic));
-    if has_ended && logs.iter().all(|log| is_only_joining(log, topic)) {
-        return None;
+    let mut has_ended = are_all_in_logs;
+    if are_all_in_logs {
+        let mut remaining = LineTally::default();
+        for log in logs {
+            let entries = unexplained_entries(log, topic, incidents);
+            has_ended &= entries.is_empty() || has_ended_in(log, topic);
+            for entry in entries {
+                remaining.add(group(entry, entry.level, files));
+            }
+        }
+        if remaining.count() == 0 {
+            return None;
+        }
+        // An entry has only the first text of a run, so prefer the reader's tally if it applies.
+        if remaining.count() < lines.count() {
+            lines = remaining;
+        }
     }
 
     let details = catalogue::details(topic, lines.groups().iter().map(|group| group.text.as_str()));
     Some(ExplainedLines { topic, lines, details, has_ended })
+}
+
+fn group(entry: &LogEntry, level: LogLevel, files: &[String]) -> LineGroup {
+    LineGroup {
+        file: files[entry.file].clone(),
+        line: entry.line,
+        level,
+        text: entry.text.clone(),
+        count: entry.count,
+    }
+}
+
+/// Returns the entries about a topic that neither an incident nor a startup accounts for.
+fn unexplained_entries<'l>(
+    log: &'l NodeLog,
+    topic: &LogTopic,
+    incidents: &[LoggedIncident],
+) -> Vec<&'l LogEntry> {
+    let mut unexplained = Vec::new();
+    for period in log.entries.split_inclusive(|entry| symptoms::ends(&entry.fact, topic)) {
+        let end = period.last().filter(|last| symptoms::ends(&last.fact, topic));
+        let mut is_joining = false;
+        for entry in period {
+            is_joining |= entry.fact == LogFact::Ready;
+            if !entry.is_about(topic) || is_covered(incidents, topic, log, entry) {
+                continue;
+            }
+            if let Some(end) = end {
+                // Valkey warns that a starting node is not serving yet.
+                let is_startup =
+                    is_joining && matches!(entry.fact, LogFact::Minority | LogFact::Uncovered);
+                let problem = EndedProblem { topic, log, entry, ended_at: end.at };
+                if is_startup || incidents.iter().any(|incident| problem.is_symptom_of(incident)) {
+                    continue;
+                }
+            }
+            unexplained.push(entry);
+        }
+    }
+    unexplained
 }
 
 fn entries_about<'l>(log: &'l NodeLog, topic: &LogTopic) -> impl Iterator<Item = &'l LogEntry> {
@@ -125,7 +171,7 @@ fn covers(incident: &LoggedIncident, topic: &LogTopic, log: &NodeLog, entry: &Lo
     }
 }
 
-fn has_ended(log: &NodeLog, topic: &LogTopic) -> bool {
+fn has_ended_in(log: &NodeLog, topic: &LogTopic) -> bool {
     let Some(last) = log.entries.iter().rposition(|entry| entry.is_about(topic)) else {
         return true;
     };
@@ -135,20 +181,4 @@ fn has_ended(log: &NodeLog, topic: &LogTopic) -> bool {
         None => return false,
     };
     log.entries[last..].iter().any(|entry| entry.fact == end)
-}
-
-/// Returns true if the topic's lines only state why a starting node is not serving yet, which
-/// Valkey logs as a warning.
-fn is_only_joining(log: &NodeLog, topic: &LogTopic) -> bool {
-    let mut is_joining = false;
-    for entry in &log.entries {
-        match entry.fact {
-            LogFact::Ready => is_joining = true,
-            LogFact::StateOk => is_joining = false,
-            LogFact::Minority | LogFact::Uncovered if is_joining => {}
-            _ if entry.is_about(topic) => return false,
-            _ => {}
-        }
-    }
-    true
 }

@@ -30,6 +30,7 @@ mod sequences;
 mod silence;
 mod stack;
 mod surroundings;
+mod symptoms;
 mod tally;
 #[cfg(test)]
 mod tests;
@@ -124,6 +125,7 @@ pub struct LoggedIncident {
     pub promoted_at: Option<i64>,
     pub back_at: Option<i64>,
     /// The time at which a peer's cluster state returned to `ok` before it cleared the FAIL flag.
+    /// After a loss of the majority, the time at which the last node's state did.
     pub recovered_at: Option<i64>,
     pub has_returned_as_replica: bool,
     /// The master restarted without data, and a replica then copied it.
@@ -303,7 +305,9 @@ impl<'a> IncidentContext<'a> {
             flagged_at: episode.fails.first().map(|sign| sign.entry.at),
             promoted_at: promoted_at(episode),
             back_at: finder.back_at(),
-            recovered_at: recovery.map(|sign| sign.entry.at),
+            recovered_at: recovery
+                .map(|sign| sign.entry.at)
+                .or_else(|| self.majority_regained_at(episode)),
             has_returned_as_replica: episode.returned_as_replica(),
             wiped_replica: wipe.is_some(),
             is_majority_loss: episode.is_majority_loss(),
@@ -313,6 +317,19 @@ impl<'a> IncidentContext<'a> {
             has_survived: finding.has_survived,
             evidence: self.sorted_quotes(evidence),
         })
+    }
+
+    fn majority_regained_at(&self, episode: &Episode<'_>) -> Option<i64> {
+        if !episode.is_majority_loss() {
+            return None;
+        }
+        let mut latest = None;
+        for loss in &episode.minority {
+            let later = self.logs[loss.log].between(loss.entry.at + 1, i64::MAX);
+            let recovery = later.iter().find(|entry| entry.fact == LogFact::StateOk)?;
+            latest = latest.max(Some(recovery.at));
+        }
+        latest
     }
 
     fn lacks_earlier_lines(&self, episode: &Episode<'_>) -> bool {

@@ -25,6 +25,7 @@ pub(super) struct LogEntry {
     pub(super) line: u64,
     pub(super) pid: u32,
     pub(super) writer: Writer,
+    pub(super) level: LogLevel,
     pub(super) at: i64,
     /// The time of the last repetition.
     pub(super) until: i64,
@@ -316,6 +317,7 @@ impl LogReader {
             line,
             pid: record.pid.or(last_pid).unwrap_or_default(),
             writer,
+            level: record.level,
             at,
             until: at,
             fact,

@@ -12,6 +12,7 @@ use crate::incident::reader::{LogReader, Remainder, printable};
 use crate::incident::stack::StackScan;
 use crate::incident::surroundings::{self, OtherLine};
 use crate::incident::tally::{LineGroup, LineTally};
+use sim_scenario::listing::PastedSession;
 
 #[derive(Debug, Default)]
 pub(super) struct FileScan {
@@ -20,11 +21,14 @@ pub(super) struct FileScan {
     section: Option<String>,
     last_source: Option<usize>,
     has_log: bool,
+    /// The file has Redis commands, among whose replies the listing reader may find a listing.
+    has_replies: bool,
     /// The last record had the prefix of a collector.
     has_collector_prefix: bool,
     is_in_bug_report: bool,
     stack: StackScan,
     creation: CreationScan,
+    session: PastedSession,
     /// A parser's error and its line number. The next two lines are the bad input and the reason.
     parse_error: Option<(&'static LogTopic, u64)>,
     /// Text that may be a listing has appeared since the last log line.
@@ -91,7 +95,7 @@ impl FileScan {
 
         // redis-cli's output alone is left to the listing reader, which also checks its layout.
         let has_log = scan.has_log || scan.known.keys().any(|name| creation::is_script_wait(name));
-        let has_other_text = scan.unknown.count() > 0;
+        let has_other_text = scan.unknown.count() > 0 || scan.has_replies;
         if has_log {
             scan.finish(reader, chunks.is_open);
         }
@@ -122,6 +126,7 @@ impl FileScan {
         self.follow_stack(reader, message);
         self.has_log = true;
         self.is_in_other_text = false;
+        self.session.end_output();
         self.has_collector_prefix = !record.label.is_empty();
 
         // A restart ends a bug report that was cut short.
@@ -161,6 +166,7 @@ impl FileScan {
             return true;
         }
 
+        let is_reply = self.session.skip(text) && self.session.is_in_redis_command();
         let class = self.classify(text);
         if ends_bug_report(text, &class) {
             self.is_in_bug_report = false;
@@ -192,6 +198,11 @@ impl FileScan {
             }
             OtherLine::Heading(None) => {
                 reader.gaps += 1;
+                false
+            }
+            OtherLine::Unknown if is_reply || self.session.is_at_redis_prompt() => {
+                reader.gaps += 1;
+                self.has_replies = true;
                 false
             }
             OtherLine::Unknown => {

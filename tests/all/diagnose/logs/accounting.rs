@@ -9,7 +9,7 @@ pub(super) const ID: &str = "f161dda0e851a2535c89b615308e13c3fb2c8052";
 pub(super) const START: &str = "C * oO0OoO0OoO0Oo Redis is starting oO0OoO0OoO0Oo";
 pub(super) const READY: &str = "M * Ready to accept connections tcp";
 
-fn data(name: &str) -> String {
+pub(super) fn data(name: &str) -> String {
     read(&format!("tests/data/logs/{name}.txt"))
 }
 

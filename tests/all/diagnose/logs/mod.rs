@@ -6,6 +6,7 @@ mod excerpts;
 pub mod incidents;
 #[cfg(target_os = "linux")]
 mod memory;
+mod summary;
 
 use serde_json::Value;
 

@@ -2,6 +2,7 @@
 
 mod lines;
 mod next_steps;
+mod overview;
 mod words;
 
 use std::io::{self, Write};
@@ -9,9 +10,13 @@ use std::io::{self, Write};
 use serde_json::{Value, json};
 
 use crate::incident::{LogAnalysis, LogQuote, LoggedIncident, LoggedNode, has_year};
+use sim_runner::report::json::VERSION;
 use sim_runner::report::masking::{ID_DIGITS, replace_ids};
 use sim_runner::report::width::Width;
 use sim_scenario::units::plural;
+
+/// With more incidents than this, only the worst is explained in the text.
+const EXPLAINED_MAX: usize = 3;
 
 /// Formats the incidents that were found in logs.
 #[derive(Debug)]
@@ -30,8 +35,12 @@ impl IncidentReport<'_> {
         if analysis.is_all_clear() {
             writeln!(out, "{}", width.paragraph(words::NOTHING_FOUND))?;
         }
-        for (number, incident) in (1..).zip(&analysis.incidents) {
-            write_incident(number, incident, out)?;
+        if analysis.incidents.len() > EXPLAINED_MAX {
+            overview::text(&analysis.incidents, out)?;
+        } else {
+            for (number, incident) in (1..).zip(&analysis.incidents) {
+                write_incident(number, incident, out)?;
+            }
         }
         next_steps::text(&analysis.incidents, out)?;
         lines::text(analysis, out)?;
@@ -54,6 +63,7 @@ impl IncidentReport<'_> {
             json!({ "name": log.name, "clock_correction_ms": log.shift, "aligned": log.is_aligned })
         });
         json!({
+            "v": VERSION,
             "incidents": self.analysis.incidents.iter().map(incident_json).collect::<Vec<_>>(),
             "logs": logs.collect::<Vec<_>>(),
             "log_next_steps": next_steps::of(&self.analysis.incidents),
@@ -72,8 +82,7 @@ fn write_incident(number: usize, incident: &LoggedIncident, out: &mut dyn Write)
     let mark = format!("{number}. ");
     let indent = " ".repeat(mark.len());
 
-    let format = if has_year(incident.at) { "%Y-%m-%d %H:%M:%S" } else { "%d %b %H:%M:%S" };
-    let headline = format!("{}: {}", time(incident.at, format), words::cause(incident));
+    let headline = format!("{}: {}", date_and_time(incident.at), words::cause(incident));
     write!(out, "{}", width.hanging(&mark, &headline))?;
     for text in [words::outcome(incident), words::caveats(incident)] {
         if !text.is_empty() {
@@ -119,6 +128,10 @@ fn node_json(node: &LoggedNode) -> Value {
 fn quote_json(quote: &LogQuote) -> Value {
     let LogQuote { at, file, line, log, text } = quote;
     json!({ "at": timestamp(*at), "file": file, "line": line, "log": log, "text": text })
+}
+
+fn date_and_time(at: i64) -> String {
+    time(at, if has_year(at) { "%Y-%m-%d %H:%M:%S" } else { "%d %b %H:%M:%S" })
 }
 
 fn timestamp(at: i64) -> String {

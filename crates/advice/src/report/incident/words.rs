@@ -156,7 +156,9 @@ pub(super) fn outcome(incident: &LoggedIncident) -> String {
         }
         FailoverOutcome::NotNeeded => "No failover was needed.".to_owned(),
         FailoverOutcome::Unknown | FailoverOutcome::NotFlagged if incident.is_majority_loss => {
-            String::new()
+            incident.recovered_at.map_or_else(String::new, |at| {
+                format!("The state was `ok` again after {}.", duration(at - incident.at))
+            })
         }
         FailoverOutcome::Unknown => open_outcome(incident).to_owned(),
         other => format!("These logs show no promotion: {}", obstacle(other)),
