@@ -45,7 +45,8 @@ pub struct Remedy {
     pub way: RemedyKind,
     /// The shell commands of the first branch of each step.
     pub commands: Vec<String>,
-    /// The steps. In each, the operator follows the first branch whose case applies.
+    /// The steps. In each, the operator follows the first branch whose case applies. The repair of a
+    /// shard is one step, and the safeguards of all shards precede the first repair.
     pub steps: Vec<Vec<AdviceBranch>>,
     /// The names of the histories on which the remedy was tested.
     pub histories: Vec<&'static str>,
@@ -78,7 +79,7 @@ pub struct AdviceBranch {
     /// The nodes to start before running the commands.
     pub starts: Vec<NodeId>,
     pub commands: Vec<String>,
-    /// The checks and backups that precede the step. Only its first branch has them.
+    /// The checks and backups that precede the commands.
     pub safeguards: Vec<Safeguard>,
 }
 
@@ -125,11 +126,87 @@ pub struct Safeguard {
     pub test: SafetyTest,
     /// The nodes that have the copies.
     pub nodes: Vec<NodeId>,
-    /// The slots of the shard, if the step repairs one.
+    /// The slots that the test is about.
     pub slots: SlotSet,
     pub checks: Vec<String>,
     /// The commands that write the copies of running nodes to disk.
     pub backups: Vec<String>,
+    /// The commands that prevent elections during the step.
+    pub holds: Vec<String>,
+    /// The commands that allow them again.
+    pub releases: Vec<String>,
+}
+
+impl Safeguard {
+    pub(super) fn new(test: SafetyTest, nodes: Vec<NodeId>) -> Safeguard {
+        Safeguard {
+            test,
+            nodes,
+            slots: SlotSet::default(),
+            checks: Vec::new(),
+            backups: Vec::new(),
+            holds: Vec::new(),
+            releases: Vec::new(),
+        }
+    }
+
+    /// Combines the safeguards that have the same test. Those of different shards stay apart.
+    pub(crate) fn merge<'a>(guards: impl IntoIterator<Item = &'a Safeguard>) -> Vec<Safeguard> {
+        let mut merged: Vec<Safeguard> = Vec::new();
+        for guard in guards {
+            let is_per_shard = matches!(guard.test, SafetyTest::NewestCopy(_));
+            let same = merged.iter_mut().find(|other| {
+                other.test == guard.test && (!is_per_shard || other.slots == guard.slots)
+            });
+            match same {
+                None => merged.push(guard.clone()),
+                Some(other) if other == guard => {}
+                Some(other) => {
+                    other.slots.union_with(&guard.slots);
+                    append_new(&mut other.nodes, &guard.nodes);
+                    append_new(&mut other.checks, &guard.checks);
+                    append_new(&mut other.backups, &guard.backups);
+                    append_new(&mut other.holds, &guard.holds);
+                    append_new(&mut other.releases, &guard.releases);
+                }
+            }
+        }
+        merged
+    }
+}
+
+pub(super) fn append_new<T: Clone + PartialEq>(list: &mut Vec<T>, items: &[T]) {
+    for item in items {
+        if !list.contains(item) {
+            list.push(item.clone());
+        }
+    }
+}
+
+/// The order in which the repairs of all shards are printed and simulated. Before the first, the
+/// operator inspects and backs up every shard, prevents elections and starts the chosen nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Phase {
+    /// Reconnects a master that was started.
+    BringBack,
+    Promote,
+    Readmit,
+    GiveUp,
+}
+
+impl Phase {
+    /// Returns `None` for a kind that does not repair a shard.
+    pub(crate) fn of(kind: RemedyKind) -> Option<Phase> {
+        match kind {
+            RemedyKind::Start => Some(Phase::BringBack),
+            RemedyKind::Promote | RemedyKind::TakeOver | RemedyKind::StartReplica => {
+                Some(Phase::Promote)
+            }
+            RemedyKind::Adopt => Some(Phase::Readmit),
+            RemedyKind::Reassign => Some(Phase::GiveUp),
+            _ => None,
+        }
+    }
 }
 
 /// The observation that decides whether a step is safe.
@@ -146,10 +223,22 @@ pub enum SafetyTest {
     Files,
     /// The masters that do not get some slots must not have keys in them.
     KeysInSlots,
-    /// The replicas that may be elected must be as recent as their stopped masters.
+    /// The replicas of failing masters must have automatic failover disabled.
     Election,
     /// The owner of an open slot must have none of its keys, or more than any other node.
     OpenSlotCounts,
+    /// Each replica must have a link to its master before it is promoted.
+    LinkUp,
+    /// No slot may be open, apart from those that the input shows.
+    NoOtherOpenSlots,
+    /// A master must claim no more slots than the input shows.
+    Claims,
+    /// The nodes.conf of a stopped master must not outrank the owners of its former slots.
+    SavedClaims,
+    /// The nodes must be empty.
+    NoKeys,
+    /// The nodes outside a shard must not have its most recent copy.
+    OtherHolders,
 }
 
 /// Evidence that a replica lacks recent writes of its failed master.

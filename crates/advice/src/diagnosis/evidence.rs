@@ -6,9 +6,11 @@ use std::net::SocketAddr;
 use crate::diagnosis::{Diagnosis, Problem};
 use crate::remedy::NodeAccess;
 use sim_scenario::listing::{
-    ClusterSurvey, ListedEntry, ListedHost, ListedNode, ListedRole, NodeListing,
+    ClusterSurvey, ListedEntry, ListedHost, ListedNode, ListedRole, NodeListing, Signal,
+    SignalKind, is_synthetic,
 };
 use sim_store::id::NodeId;
+use sim_store::shared_sort::SharedSort;
 use sim_store::slot::{SLOTS, SlotSet};
 
 /// A master is reported if it owns more than this many times the average of the other masters.
@@ -43,6 +45,54 @@ pub(super) fn correct(survey: &mut ClusterSurvey, views: &[NodeListing]) {
     }
 }
 
+/// Marks a node as down if every listing suspects it, and the operator could not connect either.
+pub(super) fn confirm_suspects(
+    survey: &mut ClusterSurvey,
+    views: &[NodeListing],
+    signals: &[Signal],
+) {
+    for signal in signals {
+        let SignalKind::ConnectionFailed(host, port) = &signal.kind else { continue };
+        let host = host_text(host);
+        for node in &mut survey.cluster.nodes {
+            if node.is_on(&host)
+                && node.address.port() == *port
+                && survey.suspected.contains(&node.id)
+                && entries_for(views, node.id).all(|entry| entry.flags.failing())
+            {
+                node.is_up = false;
+            }
+        }
+    }
+}
+
+/// Orders the nodes by address, so that the advice does not depend on the order of a listing's lines.
+pub(super) fn sort(survey: &mut ClusterSurvey, views: &mut [NodeListing]) {
+    survey.lost.sort_unstable();
+    survey.leftovers.sort_unstable();
+    survey.cluster.nodes.shared_sort_by_key(|node| {
+        // Made-up addresses are assigned in the order of the lines.
+        if survey.lost.contains(&node.id) {
+            return (true, None, None, 0, node.id);
+        }
+        let ip = Some(node.address.ip()).filter(|ip| !is_synthetic(*ip));
+        (false, ip, node.host_name.clone(), node.address.port(), node.id)
+    });
+
+    let positions: BTreeMap<NodeId, usize> =
+        survey.cluster.nodes.iter().map(|node| node.id).zip(0..).collect();
+    for view in views {
+        view.entries.shared_sort_by_key(|entry| (positions.get(&entry.id).copied(), entry.id));
+    }
+}
+
+fn host_text(host: &ListedHost) -> String {
+    match host {
+        ListedHost::Ip(ip) => ip.to_string(),
+        ListedHost::Name(name) => name.clone(),
+    }
+}
+
 /// Returns true if no peer reaches a node, and some have forgotten it or lost its address. Such a
 /// node may never get to FAIL.
 fn is_abandoned(views: &[NodeListing], id: NodeId) -> bool {
@@ -73,8 +123,7 @@ pub(super) fn author(view: &NodeListing) -> Option<NodeId> {
 pub(super) fn endpoint_of(view: &NodeListing) -> Option<NodeAccess> {
     let entry = view.entries.first()?;
     let host = match view.queried_host.as_ref().or(entry.host.as_ref()) {
-        Some(ListedHost::Ip(ip)) => ip.to_string(),
-        Some(ListedHost::Name(name)) => name.clone(),
+        Some(host) => host_text(host),
         None => "ADDRESS".to_owned(),
     };
     Some(NodeAccess { host, port: entry.port, pod: view.queried_pod.clone() })

@@ -111,10 +111,7 @@ impl Diagnosis {
     }
 
     fn lost_link_earlier(&self, shard: &BrokenShard, replica: &ListedNode) -> bool {
-        let link_down = replica.facts.info.as_ref().and_then(|info| info.link_down_seconds);
-        // Redis 6.2 reports the Unix time for a link that has never been up.
-        let link_down = link_down.filter(|seconds| *seconds < EARLIEST_PONG / 1_000);
-        match (link_down, self.silent_seconds(shard.master.id)) {
+        match (link_down_seconds(replica), self.silent_seconds(shard.master.id)) {
             (Some(link_down), Some(silence)) => link_down > silence + COLLECTION_SECS,
             _ => false,
         }
@@ -133,6 +130,12 @@ impl Diagnosis {
         });
         silences.max()
     }
+}
+
+pub(crate) fn link_down_seconds(replica: &ListedNode) -> Option<u64> {
+    let seconds = replica.facts.info.as_ref()?.link_down_seconds;
+    // Redis 6.2 reports the Unix time for a link that has never been up.
+    seconds.filter(|seconds| *seconds < EARLIEST_PONG / 1_000)
 }
 
 /// Returns the assignments of states to `copies` copies that are worth simulating.

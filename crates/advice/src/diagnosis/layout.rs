@@ -73,7 +73,7 @@ impl Diagnosis {
             .collect()
     }
 
-    fn shares_host_with_all_replicas(&self, master: &ListedNode) -> bool {
+    pub(super) fn shares_host_with_all_replicas(&self, master: &ListedNode) -> bool {
         self.has_replicas(master.id)
             && self.replicas(master.id).all(|replica| replica.machine() == master.machine())
     }

@@ -3,6 +3,7 @@
 use std::mem::discriminant;
 use std::net::SocketAddr;
 
+use crate::diagnosis::safety::{SafetyReview, UnsafeStep};
 use crate::diagnosis::staging::absent_node;
 use crate::diagnosis::{
     AdviceBranch, BranchCase, Deferral, Diagnosis, Finding, KeyLoss, Problem, Remedy, RemedyKind,
@@ -55,61 +56,56 @@ impl Diagnosis {
         problem: Problem,
         predicted: &Diagnosis,
     ) {
-        let Some((mut kind, mut actions)) = self.proposal(&problem, predicted) else {
+        let Some(proposal) = self.proposal(&problem, predicted) else {
             finding.settle_without_remedy();
             return;
         };
-        if self.must_wait_for_next_round(plan, &actions) {
+        if proposal.1.iter().all(|action| plan.actions.contains(action)) {
+            finding.deferral = Some(Deferral::Covered);
             return;
         }
 
-        // Simulate the whole plan, since remedies can interfere with each other.
         let fallback = self.fallback(&problem);
-        let mut problems = plan.problems.clone();
-        problems.push(problem);
-        let mut works = self.maintenance_works(&problems, &plan.followed_by(&actions));
-        if works != Ok(true)
-            && let Some(fallback) = fallback
-        {
-            (kind, actions) = fallback;
-            works = self.maintenance_works(&problems, &plan.followed_by(&actions));
-        }
-        match works {
-            Ok(true) => {}
-            Ok(false) => return finding.settle_without_remedy(),
-            Err(error) => return finding.settle(Err(error)),
-        }
+        let problems = [&plan.problems[..], &[problem]].concat();
+        let review = SafetyReview::new(self).after(&plan.actions, predicted);
+        for (kind, actions) in std::iter::once(proposal).chain(fallback) {
+            // The finding stays deferred if no proposal is safe before the next listing.
+            if plan.conflicts_with(&actions) {
+                continue;
+            }
+            let Ok(steps) = self.maintenance_steps(&review, kind, &actions) else { continue };
 
-        // The commands cannot be printed if they need node IDs that the input lacks.
-        let branch = self.branch_of(kind, &actions);
-        if branch.way == RemedyKind::Identify {
-            finding.request_input(branch);
+            // The commands cannot be printed if they need node IDs that the input lacks.
+            if let Some(step) = steps.iter().find(|step| step[0].way == RemedyKind::Identify) {
+                finding.request_input(step[0].clone());
+                return;
+            }
+
+            // Simulate the whole plan, since remedies can interfere with each other.
+            let works = self.maintenance_works(&problems, &plan.followed_by(&actions));
+            if works != Ok(true) {
+                finding.settle(works.map(|_| None));
+                continue;
+            }
+
+            let tested_histories = vec!["the listed state"];
+            finding.settle(Ok(Remedy::new(steps, tested_histories)));
+            for action in actions {
+                self.predict(&mut plan.layout, &action);
+                plan.actions.push(action);
+            }
+            plan.problems = problems;
             return;
         }
-
-        let steps = self.maintenance_steps(&finding.trouble, kind, &actions);
-        let tested_histories = vec!["the listed state"];
-        finding.settle(Ok(Remedy::new(steps, tested_histories)));
-        for action in actions {
-            self.predict(&mut plan.layout, &action);
-            plan.actions.push(action);
-        }
-        plan.problems = problems;
     }
 
-    fn must_wait_for_next_round(&self, plan: &MaintenancePlan, actions: &[Action]) -> bool {
-        // Only one new server can be named in a plan.
-        let needs_second_server = adds_node(actions) && adds_node(&plan.actions);
-        needs_second_server || self.forgets_migration_peer(actions)
-    }
-
-    /// Returns the steps for tested actions, with their warnings and alternatives.
+    /// Returns the steps for `actions`, with their safeguards, warnings and alternatives.
     fn maintenance_steps(
         &self,
-        problem: &Problem,
+        review: &SafetyReview<'_>,
         kind: RemedyKind,
         actions: &[Action],
-    ) -> Vec<Vec<AdviceBranch>> {
+    ) -> Result<Vec<Vec<AdviceBranch>>, UnsafeStep> {
         // Marking slots as importing or migrating is a step of its own, because the key counts
         // that the operator checks before `--cluster fix` are only valid afterwards.
         let mark_count = actions
@@ -119,51 +115,36 @@ impl Diagnosis {
         let (marks, actions) = actions.split_at(mark_count);
         let mut steps = Vec::new();
         if !marks.is_empty() {
-            steps.push(vec![self.branch_of(kind, marks)]);
+            steps.push(vec![review.approve(kind, marks.to_vec())?.branch().clone()]);
         }
 
-        let mut branch = self.branch_of(kind, actions);
-        branch.safeguards = self.safeguards(problem, actions);
+        let mut branch = review.approve(kind, actions.to_vec())?.branch().clone();
         branch.loss = match branch.way {
             RemedyKind::AddSlots | RemedyKind::Cover => Some(KeyLoss::KeysOfStoppedNodes),
             RemedyKind::Fix if self.has_failed_master() => Some(KeyLoss::SinceFailover),
             _ => None,
         };
 
-        match self.removal(&branch) {
+        match self.removal(review, &branch) {
             Some(alternative) => steps.push(vec![branch, alternative]),
             None => steps.push(vec![branch]),
         }
-        steps
+        Ok(steps)
     }
 
     /// Returns the alternative to a restart, for nodes that no longer exist.
-    fn removal(&self, restart: &AdviceBranch) -> Option<AdviceBranch> {
+    fn removal(&self, review: &SafetyReview<'_>, restart: &AdviceBranch) -> Option<AdviceBranch> {
         let via = self.entry_point()?;
-        let actions: Vec<Action> =
+        let actions =
             restart.starts.iter().map(|&id| Action::ForgetEverywhere { via, id }).collect();
-        if actions.is_empty()
-            || self.forgets_migration_peer(&actions)
-            || self.maintenance_works(&[], &actions) != Ok(true)
-        {
+        let step = review.approve(RemedyKind::Forget, actions).ok()?;
+        if step.actions().is_empty() || self.maintenance_works(&[], step.actions()) != Ok(true) {
             return None;
         }
-        let branch = self.branch_of(RemedyKind::Forget, &actions);
-        Some(AdviceBranch { case: Some(BranchCase::IsGone), ..branch })
+        Some(AdviceBranch { case: Some(BranchCase::IsGone), ..step.branch().clone() })
     }
 
-    /// Returns true if FORGET would clear the mark of an open slot, and so strand the moved keys.
-    fn forgets_migration_peer(&self, actions: &[Action]) -> bool {
-        let masters = self.entries().filter(|entry| entry.master.is_none());
-        let peers: Vec<_> =
-            masters.flat_map(|entry| &entry.open).filter_map(|open| open.other).collect();
-        actions.iter().any(|action| match action {
-            Action::ForgetEverywhere { id, .. } => peers.contains(id),
-            _ => false,
-        })
-    }
-
-    /// Applies the expected effect of an action to a layout.
+    /// Applies the expected effect of an action to a layout, and drops the INFO that it outdates.
     fn predict(&self, layout: &mut ListedCluster, action: &Action) {
         match action {
             Action::Replicate { node, master }
@@ -180,6 +161,7 @@ impl Diagnosis {
             Action::Start(started) => {
                 for node in layout.nodes.iter_mut().filter(|node| started.contains(&node.address)) {
                     node.is_up = true;
+                    node.facts.info = None;
                 }
                 // A replaced master rejoins as a replica. Drop it, so that later remedies do not
                 // treat it as an empty master.
@@ -200,14 +182,24 @@ impl Diagnosis {
         let role = ListedRole::ReplicaOf(master);
         if let Some(index) = index_of(layout, address) {
             layout.nodes[index].role = role;
+            layout.nodes[index].facts.info = None;
         } else if let Some(template) = self.node(master) {
-            let new = absent_node(template, master.to_shard_id(), 0, SlotSet::default());
+            let mut new = absent_node(template, master.to_shard_id(), 0, SlotSet::default());
+            // A new node has no keys of its own.
+            new.facts.info.get_or_insert_default().keys = Some(0);
             layout.nodes.push(ListedNode { address, role, is_up: true, ..new });
         }
     }
 }
 
 impl MaintenancePlan {
+    /// Returns true if `actions` need a second new server, which cannot be named, or would change
+    /// the role of a node for the second time.
+    fn conflicts_with(&self, actions: &[Action]) -> bool {
+        let changed: Vec<SocketAddr> = self.actions.iter().filter_map(reassigned_node).collect();
+        actions.iter().filter_map(reassigned_node).any(|node| changed.contains(&node))
+    }
+
     fn followed_by(&self, actions: &[Action]) -> Vec<Action> {
         [&self.actions, actions].concat()
     }
@@ -224,6 +216,7 @@ fn predict_failover(layout: &mut ListedCluster, replica: SocketAddr) {
     for node in &mut layout.nodes {
         if node.id == old_id || node.master() == Some(old_id) {
             node.role = ListedRole::ReplicaOf(new_id);
+            node.facts.info = None;
         }
     }
     layout.nodes[promoted].role = master_role;
@@ -233,8 +226,13 @@ fn index_of(layout: &ListedCluster, address: SocketAddr) -> Option<usize> {
     layout.nodes.iter().position(|node| node.address == address)
 }
 
-fn adds_node(actions: &[Action]) -> bool {
-    actions.iter().any(|action| matches!(action, Action::AddNode { .. }))
+fn reassigned_node(action: &Action) -> Option<SocketAddr> {
+    match action {
+        Action::AddNode { node, .. }
+        | Action::Replicate { node, .. }
+        | Action::Failover(node, _) => Some(*node),
+        _ => None,
+    }
 }
 
 /// Returns true if `predicted` is what remains of `listed`.

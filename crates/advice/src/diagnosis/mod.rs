@@ -2,7 +2,8 @@
 //!
 //! [`Diagnosis::read`] parses the listings from one or more nodes, and [`Diagnosis::findings`]
 //! returns the problems, most severe first. A listing does not determine the cluster's state, so
-//! remedies are tried on the histories that reproduce it, with keys in every shard.
+//! the `safety` module guards each step that can erase a copy. Simulation then shows that the steps
+//! work in the histories that reproduce the listing.
 //!
 //! This module never connects to the addresses in a listing.
 
@@ -22,7 +23,8 @@ mod reconnection;
 mod recovery;
 mod remedies;
 mod reproduction;
-mod safeguards;
+mod requests;
+mod safety;
 mod service;
 mod shards;
 mod spread;
@@ -33,12 +35,14 @@ mod tests;
 mod views;
 mod zones;
 
+pub(crate) use advice::Phase;
 pub use advice::{
     AdviceBranch, BranchCase, Deferral, Finding, KeyLoss, Precondition, Remedy, RemedyError,
     RemedyKind, Safeguard, SafetyTest, Staleness,
 };
 pub use concerns::{Concern, EvidenceGap};
 pub use excerpt::Excerpt;
+pub(crate) use history::link_down_seconds;
 pub use options::ZoneError;
 pub use symptoms::{Symptom, Symptoms};
 pub use zones::{ZoneProblem, ZoneRisk};
@@ -202,9 +206,11 @@ impl Diagnosis {
     /// Fails if any input is not a valid listing, or if the listings describe different clusters.
     pub fn read(texts: &[(usize, &str)]) -> Result<Diagnosis, Vec<ListingError>> {
         let (mut survey, views, signals) = sim_scenario::listing::survey_with_signals(texts)?;
-        let (outsiders, views): (Vec<_>, Vec<_>) =
+        let (outsiders, mut views): (Vec<_>, Vec<_>) =
             views.into_iter().partition(|view| is_from_outsider(view, &survey.cluster));
         evidence::correct(&mut survey, &views);
+        evidence::confirm_suspects(&mut survey, &views, &signals);
+        evidence::sort(&mut survey, &mut views);
 
         let origin = texts.iter().find_map(|(_, text)| Origin::of(text));
         let version = origin.map_or_else(Version::newest, Origin::version);
@@ -249,6 +255,15 @@ impl Diagnosis {
     #[must_use]
     pub fn cluster(&self) -> &ListedCluster {
         &self.survey.cluster
+    }
+
+    /// Returns the server version that remedies are tested on.
+    pub(crate) fn version(&self) -> &'static str {
+        self.version
+    }
+
+    pub(crate) fn has_settings(&self) -> bool {
+        !self.directives.0.is_empty()
     }
 
     /// Returns the number of listings.

@@ -4,17 +4,9 @@
 //! everything else. The first two change the cluster in ways that the listings cannot predict, so
 //! later problems wait for a new listing.
 
-use crate::diagnosis::evidence::author;
 use crate::diagnosis::recovery::ShardRecovery;
 use crate::diagnosis::shards::{BrokenShard, MasterSymptom};
-use crate::diagnosis::staging::StandIn;
-use crate::diagnosis::{
-    AdviceBranch, Deferral, Diagnosis, Finding, Problem, Remedy, RemedyError, RemedyKind,
-};
-use crate::remedy::{Action, Assumed, NodeAccess};
-use sim_scenario::argv;
-use sim_scenario::listing::ListedNode;
-use sim_store::id::NodeId;
+use crate::diagnosis::{AdviceBranch, Deferral, Diagnosis, Finding, Problem, Remedy, RemedyError};
 use sim_store::shared_sort::SharedSort;
 
 impl Finding {
@@ -39,6 +31,7 @@ impl Finding {
     /// Records the result of the search for a remedy.
     pub(super) fn settle(&mut self, result: Result<Option<Remedy>, RemedyError>) {
         self.deferral = None;
+        self.error = None;
         match result {
             Ok(remedy) => self.remedy = remedy,
             Err(error) => self.error = Some(error),
@@ -51,6 +44,12 @@ impl Diagnosis {
     #[must_use]
     pub fn plan(&self, troubles: Vec<Problem>) -> Vec<Finding> {
         let mut findings: Vec<Finding> = troubles.into_iter().map(Finding::deferred).collect();
+
+        // The provider of a managed service controls its nodes.
+        if self.cluster().deployment.managed.is_some() {
+            findings.iter_mut().for_each(Finding::settle_without_remedy);
+            return findings;
+        }
 
         // First settle the findings that need no simulation.
         let mut is_uncertain = false;
@@ -68,7 +67,7 @@ impl Diagnosis {
     }
 
     /// Attaches remedies to `findings` for the first stage that the cluster needs: reconnection,
-    /// shard recovery or maintenance. Maintenance is skipped if `is_uncertain`, which means that
+    /// shard recovery or maintenance. The last two are skipped if `is_uncertain`, which means that
     /// some problem cannot be judged without another listing.
     fn plan_round(&self, findings: &mut [Finding], is_uncertain: bool) {
         let Some(most_severe) = findings.first_mut() else { return };
@@ -84,97 +83,27 @@ impl Diagnosis {
             return;
         }
 
-        // A repair must not rest on guessed roles and slots.
-        if self.cluster().nodes.iter().any(|node| self.is_guessed(node)) {
+        if is_uncertain {
+            return;
+        }
+        let shards = self.broken_shards();
+        if let Some(request) = self.request_for_any_plan(&shards) {
             if let Some(deferred) = findings.iter_mut().find(|finding| finding.is_deferred()) {
-                deferred.request_input(self.ask_for_nodes(RemedyKind::Identify, None, &[]));
+                deferred.request_input(request);
             }
             return;
         }
 
-        let shards = self.broken_shards();
-        if !shards.is_empty() {
-            self.plan_recovery(shards, findings);
-        } else if !is_uncertain {
+        if shards.is_empty() {
             self.plan_maintenance(findings);
+        } else {
+            self.plan_recovery(shards, findings);
         }
-    }
-
-    /// Returns a request for another listing, if a problem cannot be judged without one.
-    fn question(&self, problem: &Problem) -> Option<AdviceBranch> {
-        let (queried, suspects): (Option<NodeId>, &[NodeId]) = match problem {
-            Problem::Lone(id) => (Some(*id), &[]),
-            Problem::LostAddress(id)
-                if self.may_have_outdated_addresses() && self.survey.lost.first() == Some(id) =>
-            {
-                (self.views.iter().find_map(author), &[])
-            }
-            Problem::Suspected { asked, suspects } => (*asked, suspects),
-            Problem::NoReplica(masters) if self.may_hide_replicas() => (None, masters),
-            Problem::Unowned(_) if self.may_hide_owners() => (None, &[]),
-            _ => return None,
-        };
-        Some(self.ask_for_nodes(RemedyKind::Ask, queried, suspects))
-    }
-
-    /// Returns true if the only listing has lost the addresses of most masters. Unlike FAIL, `noaddr`
-    /// needs no quorum, so those masters may be serving at other addresses.
-    pub(crate) fn may_have_outdated_addresses(&self) -> bool {
-        let lost = self.shards().filter(|master| self.survey.lost.contains(&master.id)).count();
-        self.views.len() == 1
-            && self.outsiders.is_empty()
-            && lost > 1
-            && lost * 2 >= self.shards().count()
-    }
-
-    /// Returns true if no listing has an entry for the node, so that its role and slots are guesses.
-    pub(crate) fn is_guessed(&self, node: &ListedNode) -> bool {
-        !node.is_up && node.facts.is_id_assumed && self.entries().all(|entry| entry.id != node.id)
-    }
-
-    /// Returns the branch that performs `actions`, or a request for the IDs that they need.
-    pub(super) fn branch_of(&self, kind: RemedyKind, actions: &[Action]) -> AdviceBranch {
-        let shell = self.shell();
-        let mut branch = AdviceBranch::new(kind, Vec::new());
-        for action in actions {
-            match action.commands(&shell) {
-                Ok(commands) => branch.commands.extend(commands),
-                Err(Assumed) => return self.ask_for_nodes(RemedyKind::Identify, None, &[]),
-            }
-            if let Action::Start(nodes) = action {
-                branch.starts.extend(self.ids(|node| nodes.contains(&node.address)));
-            }
-        }
-        branch
-    }
-
-    /// Requests CLUSTER NODES from a node other than `queried`, preferably not one of `suspects`.
-    pub(super) fn ask_for_nodes(
-        &self,
-        kind: RemedyKind,
-        queried: Option<NodeId>,
-        suspects: &[NodeId],
-    ) -> AdviceBranch {
-        let others =
-            self.cluster().nodes.iter().filter(|node| node.is_up && Some(node.id) != queried);
-        let other = others.min_by_key(|node| (suspects.contains(&node.id), node.slots().is_none()));
-
-        // If no other node is known, the operator has to fill in the host.
-        let mut shell = self.shell();
-        let member = StandIn::AbsentNode.address(0);
-        let port = self.cluster().nodes.first().map_or(6_379, |node| node.address.port());
-        shell.alias(member, NodeAccess { host: "MEMBER".to_owned(), port, pod: None });
-
-        let address = other.map_or(member, |node| node.address);
-        AdviceBranch::new(kind, vec![shell.command(address, &argv!["cluster", "nodes"])])
     }
 
     /// Attaches the advice for each broken shard to the problem that describes it best.
     fn plan_recovery(&self, mut shards: Vec<BrokenShard>, findings: &mut [Finding]) {
-        // Simulate the repairs in the order in which they are printed. A master that came back
-        // under a new ID (a claimant) is readmitted last, because that may run `--cluster fix`,
-        // which would give away the slots of any master that is still down.
-        shards.shared_sort_by_key(|shard| (shard.best_finding(findings), shard.claimant.is_some()));
+        shards.shared_sort_by_key(|shard| shard.slots.iter().next());
         let finding_by_shard: Vec<Option<usize>> =
             shards.iter().map(|shard| shard.best_finding(findings)).collect();
 

@@ -3,9 +3,10 @@
 use std::net::SocketAddr;
 
 use crate::diagnosis::evidence::{address_in, author};
+use crate::diagnosis::safety::SafetyReview;
 use crate::diagnosis::staging::CopyState::{self, Current, Empty, Stale};
 use crate::diagnosis::staging::{RemedyResult, Staging, StandIn};
-use crate::diagnosis::{Diagnosis, Problem, Remedy, RemedyError, RemedyKind};
+use crate::diagnosis::{Diagnosis, Remedy, RemedyError, RemedyKind};
 use crate::remedy::Action;
 use sim_engine::world::Fault;
 use sim_scenario::step::ProcessAction;
@@ -34,10 +35,14 @@ impl Diagnosis {
     /// nodes restarted with. Returns `Ok(None)` if there are no commands or they fail in any run.
     pub(super) fn reconnect(&self) -> Result<Option<Remedy>, RemedyError> {
         let moved = self.moved();
-        let actions = self.meetings(&moved);
-        if actions.is_empty() {
+        let review = SafetyReview::new(self);
+        let Ok(step) = review.approve(RemedyKind::Meet, self.meetings(&moved)) else {
+            return Ok(None);
+        };
+        if step.actions().is_empty() {
             return Ok(None);
         }
+        let actions = [&[review.hold_elections()], step.actions()].concat();
 
         let moved_masters = self.ids(|node| moved.contains(&node.id) && node.master().is_none());
         let has_moved_master = !moved_masters.is_empty();
@@ -64,9 +69,7 @@ impl Diagnosis {
             tested_histories.push(history.name);
         }
 
-        let mut branch = self.branch_of(RemedyKind::Meet, &actions);
-        branch.safeguards = self.safeguards(&Problem::Moved(moved), &actions);
-        Ok(Remedy::new(vec![vec![branch]], tested_histories))
+        Ok(Remedy::new(vec![vec![step.branch().clone()]], tested_histories))
     }
 
     /// Stages a cluster in which the `moved` nodes restart at their listed addresses.

@@ -1,5 +1,6 @@
 //! Tests the repairs of broken shards. The advice is to put the most recent copy into service, so
-//! each history is run with the repair that an operator would pick in it.
+//! each history is run with the repair that an operator would pick in it. Elections are prevented
+//! first, so that the repair of one shard cannot decide another.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -7,11 +8,12 @@ use std::net::SocketAddr;
 use rayon::prelude::*;
 
 use crate::diagnosis::history::{self, ShardHistory};
+use crate::diagnosis::safety::{ApprovedStep, SafetyReview};
 use crate::diagnosis::shards::{BrokenShard, MasterSymptom, ShardRepair};
 use crate::diagnosis::staging::{CopyState, Staging};
 use crate::diagnosis::{
-    AdviceBranch, BranchCase, Diagnosis, KeyLoss, Precondition, Remedy, RemedyError, RemedyKind,
-    stopped_addresses,
+    AdviceBranch, BranchCase, Diagnosis, KeyLoss, Phase, Precondition, Remedy, RemedyError,
+    RemedyKind, stopped_addresses,
 };
 use crate::remedy::{Action, Score};
 use crate::trial::{Run, ShardOutcome};
@@ -30,7 +32,7 @@ pub(super) struct ShardRecovery {
 
 impl ShardRecovery {
     pub(super) fn repairs_all_shards(&self) -> bool {
-        self.steps.iter().all(|steps| !steps.is_empty())
+        self.steps.iter().all(|steps| steps.iter().flatten().any(is_tested))
     }
 
     /// Combines the steps for the shards with these indices.
@@ -40,12 +42,46 @@ impl ShardRecovery {
     }
 }
 
+fn is_tested(branch: &AdviceBranch) -> bool {
+    branch.way != RemedyKind::Untested
+}
+
+/// A broken shard, with its possible histories and repairs.
+struct ShardCase<'a> {
+    shard: &'a BrokenShard,
+    histories: Vec<ShardHistory>,
+    /// The repairs in order of preference. One that is impossible or unsafe has no step.
+    repairs: Vec<(ShardRepair, Option<ApprovedStep>)>,
+}
+
+impl ShardCase<'_> {
+    /// Picks the repair that an operator would in a history. It counts as failed until it is judged.
+    fn trial(&self, history_number: usize) -> RepairTrial<'_> {
+        let history = &self.histories[history_number % self.histories.len()];
+        let (repair, step) = self
+            .repairs
+            .iter()
+            .find(|(repair, _)| history.indicates(self.shard, *repair))
+            .expect("each copy has a repair, and so has the lack of any copy");
+        RepairTrial {
+            shard: self.shard,
+            history,
+            repair: *repair,
+            phase: step.as_ref().and_then(|step| Phase::of(step.branch().way)),
+            actions: step.as_ref().map_or(&[], ApprovedStep::actions),
+            verdict: RepairVerdict::Fails,
+        }
+    }
+}
+
 /// The result of one history of one shard.
 struct RepairTrial<'a> {
+    shard: &'a BrokenShard,
     history: &'a ShardHistory,
     repair: ShardRepair,
+    phase: Option<Phase>,
     /// The actions of the repair. There are none if it is impossible.
-    actions: Vec<Action>,
+    actions: &'a [Action],
     verdict: RepairVerdict,
 }
 
@@ -94,24 +130,36 @@ enum RepairVerdict {
 impl Diagnosis {
     /// Simulates the possible histories of `shards`, and returns the repairs that work in them.
     pub(super) fn recover(&self, shards: &[BrokenShard]) -> Result<ShardRecovery, RemedyError> {
+        let review = SafetyReview::new(self).repairing(shards);
+        let hold = review.hold_elections();
+        let cases: Vec<_> = shards.iter().map(|shard| self.shard_case(shard, &review)).collect();
+
         let before_failure = self.ancestor(shards);
         let down = stopped_addresses(&before_failure);
-        let involved: Vec<SocketAddr> = down.iter().copied().chain(self.entry_point()).collect();
+        let involved = [down.clone(), hold.nodes(), Vec::from_iter(self.entry_point())].concat();
         let base = self.stage(before_failure, &involved)?;
 
-        let histories: Vec<_> = shards.iter().map(|shard| self.histories(shard)).collect();
-        let runs = self.run_histories(&base, shards, &histories, &down)?;
+        let runs = run_histories(&base, &cases, &hold, &down)?;
         let awaiting_failover = self.pending_failovers(base, shards, &down)?;
 
+        let mut choices = Vec::new();
+        for (index, case) in cases.iter().enumerate() {
+            let trials: Vec<&RepairTrial<'_>> = runs.iter().map(|run| &run[index]).collect();
+            choices.push(self.repair_step(case, &trials));
+        }
+        let has_repairs = choices.iter().flatten().any(is_tested);
+
         let mut steps = Vec::new();
-        for (index, shard) in shards.iter().enumerate() {
+        for (index, branches) in choices.into_iter().enumerate() {
             let mut shard_steps = Vec::new();
             if awaiting_failover.contains(&index) {
                 let wait = AdviceBranch::new(RemedyKind::Wait, Vec::new());
-                shard_steps.push(vec![AdviceBranch { master: Some(shard.master.id), ..wait }]);
+                shard_steps
+                    .push(vec![AdviceBranch { master: Some(shards[index].master.id), ..wait }]);
             }
-            let trials: Vec<&RepairTrial<'_>> = runs.iter().map(|run| &run[index]).collect();
-            shard_steps.extend(self.repair_step(shard, &trials));
+            if has_repairs {
+                shard_steps.push(branches);
+            }
             steps.push(shard_steps);
         }
 
@@ -122,27 +170,18 @@ impl Diagnosis {
         Ok(ShardRecovery { steps, histories: tested_histories.into_iter().collect() })
     }
 
-    /// Runs every history at least once. Returns the trials by run, and then by shard.
-    fn run_histories<'a>(
-        &self,
-        base: &Staging,
-        shards: &[BrokenShard],
-        histories_by_shard: &'a [Vec<ShardHistory>],
-        down: &[SocketAddr],
-    ) -> Result<Vec<Vec<RepairTrial<'a>>>, RemedyError> {
-        // Each run has one history of every shard, so more shards do not need more runs.
-        let run_count = histories_by_shard.iter().map(Vec::len).max().unwrap_or(0);
-        let runs = (0..run_count).into_par_iter().map(|run| {
-            let mut cases = Vec::new();
-            for (shard, histories) in shards.iter().zip(histories_by_shard) {
-                cases.push((shard, &histories[run % histories.len()]));
-            }
+    fn shard_case<'a>(&self, shard: &'a BrokenShard, review: &SafetyReview<'_>) -> ShardCase<'a> {
+        // The master comes first if there is a reason to doubt the replicas, such as an election
+        // that has not happened.
+        let prefers_master = self.has_candidate(shard) || self.staleness(shard).is_some();
 
-            let mut staging = base.clone();
-            history::stage(&mut staging, &cases, down);
-            self.try_repairs(&staging, &cases, Seed(run as u64))
-        });
-        runs.collect()
+        let mut repairs = Vec::new();
+        for repair in shard.repairs(prefers_master) {
+            let proposal = self.repair(shard, repair);
+            let step = proposal.and_then(|(kind, actions)| review.approve(kind, actions).ok());
+            repairs.push((repair, step));
+        }
+        ShardCase { shard, histories: self.histories(shard), repairs }
     }
 
     /// Returns the indices of the shards that may have been listed just before their failover.
@@ -178,64 +217,12 @@ impl Diagnosis {
         shard.live.iter().any(|replica| self.can_be_elected(shard, replica))
     }
 
-    /// Returns the repairs in their printed order. The master comes first if there is a reason to
-    /// doubt the replicas, such as an election that has not happened.
-    fn ordered_repairs(&self, shard: &BrokenShard) -> Vec<ShardRepair> {
-        shard.repairs(self.has_candidate(shard) || self.staleness(shard).is_some())
-    }
-
-    /// Repairs all shards in one run, and returns a trial for each of `cases`.
-    fn try_repairs<'a>(
-        &self,
-        staging: &Staging,
-        cases: &[(&BrokenShard, &'a ShardHistory)],
-        seed: Seed,
-    ) -> Result<Vec<RepairTrial<'a>>, RemedyError> {
-        let mut trials: Vec<_> =
-            cases.iter().map(|&(shard, history)| self.choose_repair(shard, history)).collect();
-        let actions: Vec<Action> = trials.iter().flat_map(|trial| trial.actions.clone()).collect();
-        let (run, world) = staging.run(&actions, seed)?;
-
-        let mut missing_in_broken = 0;
-        for (trial, (shard, _)) in trials.iter_mut().zip(cases) {
-            let Some(outcome) = outcome(staging, &run, shard) else { continue };
-            trial.verdict = trial.judge(staging, outcome, &world);
-            missing_in_broken += outcome.keys.missing();
-        }
-        if trials.iter().any(|trial| trial.verdict == RepairVerdict::Fails) {
-            return Ok(trials);
-        }
-
-        // Damage that no single repair accounts for counts against all of them.
-        let missing_in_all: u32 = run.shards.iter().map(|shard| shard.keys.missing()).sum();
-        if !Score::of(&run).is_served || missing_in_all > missing_in_broken {
-            for trial in trials.iter_mut().filter(|trial| trial.verdict == RepairVerdict::Works) {
-                trial.verdict = RepairVerdict::Fails;
-            }
-        }
-        Ok(trials)
-    }
-
-    /// Picks the repair that an operator would in `history`. It counts as failed until it is judged.
-    fn choose_repair<'a>(&self, shard: &BrokenShard, history: &'a ShardHistory) -> RepairTrial<'a> {
-        let repair = self
-            .ordered_repairs(shard)
-            .into_iter()
-            .find(|repair| history.indicates(shard, *repair))
-            .expect("each copy has a repair, and so has the lack of any copy");
-        let actions = self.repair(shard, repair).map(|(_, actions)| actions).unwrap_or_default();
-        RepairTrial { history, repair, actions, verdict: RepairVerdict::Fails }
-    }
-
     /// Returns the alternative repairs that the operator chooses from, one for each repair that was
-    /// tried in `trials`. Returns `None` if none of them works.
-    fn repair_step(
-        &self,
-        shard: &BrokenShard,
-        trials: &[&RepairTrial<'_>],
-    ) -> Option<Vec<AdviceBranch>> {
+    /// tried in `trials`.
+    fn repair_step(&self, case: &ShardCase<'_>, trials: &[&RepairTrial<'_>]) -> Vec<AdviceBranch> {
+        let shard = case.shard;
         let mut branches = Vec::new();
-        for repair in self.ordered_repairs(shard) {
+        for &(repair, ref step) in &case.repairs {
             let verdicts: Vec<RepairVerdict> = trials
                 .iter()
                 .filter(|trial| trial.repair == repair)
@@ -247,8 +234,8 @@ impl Diagnosis {
 
             let works = verdicts.contains(&RepairVerdict::Works)
                 && !verdicts.contains(&RepairVerdict::Fails);
-            let mut branch = match self.repair(shard, repair) {
-                Some((kind, actions)) if works => self.repair_branch(shard, repair, kind, &actions),
+            let mut branch = match step {
+                Some(step) if works => self.repair_branch(shard, repair, step),
                 _ => AdviceBranch::new(RemedyKind::Untested, Vec::new()),
             };
             branch.master = Some(shard.master.id);
@@ -256,18 +243,13 @@ impl Diagnosis {
             branch.condition = self.test_for_copy(shard, repair);
             branches.push(branch);
         }
-        if branches.iter().all(|branch| branch.way == RemedyKind::Untested) {
-            return None;
-        }
 
         // Of two equally recent copies, the operator picks the first, so put tested repairs first.
         branches.shared_sort_by_key(|branch| {
             let is_last_resort = branch.case == Some(BranchCase::NoCopy);
-            let is_untested = branch.way == RemedyKind::Untested;
-            (is_last_resort, is_untested)
+            (is_last_resort, !is_tested(branch))
         });
-        branches[0].safeguards.push(self.guard_shard(shard));
-        Some(branches)
+        branches
     }
 
     fn test_for_copy(&self, shard: &BrokenShard, repair: ShardRepair) -> Option<Precondition> {
@@ -286,14 +268,13 @@ impl Diagnosis {
         &self,
         shard: &BrokenShard,
         repair: ShardRepair,
-        kind: RemedyKind,
-        actions: &[Action],
+        step: &ApprovedStep,
     ) -> AdviceBranch {
         // CLUSTER SHARDS omits the slots of a shard that is down, so they may have been guessed.
         if repair == ShardRepair::Reassign && !self.views.is_empty() && self.may_hide_owners() {
             return self.ask_for_nodes(RemedyKind::Identify, None, &[]);
         }
-        let mut branch = self.branch_of(kind, actions);
+        let mut branch = step.branch().clone();
         if branch.way == RemedyKind::Identify {
             return branch;
         }
@@ -307,6 +288,60 @@ impl Diagnosis {
             _ => KeyLoss::SinceLastSave,
         });
         branch
+    }
+}
+
+/// Runs every history at least once. Returns the trials by run, and then by shard.
+fn run_histories<'a>(
+    base: &Staging,
+    cases: &'a [ShardCase<'_>],
+    hold: &Action,
+    down: &[SocketAddr],
+) -> Result<Vec<Vec<RepairTrial<'a>>>, RemedyError> {
+    // Each run has one history of every shard, so more shards do not need more runs. The shards
+    // start at different histories, so that their repairs differ within a run.
+    let run_count = cases.iter().map(|case| case.histories.len()).max().unwrap_or(0);
+    let runs = (0..run_count).into_par_iter().map(|run| {
+        let mut trials: Vec<_> =
+            cases.iter().zip(run..).map(|(case, number)| case.trial(number)).collect();
+        let histories: Vec<_> = trials.iter().map(|trial| (trial.shard, trial.history)).collect();
+
+        let mut staging = base.clone();
+        history::stage(&mut staging, &histories, down);
+        let (result, world) = staging.run(&in_printed_order(hold, &trials), Seed(run as u64))?;
+        judge_all(&mut trials, &staging, &result, &world);
+        Ok(trials)
+    });
+    runs.collect()
+}
+
+fn in_printed_order(hold: &Action, trials: &[RepairTrial<'_>]) -> Vec<Action> {
+    let mut by_phase = Vec::from_iter(trials);
+    by_phase.shared_sort_by_key(|trial| trial.phase);
+    let (starts, commands): (Vec<_>, Vec<_>) = by_phase
+        .iter()
+        .flat_map(|trial| trial.actions.iter().cloned())
+        .partition(|action| matches!(action, Action::Start(_)));
+    [vec![hold.clone()], starts, commands].concat()
+}
+
+fn judge_all(trials: &mut [RepairTrial<'_>], staging: &Staging, run: &Run, world: &World) {
+    let mut missing_in_broken = 0;
+    for trial in trials.iter_mut() {
+        let Some(outcome) = outcome(staging, run, trial.shard) else { continue };
+        trial.verdict = trial.judge(staging, outcome, world);
+        missing_in_broken += outcome.keys.missing();
+    }
+    if trials.iter().any(|trial| trial.verdict == RepairVerdict::Fails) {
+        return;
+    }
+
+    // Damage that no single repair accounts for counts against all of them.
+    let missing_in_all: u32 = run.shards.iter().map(|shard| shard.keys.missing()).sum();
+    if !Score::of(run).is_served || missing_in_all > missing_in_broken {
+        for trial in trials.iter_mut().filter(|trial| trial.verdict == RepairVerdict::Works) {
+            trial.verdict = RepairVerdict::Fails;
+        }
     }
 }
 

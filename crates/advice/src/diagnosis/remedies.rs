@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
+use crate::diagnosis::advice::append_new;
 use crate::diagnosis::evidence::{author, entries_for};
 use crate::diagnosis::layout::MIN_MASTERS;
+use crate::diagnosis::safety::NO_FAILOVER;
 use crate::diagnosis::shards::GOSSIP_SECS;
 use crate::diagnosis::staging::StandIn;
 use crate::diagnosis::{Diagnosis, Problem, RemedyKind, is_slotless_master, spread};
@@ -50,9 +52,7 @@ impl Diagnosis {
             Problem::Unowned(_) => {
                 (RemedyKind::Cover, vec![Action::Cover { via, skips_failed_masters }])
             }
-            Problem::TwoOwners { slots, .. } => {
-                (RemedyKind::Wait, vec![Action::BumpEpoch(self.owner_of(slots)?.address)])
-            }
+            Problem::TwoOwners { .. } => (RemedyKind::Wait, self.bump_owners()),
             Problem::OpenSlots(moves) => {
                 let mut actions: Vec<_> = moves.iter().flat_map(|open| self.reopen(open)).collect();
                 actions.push(Action::Fix { via, skips_failed_masters });
@@ -73,14 +73,12 @@ impl Diagnosis {
             Problem::Chained(replicas) => (RemedyKind::Replicate, self.unchain(replicas)),
             Problem::NoReplica(masters) => layout.give_replicas(masters)?,
             Problem::NoFailover(masters) => (RemedyKind::Allow, layout.allow_failover(masters)),
-            Problem::ReplicasOnItsHost(master) => layout.swap_replicas(*master)?,
+            Problem::ReplicasOnItsHost(master) => {
+                layout.rotate_replicas().or_else(|| layout.swap_replicas(*master))?
+            }
 
             // Membership.
-            Problem::Stranger { asked, unknown } => {
-                let from = self.node((*asked)?)?.address;
-                let to = self.node(*unknown.first()?)?.address;
-                (RemedyKind::Meet, vec![Action::Meet { from, to }, Action::Sleep(GOSSIP_SECS)])
-            }
+            Problem::Stranger { .. } => (RemedyKind::Meet, self.meet_strangers()),
             Problem::Outsiders(_) => (RemedyKind::Join, self.join_outsiders(via, layout)),
             Problem::Down(ids) => {
                 let nodes = ids.iter().filter_map(|id| self.node(*id));
@@ -112,6 +110,36 @@ impl Diagnosis {
         Some((RemedyKind::FailOver, failovers.chain(waits).collect()))
     }
 
+    /// Settles all disputes in one remedy.
+    fn bump_owners(&self) -> Vec<Action> {
+        let mut actions = Vec::new();
+        for problem in self.disagreements() {
+            if let Problem::TwoOwners { slots, .. } = problem
+                && let Some(owner) = self.owner_of(&slots)
+            {
+                append_new(&mut actions, &[Action::BumpEpoch(owner.address)]);
+            }
+        }
+        actions
+    }
+
+    /// Introduces every node that lacks peers to one of them, in one remedy.
+    fn meet_strangers(&self) -> Vec<Action> {
+        let mut actions = Vec::new();
+        for problem in self.disagreements() {
+            if let Problem::Stranger { asked: Some(asked), unknown } = problem
+                && let Some(from) = self.node(asked)
+                && let Some(to) = self.running(&unknown).next()
+            {
+                actions.push(Action::Meet { from: from.address, to: to.address });
+            }
+        }
+        if !actions.is_empty() {
+            actions.push(Action::Sleep(GOSSIP_SECS));
+        }
+        actions
+    }
+
     /// Attaches each replica directly to the master of its shard.
     fn unchain(&self, replicas: &[NodeId]) -> Vec<Action> {
         let mut actions = Vec::new();
@@ -126,7 +154,7 @@ impl Diagnosis {
     fn allow_failover(&self, masters: &[NodeId]) -> Vec<Action> {
         let replicas = self.held_back(masters);
         let on = self.running(&replicas).map(|node| node.address).collect();
-        vec![Action::ConfigSet { on, name: "cluster-replica-no-failover", value: "no".to_owned() }]
+        vec![Action::ConfigSet { on, name: NO_FAILOVER, value: "no".to_owned() }]
     }
 
     fn forget_leftovers(&self, via: SocketAddr, ids: &[NodeId]) -> Vec<Action> {
@@ -305,6 +333,29 @@ impl Diagnosis {
             ListedRole::Master(slots) => slots.is_empty() && !self.has_replicas(node.id),
             ListedRole::ReplicaOf(master) => self.live_replicas(*master).count() > 1,
         }
+    }
+
+    /// Passes one replica of each master that shares a machine with its replicas to another such
+    /// master. Returns `None` if more than half of them are on one machine.
+    fn rotate_replicas(&self) -> ProposedRemedy {
+        let mut replicas: Vec<&ListedNode> = self
+            .shards()
+            .filter(|master| self.shares_host_with_all_replicas(master))
+            .filter_map(|master| self.live_replicas(master.id).next())
+            .collect();
+        replicas.shared_sort_by_key(|replica| replica.machine());
+
+        // A shift by the size of the largest group takes every replica out of its own group.
+        let shift = replicas.chunk_by(|a, b| a.machine() == b.machine()).map(<[_]>::len).max()?;
+        if shift * 2 > replicas.len() {
+            return None;
+        }
+
+        let mut actions = Vec::new();
+        for (replica, next) in replicas.iter().zip(replicas.iter().cycle().skip(shift)) {
+            actions.push(Action::Replicate { node: replica.address, master: next.master()? });
+        }
+        Some((RemedyKind::Replicate, actions))
     }
 
     /// Separates `master` from a replica on the same machine, by swapping replicas with another

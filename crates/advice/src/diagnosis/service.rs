@@ -95,7 +95,7 @@ impl Diagnosis {
     }
 
     /// Combines the marks from all listings, since each node lists only its own open slots.
-    fn open_slots_of_masters(&self) -> Vec<OpenSlotMove> {
+    pub(super) fn open_slots_of_masters(&self) -> Vec<OpenSlotMove> {
         let mut moves = BTreeMap::new();
         for master in self.entries().filter(|entry| entry.master.is_none()) {
             for mark in &master.open {

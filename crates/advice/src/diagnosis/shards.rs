@@ -334,7 +334,9 @@ impl BrokenShard {
     }
 
     fn reassign_to(&self, master: SocketAddr) -> Vec<Action> {
-        let mut actions = Vec::from_iter(self.forget_master(master));
+        // redis-cli skips a node that was only just started, because it is still flagged as failing.
+        let mut actions = vec![Action::Sleep(GOSSIP_SECS)];
+        actions.extend(self.forget_master(master));
         actions.push(Action::AddSlots(master, Box::new(self.slots.clone())));
         actions
     }

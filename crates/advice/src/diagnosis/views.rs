@@ -12,7 +12,8 @@ impl Diagnosis {
     /// Finds nodes with missing peers, and slots whose owner differs between listings.
     pub(super) fn disagreements(&self) -> Vec<Problem> {
         let mut problems = self.two_owners();
-        for view in self.views.iter().filter(|view| view.has_epochs()) {
+        // A node that learns of a peer through gossip does not save its table (§15.29).
+        for view in self.views.iter().filter(|view| view.has_epochs() && !view.is_saved) {
             let known: BTreeSet<NodeId> = view.entries.iter().map(|entry| entry.id).collect();
             let unknown = self.ids(|node| node.is_up && !known.contains(&node.id));
             if !unknown.is_empty() {

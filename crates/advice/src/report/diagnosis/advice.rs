@@ -1,6 +1,7 @@
 //! The instructions that resolve each problem.
 
-use crate::diagnosis::{AdviceBranch, BranchCase, Finding, KeyLoss, Problem, Remedy, RemedyKind};
+use crate::diagnosis::{AdviceBranch, BranchCase, Finding, KeyLoss, Problem, RemedyKind};
+use crate::report::diagnosis::recovery::WAIT;
 use crate::report::diagnosis::{DiagnosisReport, placement, words};
 use crate::report::words::access_reminder;
 use sim_runner::story::narration::capitalize;
@@ -9,33 +10,57 @@ use sim_store::id::NodeId;
 /// A paragraph, and the commands that follow it.
 pub(in crate::report) type AdviceParagraph = (String, Vec<String>);
 
+pub(super) const IDENTIFY: &str = "get the full output of CLUSTER NODES and pass it to `sim diagnose`. \
+    The repair depends on node IDs, roles, slots or flags that this input does not show";
+
+/// Everything that the operator has to read and type for one or more findings, in order.
+pub(in crate::report) struct Fix {
+    /// The numbers of the findings, starting at 1.
+    pub numbers: Vec<usize>,
+    pub paragraphs: Vec<AdviceParagraph>,
+}
+
+/// Ends a sentence with a colon if commands follow.
+pub(super) fn paragraph(sentence: &str, commands: &[String]) -> AdviceParagraph {
+    let end = if commands.is_empty() { '.' } else { ':' };
+    (format!("{sentence}{end}"), commands.to_vec())
+}
+
 impl DiagnosisReport<'_> {
-    /// Returns everything that the operator has to read and type for a finding, in order.
-    pub(in crate::report) fn instructions(&self, finding: &Finding) -> Vec<AdviceParagraph> {
-        let mut instructions = self.paragraphs(finding);
-        let deployment = &self.diagnosis.cluster().deployment;
-
-        // The reminder appears once, in the first finding that has commands.
-        if let Some(reminder) = access_reminder(deployment.needs_password, deployment.is_tls)
-            && self.findings.iter().find(|other| self.has_commands(other)) == Some(finding)
-        {
-            instructions.insert(0, (reminder, Vec::new()));
+    /// Returns the fixes in order. Findings with the same instructions share one.
+    pub(in crate::report) fn fixes(&self) -> Vec<Fix> {
+        let mut fixes: Vec<Fix> = Vec::new();
+        for (number, finding) in (1..).zip(self.findings) {
+            let paragraphs = self.paragraphs(finding);
+            match fixes.iter_mut().find(|fix| fix.paragraphs == paragraphs) {
+                Some(fix) => fix.numbers.push(number),
+                None if paragraphs.is_empty() => {}
+                None => fixes.push(Fix { numbers: vec![number], paragraphs }),
+            }
         }
-        instructions
-    }
 
-    fn has_commands(&self, finding: &Finding) -> bool {
-        self.paragraphs(finding).iter().any(|(_, commands)| !commands.is_empty())
+        // The reminder appears once, in the first fix that has commands.
+        let deployment = &self.diagnosis.cluster().deployment;
+        let has_commands =
+            |fix: &&mut Fix| fix.paragraphs.iter().any(|(_, commands)| !commands.is_empty());
+        if let Some(reminder) = access_reminder(deployment.needs_password, deployment.is_tls)
+            && let Some(fix) = fixes.iter_mut().find(has_commands)
+        {
+            fix.paragraphs.insert(0, (reminder, Vec::new()));
+        }
+        fixes
     }
 
     fn paragraphs(&self, finding: &Finding) -> Vec<AdviceParagraph> {
         let Some(remedy) = &finding.remedy else { return self.paragraphs_without_remedy(finding) };
+        if remedy.steps.iter().flatten().any(|branch| branch.master.is_some()) {
+            return self.recovery();
+        }
 
         let mut paragraphs = Vec::new();
-        paragraphs.extend(self.possible_successors(remedy));
         for branch in remedy.steps.iter().flatten() {
-            paragraphs.extend(branch.safeguards.iter().flat_map(|guard| self.safeguard(guard)));
-            paragraphs.push((self.branch(&finding.trouble, branch), branch.commands.clone()));
+            let step = (self.branch(&finding.trouble, branch), branch.commands.clone());
+            paragraphs.extend(self.guarded(&branch.safeguards, step));
         }
         paragraphs
     }
@@ -45,55 +70,21 @@ impl DiagnosisReport<'_> {
         if text.is_empty() {
             return Vec::new();
         }
-
-        let mut paragraphs = Vec::new();
-        // Repairing a link needs no command, but it lets nodes resync.
-        if !finding.trouble.has_remedies() {
-            for guard in self.diagnosis.safeguards(&finding.trouble, &[]) {
-                paragraphs.extend(self.safeguard(&guard));
-            }
-        }
-        paragraphs.push((text, Vec::new()));
-        paragraphs
-    }
-
-    /// Returns a check of the masters without slots, if the remedy can give up on a shard's keys.
-    fn possible_successors(&self, remedy: &Remedy) -> Option<AdviceParagraph> {
-        let may_abandon_keys = remedy.steps.iter().flatten().any(|branch| {
-            branch.case == Some(BranchCase::NoCopy) || branch.way == RemedyKind::Reassign
-        });
-        if !may_abandon_keys {
-            return None;
-        }
-        let masters = self.diagnosis.unqueried_slotless_masters();
-        if masters.is_empty() {
-            return None;
-        }
-
-        let text = format!(
-            "First check {}. A master that is listed without slots may be a promoted replica \
-             whose claim was not accepted, and hold the most recent copy. If it has keys or \
-             claims slots, back it up, skip the steps below, and add its listing to the input:",
-            self.names(&masters)
-        );
-        Some((text, self.diagnosis.claim_checks(&masters)))
+        let guards = self.diagnosis.safeguards_of_manual_repair(&finding.trouble);
+        self.guarded(&guards, (text, Vec::new()))
     }
 
     /// Returns the text that belongs before the commands of a finding's remedy.
     pub(in crate::report) fn advice(&self, finding: &Finding) -> String {
         let Some(remedy) = &finding.remedy else { return self.without_remedy(finding) };
         let mut texts = Vec::new();
-        if self.possible_successors(remedy).is_some() {
-            texts.push("A master without slots may have the keys: see `instructions`.".to_owned());
+        let branches = remedy.steps.iter().filter_map(|step| step.first());
+        if branches.clone().any(|branch| !branch.safeguards.is_empty()) {
+            texts.push(
+                "Keys can be LOST: first do the checks and backups in `instructions`.".to_owned(),
+            );
         }
-        for branch in remedy.steps.iter().filter_map(|step| step.first()) {
-            if !branch.safeguards.is_empty() {
-                let warning =
-                    "Keys can be LOST: first do the checks and backups in `instructions`.";
-                texts.push(warning.to_owned());
-            }
-            texts.push(self.branch(&finding.trouble, branch));
-        }
+        texts.extend(branches.map(|branch| self.branch(&finding.trouble, branch)));
         texts.join(" ")
     }
 
@@ -102,7 +93,7 @@ impl DiagnosisReport<'_> {
         if let Some(error) = &finding.error {
             return format!("No fix could be tested in simulation ({error}).");
         }
-        if finding.deferral.is_some() {
+        if finding.deferral.is_some() || self.diagnosis.cluster().deployment.managed.is_some() {
             return String::new();
         }
 
@@ -142,8 +133,7 @@ impl DiagnosisReport<'_> {
             }
             Problem::MastersOnOneHost { .. } => {
                 "There is no tested fix with the running nodes. Spread the masters over at least \
-                 three hosts: start or add a replica on another host, and run CLUSTER FAILOVER on \
-                 it once it has synced."
+                 three hosts: start or add a replica on another host, and run `sim diagnose` again."
             }
             Problem::Leftovers(_) => {
                 "Pass the CLUSTER NODES of every node. CLUSTER FORGET needs a node's real ID, which \
@@ -182,7 +172,7 @@ impl DiagnosisReport<'_> {
     }
 
     /// Names a node that may have a copy. The ID of a forgotten master is made up.
-    fn holder(&self, id: NodeId) -> String {
+    pub(super) fn holder(&self, id: NodeId) -> String {
         if self.diagnosis.claims_of_outsider(id).is_some() {
             return format!("the lone node {}", self.diagnosis.name(id));
         }
@@ -190,6 +180,11 @@ impl DiagnosisReport<'_> {
             Some(_) => self.diagnosis.name(id),
             None => "the forgotten master".to_owned(),
         }
+    }
+
+    /// Names all of the nodes, because an instruction applies to each.
+    pub(super) fn holders(&self, ids: &[NodeId]) -> String {
+        Vec::from_iter(ids.iter().map(|id| self.holder(*id))).join(", ")
     }
 
     /// Returns the instruction to restart `ids`, with a warning for nodes whose pods are gone.
@@ -222,13 +217,7 @@ impl DiagnosisReport<'_> {
         let repairs_shard = branch.master.is_some();
 
         let text = match (branch.way, problem) {
-            (RemedyKind::Wait, _) if repairs_shard => {
-                return format!(
-                    "wait a minute: a replica that was in sync with {master} is normally elected \
-                     without help. Go on only if that does not happen, because the replicas may \
-                     then be stale or empty"
-                );
-            }
+            (RemedyKind::Wait, _) if repairs_shard => WAIT,
             (RemedyKind::TakeOver | RemedyKind::Promote, _) if repairs_shard => {
                 if branch.case != Some(BranchCase::NoCopy) {
                     return format!("promote this replica, and do not restart {master} first");
@@ -238,10 +227,7 @@ impl DiagnosisReport<'_> {
             (RemedyKind::Untested, _) => {
                 "change nothing: the simulation confirmed no repair for this case"
             }
-            (RemedyKind::Identify, _) => {
-                "get the full output of CLUSTER NODES and pass it to `sim diagnose`. The repair \
-                    depends on node IDs, roles or slots that this input does not show"
-            }
+            (RemedyKind::Identify, _) => IDENTIFY,
             (RemedyKind::Forget, _) if branch.case == Some(BranchCase::IsGone) => {
                 "remove it instead. There is one command for each node, in the same order"
             }
@@ -258,6 +244,12 @@ impl DiagnosisReport<'_> {
                  still disagree, check that they can reach each other's bus ports (after the \
                  `@`), then bump the owner's config epoch"
             }
+            (RemedyKind::Ask, _)
+                if self.diagnosis.may_be_excerpt()
+                    && self.diagnosis.question(problem).is_none() =>
+            {
+                "the listing may be an excerpt. Pass all of it, along with this reply"
+            }
             (RemedyKind::Ask, Problem::NoReplica(_) | Problem::Unowned(_)) => {
                 "this listing can omit nodes that are down. Run CLUSTER NODES to see them"
             }
@@ -272,7 +264,7 @@ impl DiagnosisReport<'_> {
                  listings of the other nodes, and pass them all to `sim diagnose`"
             }
             (RemedyKind::Ask, _) => {
-                "before changing anything, get a listing from another node and pass both to `sim diagnose`"
+                "before changing anything, get a listing from another node. Add it, or the connection error, to the input"
             }
             (RemedyKind::Start, _) if !branch.commands.is_empty() => {
                 "start it, and run these commands with its host and port"
@@ -287,14 +279,7 @@ impl DiagnosisReport<'_> {
             (RemedyKind::Adopt, _) => {
                 "readmit it under its new ID, and answer `yes` to any question"
             }
-            (RemedyKind::Reassign, _) => {
-                "as a last resort, give the slots to another master. If a node of the shard still \
-                    answers, even with a new ID, add its listing first, because it may have the keys. \
-                    If a forgotten node or one without a nodes.conf has them on disk, first start a \
-                    new node with a copy of only its AOF or RDB file, and add that listing. After a \
-                    migration, also check CLUSTER COUNTKEYSINSLOT on the other masters, and assign \
-                    each slot to the one that has its keys"
-            }
+            (RemedyKind::Reassign, _) => "as a last resort, give the slots to another master",
             (RemedyKind::Cover, _) => {
                 "assign each slot to the master that has its keys, and answer `yes`"
             }
@@ -314,7 +299,7 @@ impl DiagnosisReport<'_> {
                 "move masters to other hosts with a manual failover, which pauses writes briefly"
             }
             (RemedyKind::Replicate, Problem::ReplicasOnItsHost(_)) => {
-                "swap the masters of two replicas"
+                "move replicas to masters on other hosts"
             }
             (RemedyKind::Replicate, Problem::NoReplica(_)) => "use spare nodes as replicas",
             (RemedyKind::Replicate, _) => return format!("attach {pronoun} to a master"),
@@ -350,12 +335,13 @@ fn describe_loss(loss: &KeyLoss) -> String {
         }
         KeyLoss::KeysOfStoppedNodes => {
             "Keys that no running master has are LOST. If a stopped or forgotten node has them on \
-                disk, start it instead, have it MEET a member at least a minute after any FORGET, and \
-                run `sim diagnose` again"
+                disk, stop: start a new node with only its AOF or RDB file, and add that node's \
+                listing to the input"
         }
         KeyLoss::SinceFailover => {
-            "Restart any failed master BEFORE this command. One that was importing a slot and returns \
-                later may take its shard back, and the writes since its failover are then LOST"
+            "A failed master that was importing a slot and returns after this command may take its \
+                shard back, and the writes since its failover are then LOST. Replace such a master with \
+                an empty node, and keep its files"
         }
         KeyLoss::KeysOfReplicas => "Keys that only a replica has are LOST when it resyncs",
     };

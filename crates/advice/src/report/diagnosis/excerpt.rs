@@ -6,6 +6,7 @@ use std::io::{self, Write};
 use crate::diagnosis::{Excerpt, Symptom};
 use crate::report::diagnosis::concerns::{self, ConcernRecord, IgnoredLine};
 use crate::report::diagnosis::{DiagnosisRecord, wrapped};
+use sim_runner::report::json::VERSION;
 use sim_runner::report::write_json_line;
 
 const LIMITS: &str = "Nothing was simulated, and there may be other problems. For a tested plan, \
@@ -35,6 +36,7 @@ pub fn write_text(excerpt: &Excerpt, out: &mut dyn Write) -> io::Result<()> {
 pub fn write_json(excerpt: &Excerpt, out: &mut dyn Write) -> io::Result<()> {
     let other_lines = excerpt.other_lines.iter().cloned();
     let record = DiagnosisRecord {
+        v: VERSION,
         healthy: false,
         unknown: Some(LIMITS),
         caveats: vec![limitation(excerpt)],

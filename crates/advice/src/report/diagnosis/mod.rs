@@ -4,6 +4,7 @@ mod advice;
 pub mod concerns;
 pub mod excerpt;
 pub mod placement;
+mod recovery;
 mod safeguards;
 mod symptoms;
 mod words;
@@ -15,6 +16,7 @@ use serde::Serialize;
 use crate::diagnosis::{Concern, Deferral, Diagnosis, Finding, Problem};
 use crate::report::diagnosis::concerns::{ConcernRecord, IgnoredLine};
 use crate::report::words::join_names;
+use sim_runner::report::json::VERSION;
 use sim_runner::report::width::Width;
 use sim_runner::report::write_json_line;
 use sim_scenario::units::plural;
@@ -33,6 +35,7 @@ const CLUSTER_SLOTS_WARNING: &str = "CLUSTER SLOTS does not show which nodes are
 /// The object that `--format json` prints.
 #[derive(Serialize)]
 struct DiagnosisRecord {
+    v: u32,
     healthy: bool,
     /// A warning about information that is missing from the listings.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -123,21 +126,19 @@ impl DiagnosisReport<'_> {
     /// # Errors
     /// Fails if writing to `out` fails.
     pub fn plan(&self, out: &mut dyn Write) -> io::Result<()> {
-        for (number, finding) in (1..).zip(self.findings) {
-            let instructions = self.instructions(finding);
-            for (index, (text, commands)) in instructions.iter().enumerate() {
+        for fix in self.fixes() {
+            let numbers = join_names(&Vec::from_iter(fix.numbers.iter().map(usize::to_string)));
+            for (index, (text, commands)) in fix.paragraphs.iter().enumerate() {
                 if index == 0 {
-                    wrapped(out, "-> ", &format!("Fix for {number}: {text}"))?;
+                    wrapped(out, "-> ", &format!("Fix for {numbers}: {text}"))?;
                 } else {
-                    wrapped(out, "   ", text)?;
+                    wrapped(out, " - ", text)?;
                 }
                 for command in commands {
                     write_command(out, "     ", command)?;
                 }
             }
-            if !instructions.is_empty() {
-                writeln!(out)?;
-            }
+            writeln!(out)?;
         }
 
         wrapped(out, "", &self.footer())?;
@@ -157,7 +158,23 @@ impl DiagnosisReport<'_> {
         let mut caveats = placement::caveats(diagnosis.cluster());
         caveats.extend(self.guess_warning());
 
+        let mut findings =
+            Vec::from_iter(self.findings.iter().map(|finding| self.finding_record(finding)));
+        for fix in self.fixes() {
+            let first = fix.numbers[0];
+            for (text, commands) in fix.paragraphs {
+                findings[first - 1].instructions.push(InstructionRecord { text, commands });
+            }
+            for number in &fix.numbers[1..] {
+                let text = format!("See the instructions of finding {first}.");
+                findings[number - 1]
+                    .instructions
+                    .push(InstructionRecord { text, commands: Vec::new() });
+            }
+        }
+
         let record = DiagnosisRecord {
+            v: VERSION,
             healthy: self.is_all_clear(),
             unknown: diagnosis.is_blind_to_failures().then_some(CLUSTER_SLOTS_WARNING),
             caveats,
@@ -165,7 +182,7 @@ impl DiagnosisReport<'_> {
             nodes: diagnosis.cluster().nodes.len(),
             masters: self.masters(),
             hosts: diagnosis.cluster().machines().len(),
-            findings: self.findings.iter().map(|finding| self.finding_record(finding)).collect(),
+            findings,
             concerns: concerns
                 .iter()
                 .map(|concern| ConcernRecord::new(diagnosis, concern))
@@ -180,7 +197,6 @@ impl DiagnosisReport<'_> {
         let (nodes, slots) = self.affected(&finding.trouble);
         let advice = self.advice(finding);
         let remedy = finding.remedy.as_ref();
-        let instructions = self.instructions(finding).into_iter();
 
         FindingRecord {
             kind: words::kind(&finding.trouble),
@@ -189,9 +205,7 @@ impl DiagnosisReport<'_> {
             slots: slots.runs().map(|(first, last)| [first.number(), last.number()]).collect(),
             advice: if advice.is_empty() { None } else { Some(advice) },
             commands: remedy.map(|remedy| remedy.commands.clone()).unwrap_or_default(),
-            instructions: instructions
-                .map(|(text, commands)| InstructionRecord { text, commands })
-                .collect(),
+            instructions: Vec::new(),
             histories: remedy.map(|remedy| remedy.histories.clone()).unwrap_or_default(),
         }
     }
@@ -251,8 +265,6 @@ impl DiagnosisReport<'_> {
                 unchecked.push("whether replicas are in sync (add INFO)");
             }
         }
-
-        unchecked.push("persistence");
         unchecked
     }
 
@@ -263,20 +275,18 @@ impl DiagnosisReport<'_> {
         if let Some(numbers) = self.deferred_numbers(Deferral::Covered) {
             sentences.push(format!("These steps also fix {numbers}."));
         }
+        let repairs_shards = !self.shard_branches().is_empty();
         if let Some(numbers) = self.deferred_numbers(Deferral::NextRound) {
             sentences
                 .push(format!("Then run `sim diagnose` on new listings for advice on {numbers}."));
+        } else if repairs_shards {
+            sentences.push("Then run `sim diagnose` on new listings.".to_owned());
         }
+        sentences.extend(self.assumptions());
 
-        let mut remedies = self.findings.iter().filter_map(|finding| finding.remedy.as_ref());
-        if let Some(tested) = remedies.find(|remedy| !remedy.histories.is_empty()) {
-            let size =
-                if self.diagnosis.is_scaled_down() { " with fewer healthy shards" } else { "" };
-            sentences
-                .push(format!("The steps were tested in simulation{size}, in the order shown."));
-            if tested.histories.len() > 1 {
-                sentences.push(format!("Simulated histories: {}.", tested.histories.join(", ")));
-            }
+        // The plan has its own checks, and the next diagnosis covers the rest.
+        if repairs_shards {
+            return sentences.join(" ");
         }
 
         let nodes = &self.diagnosis.cluster().nodes;
@@ -285,9 +295,28 @@ impl DiagnosisReport<'_> {
             sentences.push("A node that counts as down may be running but unreachable.".to_owned());
         }
 
-        let checked = plural(nodes.len(), "node");
-        sentences.push(format!("Checked {checked}. Not checked: {}.", self.unchecked().join("; ")));
+        sentences.push(format!("Checked {}.", plural(nodes.len(), "node")));
+        let unchecked = self.unchecked();
+        if !unchecked.is_empty() {
+            sentences.push(format!("Not checked: {}.", unchecked.join("; ")));
+        }
         sentences.join(" ")
+    }
+
+    /// States the conditions of the simulation, if there was one.
+    fn assumptions(&self) -> Option<String> {
+        let mut remedies = self.findings.iter().filter_map(|finding| finding.remedy.as_ref());
+        if remedies.all(|remedy| remedy.histories.is_empty()) {
+            return None;
+        }
+
+        let version = self.diagnosis.version();
+        let settings = if self.diagnosis.has_settings() { "your" } else { "default" };
+        let size = if self.diagnosis.is_scaled_down() { " and fewer healthy shards" } else { "" };
+        Some(format!(
+            "The repairs were simulated on {version} with {settings} timeouts{size}, assuming that \
+             every check passes and nothing else fails."
+        ))
     }
 
     /// Lists the numbers of the findings that are deferred for this reason.

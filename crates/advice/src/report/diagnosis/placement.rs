@@ -26,8 +26,8 @@ fn placement_caveats(cluster: &ListedCluster) -> Vec<String> {
     if let Some(service) = cluster.deployment.managed {
         return vec![format!(
             "This looks like {service}. The results assume self-managed servers. The provider \
-             controls failover and placement, so timings and hosts may differ, and it may not \
-             allow the suggested commands."
+             controls failover and placement, so timings and hosts may differ, and no commands \
+             are suggested."
         )];
     }
     let mut caveats = Vec::new();

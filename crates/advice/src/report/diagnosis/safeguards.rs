@@ -1,113 +1,126 @@
-//! The checks and backups that precede a step that can erase a copy.
+//! The checks and backups around a step that can erase a copy. Each check says when to stop.
 
-use crate::diagnosis::{Safeguard, SafetyTest, Staleness};
-use crate::report::diagnosis::advice::AdviceParagraph;
+use crate::diagnosis::{Safeguard, SafetyTest};
+use crate::report::diagnosis::advice::{AdviceParagraph, paragraph};
 use crate::report::diagnosis::{DiagnosisReport, words};
 
-impl DiagnosisReport<'_> {
-    /// Returns the check, and then the backup.
-    pub(super) fn safeguard(&self, guard: &Safeguard) -> [AdviceParagraph; 2] {
-        let names = self.names(&guard.nodes);
-        let (check, risk) = match guard.test {
-            SafetyTest::NewestCopy(evidence) => (
-                self.comparison(guard, evidence),
-                "The repair can erase all other copies. Back up every node of the shard",
-            ),
-            SafetyTest::InSync => (
-                format!(
-                    "Check {names}, whose data a resync may replace. This is safe for a node with \
-                     a DBSIZE of 0, or with `master_last_io_seconds_ago` from 0 to 10"
-                ),
-                "Otherwise, any keys that only this replica has are LOST. If its master has \
-                 restarted with fewer keys, stop that master and run `sim diagnose` again. Back up \
-                 the replica",
-            ),
-            SafetyTest::MasterUptime => (
-                format!(
-                    "Check that the master of {names} has not restarted. The step is safe if \
-                     `uptime_in_seconds` is at least ten minutes more than the replica's downtime, \
-                     and no slot has been moved or reassigned in that time"
-                ),
-                "Otherwise, the master may lack keys that the replica has on disk, and they are \
-                 LOST in the resync. Back up the replica",
-            ),
-            SafetyTest::Files => (
-                format!(
-                    "Check the files of {names} for writes that a failover or a migration left \
-                     behind: load a copy into a standalone server, and compare DBSIZE and recently \
-                     written keys with the current master"
-                ),
-                "Such writes are LOST when the node rejoins. Back it up",
-            ),
-            SafetyTest::OpenSlotCounts => (
-                "Count the keys of each open slot, first on its owner. The next step is safe if \
-                 the owner has none, or more than any other node"
-                    .to_owned(),
-                "Otherwise, redis-cli may reassign the slot too early, and the owner's keys can be \
-                 LOST. To prevent that, MIGRATE the keys that CLUSTER GETKEYSINSLOT lists on the \
-                 owner to the node with the most. Back up the nodes",
-            ),
-            SafetyTest::Election => (
-                format!(
-                    "Once the nodes reconnect, a stale replica may replace {names}. Start such a \
-                     master beforehand if its AOF or RDB file was written after the replica lost \
-                     its link (`master_link_down_since_seconds` in INFO)"
-                ),
-                "Writes that the elected replica lacks are LOST. Back up the master",
-            ),
-            SafetyTest::KeysInSlots => (
-                format!(
-                    "Check {names} for keys in each affected slot, starting with this one. Any \
-                     count above 0 on a node that does not get the slot makes the step unsafe. \
-                     Since Redis 8.4, a node counts 0 in slots that it does not claim"
-                ),
-                "Keys on a node that does not get their slot are LOST. Back up these nodes",
-            ),
-        };
+/// Returns the instruction to back up nodes, as a lowercase clause. `commands` are their BGSAVEs.
+pub(super) fn backup_method(commands: &[String]) -> &'static str {
+    if commands.is_empty() {
+        return "copy each data directory";
+    }
+    "copy each data directory, then run BGSAVE and also copy the finished RDB file"
+}
 
-        let method = if guard.backups.is_empty() {
-            "copy the data directory."
-        } else {
-            "copy each data directory. Then run this command, which overwrites the RDB file, and \
-             copy the new file too once INFO shows `rdb_bgsave_in_progress:0`:"
-        };
-        let end = if guard.checks.is_empty() { "." } else { ":" };
-        [
-            (check + end, guard.checks.clone()),
-            (format!("{risk} first: {method}"), guard.backups.clone()),
-        ]
+/// Returns the instruction that ends a safeguard against elections.
+pub(super) fn release(guard: &Safeguard) -> Option<AdviceParagraph> {
+    if guard.releases.is_empty() {
+        return None;
+    }
+    let text = "Allow elections on each node once its INFO shows `role:master` or \
+                `master_last_io_seconds_ago` from 0 to 10";
+    Some(paragraph(text, &guard.releases))
+}
+
+/// Returns what an operator does about a failed check, unless there is no way to go on.
+fn way_past(test: SafetyTest) -> Option<&'static str> {
+    match test {
+        SafetyTest::InSync => {
+            Some("If you go on regardless, writes that only a replica has are LOST")
+        }
+        SafetyTest::MasterUptime | SafetyTest::Files => {
+            Some("If you go on regardless, writes that only a stopped node has are LOST")
+        }
+        SafetyTest::OpenSlotCounts => Some(
+            "Otherwise, the owner's keys can be LOST. To pass the check, MIGRATE the keys that \
+             CLUSTER GETKEYSINSLOT lists on the owner to the node with the most",
+        ),
+        SafetyTest::KeysInSlots => Some(
+            "Such keys are LOST. Since Redis 8.4, a node counts 0 in slots that it does not claim, \
+             so the check can miss them",
+        ),
+        SafetyTest::NewestCopy(_)
+        | SafetyTest::OtherHolders
+        | SafetyTest::Election
+        | SafetyTest::LinkUp
+        | SafetyTest::NoOtherOpenSlots
+        | SafetyTest::Claims
+        | SafetyTest::SavedClaims
+        | SafetyTest::NoKeys => None,
+    }
+}
+
+impl DiagnosisReport<'_> {
+    /// Surrounds a step with its safeguards.
+    pub(super) fn guarded(
+        &self,
+        guards: &[Safeguard],
+        step: AdviceParagraph,
+    ) -> Vec<AdviceParagraph> {
+        let mut paragraphs = Vec::from_iter(guards.iter().flat_map(|guard| self.safeguard(guard)));
+        paragraphs.push(step);
+        paragraphs.extend(guards.iter().filter_map(release));
+        paragraphs
     }
 
-    /// Explains how to find the most recent copy of a shard.
-    fn comparison(&self, guard: &Safeguard, evidence: Option<Staleness>) -> String {
-        let mut text = format!("Find the most recent copy of {}. ", words::slots(&guard.slots));
-        match evidence {
-            Some(Staleness::LinkLostEarlier(id)) => {
-                let name = self.diagnosis.name(id);
-                text += &format!(
-                    "{name} is stale: INFO shows that it lost its link long before the master failed. "
-                );
-            }
-            Some(Staleness::DataTooOld) => {
-                text += "The logs show that a replica's data is too old. "
-            }
-            Some(Staleness::Wiped) => {
-                text += "The logs show that a replica copied an empty master. "
-            }
-            None => {}
+    /// Returns the check, and then the backup for an operator who goes on although it fails.
+    pub(super) fn safeguard(&self, guard: &Safeguard) -> Vec<AdviceParagraph> {
+        let commands = [&guard.checks[..], &guard.holds].concat();
+        let mut paragraphs = vec![paragraph(&self.check(guard), &commands)];
+        if let Some(risk) = way_past(guard.test) {
+            let method = backup_method(&guard.backups);
+            paragraphs.push(paragraph(&format!("{risk}. Back up first: {method}"), &guard.backups));
         }
+        paragraphs
+    }
 
-        text += "A stopped node has a copy if it still has its nodes.conf and an AOF or RDB file \
-                 with keys of these slots; do not start it to find out. The copy dates from the last \
-                 write to that file";
-        if !guard.checks.is_empty() {
-            text += ". A running node has a copy if DBSIZE is above 0 and CLUSTER KEYSLOT puts its \
-                     RANDOMKEY in these slots, not in another shard. That copy is at least \
-                     `master_link_down_since_seconds` old; if that is -1 or absent, go by its files";
+    fn check(&self, guard: &Safeguard) -> String {
+        let names = self.holders(&guard.nodes);
+        let slots = words::slots(&guard.slots);
+        match guard.test {
+            SafetyTest::NewestCopy(staleness) => self.copies(guard, staleness),
+            SafetyTest::OtherHolders => format!(
+                "A copy may also be on {names}. If it is the best, stop: start a new node with only \
+                 its AOF or RDB file, and add that node's listing to the input"
+            ),
+            SafetyTest::Election => "Prevent elections, and stop if this fails".to_owned(),
+            SafetyTest::LinkUp => "Stop unless each reply has `master_link_status:up`, because the \
+                                   promotion of an unsynced replica erases its master's keys"
+                .to_owned(),
+            SafetyTest::InSync => "A resync may replace the data of these replicas. Stop unless each \
+                                   has a DBSIZE of 0, `master_last_io_seconds_ago` from 0 to 10, or \
+                                   no write that its master lacks"
+                .to_owned(),
+            SafetyTest::MasterUptime => format!(
+                "A resync may replace the files of {names}. Stop unless each master's \
+                 `uptime_in_seconds` is at least ten minutes more than its replica's downtime, and no \
+                 slot has been moved or reassigned in that time"
+            ),
+            SafetyTest::Files => format!(
+                "Load a copy of the files of {names} into a standalone server, and compare key counts \
+                 and recent values. Stop if they have writes that the cluster lacks"
+            ),
+            SafetyTest::SavedClaims => format!(
+                "Read the `myself` line in the nodes.conf of {names}. Stop if it has an importing \
+                 mark, or a slot whose current owner has no greater config epoch: such a node can take \
+                 its slots back with old data, so replace it with an empty one"
+            ),
+            SafetyTest::Claims => "Stop if the `myself` line of a reply has a slot that the other \
+                                   nodes all assign to another master"
+                .to_owned(),
+            SafetyTest::NoKeys => "Stop if a master without slots has keys".to_owned(),
+            SafetyTest::NoOtherOpenSlots => {
+                let exception =
+                    if guard.slots.is_empty() { String::new() } else { format!(" besides {slots}") };
+                format!("Stop if this reports an open slot{exception}, and add its output to the input")
+            }
+            SafetyTest::OpenSlotCounts => "Count the keys of each open slot, first on its owner. Stop \
+                                           unless the owner has none, or more than any other node"
+                .to_owned(),
+            SafetyTest::KeysInSlots => format!(
+                "Count the keys of {slots} on these masters, one slot at a time. Stop if a master has \
+                 keys in a slot that another one may get"
+            ),
         }
-        if guard.backups.len() > 1 {
-            text += ". Of two replicas with a known age, the higher `master_repl_offset` wins";
-        }
-        text
     }
 }

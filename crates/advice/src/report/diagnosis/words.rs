@@ -69,6 +69,14 @@ pub(super) fn slots(slots: &SlotSet) -> String {
     }
 }
 
+/// Names the slots of a shard. Unlike a count, the result differs between shards.
+pub(super) fn shard(owned: &SlotSet) -> String {
+    match owned.iter().next() {
+        Some(first) if owned.runs().count() > RANGES_MAX => format!("the shard of slot {first}"),
+        _ => slots(owned),
+    }
+}
+
 /// Starts a sentence, for example with `Slot 5 is` or `Slots 0-5460 are`.
 fn slots_are(set: &SlotSet) -> String {
     let verb = if set.len() == 1 { "is" } else { "are" };

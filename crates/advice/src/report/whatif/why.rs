@@ -224,7 +224,9 @@ fn outages(diagnosis: &Diagnosis, out: &mut WrappingWriter<'_>) -> io::Result<bo
     let report = DiagnosisReport { diagnosis, findings: &findings };
     for finding in &findings {
         wrapped(out, "Why", &report.trouble(&finding.trouble))?;
-        for (at, (text, commands)) in report.instructions(finding).iter().enumerate() {
+    }
+    for fix in report.fixes() {
+        for (at, (text, commands)) in fix.paragraphs.iter().enumerate() {
             wrapped(out, if at == 0 { "Do" } else { "" }, text)?;
             commands.iter().try_for_each(|command| write_command(out, command))?;
         }

@@ -1,0 +1,127 @@
+//! Recognises input that cannot support a plan, and asks for what is missing.
+
+use crate::diagnosis::evidence::author;
+use crate::diagnosis::shards::{BrokenShard, MasterSymptom};
+use crate::diagnosis::staging::StandIn;
+use crate::diagnosis::{AdviceBranch, Diagnosis, Problem, RemedyKind};
+use crate::remedy::NodeAccess;
+use sim_scenario::argv;
+use sim_scenario::listing::{ListedNode, SignalKind};
+use sim_store::id::NodeId;
+use sim_store::slot::SLOTS;
+
+impl Diagnosis {
+    /// Returns a request if any repair would rest on guessed roles, slots or states.
+    pub(super) fn request_for_any_plan(&self, shards: &[BrokenShard]) -> Option<AdviceBranch> {
+        if self.cluster().nodes.iter().any(|node| self.is_guessed(node))
+            || self.lacks_full_listing()
+        {
+            return Some(self.ask_for_nodes(RemedyKind::Identify, None, &[]));
+        }
+
+        let shell = self.shell();
+        if self.may_be_excerpt() {
+            let queried = self.node(self.views.iter().find_map(author)?)?;
+            let command = shell.command(queried.address, &argv!["cluster", "info"]);
+            return Some(AdviceBranch::new(RemedyKind::Ask, vec![command]));
+        }
+
+        // Only a replica itself still knows which of several forgotten masters it had.
+        let forgotten = shards.iter().filter(|shard| shard.symptom == MasterSymptom::Forgotten);
+        if forgotten.clone().count() > 1 {
+            let replicas = forgotten.flat_map(|shard| &shard.live);
+            let commands =
+                replicas.map(|node| shell.command(node.address, &argv!["cluster", "nodes"]));
+            return Some(AdviceBranch::new(RemedyKind::Identify, commands.collect()));
+        }
+        None
+    }
+
+    /// Returns true if every listing is known to lack lines or not to show the current state.
+    fn lacks_full_listing(&self) -> bool {
+        let fewest_known = self.signals.iter().filter_map(|signal| match signal.kind {
+            SignalKind::KnownNodes(count) => Some(count),
+            _ => None,
+        });
+        let fewest_known = fewest_known.min().unwrap_or(0);
+
+        let has_full_listing = self.views.iter().any(|view| {
+            view.shows_current_state()
+                && !view.lacks_own_entry()
+                && view.filter.is_none()
+                && (!view.has_epochs() || view.entries.len() >= fewest_known)
+        });
+        !self.views.is_empty() && !has_full_listing
+    }
+
+    /// Returns true if the only listing lacks so many slots that lines may not have been pasted.
+    pub(crate) fn may_be_excerpt(&self) -> bool {
+        if !self.may_lack_lines() || self.may_hide_owners() || self.shards().next().is_none() {
+            return false;
+        }
+        // A replica without a master accounts for one missing shard.
+        let unowned = &self.survey.unowned;
+        unowned.len() > SLOTS / 2 || (self.is_shard_sized(unowned) && self.orphans().is_empty())
+    }
+
+    /// Returns a request for another listing, if a problem cannot be judged without one.
+    pub(crate) fn question(&self, problem: &Problem) -> Option<AdviceBranch> {
+        let (queried, suspects): (Option<NodeId>, &[NodeId]) = match problem {
+            Problem::Lone(id) => (Some(*id), &[]),
+            Problem::LostAddress(id)
+                if self.may_have_outdated_addresses() && self.survey.lost.first() == Some(id) =>
+            {
+                (self.views.iter().find_map(author), &[])
+            }
+            Problem::Suspected { asked, suspects } => (*asked, suspects),
+            Problem::NoReplica(masters) if self.may_hide_replicas() => (None, masters),
+            Problem::Unowned(_) if self.may_hide_owners() => (None, &[]),
+            _ => return None,
+        };
+        Some(self.ask_for_nodes(RemedyKind::Ask, queried, suspects))
+    }
+
+    /// Returns true if the only listing has lost the addresses of most masters. Unlike FAIL, `noaddr`
+    /// needs no quorum, so those masters may be serving at other addresses.
+    pub(crate) fn may_have_outdated_addresses(&self) -> bool {
+        let lost = self.shards().filter(|master| self.survey.lost.contains(&master.id)).count();
+        self.views.len() == 1
+            && self.outsiders.is_empty()
+            && lost > 1
+            && lost * 2 >= self.shards().count()
+    }
+
+    /// Returns true if no listing has an entry for the node, so that its role and slots are guesses.
+    pub(crate) fn is_guessed(&self, node: &ListedNode) -> bool {
+        !node.is_up && node.facts.is_id_assumed && self.entries().all(|entry| entry.id != node.id)
+    }
+
+    /// Requests CLUSTER NODES from a node other than `queried`, preferably not one of `suspects`.
+    pub(super) fn ask_for_nodes(
+        &self,
+        kind: RemedyKind,
+        queried: Option<NodeId>,
+        suspects: &[NodeId],
+    ) -> AdviceBranch {
+        let others =
+            self.cluster().nodes.iter().filter(|node| node.is_up && Some(node.id) != queried);
+        let other = others.min_by_key(|node| (suspects.contains(&node.id), node.slots().is_none()));
+
+        // If all others are suspects, only a failed connection to each shows that it is down.
+        let mut shell = self.shell();
+        if queried.is_some() && other.is_some_and(|node| suspects.contains(&node.id)) {
+            let nodes = suspects.iter().filter_map(|id| self.node(*id));
+            let commands =
+                nodes.map(|node| shell.command(node.address, &argv!["cluster", "nodes"]));
+            return AdviceBranch::new(kind, commands.collect());
+        }
+
+        // If no other node is known, the operator has to fill in the host.
+        let member = StandIn::AbsentNode.address(0);
+        let port = self.cluster().nodes.first().map_or(6_379, |node| node.address.port());
+        shell.alias(member, NodeAccess { host: "MEMBER".to_owned(), port, pod: None });
+
+        let address = other.map_or(member, |node| node.address);
+        AdviceBranch::new(kind, vec![shell.command(address, &argv!["cluster", "nodes"])])
+    }
+}

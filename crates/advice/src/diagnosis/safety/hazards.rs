@@ -1,0 +1,212 @@
+//! Declares the copies that each action can erase, directly or by enabling an election.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
+use crate::diagnosis::Diagnosis;
+use crate::diagnosis::safety::{NO_FAILOVER, SafetyReview};
+use crate::remedy::{Action, FailoverMode};
+use sim_scenario::listing::ListedNode;
+use sim_store::id::NodeId;
+use sim_store::slot::SlotSet;
+
+/// A way to erase keys, or to put them out of the clients' reach.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Hazard {
+    /// One copy of the broken shard with this index goes into service, and replaces all others.
+    ChoiceOfCopy(usize),
+    /// A quorum forms. Any replica of a failing master may then be elected, however stale it is.
+    Elections,
+    /// This replica's data replaces its running master's. If both offsets are 0, a replica that has
+    /// never synced counts as up to date.
+    Handover(NodeId),
+    /// The data of these running replicas is replaced by a master's.
+    Resync(Vec<NodeId>),
+    /// The replicas at the ends of broken links resync.
+    ResyncOverRestoredLinks,
+    /// The files of these stopped nodes are replaced, and former masters claim their old slots.
+    Rejoin(Vec<NodeId>),
+    /// The losers of a dispute delete their keys in its slots.
+    DisputedSlots,
+    /// This master takes every slot that it claims from any other owner.
+    Claims(NodeId),
+    /// These slots get an owner, so their keys on any other master are stranded.
+    Assignment { slots: Box<SlotSet>, to: Option<SocketAddr> },
+    /// The masters without slots receive keys, which mix with or replace any that they have.
+    SlotlessMasters,
+    /// redis-cli closes every open slot, and may reassign one before its keys have moved.
+    OpenSlots,
+    /// The marks of a migration from or to this node are cleared, which strands the moved keys.
+    MigrationMarks(NodeId),
+    /// The input does not show what the action would erase.
+    Unknown,
+}
+
+impl Hazard {
+    pub(super) fn of_reconnection() -> Vec<Hazard> {
+        vec![Hazard::ResyncOverRestoredLinks, Hazard::DisputedSlots, Hazard::Elections]
+    }
+
+    /// A shard that gets a master gains a vote.
+    fn of_shard_repair(shard: usize) -> Vec<Hazard> {
+        vec![Hazard::ChoiceOfCopy(shard), Hazard::Elections]
+    }
+}
+
+impl SafetyReview<'_> {
+    #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+    pub(super) fn hazards(&self, action: &Action) -> Vec<Hazard> {
+        match action {
+            Action::Failover(replica, FailoverMode::Planned) => self.of_planned_failover(*replica),
+            Action::Failover(replica, FailoverMode::Force | FailoverMode::Takeover) => {
+                match self.broken_shard_at(*replica) {
+                    Some(shard) => Hazard::of_shard_repair(shard),
+                    None => vec![Hazard::Unknown],
+                }
+            }
+            Action::Start(nodes) => nodes.iter().flat_map(|node| self.of_start(*node)).collect(),
+            Action::Meet { from, .. } => self.of_meet(*from),
+            Action::Replicate { node, .. } => match self.broken_shard_at(*node) {
+                Some(shard) => vec![Hazard::ChoiceOfCopy(shard)],
+                None => vec![Hazard::Resync(self.layout.with_replicas(&self.ids_at(*node)))],
+            },
+            Action::Forget { id, .. } | Action::ForgetEverywhere { id, .. } => {
+                match self.broken.iter().position(|shard| shard.master.id == *id) {
+                    // This lowers the quorum. The hazards of its slots come with their assignment.
+                    Some(shard) => Hazard::of_shard_repair(shard),
+                    None => vec![Hazard::MigrationMarks(*id)],
+                }
+            }
+            Action::AddSlots(master, slots) => self.of_assignment(slots, Some(*master)),
+            Action::Cover { .. } => self.of_cover(),
+            // redis-cli would also offer to assign the slots that have no working owner.
+            Action::Fix { .. } if self.has_uncovered_slots() => vec![Hazard::Unknown],
+            Action::Fix { .. } => vec![Hazard::OpenSlots],
+            Action::BumpEpoch(master) => {
+                let claims = self.ids_at(*master).into_iter().map(Hazard::Claims);
+                claims.chain([Hazard::DisputedSlots]).collect()
+            }
+            Action::Rebalance(_) => vec![Hazard::SlotlessMasters],
+            Action::ConfigSet { on, name, .. } => self.of_setting(on, name),
+
+            // redis-cli only adds a node that is empty.
+            Action::AddNode { .. }
+            | Action::Import { .. }
+            | Action::Migrate { .. }
+            | Action::AwaitPromotion(_)
+            | Action::Sleep(_) => Vec::new(),
+        }
+    }
+
+    fn of_planned_failover(&self, address: SocketAddr) -> Vec<Hazard> {
+        let mut nodes = self.layout.cluster().nodes.iter();
+        let Some(replica) = nodes.find(|node| node.address == address) else {
+            return vec![Hazard::Unknown];
+        };
+        let Some(master) = replica.master() else { return vec![Hazard::Unknown] };
+
+        let siblings =
+            self.layout.ids(|node| node.master() == Some(master) && node.id != replica.id);
+        vec![Hazard::MigrationMarks(master), Hazard::Resync(siblings), Hazard::Handover(replica.id)]
+    }
+
+    fn of_start(&self, address: SocketAddr) -> Vec<Hazard> {
+        if let Some(shard) = self.broken_shard_at(address) {
+            return Hazard::of_shard_repair(shard);
+        }
+        let started = self.ids_at(address);
+        vec![Hazard::Resync(self.layout.with_replicas(&started)), Hazard::Rejoin(started)]
+    }
+
+    fn of_meet(&self, from: SocketAddr) -> Vec<Hazard> {
+        if self.input.empty_outsiders().any(|(address, _)| address == from) {
+            return Vec::new();
+        }
+        let Some(index) = self.broken_shard_at(from) else { return Hazard::of_reconnection() };
+
+        // A claimant deletes its keys in the slots that another shard turns out to own.
+        let shard = &self.broken[index];
+        if shard.claim.as_ref().is_some_and(|claim| !claim.slots.without(&shard.slots).is_empty()) {
+            return vec![Hazard::Unknown];
+        }
+        Hazard::of_shard_repair(index)
+    }
+
+    fn of_assignment(&self, slots: &SlotSet, to: Option<SocketAddr>) -> Vec<Hazard> {
+        let mut hazards = Vec::new();
+        for (index, shard) in self.broken.iter().enumerate() {
+            if !shard.slots.intersection(slots).is_empty() {
+                hazards.extend(Hazard::of_shard_repair(index));
+            }
+        }
+        hazards.push(Hazard::Assignment { slots: Box::new(slots.clone()), to });
+        hazards
+    }
+
+    /// `--cluster fix` also gives away the slots of every other master that is down, and closes
+    /// open slots without restoring their marks.
+    fn of_cover(&self) -> Vec<Hazard> {
+        if self.broken.len() > 1 || !self.input.open_slots_of_masters().is_empty() {
+            return vec![Hazard::Unknown];
+        }
+
+        let mut slots = self.input.survey.unowned.clone();
+        for shard in self.broken {
+            slots.union_with(&shard.slots);
+        }
+        let mut hazards = self.of_assignment(&slots, None);
+        hazards.push(Hazard::OpenSlots);
+        hazards
+    }
+
+    /// Enabling failover has no immediate effect, unless the replica's master is failing.
+    fn of_setting(&self, on: &[SocketAddr], name: &str) -> Vec<Hazard> {
+        let exposed = self.input.replicas_of_failing_masters();
+        if name != NO_FAILOVER || exposed.iter().any(|replica| on.contains(&replica.address)) {
+            return vec![Hazard::Unknown];
+        }
+        Vec::new()
+    }
+
+    fn has_uncovered_slots(&self) -> bool {
+        let assigns = |action| matches!(action, &Action::AddSlots(..) | &Action::Cover { .. });
+        let are_assigned = self.input.survey.unowned.is_empty() || self.earlier.iter().any(assigns);
+        !are_assigned || !self.broken.is_empty()
+    }
+
+    fn broken_shard_at(&self, address: SocketAddr) -> Option<usize> {
+        self.broken.iter().position(|shard| {
+            shard.claimant == Some(address) || shard.copies().any(|node| node.address == address)
+        })
+    }
+
+    fn ids_at(&self, address: SocketAddr) -> Vec<NodeId> {
+        self.layout.ids(|node| node.address == address)
+    }
+}
+
+impl Diagnosis {
+    pub(super) fn election_candidates(&self) -> Vec<&ListedNode> {
+        let mut replicas = self.replicas_of_failing_masters();
+        replicas.retain(|replica| !replica.never_takes_over);
+        replicas
+    }
+
+    /// Returns the running replicas whose master is forgotten, down, or flagged in any listing.
+    fn replicas_of_failing_masters(&self) -> Vec<&ListedNode> {
+        let flagged = self.entries().filter(|entry| entry.flags.failing() || entry.flags.noaddr);
+        let mut failing: BTreeSet<NodeId> = flagged.map(|entry| entry.id).collect();
+        failing.extend(self.ids(|node| !node.is_up));
+
+        let running = self.cluster().nodes.iter().filter(|node| node.is_up);
+        running
+            .filter(|node| {
+                node.facts.is_orphan || node.master().is_some_and(|id| failing.contains(&id))
+            })
+            .collect()
+    }
+
+    pub(super) fn with_replicas(&self, ids: &[NodeId]) -> Vec<NodeId> {
+        self.ids(|node| ids.contains(&node.id) || node.master().is_some_and(|id| ids.contains(&id)))
+    }
+}

@@ -1,0 +1,222 @@
+//! The instructions that give every shard a master. Each phase covers all shards.
+
+use crate::diagnosis::{
+    AdviceBranch, BranchCase, KeyLoss, Phase, RemedyKind, Safeguard, SafetyTest, Staleness,
+    link_down_seconds,
+};
+use crate::report::diagnosis::advice::{AdviceParagraph, IDENTIFY, paragraph};
+use crate::report::diagnosis::safeguards::{backup_method, release};
+use crate::report::diagnosis::{DiagnosisReport, words};
+use sim_runner::story::narration::capitalize;
+use sim_scenario::units::plural;
+use sim_store::id::NodeId;
+use sim_store::shared_sort::SharedSort;
+use sim_store::slot::SlotSet;
+
+pub(super) const WAIT: &str =
+    "Wait a minute: a replica that was in sync is normally elected without help";
+
+const INSPECT: &str = "Choose each shard's best copy, by key counts and recent values. To read a down \
+    node's files, load a copy into a standalone server with the same `appendonly`. Keys of other slots \
+    (see RANDOMKEY) do not count. Stop if a down node is only partitioned, a replica has become \
+    master, or no single copy has all needed keys";
+
+/// Returns true for the safeguards that precede the first repair, instead of their own phase.
+fn is_preparation(guard: &Safeguard) -> bool {
+    matches!(
+        guard.test,
+        SafetyTest::NewestCopy(_) | SafetyTest::OtherHolders | SafetyTest::Election
+    )
+}
+
+fn chosen_node(branch: &AdviceBranch) -> Option<NodeId> {
+    let Some(BranchCase::HasNewestCopy(id)) = branch.case else { return None };
+    Some(id)
+}
+
+fn heading(phase: Phase, branches: &[&AdviceBranch]) -> String {
+    let mut text = match phase {
+        Phase::BringBack => "Reconnect the masters that you started, using their current addresses",
+        Phase::Promote => "Promote only the chosen replicas",
+        Phase::Readmit => "Readmit a chosen lone node under its new ID, and answer `yes` to any question",
+        Phase::GiveUp => {
+            "As a last resort, give the slots to another master. Stop if a node that the input lacks \
+             may have the keys: start a new node with only its AOF or RDB file, and add that node's \
+             listing"
+        }
+    }
+    .to_owned();
+    if branches.iter().any(|branch| branch.case == Some(BranchCase::NoCopy)) {
+        text += ". All keys of a shard without a copy are LOST";
+    }
+    text
+}
+
+impl DiagnosisReport<'_> {
+    /// Returns the branches of all findings that repair a shard, in the order of the slots.
+    pub(super) fn shard_branches(&self) -> Vec<&AdviceBranch> {
+        let remedies = self.findings.iter().filter_map(|finding| finding.remedy.as_ref());
+        let branches = remedies.flat_map(|remedy| remedy.steps.iter().flatten());
+        let mut branches = Vec::from_iter(branches.filter(|branch| branch.master.is_some()));
+        branches.shared_sort_by_key(|branch| branch.safeguards.first()?.slots.iter().next());
+        branches
+    }
+
+    pub(super) fn recovery(&self) -> Vec<AdviceParagraph> {
+        let branches = self.shard_branches();
+        let guards = branches.iter().flat_map(|branch| &branch.safeguards);
+        let guards = Safeguard::merge(guards.filter(|guard| is_preparation(guard)));
+        let (holds, mut inspections): (Vec<_>, Vec<_>) =
+            guards.iter().partition(|guard| guard.test == SafetyTest::Election);
+        inspections.shared_sort_by_key(|guard| guard.test == SafetyTest::OtherHolders);
+
+        let mut paragraphs = Vec::new();
+        if branches.iter().any(|branch| branch.way == RemedyKind::Wait) {
+            paragraphs.push(paragraph(WAIT, &[]));
+        }
+        paragraphs.extend(self.inspect_and_back_up(&inspections));
+        paragraphs.extend(holds.iter().flat_map(|guard| self.safeguard(guard)));
+        paragraphs.extend(self.starts(&branches));
+        for phase in [Phase::BringBack, Phase::Promote, Phase::Readmit, Phase::GiveUp] {
+            paragraphs.extend(self.phase(phase, &branches));
+        }
+        paragraphs.extend(self.unrepaired(&branches));
+        paragraphs.extend(holds.into_iter().filter_map(release));
+        paragraphs
+    }
+
+    fn inspect_and_back_up(&self, guards: &[&Safeguard]) -> Vec<AdviceParagraph> {
+        if guards.is_empty() {
+            return Vec::new();
+        }
+        let mut paragraphs = vec![paragraph(INSPECT, &[])];
+        paragraphs.extend(guards.iter().flat_map(|guard| self.safeguard(guard)));
+
+        let backups: Vec<String> = guards.iter().flat_map(|guard| guard.backups.clone()).collect();
+        let text = format!(
+            "Writes that the chosen copy lacks will be LOST. Back up these nodes: {}",
+            backup_method(&backups)
+        );
+        paragraphs.push(paragraph(&text, &backups));
+        paragraphs
+    }
+
+    /// Lists the nodes of a shard, with what the input shows about their data.
+    pub(super) fn copies(&self, guard: &Safeguard, staleness: Option<Staleness>) -> String {
+        let copies: Vec<String> = guard.nodes.iter().map(|id| self.copy(*id)).collect();
+        let mut text =
+            format!("{}: {}", capitalize(&words::shard(&guard.slots)), copies.join(", "));
+        match staleness {
+            Some(Staleness::LinkLostEarlier(id)) => {
+                text +=
+                    &format!(". {} lost its link long before the master failed", self.holder(id));
+            }
+            Some(Staleness::DataTooOld) => {
+                text += ". The logs show that a replica's data is too old"
+            }
+            Some(Staleness::Wiped) => {
+                text += ". The logs show that a replica copied an empty master"
+            }
+            None => {}
+        }
+        text
+    }
+
+    fn copy(&self, id: NodeId) -> String {
+        let name = self.holder(id);
+        let Some(node) = self.diagnosis.node(id) else { return name };
+        if !node.is_up {
+            return format!("{name} (down)");
+        }
+
+        let mut facts = Vec::new();
+        if let Some(keys) = node.facts.info.as_ref().and_then(|info| info.keys) {
+            facts.push(plural(keys as usize, "key"));
+        }
+        if let Some(seconds) = link_down_seconds(node) {
+            facts.push(format!("link down for {seconds} s"));
+        }
+        if facts.is_empty() { name } else { format!("{name} ({})", facts.join("; ")) }
+    }
+
+    fn starts(&self, branches: &[&AdviceBranch]) -> Option<AdviceParagraph> {
+        let stopped: Vec<NodeId> = branches
+            .iter()
+            .filter(|branch| matches!(branch.way, RemedyKind::Start | RemedyKind::StartReplica))
+            .filter_map(|branch| chosen_node(branch))
+            .collect();
+        if stopped.is_empty() {
+            return None;
+        }
+
+        let mut text = String::new();
+        if branches.iter().any(|branch| branch.way == RemedyKind::StartReplica) {
+            text += "Before you start a replica, stop any server at its master's address. ";
+        }
+        text += &format!(
+            "Start only the chosen nodes among {}. If one lacks its nodes.conf, start it at a new \
+             address, stop here and add its listing to the input",
+            self.holders(&stopped)
+        );
+        Some(paragraph(&text, &[]))
+    }
+
+    /// Returns the heading of a phase, and then each condition with its commands.
+    fn phase(&self, phase: Phase, branches: &[&AdviceBranch]) -> Vec<AdviceParagraph> {
+        let mut branches = branches.to_vec();
+        branches
+            .retain(|branch| Phase::of(branch.way) == Some(phase) && !branch.commands.is_empty());
+        if branches.is_empty() {
+            return Vec::new();
+        }
+
+        let guards = branches.iter().flat_map(|branch| &branch.safeguards);
+        let guards = Safeguard::merge(guards.filter(|guard| !is_preparation(guard)));
+        let mut paragraphs = vec![paragraph(&heading(phase, &branches), &[])];
+        paragraphs.extend(guards.iter().flat_map(|guard| self.safeguard(guard)));
+
+        while let Some(&first) = branches.first() {
+            let (same, others): (Vec<_>, Vec<_>) =
+                branches.into_iter().partition(|branch| branch.commands == first.commands);
+            paragraphs.push(paragraph(&self.condition(&same), &first.commands));
+            branches = others;
+        }
+        paragraphs
+    }
+
+    /// Returns the instructions for the choices that have no repair.
+    fn unrepaired(&self, branches: &[&AdviceBranch]) -> Vec<AdviceParagraph> {
+        let untested = "leave that shard as it is: no safe repair was found for this case";
+        let mut paragraphs = Vec::new();
+        for (kind, instruction) in
+            [(RemedyKind::Untested, untested), (RemedyKind::Identify, IDENTIFY)]
+        {
+            let same = Vec::from_iter(branches.iter().copied().filter(|branch| branch.way == kind));
+            if let Some(first) = same.first() {
+                let text = format!("{}, {instruction}", self.condition(&same));
+                paragraphs.push(paragraph(&text, &first.commands));
+            }
+        }
+        paragraphs
+    }
+
+    /// Returns a clause such as `If you chose A, or there is no copy of slots 0-5460`.
+    fn condition(&self, branches: &[&AdviceBranch]) -> String {
+        let mut cases = Vec::new();
+        for branch in branches {
+            cases.push(match (chosen_node(branch), self.slots_of_shard(branch)) {
+                (Some(id), _) => format!("you chose {}", self.holder(id)),
+                (None, Some(slots)) => format!("there is no copy of {}", words::shard(slots)),
+                (None, None) => "there is no copy of the unowned slots".to_owned(),
+            });
+        }
+        format!("If {}", cases.join(", or "))
+    }
+
+    fn slots_of_shard<'a>(&'a self, branch: &'a AdviceBranch) -> Option<&'a SlotSet> {
+        if let Some(KeyLoss::Slots(slots)) = &branch.loss {
+            return Some(slots);
+        }
+        self.diagnosis.node(branch.master?)?.slots()
+    }
+}
