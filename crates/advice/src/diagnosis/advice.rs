@@ -217,15 +217,15 @@ pub enum SafetyTest {
     NewestCopy(Option<Staleness>),
     /// Each replica must be in sync or empty.
     InSync,
-    /// The masters of stopped replicas must not have restarted or lost slots since.
+    /// Not used: an uptime does not show that a master has kept its data. See [`SafetyTest::Files`].
     MasterUptime,
-    /// The files of stopped nodes must not have writes that a failover left behind.
+    /// The files of stopped nodes must not have writes that the cluster lacks.
     Files,
     /// The masters that do not get some slots must not have keys in them.
     KeysInSlots,
     /// The replicas of failing masters must have automatic failover disabled.
     Election,
-    /// The owner of an open slot must have none of its keys, or more than any other node.
+    /// All keys of an open slot must be on the node that receives its new keys.
     OpenSlotCounts,
     /// Each replica must have a link to its master before it is promoted.
     LinkUp,
@@ -233,12 +233,16 @@ pub enum SafetyTest {
     NoOtherOpenSlots,
     /// A master must claim no more slots than the input shows.
     Claims,
-    /// The nodes.conf of a stopped master must not outrank the owners of its former slots.
+    /// The nodes.conf of a stopped node must not outrank the owners of its former slots.
     SavedClaims,
     /// The nodes must be empty.
     NoKeys,
     /// The nodes outside a shard must not have its most recent copy.
     OtherHolders,
+    /// The nodes that count as down must not be running.
+    Stopped,
+    /// All keys must be in database 0.
+    OneDatabase,
 }
 
 /// Evidence that a replica lacks recent writes of its failed master.

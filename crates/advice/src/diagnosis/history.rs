@@ -18,7 +18,7 @@ use sim_store::id::NodeId;
 /// With more copies than this, all but one are in the same state.
 const INDEPENDENT_COPIES: usize = 3;
 /// Allows for INFO being taken some time after the listing.
-pub(super) const COLLECTION_SECS: u64 = 600;
+const COLLECTION_SECS: u64 = 600;
 /// A smaller pong time is a placeholder rather than a Unix time in milliseconds.
 const EARLIEST_PONG: u64 = 1_000_000_000_000;
 
@@ -118,7 +118,7 @@ impl Diagnosis {
     }
 
     /// Returns the longest time since a node's last pong in any listing.
-    pub(super) fn silent_seconds(&self, id: NodeId) -> Option<u64> {
+    fn silent_seconds(&self, id: NodeId) -> Option<u64> {
         let silences = self.views.iter().filter_map(|view| {
             // The most recent pong from any node approximates the time of the listing.
             let now = view.entries.iter().map(|entry| entry.details.pong_received).max()?;

@@ -28,8 +28,16 @@ impl Diagnosis {
         let layout = self.cluster().clone();
         let mut plan = MaintenancePlan { problems: Vec::new(), actions: Vec::new(), layout };
         let risks = self.risks();
+        let open_slots = self.open_slots_of_masters().iter().map(|open| open.slot).collect();
 
         for finding in findings.iter_mut().filter(|finding| finding.is_deferred()) {
+            // A node ignores claims on a slot that it is importing, until the slot is closed.
+            if let Problem::TwoOwners { slots, .. } = &finding.trouble
+                && slots.without(&open_slots).is_empty()
+            {
+                continue;
+            }
+
             let mut predicted = Diagnosis::of(&plan.layout);
             predicted.survey.leftovers.clone_from(&self.survey.leftovers);
 

@@ -13,8 +13,8 @@ use sim_scenario::listing::ListedNode;
 
 /// The suffixes of the keys in an open slot.
 pub(super) const OPEN_SLOT_KEYS: [&str; 3] = ["", "b", "c"];
-/// The numbers of moved keys that pass the check before `--cluster fix`. With two, redis-cli gives
-/// the slot to the target, and the owner may delete its last key before that key is moved.
+/// The numbers of moved keys that `--cluster fix` handles. With two, redis-cli gives the slot to the
+/// target, and the owner may delete its last key before that key is moved. A check rules that out.
 pub(super) const MOVED_KEYS: [usize; 3] = [0, 1, 3];
 
 impl Diagnosis {

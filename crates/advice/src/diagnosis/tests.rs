@@ -1,3 +1,4 @@
+use super::safety::{NO_FAILOVER, SafetyReview};
 use super::shards::ShardRepair;
 use super::*;
 use crate::remedy::{Action, FailoverMode};
@@ -96,4 +97,24 @@ fn one_swap_separates_two_masters_from_their_replicas() {
     assert_eq!(findings[0].trouble, Problem::ReplicasOnItsHost(id(0)));
     assert_eq!(findings[0].remedy.as_ref().unwrap().commands.len(), 2);
     assert_eq!(findings[1].deferral, Some(Deferral::Covered));
+}
+
+#[test]
+fn a_step_whose_hazards_no_check_covers_is_refused() {
+    let marked = format!("0-5460 [7->-{}]", id(1));
+    let diagnosis = read(&listing(SEPARATE_HOSTS, &[(2, "fail?")]).replace("0-5460", &marked));
+    let address = |node| diagnosis.node(id(node)).unwrap().address;
+    let review = SafetyReview::new(&diagnosis);
+
+    for action in [
+        Action::Failover(address(3), FailoverMode::Takeover),
+        Action::Failover(address(4), FailoverMode::Planned),
+        Action::ForgetEverywhere { via: address(0), id: id(1) },
+        Action::Cover { via: address(0), skips_failed_masters: false },
+        Action::ConfigSet { on: vec![address(5)], name: NO_FAILOVER, value: "no".to_owned() },
+    ] {
+        assert!(review.approve(RemedyKind::Fix, vec![action.clone()]).is_err(), "{action:?}");
+    }
+    let unrelated = Action::Failover(address(5), FailoverMode::Planned);
+    assert!(review.approve(RemedyKind::FailOver, vec![unrelated]).is_ok());
 }

@@ -115,13 +115,8 @@ impl Shell {
         self.line(pod.as_deref(), false, [&target, words].concat())
     }
 
-    /// Returns the command line that reports the open slots of all masters.
-    pub(crate) fn cluster_check(&self, via: SocketAddr) -> String {
-        self.manager("check", &[via], &[], false)
-    }
-
     /// Returns the command line for `redis-cli --cluster NAME`.
-    pub(super) fn manager(
+    pub(crate) fn manager(
         &self,
         name: &str,
         nodes: &[SocketAddr],

@@ -80,7 +80,7 @@ fn a_dead_master_without_replicas_has_to_start_again() {
     assert!(
         in_one_line(&report).starts_with(
             "1. Slots 5461-10922 are unavailable: 10.0.0.2:6379 and 10.0.0.3:6380 are down (a master and its \
-             replica). -> Fix for 1: Find the most recent copy"
+             replica). -> Fix for 1: Choose each shard's best copy"
         ),
         "{report}"
     );
@@ -273,7 +273,7 @@ fn a_shard_whose_nodes_have_all_failed_has_to_start_again() {
     assert!(
         in_one_line(&report).starts_with(
             "1. Slots 10923-16383 are unavailable: 10.0.0.3:6379 and 10.0.0.1:6380 are down (a master and its \
-             replica). -> Fix for 1: Find the most recent copy"
+             replica). -> Fix for 1: Choose each shard's best copy"
         ),
         "{report}"
     );

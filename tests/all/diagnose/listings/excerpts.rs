@@ -191,9 +191,10 @@ fn a_master_without_slots_is_checked_before_a_shard_is_given_up() {
         .replace("master - 0 1 2 connected", "master,fail - 1 1 2 disconnected")
         .replace(&format!("slave {} 0 1 2", "2".repeat(40)), "master - 0 1 4");
     let json: Value = serde_json::from_str(&diagnose(&listing).stdout).unwrap();
-    let first = &json["findings"][0]["instructions"][0];
-    assert!(first["text"].as_str().unwrap().starts_with("First check 10.0.0.5:6379."), "{first}");
-    assert_eq!(first["commands"][1], "redis-cli -h 10.0.0.5 -p 6379 cluster nodes");
+    let check = &json["findings"][0]["instructions"][2];
+    let text = check["text"].as_str().unwrap();
+    assert!(text.starts_with("A copy may also be on 10.0.0.5:6379."), "{check}");
+    assert_eq!(check["commands"][0], "redis-cli -h 10.0.0.5 -p 6379 info keyspace");
 }
 
 #[test]

@@ -55,7 +55,7 @@ fn the_most_recent_copy_decides_between_promoting_and_starting() {
     let [promote, start, give_up] = &remedy.steps[0][..] else { panic!("{remedy:?}") };
     assert!(matches!(promote.condition, Some(Precondition::HasKeys(..))));
     assert!(matches!(promote.case, Some(BranchCase::HasNewestCopy(_))));
-    assert_eq!(promote.safeguards[0].checks[0], "redis-cli -h 10.1.0.14 -p 6379 dbsize");
+    assert_eq!(promote.safeguards[0].checks[0], "redis-cli -h 10.1.0.14 -p 6379 cluster nodes");
     assert_eq!(promote.commands, ["redis-cli -h 10.1.0.14 -p 6379 cluster failover force"]);
     assert_eq!(promote.loss, Some(KeyLoss::Unreplicated));
     assert_eq!((start.way, &start.loss), (RemedyKind::Start, &Some(KeyLoss::SinceLastSave)));
@@ -96,7 +96,7 @@ fn a_master_without_its_identity_is_readmitted_after_the_other_repairs() {
 fn moved_pods_meet_at_their_new_addresses() {
     let findings = diagnosis(MOVED).findings();
     assert_eq!((findings.len(), commands(&findings[0]).len()), (1, 5));
-    let meet = "kubectl exec cache-0 -- redis-cli cluster meet 10.1.1.112 6379";
+    let meet = "kubectl exec cache-0 -- redis-cli cluster meet 10.1.0.114 6379";
     assert_eq!(commands(&findings[0])[0], meet);
 }
 

@@ -8,6 +8,7 @@ mod excerpts;
 mod forms;
 mod histories;
 mod kubernetes;
+mod plans;
 mod safeguards;
 mod settings;
 

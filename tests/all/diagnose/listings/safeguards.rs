@@ -12,18 +12,26 @@ const CHECK: &str = include_str!("../../../data/diagnose/invented-id.txt");
 const BUS_PORT: &str = include_str!("../../../data/diagnose/bus-port.txt");
 const SECOND_MASTER: &str = "f7efe0b21244a0c92f644b52d3f3fca69caa2c58";
 
-fn diagnosis(text: &str) -> Diagnosis {
+pub(super) fn diagnosis(text: &str) -> Diagnosis {
     let mut diagnosis = Diagnosis::read(&[(0, text)]).unwrap();
     // A short timeout makes the trials cheaper.
     diagnosis.set_directives(Directives(vec![Directive::new("cluster-node-timeout", "2000")]));
     diagnosis
 }
 
-/// Asserts that the report has the `expected` phrases in order, and none of the `absent` ones.
-fn assert_report(diagnosis: &Diagnosis, expected: &[&str], absent: &[&str]) {
+pub(super) fn report(diagnosis: &Diagnosis) -> String {
     let mut out = Vec::new();
     DiagnosisReport { diagnosis, findings: &diagnosis.findings() }.text(&mut out).unwrap();
-    let text = String::from_utf8(out).unwrap() + &diagnosis.cluster().notes.join("\n");
+    String::from_utf8(out).unwrap()
+}
+
+fn histories(diagnosis: &Diagnosis) -> Vec<&'static str> {
+    diagnosis.findings().remove(0).remedy.unwrap().histories
+}
+
+/// Asserts that the report has the `expected` phrases in order, and none of the `absent` ones.
+pub(super) fn assert_report(diagnosis: &Diagnosis, expected: &[&str], absent: &[&str]) {
+    let text = report(diagnosis) + &diagnosis.cluster().notes.join("\n");
     let line = text.replace('\\', "").split_whitespace().collect::<Vec<_>>().join(" ");
     let mut remaining = line.as_str();
     for phrase in expected {
@@ -39,26 +47,25 @@ fn without_info() -> &'static str {
 #[test]
 fn the_master_is_preferred_to_a_replica_that_lost_its_link_earlier() {
     let expected = [
-        "10.6.0.15:6379 is stale",
+        "10.6.0.15:6379 lost its link long before the master failed",
+        "Writes that the chosen copy lacks will be LOST",
         "bgsave",
-        "10.6.0.12:6379 has the most recent copy, start it",
-        "Writes since the replica lost its link are LOST",
+        "Start ",
         "failover force",
     ];
-    assert_report(
-        &diagnosis(STALE),
-        &expected,
-        &["Wait a minute", "a current replica", "an empty replica"],
-    );
+    assert_report(&diagnosis(STALE), &expected, &["Wait a minute"]);
+    let tested = histories(&diagnosis(STALE));
+    assert!(!tested.contains(&"a current replica") && !tested.contains(&"an empty replica"));
 }
 
 #[test]
 #[ignore = "slow"]
 fn a_history_that_fails_over_by_itself_only_justifies_waiting() {
     let mut stuck = diagnosis(without_info());
-    assert_report(&stuck, &["Wait a minute", "start it", "failover force"], &["a current replica"]);
+    assert_report(&stuck, &["Wait a minute", "Start ", "failover force"], &[]);
+    assert!(!histories(&stuck).contains(&"a current replica"));
     stuck.add_staleness(SECOND_MASTER.parse().unwrap(), Staleness::DataTooOld);
-    assert_report(&stuck, &["data is too old", "start it"], &["Wait a minute"]);
+    assert_report(&stuck, &["data is too old", "Start "], &["Wait a minute"]);
 
     // Without a limit on the age of its data, any replica is elected.
     let mut unlimited = diagnosis(without_info());
@@ -72,6 +79,8 @@ fn a_migration_is_reopened_towards_the_successor_of_its_target() {
     let expected = [
         "10.6.0.15 -p 6379 cluster setslot 3300 importing d17fab4a",
         "10.6.0.11 -p 6379 cluster setslot 3300 migrating f161dda0",
+        "outside db0",
+        "Stop unless all are on one node",
         "countkeysinslot 3300",
         "--cluster fix",
     ];
@@ -81,7 +90,7 @@ fn a_migration_is_reopened_towards_the_successor_of_its_target() {
 #[test]
 fn commands_contain_no_generated_id() {
     let request = ["full output of CLUSTER NODES", "-p 6379 cluster nodes"];
-    assert_report(&diagnosis(CHECK), &request, &["forget", "addslots", "tested in simulation"]);
+    assert_report(&diagnosis(CHECK), &request, &["forget", "addslots", "were simulated"]);
     assert_report(
         &diagnosis(&BUS_PORT.replace(SECOND_MASTER, "f7efe0b2...")),
         &request,
@@ -100,7 +109,7 @@ fn commands_come_with_the_bus_port_and_a_reminder_but_no_password() {
 }
 
 #[test]
-fn a_restart_has_no_warning_if_the_master_has_been_running_all_along() {
+fn no_uptime_of_the_master_vouches_for_the_files_of_a_stopped_replica() {
     let listing = without_info()
         .replace("master,fail", "master")
         .replace("disconnected", "connected")
@@ -108,21 +117,18 @@ fn a_restart_has_no_warning_if_the_master_has_been_running_all_along() {
             "slave f875c2f5bcdab77e160beb600f4dc9b1f0e7cee9 0 1790000000000",
             "slave,fail f875c2f5bcdab77e160beb600f4dc9b1f0e7cee9 0 1789999700000",
         );
-    let with_uptime = |listing: &str, seconds: u32| {
-        diagnosis(&format!(
-            "{listing}$ redis-cli -h 10.6.0.13 info\nrole:master\nuptime_in_seconds:{seconds}\n"
-        ))
-    };
-    assert_report(
-        &with_uptime(&listing, 86_400),
-        &["Restart 10.6.0.16:6379", "cluster forget 2ad54015"],
-        &["LOS"],
-    );
+    let info = "$ redis-cli -h 10.6.0.13 info\nrole:master\nuptime_in_seconds:86400\n";
 
-    let guarded = ["info server", "LOST", "data directory", "Restart 10.6.0.16:6379"];
-    assert_report(&with_uptime(&listing, 60), &guarded, &[]);
-    let resharded = listing.replace("0-5460", "0-5460 16383").replace("10922-16383", "10922-16382");
-    assert_report(&with_uptime(&resharded, 86_400), &guarded, &[]);
+    // The master may have been a replica in between, and the replica may have promoted itself.
+    let guarded = [
+        "Stop if they have writes",
+        "LOST",
+        "data directory",
+        "nodes.conf of 10.6.0.16:6379",
+        "Restart 10.6.0.16:6379",
+        "cluster forget 2ad54015",
+    ];
+    assert_report(&diagnosis(&(listing + info)), &guarded, &[]);
 }
 
 #[test]
@@ -158,6 +164,8 @@ fn reconnection_is_tested_with_stale_and_empty_copies() {
             input += "\n";
         }
     }
-    let expected = ["LOST", "cluster meet 10.7.0.12", "a stale replica", "an empty master"];
+    let expected = ["LOST", "no-failover yes", "cluster meet 10.7.0.12", "no-failover no"];
     assert_report(&diagnosis(&input), &expected, &[]);
+    let tested = histories(&diagnosis(&input));
+    assert!(tested.contains(&"a stale replica") && tested.contains(&"an empty master"));
 }

@@ -1,9 +1,12 @@
 //! Covers each hazard with evidence from the input, or else with a printed safeguard.
+//!
+//! Only a node's own listing or INFO counts as evidence, so there is none for a stopped node. A check
+//! must stay true while the operator pauses and clients write. Keys are counted with INFO, because
+//! DBSIZE omits other databases and, in newer versions, the slots of other shards.
 
 use std::net::SocketAddr;
 
-use crate::diagnosis::evidence::{author, entries_for};
-use crate::diagnosis::history::COLLECTION_SECS;
+use crate::diagnosis::evidence::author;
 use crate::diagnosis::safety::hazards::Hazard;
 use crate::diagnosis::safety::{NO_FAILOVER, SafetyReview, UnsafeStep};
 use crate::diagnosis::shards::BrokenShard;
@@ -12,6 +15,7 @@ use crate::remedy::Action;
 use sim_scenario::argv;
 use sim_scenario::listing::ListedNode;
 use sim_store::id::NodeId;
+use sim_store::rules::Version;
 use sim_store::slot::SlotSet;
 
 fn key_count(node: &ListedNode) -> Option<u64> {
@@ -20,6 +24,13 @@ fn key_count(node: &ListedNode) -> Option<u64> {
 
 fn is_link_up(node: &ListedNode) -> Option<bool> {
     node.facts.info.as_ref()?.is_link_up
+}
+
+/// Returns false if INFO shows a version that has only database 0 in cluster mode.
+fn may_have_databases(node: &ListedNode) -> bool {
+    let origin = node.facts.info.as_ref().and_then(|info| info.origin);
+    let version = origin.and_then(|origin| Version::named(origin.version()));
+    version.is_none_or(|version| version.is_valkey() && version.release().number() >= (9, 0, 0))
 }
 
 impl SafetyReview<'_> {
@@ -38,25 +49,18 @@ impl SafetyReview<'_> {
                         ids.contains(&node.id) && is_link_up(node) != Some(true)
                     })]
                 }
-                // A link that is cut silently stays `up` until `repl-timeout`.
-                Hazard::ResyncOverRestoredLinks => {
-                    let ids = self.layout.with_replicas(&self.input.ends_of_broken_links());
-                    vec![self.guard_resyncs(|node| ids.contains(&node.id))]
-                }
-                Hazard::Rejoin(ids) => ids.iter().flat_map(|id| self.guard_restart(*id)).collect(),
+                Hazard::RestoredLinks => self.guard_restored_links(),
+                Hazard::Rejoin(ids) => vec![
+                    Safeguard::new(SafetyTest::Files, ids.clone()),
+                    Safeguard::new(SafetyTest::SavedClaims, ids.clone()),
+                ],
                 Hazard::DisputedSlots => self.guard_disputes(),
-                Hazard::Claims(master) => {
-                    let unlisted =
-                        self.input.ids(|node| node.id == *master && !self.input.has_listing(node));
-                    vec![self.guard(SafetyTest::Claims, unlisted, &[argv!["cluster", "nodes"]])]
-                }
+                Hazard::Claims(master) => vec![self.guard_claims(&[*master])],
                 Hazard::Assignment { slots, to } => self.guard_assignment(slots, *to),
-                Hazard::SlotlessMasters => {
-                    let masters = self.layout.ids(|node| {
-                        node.is_up && is_slotless_master(node) && key_count(node) != Some(0)
-                    });
-                    vec![self.guard(SafetyTest::NoKeys, masters, &[argv!["info", "keyspace"]])]
+                Hazard::SlotlessMaster(address, id) => {
+                    Vec::from_iter(self.guard_emptiness(*address, *id))
                 }
+                Hazard::OtherDatabases => Vec::from_iter(self.guard_databases()),
                 Hazard::OpenSlots => {
                     vec![self.guard_unlisted_marks(self.open_slots()), self.guard_open_slots()]
                 }
@@ -71,6 +75,9 @@ impl SafetyReview<'_> {
         let test = SafetyTest::NewestCopy(self.input.staleness(shard));
         let mut guard = self.guard(test, shard.copies().map(|node| node.id).collect(), &[]);
         guard.slots = shard.slots.clone();
+
+        let live: Vec<NodeId> = shard.live.iter().map(|replica| replica.id).collect();
+        guard.checks = self.guard_claims(&live).checks;
 
         // A replica that was recently moved may still have the keys of another shard.
         for replica in shard.live.iter().filter(|replica| key_count(replica) != Some(0)) {
@@ -137,45 +144,59 @@ impl SafetyReview<'_> {
         Ok(self.guard(SafetyTest::LinkUp, unverified, &[argv!["info", "replication"]]))
     }
 
-    /// Masters need no safeguard, because one that has keys refuses CLUSTER REPLICATE.
     fn guard_resyncs(&self, may_differ: impl Fn(&ListedNode) -> bool) -> Safeguard {
         let at_risk = self.layout.ids(|node| {
             let is_replica = node.master().is_some() || node.facts.is_orphan;
             node.is_up && is_replica && key_count(node) != Some(0) && may_differ(node)
         });
-        self.guard(SafetyTest::InSync, at_risk, &[argv!["dbsize"], argv!["info", "replication"]])
+        self.guard(SafetyTest::InSync, at_risk, &[argv!["info"]])
     }
 
-    fn guard_restart(&self, id: NodeId) -> Vec<Safeguard> {
-        let Some(node) = self.input.node(id) else { return Vec::new() };
+    fn guard_restored_links(&self) -> Vec<Safeguard> {
+        let ends = self.layout.with_replicas(&self.input.ends_of_broken_links());
+        vec![
+            Safeguard::new(SafetyTest::Stopped, self.input.ids(|node| !node.is_up)),
+            self.guard_claims(&ends),
+            // A link that is cut silently stays `up` until `repl-timeout`.
+            self.guard_resyncs(|node| ends.contains(&node.id)),
+        ]
+    }
 
-        // After a failover or during a migration, the node may have keys that no master has.
-        let Some(master) = self.input.unchanged_master(node) else {
-            let mut guards = vec![Safeguard::new(SafetyTest::Files, vec![id])];
-            if node.master().is_none() {
-                guards.insert(0, Safeguard::new(SafetyTest::SavedClaims, vec![id]));
-            }
-            return guards;
-        };
-        if self.input.has_outlived(master, node) && self.input.has_initial_slots() {
-            return Vec::new();
+    fn guard_claims(&self, ids: &[NodeId]) -> Safeguard {
+        let unlisted = self
+            .input
+            .ids(|node| node.is_up && ids.contains(&node.id) && !self.input.has_listing(node));
+        self.guard(SafetyTest::Claims, unlisted, &[argv!["cluster", "nodes"]])
+    }
+
+    fn guard_emptiness(&self, address: SocketAddr, id: NodeId) -> Option<Safeguard> {
+        if self.layout.node(id).and_then(key_count) == Some(0) {
+            return None;
         }
-
-        let mut guard = Safeguard::new(SafetyTest::MasterUptime, vec![id]);
-        guard.checks.push(self.shell.command(master.address, &argv!["info", "server"]));
-        vec![guard]
+        let checks = vec![self.shell.command(address, &argv!["info", "keyspace"])];
+        Some(Safeguard { checks, ..Safeguard::new(SafetyTest::NoKeys, vec![id]) })
     }
 
-    /// Protects each claimant that can lose, either by its epoch or because the owner's is bumped.
+    fn guard_databases(&self) -> Option<Safeguard> {
+        let masters = self.input.running_masters().filter(|node| may_have_databases(node));
+        let mut guard =
+            Safeguard::new(SafetyTest::OneDatabase, masters.map(|node| node.id).collect());
+        let via = self.input.entry_point()?;
+        guard.checks.push(self.shell.manager("call", &[via], &argv!["info", "keyspace"], false));
+        Some(guard)
+    }
+
+    /// Protects each claimant that can lose, either by its epoch or because a rival's is bumped.
     fn guard_disputes(&self) -> Vec<Safeguard> {
         let mut guards = Vec::new();
         for problem in self.input.disagreements() {
             let Problem::TwoOwners { slots, claims } = problem else { continue };
             let rivals: Vec<_> = claims.iter().filter_map(|(id, _)| self.input.node(*id)).collect();
             let certain_winner = self.input.owner_of(&slots).filter(|owner| {
-                rivals
-                    .iter()
-                    .all(|rival| rival.id == owner.id || rival.config_epoch < owner.config_epoch)
+                self.broken.is_empty()
+                    && rivals.iter().all(|rival| {
+                        rival.id == owner.id || rival.config_epoch < owner.config_epoch
+                    })
             });
 
             let losers =
@@ -256,7 +277,9 @@ impl SafetyReview<'_> {
 
         let mut guard = Safeguard::new(SafetyTest::NoOtherOpenSlots, unlisted);
         guard.slots = listed;
-        guard.checks.extend(self.input.entry_point().map(|via| self.shell.cluster_check(via)));
+        guard.checks.extend(
+            self.input.entry_point().map(|via| self.shell.manager("check", &[via], &[], false)),
+        );
         guard
     }
 
@@ -300,39 +323,5 @@ impl Diagnosis {
             }
         }
         ends
-    }
-
-    /// Returns the master of a stopped replica, unless the shard has failed over since it stopped
-    /// or is migrating a slot.
-    fn unchanged_master(&self, replica: &ListedNode) -> Option<&ListedNode> {
-        let master = self.master_of(replica)?;
-        if !master.is_up || master.slots().is_none() {
-            return None;
-        }
-
-        let has_failed_over =
-            entries_for(&self.views, replica.id).any(|entry| entry.master != Some(master.id));
-        let is_migrating = entries_for(&self.views, master.id).any(|entry| !entry.open.is_empty());
-        if has_failed_over || is_migrating {
-            return None;
-        }
-        Some(master)
-    }
-
-    /// Returns true if INFO shows that `master` has been running since before `replica` stopped.
-    fn has_outlived(&self, master: &ListedNode, replica: &ListedNode) -> bool {
-        let uptime = master.facts.info.as_ref().and_then(|info| info.uptime_seconds);
-        match (uptime, self.silent_seconds(replica.id)) {
-            (Some(uptime), Some(silence)) => uptime > silence + COLLECTION_SECS,
-            _ => false,
-        }
-    }
-
-    /// Returns true if the slots are divided as in a new cluster, with one equal range per master.
-    /// Otherwise, a stopped replica may have keys of a slot that its master has since given up.
-    fn has_initial_slots(&self) -> bool {
-        let share = SlotSet::full().len() / self.shards().count().max(1) as u16;
-        let mut ranges = self.shards().filter_map(ListedNode::slots);
-        ranges.all(|slots| slots.runs().count() == 1 && (share..=share + 1).contains(&slots.len()))
     }
 }

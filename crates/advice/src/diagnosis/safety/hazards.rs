@@ -14,6 +14,7 @@ use sim_store::slot::SlotSet;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Hazard {
     /// One copy of the broken shard with this index goes into service, and replaces all others.
+    /// Its node claims the slots in its own table, which may not be the listed ones.
     ChoiceOfCopy(usize),
     /// A quorum forms. Any replica of a failing master may then be elected, however stale it is.
     Elections,
@@ -22,9 +23,10 @@ pub(super) enum Hazard {
     Handover(NodeId),
     /// The data of these running replicas is replaced by a master's.
     Resync(Vec<NodeId>),
-    /// The replicas at the ends of broken links resync.
-    ResyncOverRestoredLinks,
-    /// The files of these stopped nodes are replaced, and former masters claim their old slots.
+    /// The nodes at the ends of broken links resync or assert their claims. So do nodes that only
+    /// seem to be down.
+    RestoredLinks,
+    /// The files of these stopped nodes are replaced, or the nodes claim the slots in their nodes.conf.
     Rejoin(Vec<NodeId>),
     /// The losers of a dispute delete their keys in its slots.
     DisputedSlots,
@@ -32,8 +34,10 @@ pub(super) enum Hazard {
     Claims(NodeId),
     /// These slots get an owner, so their keys on any other master are stranded.
     Assignment { slots: Box<SlotSet>, to: Option<SocketAddr> },
-    /// The masters without slots receive keys, which mix with or replace any that they have.
-    SlotlessMasters,
+    /// A master without slots receives keys, which mix with or replace any that it has.
+    SlotlessMaster(SocketAddr, NodeId),
+    /// redis-cli and the checks only count and move the keys of database 0.
+    OtherDatabases,
     /// redis-cli closes every open slot, and may reassign one before its keys have moved.
     OpenSlots,
     /// The marks of a migration from or to this node are cleared, which strands the moved keys.
@@ -44,12 +48,12 @@ pub(super) enum Hazard {
 
 impl Hazard {
     pub(super) fn of_reconnection() -> Vec<Hazard> {
-        vec![Hazard::ResyncOverRestoredLinks, Hazard::DisputedSlots, Hazard::Elections]
+        vec![Hazard::RestoredLinks, Hazard::DisputedSlots, Hazard::Elections]
     }
 
     /// A shard that gets a master gains a vote.
     fn of_shard_repair(shard: usize) -> Vec<Hazard> {
-        vec![Hazard::ChoiceOfCopy(shard), Hazard::Elections]
+        vec![Hazard::ChoiceOfCopy(shard), Hazard::DisputedSlots, Hazard::Elections]
     }
 }
 
@@ -68,7 +72,7 @@ impl SafetyReview<'_> {
             Action::Meet { from, .. } => self.of_meet(*from),
             Action::Replicate { node, .. } => match self.broken_shard_at(*node) {
                 Some(shard) => vec![Hazard::ChoiceOfCopy(shard)],
-                None => vec![Hazard::Resync(self.layout.with_replicas(&self.ids_at(*node)))],
+                None => self.of_replicate(*node),
             },
             Action::Forget { id, .. } | Action::ForgetEverywhere { id, .. } => {
                 match self.broken.iter().position(|shard| shard.master.id == *id) {
@@ -81,12 +85,16 @@ impl SafetyReview<'_> {
             Action::Cover { .. } => self.of_cover(),
             // redis-cli would also offer to assign the slots that have no working owner.
             Action::Fix { .. } if self.has_uncovered_slots() => vec![Hazard::Unknown],
-            Action::Fix { .. } => vec![Hazard::OpenSlots],
+            Action::Fix { .. } => vec![Hazard::OtherDatabases, Hazard::OpenSlots],
             Action::BumpEpoch(master) => {
                 let claims = self.ids_at(*master).into_iter().map(Hazard::Claims);
-                claims.chain([Hazard::DisputedSlots]).collect()
+                claims.chain(Hazard::of_reconnection()).collect()
             }
-            Action::Rebalance(_) => vec![Hazard::SlotlessMasters],
+            Action::Rebalance(_) => {
+                let mut hazards = self.of_slotless_masters(|_| true);
+                hazards.push(Hazard::OtherDatabases);
+                hazards
+            }
             Action::ConfigSet { on, name, .. } => self.of_setting(on, name),
 
             // redis-cli only adds a node that is empty.
@@ -110,6 +118,21 @@ impl SafetyReview<'_> {
         vec![Hazard::MigrationMarks(master), Hazard::Resync(siblings), Hazard::Handover(replica.id)]
     }
 
+    fn of_replicate(&self, address: SocketAddr) -> Vec<Hazard> {
+        let mut hazards =
+            self.of_slotless_masters(|node| node.address == address && !node.facts.is_orphan);
+        hazards.push(Hazard::Resync(self.layout.with_replicas(&self.ids_at(address))));
+        hazards
+    }
+
+    fn of_slotless_masters(&self, is_affected: impl Fn(&ListedNode) -> bool) -> Vec<Hazard> {
+        let masters = self
+            .layout
+            .running_masters()
+            .filter(|node| node.slots().is_none() && is_affected(node));
+        masters.map(|node| Hazard::SlotlessMaster(node.address, node.id)).collect()
+    }
+
     fn of_start(&self, address: SocketAddr) -> Vec<Hazard> {
         if let Some(shard) = self.broken_shard_at(address) {
             return Hazard::of_shard_repair(shard);
@@ -119,8 +142,8 @@ impl SafetyReview<'_> {
     }
 
     fn of_meet(&self, from: SocketAddr) -> Vec<Hazard> {
-        if self.input.empty_outsiders().any(|(address, _)| address == from) {
-            return Vec::new();
+        if let Some((_, id)) = self.input.empty_outsiders().find(|(address, _)| *address == from) {
+            return vec![Hazard::SlotlessMaster(from, id)];
         }
         let Some(index) = self.broken_shard_at(from) else { return Hazard::of_reconnection() };
 
@@ -155,7 +178,7 @@ impl SafetyReview<'_> {
             slots.union_with(&shard.slots);
         }
         let mut hazards = self.of_assignment(&slots, None);
-        hazards.push(Hazard::OpenSlots);
+        hazards.extend([Hazard::OtherDatabases, Hazard::OpenSlots]);
         hazards
     }
 

@@ -17,16 +17,29 @@ pub(super) const WAIT: &str =
     "Wait a minute: a replica that was in sync is normally elected without help";
 
 const INSPECT: &str = "Choose each shard's best copy, by key counts and recent values. To read a down \
-    node's files, load a copy into a standalone server with the same `appendonly`. Keys of other slots \
-    (see RANDOMKEY) do not count. Stop if a down node is only partitioned, a replica has become \
-    master, or no single copy has all needed keys";
+    node's files, load a copy into a standalone server with the same `appendonly`. A replica may hold \
+    another shard's keys (see RANDOMKEY). Stop if a down node is only partitioned, a replica has \
+    become master, no single copy has all needed keys, or the chosen node's own listing or nodes.conf \
+    gives its shard another master or more slots";
 
-/// Returns true for the safeguards that precede the first repair, instead of their own phase.
-fn is_preparation(guard: &Safeguard) -> bool {
-    matches!(
-        guard.test,
-        SafetyTest::NewestCopy(_) | SafetyTest::OtherHolders | SafetyTest::Election
-    )
+/// Returns true for the safeguards that come before the backup.
+fn is_inspection(guard: &Safeguard) -> bool {
+    matches!(guard.test, SafetyTest::NewestCopy(_) | SafetyTest::OtherHolders)
+}
+
+fn starts_node(branch: &AdviceBranch) -> bool {
+    matches!(branch.way, RemedyKind::Start | RemedyKind::StartReplica)
+}
+
+/// Returns the safeguards that precede the first repair. The others are printed in their phase.
+fn early_guards<'a>(branches: &[&'a AdviceBranch]) -> Vec<&'a Safeguard> {
+    let mut early = Vec::new();
+    for branch in branches {
+        early.extend(branch.safeguards.iter().filter(|guard| {
+            starts_node(branch) || is_inspection(guard) || guard.test == SafetyTest::Election
+        }));
+    }
+    early
 }
 
 fn chosen_node(branch: &AdviceBranch) -> Option<NodeId> {
@@ -40,7 +53,7 @@ fn heading(phase: Phase, branches: &[&AdviceBranch]) -> String {
         Phase::Promote => "Promote only the chosen replicas",
         Phase::Readmit => "Readmit a chosen lone node under its new ID, and answer `yes` to any question",
         Phase::GiveUp => {
-            "As a last resort, give the slots to another master. Stop if a node that the input lacks \
+            "As a last resort, give the slots to another master if no copy exists. Stop if an unlisted node \
              may have the keys: start a new node with only its AOF or RDB file, and add that node's \
              listing"
         }
@@ -64,10 +77,9 @@ impl DiagnosisReport<'_> {
 
     pub(super) fn recovery(&self) -> Vec<AdviceParagraph> {
         let branches = self.shard_branches();
-        let guards = branches.iter().flat_map(|branch| &branch.safeguards);
-        let guards = Safeguard::merge(guards.filter(|guard| is_preparation(guard)));
-        let (holds, mut inspections): (Vec<_>, Vec<_>) =
-            guards.iter().partition(|guard| guard.test == SafetyTest::Election);
+        let guards = Safeguard::merge(early_guards(&branches));
+        let (mut inspections, precautions): (Vec<_>, Vec<_>) =
+            guards.iter().partition(|guard| is_inspection(guard));
         inspections.shared_sort_by_key(|guard| guard.test == SafetyTest::OtherHolders);
 
         let mut paragraphs = Vec::new();
@@ -75,13 +87,13 @@ impl DiagnosisReport<'_> {
             paragraphs.push(paragraph(WAIT, &[]));
         }
         paragraphs.extend(self.inspect_and_back_up(&inspections));
-        paragraphs.extend(holds.iter().flat_map(|guard| self.safeguard(guard)));
+        paragraphs.extend(precautions.iter().flat_map(|guard| self.safeguard(guard)));
         paragraphs.extend(self.starts(&branches));
         for phase in [Phase::BringBack, Phase::Promote, Phase::Readmit, Phase::GiveUp] {
             paragraphs.extend(self.phase(phase, &branches));
         }
         paragraphs.extend(self.unrepaired(&branches));
-        paragraphs.extend(holds.into_iter().filter_map(release));
+        paragraphs.extend(precautions.into_iter().filter_map(release));
         paragraphs
     }
 
@@ -142,7 +154,7 @@ impl DiagnosisReport<'_> {
     fn starts(&self, branches: &[&AdviceBranch]) -> Option<AdviceParagraph> {
         let stopped: Vec<NodeId> = branches
             .iter()
-            .filter(|branch| matches!(branch.way, RemedyKind::Start | RemedyKind::StartReplica))
+            .filter(|branch| starts_node(branch))
             .filter_map(|branch| chosen_node(branch))
             .collect();
         if stopped.is_empty() {
@@ -163,6 +175,7 @@ impl DiagnosisReport<'_> {
 
     /// Returns the heading of a phase, and then each condition with its commands.
     fn phase(&self, phase: Phase, branches: &[&AdviceBranch]) -> Vec<AdviceParagraph> {
+        let printed = early_guards(branches);
         let mut branches = branches.to_vec();
         branches
             .retain(|branch| Phase::of(branch.way) == Some(phase) && !branch.commands.is_empty());
@@ -171,7 +184,7 @@ impl DiagnosisReport<'_> {
         }
 
         let guards = branches.iter().flat_map(|branch| &branch.safeguards);
-        let guards = Safeguard::merge(guards.filter(|guard| !is_preparation(guard)));
+        let guards = Safeguard::merge(guards.filter(|guard| !printed.contains(guard)));
         let mut paragraphs = vec![paragraph(&heading(phase, &branches), &[])];
         paragraphs.extend(guards.iter().flat_map(|guard| self.safeguard(guard)));
 

@@ -25,21 +25,24 @@ pub(super) fn release(guard: &Safeguard) -> Option<AdviceParagraph> {
 /// Returns what an operator does about a failed check, unless there is no way to go on.
 fn way_past(test: SafetyTest) -> Option<&'static str> {
     match test {
-        SafetyTest::InSync => {
-            Some("If you go on regardless, writes that only a replica has are LOST")
-        }
+        SafetyTest::InSync => Some(
+            "Otherwise, compare its key count with its master's. If you go on regardless, writes that \
+             only a replica has are LOST",
+        ),
         SafetyTest::MasterUptime | SafetyTest::Files => {
-            Some("If you go on regardless, writes that only a stopped node has are LOST")
+            Some("Once it rejoins, writes that only a stopped node has are LOST")
         }
         SafetyTest::OpenSlotCounts => Some(
-            "Otherwise, the owner's keys can be LOST. To pass the check, MIGRATE the keys that \
-             CLUSTER GETKEYSINSLOT lists on the owner to the node with the most",
+            "To pass the check, MIGRATE the keys that CLUSTER GETKEYSINSLOT lists on the other nodes. \
+             If you leave that to redis-cli, the owner's keys can be LOST",
         ),
         SafetyTest::KeysInSlots => Some(
-            "Such keys are LOST. Since Redis 8.4, a node counts 0 in slots that it does not claim, \
-             so the check can miss them",
+            "Such keys are LOST. The count misses other databases and, since Redis 8.4, slots that \
+             the node does not claim",
         ),
-        SafetyTest::NewestCopy(_)
+        SafetyTest::Stopped
+        | SafetyTest::OneDatabase
+        | SafetyTest::NewestCopy(_)
         | SafetyTest::OtherHolders
         | SafetyTest::Election
         | SafetyTest::LinkUp
@@ -88,35 +91,30 @@ impl DiagnosisReport<'_> {
                                    promotion of an unsynced replica erases its master's keys"
                 .to_owned(),
             SafetyTest::InSync => "A resync may replace the data of these replicas. Stop unless each \
-                                   has a DBSIZE of 0, `master_last_io_seconds_ago` from 0 to 10, or \
-                                   no write that its master lacks"
+                 has an empty Keyspace section, or `master_last_io_seconds_ago` from 0 to 10"
                 .to_owned(),
-            SafetyTest::MasterUptime => format!(
-                "A resync may replace the files of {names}. Stop unless each master's \
-                 `uptime_in_seconds` is at least ten minutes more than its replica's downtime, and no \
-                 slot has been moved or reassigned in that time"
-            ),
-            SafetyTest::Files => format!(
+            SafetyTest::MasterUptime | SafetyTest::Files => format!(
                 "Load a copy of the files of {names} into a standalone server, and compare key counts \
                  and recent values. Stop if they have writes that the cluster lacks"
             ),
             SafetyTest::SavedClaims => format!(
                 "Read the `myself` line in the nodes.conf of {names}. Stop if it has an importing \
-                 mark, or a slot whose current owner has no greater config epoch: such a node can take \
-                 its slots back with old data, so replace it with an empty one"
+                 mark, or a slot whose current owner has no greater config epoch. Such a node can \
+                 take slots back with old data, so keep its files and add an empty node instead"
             ),
-            SafetyTest::Claims => "Stop if the `myself` line of a reply has a slot that the other \
-                                   nodes all assign to another master"
+            SafetyTest::Claims => "Stop if the `myself` line of a reply has another role or other slots \
+                 than in the input, and add that reply"
                 .to_owned(),
+            SafetyTest::Stopped => format!("Stop if a down node is running ({names}), and add its listing to the input"),
+            SafetyTest::OneDatabase => "Stop if a node has keys outside db0, which redis-cli does not move".to_owned(),
             SafetyTest::NoKeys => "Stop if a master without slots has keys".to_owned(),
             SafetyTest::NoOtherOpenSlots => {
                 let exception =
                     if guard.slots.is_empty() { String::new() } else { format!(" besides {slots}") };
                 format!("Stop if this reports an open slot{exception}, and add its output to the input")
             }
-            SafetyTest::OpenSlotCounts => "Count the keys of each open slot, first on its owner. Stop \
-                                           unless the owner has none, or more than any other node"
-                .to_owned(),
+            SafetyTest::OpenSlotCounts => "Count the keys of each open slot, first on its owner. Stop unless all are on \
+                 one node: the target if the owner marks the slot as migrating, and otherwise the owner".to_owned(),
             SafetyTest::KeysInSlots => format!(
                 "Count the keys of {slots} on these masters, one slot at a time. Stop if a master has \
                  keys in a slot that another one may get"
