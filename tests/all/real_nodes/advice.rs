@@ -1,4 +1,4 @@
-//! Follows the advice of `sim diagnose` on real servers that were broken at random.
+//! Follows the advice of `sim diagnose` on real servers in random and in enumerated states.
 
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Sink;
@@ -7,9 +7,7 @@ use sim_servers::virtual_time::{self, Servers};
 
 use crate::support::operator::{self, Backend};
 
-#[test]
-#[ignore = "real servers; set ADVICE_SEEDS=0..50 for more clusters"]
-fn advice_recovers_real_clusters_and_announces_every_loss() {
+fn with_backends(test: impl FnOnce(&[(&'static str, Backend<'_>)])) {
     let servers = super::servers().into_iter().map(|path| Servers::single(&path).unwrap());
     let backend = |servers: Servers| {
         let version = servers.version();
@@ -20,7 +18,19 @@ fn advice_recovers_real_clusters_and_announces_every_loss() {
     };
     let backends: Vec<_> = servers.map(backend).collect();
     let backends: Vec<_> = backends.iter().map(|(name, run)| (*name, run as Backend<'_>)).collect();
-    operator::check(0..1, &backends);
+    test(&backends);
+}
+
+#[test]
+#[ignore = "real servers; set ADVICE_SEEDS=0..50 for more clusters"]
+fn advice_recovers_real_clusters_and_announces_every_loss() {
+    with_backends(|backends| operator::check(0..1, backends));
+}
+
+#[test]
+#[ignore = "real servers; set ADVICE_STATES=30 for more states"]
+fn enumerated_states_lose_no_key_unannounced() {
+    with_backends(|backends| operator::enumeration::check_servers(2, backends));
 }
 
 #[test]

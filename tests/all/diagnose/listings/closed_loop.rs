@@ -1,10 +1,16 @@
-//! Follows the advice of `sim diagnose` on simulated clusters that were broken at random.
+//! Follows the advice of `sim diagnose` on simulated clusters in random and in enumerated states.
 
 use sim_runner::runner::record::Sink;
 use sim_runner::runner::{self, Options};
 use sim_scenario::plan::Plan;
 
-use crate::support::operator::{self, Backend};
+use crate::support::operator::states::Data::{Current, Empty, Stale};
+use crate::support::operator::states::Node::{Down, Up};
+use crate::support::operator::states::{Shard, State};
+use crate::support::operator::{self, Backend, Meaning, enumeration};
+use crate::support::size::scaled;
+
+const HEALTHY: Shard = Shard { master: Up(Current), replica: Up(Current) };
 
 fn model(plan: &Plan, sink: &mut dyn Sink) {
     runner::run(plan, &Options { without_logs: true, ..Options::default() }, sink);
@@ -41,4 +47,27 @@ fn restart_or_forget_after_a_migration_loses_nothing_silently() {
 #[ignore = "slow"]
 fn keys_on_the_disk_of_a_forgotten_node_are_recovered() {
     assert!(operator::run_seed(10_255, &versions()).has_recovered);
+}
+
+#[test]
+#[ignore = "slow; set ADVICE_STRIDE=1 for all states"]
+fn enumerated_states_lose_no_key_unannounced() {
+    enumeration::check_model(scaled(2_000, 100), model);
+}
+
+#[test]
+#[ignore = "slow"]
+fn skipping_the_prevention_of_elections_is_a_silent_loss() {
+    let in_sync = Shard { master: Down(Current), replica: Up(Current) };
+    let stale = Shard { master: Down(Current), replica: Up(Stale) };
+    let state = State { shards: [in_sync, stale, HEALTHY], has_aof: true, shares_host: false };
+    enumeration::assert_needed(Meaning::PreventElections, &state, &model);
+}
+
+#[test]
+#[ignore = "slow"]
+fn skipping_the_link_check_is_a_silent_loss() {
+    let unsynced = Shard { master: Up(Current), replica: Up(Empty) };
+    let state = State { shards: [unsynced, unsynced, HEALTHY], has_aof: false, shares_host: true };
+    enumeration::assert_needed(Meaning::CheckLink, &state, &model);
 }

@@ -3,7 +3,7 @@
 use sim_advice::trial::key_in;
 use sim_store::slot::Slot;
 
-use super::cluster::{Backend, TestCluster, cli};
+use super::cluster::{Backend, TestCluster};
 
 fn cluster<'b>(version: &'static str, backend: Backend<'b>) -> TestCluster<'b> {
     let text = format!(
@@ -30,8 +30,8 @@ fn assert_repaired(mut cluster: TestCluster<'_>, value: u8) {
 /// Replication breaks, writes continue, and the master dies with an intact AOF.
 pub fn stale_replica(version: &'static str, backend: Backend<'_>) {
     let mut cluster = cluster(version, backend);
-    cluster.steps.push(cli(7_004, "config set masterauth wrong"));
-    cluster.steps.push(cli(7_001, "client kill type replica"));
+    cluster.send(7_004, "config set masterauth wrong");
+    cluster.send(7_001, "client kill type replica");
     cluster.write(2, 7_000, "");
     cluster.steps.extend(["wait 30s".to_owned(), "kill 7001".to_owned()]);
     assert_repaired(cluster, 2);
@@ -40,11 +40,11 @@ pub fn stale_replica(version: &'static str, backend: Backend<'_>) {
 /// The target of a migration fails over when it has most of the slot's keys.
 pub fn failed_over_target(version: &'static str, backend: Backend<'_>, target_returns: bool) {
     let mut cluster = cluster(version, backend);
-    cluster.steps.push(cli(7_001, "cluster setslot 0 importing {7000.id}"));
-    cluster.steps.push(cli(7_000, "cluster setslot 0 migrating {7001.id}"));
+    cluster.send(7_001, "cluster setslot 0 importing {7000.id}");
+    cluster.send(7_000, "cluster setslot 0 migrating {7001.id}");
     let key = key_in(Slot::new(0).unwrap());
     for number in 0..7 {
-        cluster.steps.push(cli(7_000, &format!("migrate 127.0.0.1 7001 {key}{number} 0 5000")));
+        cluster.send(7_000, &format!("migrate 127.0.0.1 7001 {key}{number} 0 5000"));
     }
     let sequel = if target_returns { "start 7001" } else { "lose disk 7001" };
     cluster

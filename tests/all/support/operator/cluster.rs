@@ -1,18 +1,23 @@
 //! The cluster of a closed loop. A run is deterministic, so steps are appended to a scenario, which
-//! is then replayed from the start.
+//! is then replayed from the start, unless a [`LiveRun`] can continue it.
 //!
 //! The value of a key is the number of the generation that wrote it, and 0 stands for a missing key.
 
 use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
 use std::ops::ControlFlow;
 
 use sim_advice::diagnosis::Diagnosis;
 use sim_advice::trial::key_in;
 use sim_fuzz::trial::load;
 use sim_runner::runner::record::{Job, Record, RecordEvent, Sink};
+use sim_runner::runner::{self, Options};
 use sim_scenario::file::{ScenarioFile, ScriptTable};
 use sim_scenario::plan::Plan;
 use sim_store::slot::Slot;
+
+use super::live::LiveRun;
+use super::snapshot::{Server, Snapshot, StoppedNode, Values, own_entry};
 
 pub const GENERATIONS: u8 = 5;
 /// A reshard starts with a master's first slot, and moves ten keys at a time.
@@ -20,10 +25,15 @@ const KEYS_IN_FIRST_SLOT: usize = 11;
 
 /// Runs a plan on the model or on real servers.
 pub type Backend<'a> = &'a dyn Fn(&Plan, &mut dyn Sink);
-/// The value of each key.
-pub type Values = Vec<u8>;
 
+#[derive(Clone)]
 pub struct TestCluster<'b> {
+    live: Option<LiveRun>,
+    /// The time after which all failures are detected and all elections are over.
+    pub settling_secs: u64,
+    /// Whether the adviser is given the configuration.
+    pub shows_settings: bool,
+    hosts: BTreeMap<u16, IpAddr>,
     backend: Backend<'b>,
     version: &'static str,
     file: ScenarioFile,
@@ -34,45 +44,20 @@ pub struct TestCluster<'b> {
     first_members: Vec<u16>,
     /// The ports at which a node may listen.
     pub ports: Vec<u16>,
-    keys: Vec<(Slot, String)>,
+    pub keys: Vec<(Slot, String)>,
     /// The output of each marked step in the last replay.
     outputs: BTreeMap<usize, String>,
     digest_marks: Vec<usize>,
     first_listing_mark: usize,
-    first_info_marks: Vec<usize>,
     /// The data that each stopped node would load.
-    disks: BTreeMap<u16, Values>,
+    pub disks: BTreeMap<u16, Values>,
     pub log: String,
 }
 
 /// The marks of the steps that take a snapshot.
-pub struct Probe {
+struct Probe {
     configs: Vec<usize>,
     servers: Vec<(u16, [usize; 4])>,
-}
-
-pub struct Server {
-    pub name: Option<u16>,
-    pub port: u16,
-    listing: String,
-    info: String,
-    pub values: Values,
-    /// The reply to GET for one key of each slot, or `None` for an error.
-    reads: Vec<(usize, Option<u8>)>,
-}
-
-pub struct StoppedNode {
-    pub name: u16,
-    /// The ID in its nodes.conf.
-    pub id: Option<String>,
-    pub values: Values,
-}
-
-pub struct Snapshot {
-    /// The slot of each key.
-    pub slots: Vec<Slot>,
-    pub servers: Vec<Server>,
-    pub stopped: Vec<StoppedNode>,
 }
 
 #[derive(Default)]
@@ -98,17 +83,29 @@ impl Sink for MarkedOutputs {
     }
 }
 
-pub fn cli(port: u16, command: &str) -> String {
-    format!("redis-cli -h 127.0.0.1 -p {port} {command}")
-}
-
-fn own_entry(listing: &str) -> Option<&str> {
-    listing.lines().find(|line| line.contains("myself"))
+/// Parses the reply to GET. Returns `None` for an error.
+fn read_value(reply: &str) -> Option<u8> {
+    match reply.split('"').nth(1) {
+        Some(value) => value.parse().ok(),
+        None => reply.contains("(nil)").then_some(0),
+    }
 }
 
 impl<'b> TestCluster<'b> {
     /// Creates the cluster of `file`, and writes the first generation of all keys.
-    pub fn new(mut file: ScenarioFile, version: &'static str, backend: Backend<'b>) -> Self {
+    pub fn new(file: ScenarioFile, version: &'static str, backend: Backend<'b>) -> Self {
+        let mut cluster = TestCluster::without_data(file, version, backend);
+        cluster.write(1, 7_000, "");
+        cluster.steps.push("wait 1s".to_owned());
+        cluster
+    }
+
+    /// Creates the cluster of `file`. Only the first key is written, to learn the digests of values.
+    pub fn without_data(
+        mut file: ScenarioFile,
+        version: &'static str,
+        backend: Backend<'b>,
+    ) -> Self {
         file.script.value.steps = ScriptTable::from_iter(["wait 1s".to_owned()]).steps;
         let text = file.to_toml().unwrap() + "\n[session]\ntyping = '1ms'\n";
         let file: ScenarioFile = toml::from_str(&text).unwrap();
@@ -125,7 +122,12 @@ impl<'b> TestCluster<'b> {
             }
         }
 
+        let addresses = plan.roster.all().map(|node| plan.roster.address(node));
         let mut cluster = TestCluster {
+            live: None,
+            settling_secs: 15,
+            shows_settings: true,
+            hosts: addresses.map(|address| (address.port(), address.ip())).collect(),
             backend,
             version,
             file,
@@ -137,39 +139,59 @@ impl<'b> TestCluster<'b> {
             outputs: BTreeMap::new(),
             digest_marks: Vec::new(),
             first_listing_mark: 0,
-            first_info_marks: Vec::new(),
             disks: BTreeMap::new(),
             log: text,
         };
-        cluster.first_listing_mark = cluster.mark(cli(7_000, "cluster nodes"));
-        for port in cluster.first_members.clone() {
-            let mark = cluster.mark(cli(port, "info server"));
-            cluster.first_info_marks.push(mark);
-        }
+        cluster.first_listing_mark = cluster.mark(cluster.cli(7_000, "cluster nodes"));
 
         // Only DEBUG DIGEST-VALUE shows a value on a node that does not serve its slot.
         let key = cluster.keys[0].1.clone();
         for generation in 1..=GENERATIONS {
-            cluster.mark(cli(7_000, &format!("set {key} {generation}")));
-            let mark = cluster.mark(cli(7_000, &format!("debug digest-value {key}")));
+            cluster.mark(cluster.cli(7_000, &format!("set {key} {generation}")));
+            let mark = cluster.mark(cluster.cli(7_000, &format!("debug digest-value {key}")));
             cluster.digest_marks.push(mark);
         }
         cluster.steps.push("note the faults".to_owned());
-        cluster.write(1, 7_000, "");
-        cluster.steps.push("wait 1s".to_owned());
         cluster
+    }
+
+    pub fn host(&self, port: u16) -> IpAddr {
+        self.hosts.get(&port).copied().unwrap_or(Ipv4Addr::LOCALHOST.into())
+    }
+
+    pub fn cli(&self, port: u16, command: &str) -> String {
+        format!("redis-cli -h {} -p {port} {command}", self.host(port))
+    }
+
+    pub fn send(&mut self, port: u16, command: &str) {
+        self.steps.push(self.cli(port, command));
+    }
+
+    /// Starts a stopped node on its own host, at `port`.
+    pub fn start(&mut self, name: u16, port: u16) {
+        if !self.ports.contains(&port) {
+            self.ports.push(port);
+            self.hosts.insert(port, self.host(name));
+        }
+        // The nodes of a live run have never moved.
+        if self.live.is_none() || port != name {
+            self.steps.push(format!("move {name} to {}:{port}", self.host(port)));
+        }
+        self.steps.push(format!("start {name}"));
     }
 
     pub fn write(&mut self, generation: u8, port: u16, prefix: &str) {
         for keys in self.keys.chunk_by(|a, b| a.0 == b.0) {
             let pairs: String =
                 keys.iter().map(|(_, key)| format!(" {key} {generation}")).collect();
-            self.steps.push(format!("{prefix}{}", cli(port, &format!("-c mset{pairs}"))));
+            self.steps.push(format!("{prefix}{}", self.cli(port, &format!("-c mset{pairs}"))));
         }
     }
 
     pub fn save_all(&mut self) {
-        self.steps.extend(self.first_members.iter().map(|port| cli(*port, "save")));
+        for port in self.first_members.clone() {
+            self.send(port, "save");
+        }
     }
 
     /// Appends a step, and returns the mark under which its output is stored.
@@ -183,16 +205,44 @@ impl<'b> TestCluster<'b> {
         self.outputs.get(&mark).map_or("", String::as_str)
     }
 
-    pub fn replay(&mut self) {
+    /// Runs the steps so far on the model, and keeps the simulation for later ones.
+    pub fn go_live(&mut self) {
+        let position = self.steps.len();
+        let options = Options { without_logs: true, ..Options::default() };
+        self.live = Some(self.replay(|plan, sink| {
+            LiveRun::new(plan, runner::run(plan, &options, sink).world, position)
+        }));
+    }
+
+    /// Executes the new steps of a live run. Returns false if they need a replay.
+    fn continue_live(&mut self) -> bool {
+        let Some(mut live) = self.live.take() else { return false };
+        for (index, step) in self.steps.iter().enumerate().skip(live.position) {
+            let Some(output) = live.execute(step) else { return false };
+            self.outputs.insert(index - 1, output);
+        }
+        live.position = self.steps.len();
+        self.live = Some(live);
+        true
+    }
+
+    fn execute(&mut self) {
+        if !self.continue_live() {
+            self.replay(self.backend);
+        }
+    }
+
+    fn replay<T>(&mut self, run: impl FnOnce(&Plan, &mut dyn Sink) -> T) -> T {
         let mut steps = self.steps.clone();
         steps.extend([format!("note {}", usize::MAX), "cat 7000/nodes.conf".to_owned()]);
         self.file.script.value.steps = ScriptTable::from_iter(steps).steps;
         let plan =
             load(&self.file).unwrap_or_else(|it| panic!("{:?}\n{}", it.diagnostics, self.log));
         let mut sink = MarkedOutputs::default();
-        (self.backend)(&plan, &mut sink);
+        let result = run(&plan, &mut sink);
         assert!(sink.outputs.contains_key(&usize::MAX), "{:?}\n{}", sink.failure, self.log);
         self.outputs = sink.outputs;
+        result
     }
 
     /// Executes commands and returns their output.
@@ -201,18 +251,18 @@ impl<'b> TestCluster<'b> {
             return Vec::new();
         }
         let marks: Vec<usize> = commands.iter().map(|it| self.mark(it.clone())).collect();
-        self.replay();
+        self.execute();
         marks.into_iter().map(|mark| self.output(mark).to_owned()).collect()
     }
 
     pub fn diagnose(&mut self, input: &str) -> Option<Diagnosis> {
-        let entries = input.lines().filter(|it| it.starts_with('$') || it.contains('@'));
-        self.log.extend(entries.map(|line| format!("  | {line}\n")));
         let result = Diagnosis::read(&[(0, input)]);
         let mut diagnosis =
             result.inspect_err(|it| self.log += &format!("refused: {it:?}\n")).ok()?;
         diagnosis.set_version(self.version);
-        diagnosis.set_directives(self.file.config.clone());
+        if self.shows_settings {
+            diagnosis.set_directives(self.file.config.clone());
+        }
         Some(diagnosis)
     }
 
@@ -221,14 +271,6 @@ impl<'b> TestCluster<'b> {
         let entry =
             self.output(self.first_listing_mark).lines().find(|it| it.starts_with(id_prefix))?;
         entry.split([':', '@']).nth(1)?.parse().ok()
-    }
-
-    /// Returns true if `info` is from a process that was running before the faults.
-    pub fn is_first_process(&self, info: &str) -> bool {
-        let Some(run_id) = info.lines().find(|line| line.starts_with("run_id:")) else {
-            return false;
-        };
-        self.first_info_marks.iter().any(|mark| self.output(*mark).contains(run_id))
     }
 
     fn digest_command(&self) -> String {
@@ -240,16 +282,15 @@ impl<'b> TestCluster<'b> {
         (0..self.keys.len()).filter(|&at| slot(at) != slot(at + 1)).collect()
     }
 
-    /// Lets the cluster settle, and appends the steps that take a snapshot.
-    pub fn probe(&mut self) -> Probe {
-        self.steps.push("wait 15s".to_owned());
+    /// Appends the steps that take a snapshot.
+    fn probe(&mut self) -> Probe {
         let mut probe = Probe { configs: Vec::new(), servers: Vec::new() };
         for name in self.names.clone() {
             probe.configs.push(self.mark(format!("cat {name}/nodes.conf")));
         }
         for port in self.ports.clone() {
             let commands = ["cluster nodes", "info", &self.digest_command(), "--no-raw"];
-            probe.servers.push((port, commands.map(|command| self.mark(cli(port, command)))));
+            probe.servers.push((port, commands.map(|command| self.mark(self.cli(port, command)))));
             // With `-c`, redis-cli would never leave a redirect loop.
             for at in self.sampled_keys() {
                 self.steps.push(format!("> get {}", self.keys[at].1));
@@ -259,9 +300,18 @@ impl<'b> TestCluster<'b> {
         probe
     }
 
+    /// Lets the cluster settle, and takes a snapshot.
     pub fn observe(&mut self) -> Snapshot {
+        self.steps.push(format!("wait {}s", self.settling_secs));
+        self.observe_now()
+    }
+
+    pub fn observe_now(&mut self) -> Snapshot {
+        if self.continue_live() {
+            return self.live_snapshot();
+        }
         let probe = self.probe();
-        self.replay();
+        self.execute();
         self.snapshot(&probe)
     }
 
@@ -276,12 +326,52 @@ impl<'b> TestCluster<'b> {
         values
     }
 
-    pub fn snapshot(&self, probe: &Probe) -> Snapshot {
+    fn stopped_node(&self, name: u16, nodes_conf: &str) -> StoppedNode {
+        let entry = own_entry(nodes_conf);
+        StoppedNode {
+            name,
+            id: entry.map(|entry| entry[..40].to_owned()),
+            nodes_conf: nodes_conf.to_owned(),
+            values: self.disks.get(&name).cloned().unwrap_or_else(|| vec![0; self.keys.len()]),
+        }
+    }
+
+    fn live_snapshot(&mut self) -> Snapshot {
+        let mut live = self.live.take().unwrap();
+        let slots = self.keys.iter().map(|(slot, _)| *slot).collect();
+        let mut state = Snapshot { slots, servers: Vec::new(), stopped: Vec::new() };
+        for &port in &self.names {
+            let Some(listing) = live.listing(port) else {
+                state.stopped.push(self.stopped_node(port, &live.nodes_conf(port)));
+                continue;
+            };
+            let mut server = Server {
+                name: Some(port),
+                host: self.host(port),
+                port,
+                listing,
+                info: live.execute(&self.cli(port, "info")).unwrap(),
+                values: self.keys.iter().map(|(_, key)| live.value(port, key)).collect(),
+                reads: Vec::new(),
+            };
+            for at in self.sampled_keys() {
+                let (slot, key) = &self.keys[at];
+                if server.claims(*slot) {
+                    let reply = live.execute(&self.cli(port, &format!("get {key}"))).unwrap();
+                    server.reads.push((at, read_value(&reply)));
+                }
+            }
+            state.servers.push(server);
+        }
+        self.live = Some(live);
+        state
+    }
+
+    fn snapshot(&self, probe: &Probe) -> Snapshot {
         let id = |mark: usize| own_entry(self.output(mark)).map(|entry| entry[..40].to_owned());
         let mut stopped = Vec::new();
         for (&name, &mark) in self.names.iter().zip(&probe.configs) {
-            let values = self.disks.get(&name).cloned().unwrap_or_else(|| vec![0; self.keys.len()]);
-            stopped.push(StoppedNode { name, id: id(mark), values });
+            stopped.push(self.stopped_node(name, self.output(mark)));
         }
 
         let mut servers = Vec::new();
@@ -292,17 +382,14 @@ impl<'b> TestCluster<'b> {
             let at =
                 at.or_else(|| stopped.iter().position(|it| it.id.is_none() && it.name == port));
             let replies = self.output(reads).lines().filter(|line| line.contains(['"', '(']));
-            let replies = replies.map(|line| match line.split('"').nth(1) {
-                Some(value) => value.parse().ok(),
-                None => line.contains("(nil)").then_some(0),
-            });
             servers.push(Server {
                 name: at.map(|at| stopped.remove(at).name),
+                host: self.host(port),
                 port,
                 listing: self.output(listing).to_owned(),
                 info: self.output(info).to_owned(),
                 values: self.values(digests),
-                reads: self.sampled_keys().into_iter().zip(replies).collect(),
+                reads: self.sampled_keys().into_iter().zip(replies.map(read_value)).collect(),
             });
         }
         Snapshot { slots: self.keys.iter().map(|it| it.0).collect(), servers, stopped }
@@ -314,7 +401,6 @@ impl<'b> TestCluster<'b> {
         for node in &mut state.stopped {
             node.values.clone_from(&self.disks[&node.name]);
         }
-        self.log += &state.describe();
     }
 
     /// Starts stopped nodes outside the cluster to read their data, in a run that is then discarded.
@@ -329,122 +415,12 @@ impl<'b> TestCluster<'b> {
             self.steps.push(format!("lose nodes.conf {name}"));
             self.steps.push(format!("move {name} to 127.0.0.1:{port}"));
             self.steps.extend([format!("start {name}"), "wait 100ms".to_owned()]);
-            marks.push(self.mark(cli(port, &self.digest_command())));
+            marks.push(self.mark(self.cli(port, &self.digest_command())));
         }
-        self.replay();
+        self.execute();
         for (name, mark) in names.iter().zip(marks) {
             self.disks.insert(*name, self.values(mark));
         }
         self.steps.truncate(length);
-    }
-}
-
-impl Server {
-    pub fn pasted(&self, with_info: bool) -> String {
-        let mut text = format!("$ {}\n{}\n", cli(self.port, "cluster nodes"), self.listing);
-        if with_info {
-            text += &format!("$ {}\n{}\n", cli(self.port, "info"), self.info);
-        }
-        text
-    }
-
-    pub fn entries(&self) -> impl Iterator<Item = &str> {
-        self.listing.trim().lines()
-    }
-
-    fn own_entry(&self) -> &str {
-        own_entry(&self.listing).unwrap()
-    }
-
-    pub fn is_member(&self) -> bool {
-        self.entries().count() > 1
-    }
-
-    fn claims(&self, slot: Slot) -> bool {
-        let mut ranges =
-            self.own_entry().split_whitespace().skip(8).filter(|it| !it.starts_with('['));
-        ranges.any(|range| {
-            let (first, last) = range.split_once('-').unwrap_or((range, range));
-            (first.parse().unwrap()..=last.parse::<u16>().unwrap()).contains(&slot.number())
-        })
-    }
-
-    fn has_open(&self, slot: Slot) -> bool {
-        self.own_entry().contains("master") && self.own_entry().contains(&format!("[{slot}-"))
-    }
-}
-
-impl Snapshot {
-    /// Returns the newest value of each key in any copy.
-    pub fn newest(&self) -> Values {
-        let copies = self
-            .servers
-            .iter()
-            .map(|it| &it.values)
-            .chain(self.stopped.iter().map(|it| &it.values));
-        (0..self.slots.len()).map(|key| copies.clone().map(|it| it[key]).max().unwrap()).collect()
-    }
-
-    /// Returns the value on the slot's owner, if it has exactly one and is not being migrated.
-    pub fn owned(&self, key: usize) -> Option<u8> {
-        let slot = self.slots[key];
-        let owners: Vec<&Server> =
-            self.servers.iter().filter(|it| it.is_member() && it.claims(slot)).collect();
-        let is_open = self.servers.iter().any(|it| it.has_open(slot));
-        (owners.len() == 1 && !is_open).then(|| owners[0].values[key])
-    }
-
-    /// Returns the values that a repair must preserve: the owner's, because no command merges the
-    /// writes that an earlier failover dropped, and otherwise the newest.
-    pub fn required(&self) -> Values {
-        let mut required = self.newest();
-        let masters =
-            self.servers.iter().filter(|it| it.is_member() && it.own_entry().contains("master"));
-        for (key, value) in required.iter_mut().enumerate() {
-            if masters.clone().filter(|it| it.claims(self.slots[key])).count() != 1 {
-                continue;
-            }
-            // The keys of an open slot may be on any master.
-            let on_masters = masters.clone().map(|it| it.values[key]).max();
-            *value = self.owned(key).or(on_masters).unwrap();
-        }
-        required
-    }
-
-    /// Counts the keys whose newest value is gone, or whose owner has fallen behind `required`.
-    pub fn lost_since(&self, before: &Snapshot, required: &Values) -> usize {
-        let (newest, newest_before) = (self.newest(), before.newest());
-        let is_lost = |&key: &usize| {
-            let expected = before.owned(key).unwrap_or(required[key].min(newest_before[key]));
-            newest[key] < newest_before[key] || self.owned(key).is_some_and(|it| it < expected)
-        };
-        (0..self.slots.len()).filter(is_lost).count()
-    }
-
-    pub fn serves(&self, required: &Values) -> bool {
-        let reads = self.servers.iter().filter(|it| it.is_member()).flat_map(|it| &it.reads);
-        let is_readable = |slot: Slot| {
-            reads
-                .clone()
-                .any(|(key, value)| self.slots[*key] == slot && *value >= Some(required[*key]))
-        };
-        (0..required.len())
-            .all(|key| self.owned(key) >= Some(required[key]) && is_readable(self.slots[key]))
-    }
-
-    /// Returns true if a key cannot be read, or if its slot is open or disputed.
-    pub fn has_outage(&self) -> bool {
-        !self.serves(&vec![0; self.slots.len()])
-    }
-
-    pub fn describe(&self) -> String {
-        let digits = |values: &Values| values.iter().map(u8::to_string).collect::<String>();
-        let running =
-            self.servers.iter().map(|it| format!("{} {}\n", digits(&it.values), it.own_entry()));
-        let stopped = self
-            .stopped
-            .iter()
-            .map(|it| format!("{} stopped {} {:?}\n", digits(&it.values), it.name, it.id));
-        running.chain(stopped).collect()
     }
 }

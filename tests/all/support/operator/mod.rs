@@ -1,20 +1,32 @@
 //! A closed loop for `sim diagnose`: takes a cluster that a fuzzer schedule has broken, follows the
-//! printed advice, and compares the values of all keys after each step.
+//! printed advice, and compares the values of all keys after each plan.
 
+mod cache;
 pub mod cases;
 mod cluster;
+pub mod enumeration;
+mod live;
 mod reader;
+mod report;
 mod schedule;
+mod snapshot;
+pub mod states;
 
 use std::ops::Range;
+use std::sync::Arc;
 
 pub use cluster::Backend;
-use cluster::{Snapshot, TestCluster};
-use reader::Operator;
+use cluster::TestCluster;
+use reader::{Habits, Operator};
+pub use report::Meaning;
+use report::Report;
+use snapshot::{Snapshot, Values};
 
 const ROUNDS: usize = 5;
+/// The most diagnoses in a round, if each one asks for more input.
+const REQUESTS: usize = 4;
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub struct LoopResult {
     had_outage: bool,
     /// Every key had a copy before the advice.
@@ -23,6 +35,8 @@ pub struct LoopResult {
     pub has_recovered: bool,
     steps: usize,
     warnings: usize,
+    /// The number of plans that a check ended.
+    stops: usize,
     announced_losses: usize,
     pub silent_losses: usize,
 }
@@ -43,9 +57,10 @@ pub fn check(default: Range<u64>, versions: &[(&'static str, Backend<'_>)]) {
     let silent = sum(|it| it.silent_losses);
     println!(
         "seeds {seeds:?}: {recovered} of {recoverable} recoverable clusters recovered ({} of \
-         {outages} with an outage); {} steps, {} with a warning, {} announced losses, {silent} silent ones",
+         {outages} with an outage); {} steps, {} plans stopped by a check, {} with an accepted loss, {} announced losses, {silent} silent ones",
         sum(|it| (it.is_recoverable && it.had_outage && it.has_recovered).into()),
         sum(|it| it.steps),
+        sum(|it| it.stops),
         sum(|it| it.warnings),
         sum(|it| it.announced_losses),
     );
@@ -67,52 +82,97 @@ pub fn run_seed(seed: u64, versions: &[(&'static str, Backend<'_>)]) -> LoopResu
 /// Follows the advice until there is no more. `style` selects the input that the operator pastes.
 fn repair(cluster: &mut TestCluster<'_>, mut now: Snapshot, style: u64) -> LoopResult {
     cluster.read_disks(&mut now);
-    let required = now.required();
-    let mut result = LoopResult {
-        had_outage: now.has_outage(),
-        is_recoverable: !now.newest().contains(&0),
-        ..LoopResult::default()
-    };
-
-    let mut previous_troubles = None;
+    let mut repair = Repair::new(cluster, now, Habits::default());
     for round in 0..ROUNDS {
+        let servers = &repair.now.servers;
         let is_partial = round == 0 && style % 4 >= 2;
         let input = match style % 4 {
-            2 if is_partial => now.servers[style as usize / 4 % now.servers.len()].pasted(false),
-            3 if is_partial => cluster
-                .run(&[format!("redis-cli --cluster check 127.0.0.1:{}", now.servers[0].port)])
-                .remove(0),
-            style => now.servers.iter().map(|server| server.pasted(style == 1)).collect(),
-        };
-        let Some(diagnosis) = cluster.diagnose(&input) else {
-            if is_partial {
-                continue;
+            2 if is_partial => servers[style as usize / 4 % servers.len()].pasted(false),
+            3 if is_partial => {
+                let check = format!("redis-cli --cluster check 127.0.0.1:{}", servers[0].port);
+                repair.cluster.run(&[check]).remove(0)
             }
-            break;
+            style => servers.iter().map(|server| server.pasted(style == 1)).collect(),
         };
-        let troubles = Some((is_partial, diagnosis.troubles()));
-        if troubles == previous_troubles {
+        if !repair.round(input, &Report::of) && !is_partial {
             break;
-        }
-        previous_troubles = troubles;
-
-        let steps = Operator::follow(cluster, &now, &diagnosis, is_partial);
-        if !steps.is_empty() {
-            cluster.replay();
-        }
-        for step in steps {
-            let after = cluster.snapshot(&step.probe);
-            let lost = after.lost_since(&now, &required);
-            result.steps += 1;
-            result.warnings += usize::from(step.was_warned);
-            result.announced_losses += usize::from(lost > 0 && step.was_warned);
-            result.silent_losses += usize::from(lost > 0 && !step.was_warned);
-            cluster.log += &format!("=> {lost} lost, warned: {}: {}\n", step.was_warned, step.text);
-            now = after;
         }
     }
+    repair.finish()
+}
 
-    result.has_recovered = now.serves(&required);
-    cluster.log += &format!("required: {required:?}\n{}", now.describe());
-    result
+/// Returns the report on an input.
+type Adviser<'a> = &'a dyn Fn(&mut TestCluster<'_>, &str) -> Arc<Report>;
+
+/// A repair in progress.
+struct Repair<'a, 'b> {
+    cluster: &'a mut TestCluster<'b>,
+    habits: Habits,
+    now: Snapshot,
+    required: Values,
+    previous_report: Arc<Report>,
+    result: LoopResult,
+}
+
+impl<'a, 'b> Repair<'a, 'b> {
+    fn new(cluster: &'a mut TestCluster<'b>, now: Snapshot, habits: Habits) -> Self {
+        cluster.log += &now.describe();
+        let result = LoopResult {
+            had_outage: now.has_outage(),
+            is_recoverable: !now.newest().contains(&0),
+            ..LoopResult::default()
+        };
+        let required = now.required();
+        Repair { cluster, habits, now, required, previous_report: Arc::default(), result }
+    }
+
+    /// Follows the advice on `input`. Returns false if there was nothing new to do.
+    fn round(&mut self, mut input: String, adviser: Adviser<'_>) -> bool {
+        for _ in 0..REQUESTS {
+            let report = adviser(self.cluster, &input);
+            if report.printed == self.previous_report.printed {
+                return false;
+            }
+            let entries = input.lines().filter(|line| line.contains(['$', '@']));
+            self.cluster.log.extend(entries.map(|line| format!("  | {line}\n")));
+            self.cluster.log += &report.printed;
+
+            let outcome = Operator::follow(self.cluster, &self.now, &input, &report, self.habits);
+            self.previous_report = report;
+            self.result.steps += outcome.steps;
+            self.result.stops += usize::from(outcome.was_stopped);
+            if outcome.steps > 0 {
+                self.judge(&outcome.floors);
+                return true;
+            }
+            if outcome.more_input.is_empty() {
+                return false;
+            }
+            input += &outcome.more_input;
+        }
+        false
+    }
+
+    fn judge(&mut self, floors: &Values) {
+        let after = self.cluster.observe();
+        let (announced, silent): (Vec<_>, Vec<_>) = after
+            .lost_since(&self.now, &self.required)
+            .into_iter()
+            .partition(|(key, value)| *value >= floors[*key]);
+        let was_warned = floors.iter().zip(self.now.newest()).any(|(floor, value)| *floor < value);
+        self.result.warnings += usize::from(was_warned);
+        self.result.announced_losses += usize::from(!announced.is_empty());
+        self.result.silent_losses += usize::from(!silent.is_empty());
+        self.cluster.log += &format!(
+            "=> {} keys lost as announced, {} silently\n{}",
+            announced.len(),
+            silent.len(),
+            after.describe()
+        );
+        self.now = after;
+    }
+
+    fn finish(self) -> LoopResult {
+        LoopResult { has_recovered: self.now.serves(&self.required), ..self.result }
+    }
 }

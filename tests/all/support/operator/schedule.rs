@@ -9,7 +9,8 @@ use sim_scenario::file::ScriptStep;
 use sim_store::rng::{Purpose, Seed};
 use sim_store::time::Span;
 
-use super::cluster::{Backend, GENERATIONS, Snapshot, TestCluster};
+use super::cluster::{Backend, GENERATIONS, TestCluster};
+use super::snapshot::Snapshot;
 
 /// The number of fuzzer seeds that belong to one seed of the loop.
 const ATTEMPTS: u64 = 100;

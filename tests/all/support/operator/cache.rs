@@ -1,0 +1,57 @@
+//! Shares work between clusters that differ only in times, counters and the order of lines.
+
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hasher};
+use std::sync::Mutex;
+
+/// The INFO fields that distinguish the enumerated states.
+const FIELDS: [&str; 6] =
+    ["role", "master_port", "master_link_status", "loading", "aof_enabled", "cluster_known_nodes"];
+
+/// Reduces an input to its commands, errors, roles, flags, slots, links and key counts.
+pub fn normalised(input: &str) -> String {
+    let mut text = String::new();
+    for reply in input.split('$') {
+        let mut lines = Vec::new();
+        for line in reply.lines() {
+            let field = line.split_once(':').filter(|(name, _)| !name.contains(' '));
+            match field {
+                Some(("db0", counts)) => lines.push(counts.split(',').next().unwrap().to_owned()),
+                Some((name, _)) if !FIELDS.contains(&name) => {}
+                None if line.is_empty() || line.starts_with('#') => {}
+                None if line.contains('@') => {
+                    let words = Vec::from_iter(line.split(' '));
+                    lines.push([&words[..4], &words[8..]].concat().join(" "));
+                }
+                _ => lines.push(line.to_owned()),
+            }
+        }
+        lines.sort();
+        text += &(lines.join("\n") + "\n");
+    }
+    text
+}
+
+/// A map that stores only the hashes of its long keys.
+#[derive(Default)]
+pub struct Cache<T>(Mutex<BTreeMap<u64, T>>);
+
+fn hash(key: &str) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(key.as_bytes());
+    hasher.finish()
+}
+
+impl<T: Clone> Cache<T> {
+    pub fn get(&self, key: &str) -> Option<T> {
+        self.0.lock().unwrap().get(&hash(key)).cloned()
+    }
+
+    pub fn insert(&self, key: &str, value: T) {
+        self.0.lock().unwrap().insert(hash(key), value);
+    }
+
+    pub fn count(&self) -> usize {
+        self.0.lock().unwrap().len()
+    }
+}

@@ -1,0 +1,102 @@
+//! Continues a simulation in place, which is much faster than a replay of its script.
+
+use sim_engine::admin::tools::{Invocation, Status};
+use sim_engine::network::NodeNo;
+use sim_engine::stage::Stage;
+use sim_engine::world::{Fault, World};
+use sim_runner::runner::WorldView;
+use sim_runner::runner::interpreter::{ClusterView, KeyValue};
+use sim_scenario::plan::Plan;
+use sim_scenario::units::duration;
+use sim_store::rng::Seed;
+use sim_store::time::Span;
+
+pub struct LiveRun {
+    stage: Stage,
+    nodes: Vec<NodeNo>,
+    /// The number of steps that have been executed.
+    pub position: usize,
+}
+
+impl Clone for LiveRun {
+    fn clone(&self) -> Self {
+        let stage = Stage::from_world(self.stage.world.clone(), Seed(1));
+        LiveRun { stage, nodes: self.nodes.clone(), position: self.position }
+    }
+}
+
+/// Expands `{FIRST..LAST}` as a shell does.
+fn expand(word: String) -> Vec<String> {
+    let range = word.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')?.split_once(".."));
+    let Some((first, last)) = range else { return vec![word] };
+    (first.parse::<u16>().unwrap()..=last.parse().unwrap()).map(|slot| slot.to_string()).collect()
+}
+
+impl LiveRun {
+    pub fn new(plan: &Plan, world: World, position: usize) -> Self {
+        let stage = Stage::from_world(world, Seed(1));
+        LiveRun { stage, nodes: plan.roster.all().collect(), position }
+    }
+
+    /// Executes a step and returns its output, or `None` if it needs the scenario interpreter.
+    pub fn execute(&mut self, step: &str) -> Option<String> {
+        match step.split_once(' ')? {
+            ("note", _) => {}
+            ("wait", time) => self.wait(duration(time).ok()?),
+            ("sleep", seconds) => self.wait(Span::secs(seconds.parse().ok()?)),
+            ("start", port) => {
+                let node = self.node(port.parse().ok()?);
+                self.stage.world.apply(&Fault::Start(node)).ok()?;
+                self.wait(Span::millis(20));
+            }
+            ("redis-cli", arguments) => return self.redis_cli(arguments),
+            _ => return None,
+        }
+        Some(String::new())
+    }
+
+    fn wait(&mut self, time: Span) {
+        self.stage.run_until(self.stage.now() + time).unwrap();
+    }
+
+    fn redis_cli(&mut self, arguments: &str) -> Option<String> {
+        let words = shlex::split(arguments)?.into_iter().flat_map(expand).collect();
+        let mut invocation = Invocation { words, ..Invocation::default() };
+        invocation.shell.stdout_is_terminal = true;
+
+        let stage = &mut self.stage;
+        let tool = stage.tools.start(&mut stage.world, invocation);
+        let deadline = stage.now() + Span::secs(600);
+        stage
+            .run_until_condition(deadline, |stage| stage.tools.status(tool) != Status::Running)
+            .unwrap();
+        let Status::Ended(_) = stage.tools.status(tool) else { return None };
+
+        let output = stage.tools.printed(tool, |pieces| {
+            pieces.iter().map(|piece| String::from_utf8_lossy(&piece.text)).collect::<String>()
+        });
+        stage.tools.forget(&mut stage.world, tool);
+        Some(output)
+    }
+
+    fn node(&self, port: u16) -> NodeNo {
+        *self.nodes.iter().find(|node| self.stage.world.address(**node).port() == port).unwrap()
+    }
+
+    /// Returns the CLUSTER NODES of a running node.
+    pub fn listing(&self, port: u16) -> Option<String> {
+        let world = &self.stage.world;
+        Some(world.node(self.node(port))?.cluster()?.nodes_text(world.ids()))
+    }
+
+    pub fn nodes_conf(&self, port: u16) -> String {
+        self.stage.world.nodes_conf(self.node(port)).unwrap_or_default()
+    }
+
+    pub fn value(&self, port: u16, key: &str) -> u8 {
+        match WorldView(&self.stage.world).key(self.node(port), key) {
+            Some(KeyValue::String(digits)) => digits[0] - b'0',
+            _ => 0,
+        }
+    }
+}

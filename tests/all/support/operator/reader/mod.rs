@@ -1,0 +1,305 @@
+//! Follows a report as an operator would, using only its sentences and commands. Where it asks for
+//! a comparison of data, the operator reads the snapshot from which the input was taken.
+
+mod checks;
+mod shards;
+pub mod words;
+
+use std::borrow::Cow;
+
+use super::cluster::TestCluster;
+use super::report::{Fix, Meaning, Paragraph, Report};
+use super::snapshot::{Server, Snapshot, StoppedNode, Values};
+use shards::Shard;
+use words::{Name, names, number, port_of};
+
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Habits {
+    /// Whether a minute passes before each command that changes the cluster.
+    pub is_slow: bool,
+    /// Whether the last of several equal copies is chosen, instead of the first.
+    pub prefers_last_copy: bool,
+    /// The instruction that a careless operator overlooks.
+    pub skips: Option<Meaning>,
+}
+
+#[derive(Default)]
+pub struct Outcome {
+    /// The number of waits and of commands that change the cluster.
+    pub steps: usize,
+    pub was_stopped: bool,
+    /// The value to which each key may fall, according to the losses that the operator accepted.
+    pub floors: Values,
+    pub more_input: String,
+}
+
+/// The text has told the operator to stop.
+struct Stop;
+
+fn stop_if(condition: bool) -> Result<(), Stop> {
+    if condition { Err(Stop) } else { Ok(()) }
+}
+
+fn has_recent_io(info: &str) -> bool {
+    matches!(number(info, "master_last_io_seconds_ago:"), Some(0..=10))
+}
+
+pub struct Operator<'a, 'b> {
+    cluster: &'a mut TestCluster<'b>,
+    state: Cow<'a, Snapshot>,
+    input: &'a str,
+    habits: Habits,
+    shards: Vec<Shard>,
+    /// The meanings of the sentences so far.
+    read: Vec<Meaning>,
+    /// The positions, in the last list of nodes to restart, of those that no longer exist.
+    gone: Vec<usize>,
+    outcome: Outcome,
+}
+
+impl<'a, 'b> Operator<'a, 'b> {
+    pub fn follow(
+        cluster: &'a mut TestCluster<'b>,
+        state: &'a Snapshot,
+        input: &'a str,
+        report: &Report,
+        habits: Habits,
+    ) -> Outcome {
+        let first_step = cluster.steps.len();
+        let mut operator = Operator {
+            cluster,
+            state: Cow::Borrowed(state),
+            input,
+            habits,
+            shards: Vec::new(),
+            read: Vec::new(),
+            gone: Vec::new(),
+            outcome: Outcome { floors: vec![u8::MAX; state.slots.len()], ..Outcome::default() },
+        };
+        let was_stopped = report.fixes.iter().try_for_each(|fix| operator.follow_fix(fix)).is_err();
+
+        let Operator { cluster, outcome, read, .. } = operator;
+        let typed = cluster.steps[first_step..].iter().filter(|step| !step.starts_with("note"));
+        cluster.log.extend(typed.map(|step| format!("  $ {step}\n")));
+        if was_stopped {
+            cluster.log += &format!("=> stopped at {:?}\n", read.last().unwrap());
+        }
+        Outcome { was_stopped, ..outcome }
+    }
+
+    fn follow_fix(&mut self, fix: &Fix) -> Result<(), Stop> {
+        for (index, paragraph) in fix.paragraphs.iter().enumerate() {
+            if self.habits.skips.is_some_and(|meaning| paragraph.has(meaning)) {
+                continue;
+            }
+            for &meaning in &paragraph.meanings {
+                self.read.push(meaning);
+                self.follow_sentence(meaning, fix, index)?;
+            }
+            if paragraph.has(Meaning::RunCommands) {
+                self.type_in(&paragraph.commands);
+            }
+        }
+        Ok(())
+    }
+
+    fn follow_sentence(&mut self, meaning: Meaning, fix: &Fix, index: usize) -> Result<(), Stop> {
+        let paragraph = &fix.paragraphs[index];
+        let next = fix.paragraphs.get(index + 1);
+        match meaning {
+            Meaning::AskForInput => self.collect_input(paragraph),
+            Meaning::RepairNetwork => {
+                self.type_in(&["heal".to_owned(), "sleep 10".to_owned()]);
+                self.type_in(&paragraph.commands);
+            }
+            Meaning::RepairLink => self.repair_links(&fix.problem),
+            Meaning::Restart => self.restart(paragraph),
+            Meaning::RemoveIfGone => {
+                for at in std::mem::take(&mut self.gone) {
+                    self.type_in(&paragraph.commands[at..=at]);
+                }
+            }
+            Meaning::PreventElections => self.prevent_elections(paragraph)?,
+            Meaning::AllowElections => self.allow_elections(paragraph),
+
+            Meaning::Wait => {
+                self.type_in(&["sleep 60".to_owned()]);
+                self.state = Cow::Owned(self.cluster.observe_now());
+            }
+            Meaning::Copies => self.choose_copy(paragraph, fix)?,
+            Meaning::OtherHolders => self.inspect_other_holders(paragraph)?,
+            Meaning::LosesUnchosen => self.back_up(paragraph),
+            Meaning::StartChosen => self.start_chosen(paragraph)?,
+            Meaning::StopIfUnlistedCopy => self.look_for_unlisted_copies()?,
+            Meaning::Branch => self.follow_branch(paragraph),
+
+            Meaning::CheckLink => self.check_links(paragraph)?,
+            Meaning::CheckInSync => self.check_in_sync(paragraph, next)?,
+            Meaning::CheckStopped => self.check_stopped(paragraph)?,
+            Meaning::CheckDatabases => self.check_databases(paragraph)?,
+            Meaning::CheckFiles => self.check_files(paragraph, next)?,
+            Meaning::CheckSavedClaims => self.check_saved_claims(paragraph)?,
+            Meaning::CheckClaims => self.check_claims(paragraph)?,
+            Meaning::CheckNoKeys => self.check_no_keys(paragraph)?,
+            Meaning::CheckOpenSlots => self.check_open_slots(paragraph)?,
+            Meaning::CheckOpenSlotCounts => self.check_open_slot_counts(paragraph, next)?,
+            Meaning::CheckKeysInSlots => self.check_keys_in_slots(paragraph, next)?,
+            Meaning::StopIfKeysOnDisk => self.check_unowned_keys(paragraph)?,
+
+            // These take effect as part of another instruction, if at all.
+            Meaning::Remark
+            | Meaning::OutOfReach
+            | Meaning::RunCommands
+            | Meaning::BackUp
+            | Meaning::StopIfNoChoice
+            | Meaning::StopOldMaster
+            | Meaning::LosesShardWithoutCopy
+            | Meaning::LosesReplicaWrites
+            | Meaning::LosesStoppedWrites
+            | Meaning::LosesKeysInSlots
+            | Meaning::LosesKeysWithoutMaster
+            | Meaning::LosesOwnersKeys
+            | Meaning::GatherKeys => {}
+        }
+        Ok(())
+    }
+
+    fn collect_input(&mut self, request: &Paragraph) {
+        let commands = &request.commands;
+        if commands.is_empty() || commands.iter().any(|command| command.contains("MEMBER")) {
+            let listings = self.state.servers.iter().map(|server| server.pasted(false));
+            self.outcome.more_input.extend(listings);
+            return;
+        }
+        for (command, output) in commands.iter().zip(self.cluster.run(commands)) {
+            self.outcome.more_input += &format!("$ {command}\n{output}\n");
+        }
+    }
+
+    fn repair_links(&mut self, problem: &str) {
+        for name in names(problem) {
+            if let Some(server) = self.running(&name) {
+                self.type_in(&[self.cluster.cli(server.port, "config set masterauth ''")]);
+            }
+        }
+    }
+
+    fn restart(&mut self, paragraph: &Paragraph) {
+        self.gone.clear();
+        for (at, name) in names(&paragraph.text).iter().enumerate() {
+            match self.stopped(name).filter(|node| node.id.is_some()) {
+                Some(node) => _ = self.start(node.name, name),
+                None if self.running(name).is_some() => {}
+                None => self.gone.push(at),
+            }
+        }
+    }
+
+    fn prevent_elections(&mut self, paragraph: &Paragraph) -> Result<(), Stop> {
+        for command in paragraph.commands.chunks(1) {
+            self.begin_step();
+            stop_if(self.cluster.run(command)[0].trim() != "OK")?;
+        }
+        Ok(())
+    }
+
+    /// Gives each node half a minute to meet the condition, and otherwise leaves it as it is.
+    fn allow_elections(&mut self, paragraph: &Paragraph) {
+        for command in paragraph.commands.chunks(1) {
+            let query = [self.cluster.cli(port_of(&command[0]), "info replication")];
+            for delay in ["0s", "2s", "28s"] {
+                self.cluster.steps.push(format!("wait {delay}"));
+                let info = self.cluster.run(&query).remove(0);
+                if info.contains("role:master") || has_recent_io(&info) {
+                    self.type_in(command);
+                    break;
+                }
+            }
+        }
+    }
+
+    fn running(&self, name: &Name) -> Option<&Server> {
+        self.state.servers.iter().find(|server| match name {
+            Name::Port(port) => server.port == *port,
+            Name::IdPrefix(prefix) => server.own_entry().starts_with(prefix),
+            Name::ForgottenMaster => false,
+        })
+    }
+
+    fn stopped(&self, name: &Name) -> Option<&StoppedNode> {
+        self.state.stopped.iter().find(|node| {
+            let Some(id) = &node.id else { return self.listed_port(name) == Some(node.name) };
+            let entries = self.state.servers.iter().flat_map(Server::entries);
+            let mut own = entries.filter(|entry| entry.starts_with(id));
+            match name {
+                Name::Port(port) => own.any(|entry| entry.contains(&format!(":{port}@"))),
+                Name::IdPrefix(prefix) => id.starts_with(prefix),
+                Name::ForgottenMaster => own.next().is_none(),
+            }
+        })
+    }
+
+    /// Returns a node's line in the input. Input without such lines is from the first server.
+    fn listed_entry(&self, id: &str) -> Option<&str> {
+        let mut lines = self.input.lines().chain(self.state.servers[0].entries());
+        lines.find(|line| line.starts_with(id))
+    }
+
+    fn listed_port(&self, name: &Name) -> Option<u16> {
+        match name {
+            Name::Port(port) => Some(*port),
+            Name::IdPrefix(prefix) => self.cluster.first_port(prefix),
+            Name::ForgottenMaster => None,
+        }
+    }
+
+    /// Starts a node at its listed address, or at a new one if that is unknown or in use. Returns
+    /// its port.
+    fn start(&mut self, node: u16, name: &Name) -> u16 {
+        let port = match name {
+            Name::Port(port) if self.running(name).is_none() => *port,
+            _ => node + 100,
+        };
+        self.begin_step();
+        self.cluster.start(node, port);
+        port
+    }
+
+    /// Starts a new node with only the data of a stopped one, which ends the plan.
+    fn start_from_files(&mut self, node: u16) -> Result<(), Stop> {
+        self.begin_step();
+        self.cluster.steps.push(format!("lose nodes.conf {node}"));
+        self.cluster.start(node, node + 100);
+        Err(Stop)
+    }
+
+    /// Runs the commands of a backup. The copied files do not count as a copy.
+    fn back_up(&mut self, paragraph: &Paragraph) {
+        self.cluster.steps.extend(paragraph.commands.clone());
+    }
+
+    fn begin_step(&mut self) {
+        self.outcome.steps += 1;
+        if self.habits.is_slow {
+            self.cluster.steps.push("wait 60s".to_owned());
+        }
+    }
+
+    fn type_in(&mut self, commands: &[String]) {
+        for command in commands {
+            if command.starts_with("sleep") {
+                self.outcome.steps += 1;
+            } else {
+                self.begin_step();
+            }
+            self.cluster.mark(command.clone());
+            if command.contains("--cluster fix") {
+                self.cluster.steps.extend(vec!["> yes".to_owned(); 3]);
+            }
+        }
+    }
+
+    fn accept_loss(&mut self, key: usize, remaining: u8) {
+        self.outcome.floors[key] = self.outcome.floors[key].min(remaining);
+    }
+}

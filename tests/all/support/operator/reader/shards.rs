@@ -1,0 +1,206 @@
+//! Chooses the best copy of each broken shard, and follows the instructions for that choice.
+
+use super::words::{Name, keys_of, names};
+use super::{Operator, Stop, stop_if};
+use crate::support::operator::report::{Fix, Meaning, Paragraph};
+use crate::support::operator::snapshot::{Values, has_slot, own_entry};
+
+pub struct Shard {
+    /// The lowercase phrase for its slots.
+    slots: String,
+    keys: Vec<usize>,
+    master: Name,
+    chosen: Option<Name>,
+    /// The values of the chosen copy.
+    values: Values,
+    /// The port of the chosen node, if the operator has started it.
+    started_at: Option<u16>,
+}
+
+/// Ranks a copy by its key count, and then by the recency of its values.
+fn quality(values: &Values, keys: &[usize]) -> (usize, usize) {
+    let values = keys.iter().map(|key| usize::from(values[*key]));
+    (values.clone().filter(|value| *value > 0).count(), values.sum())
+}
+
+fn has_no_repair(name: &Name, fix: &Fix) -> bool {
+    let mut branches = fix.paragraphs.iter().filter(|paragraph| paragraph.has(Meaning::Branch));
+    branches.any(|branch| branch.commands.is_empty() && names(&branch.text).contains(name))
+}
+
+impl Shard {
+    fn meets(&self, condition: &str) -> bool {
+        if let Some(chosen) = &self.chosen {
+            return names(condition).contains(chosen);
+        }
+        let clause = format!("no copy of {}", self.slots);
+        condition.split_once(&clause).is_some_and(|(_, rest)| rest.starts_with([',', ':']))
+    }
+
+    fn is_behind(&self, values: &Values) -> bool {
+        quality(values, &self.keys) > quality(&self.values, &self.keys)
+    }
+}
+
+impl Operator<'_, '_> {
+    pub(super) fn choose_copy(&mut self, paragraph: &Paragraph, fix: &Fix) -> Result<(), Stop> {
+        let first_sentence = paragraph.text.split(". ").next().unwrap();
+        let (slots, list) = first_sentence.split_once(": ").unwrap();
+        let keys = keys_of(slots, &self.state);
+        self.cluster.steps.extend(paragraph.commands.clone());
+
+        let mut copies = Vec::new();
+        let mut is_misjudged = false;
+        for item in list.split(", ") {
+            let name = names(item).remove(0);
+            let running = self.running(&name);
+            let values = if item.contains("(down") || name == Name::ForgottenMaster {
+                let stopped = self.stopped(&name);
+                is_misjudged |= stopped.is_none() && running.is_some_and(|node| node.is_member());
+                stopped.map(|node| &node.values)
+            } else {
+                is_misjudged |= running.is_some_and(|node| node.is_member() && node.is_master());
+                running.map(|node| &node.values)
+            };
+            copies.extend(values.map(|values| (name, values)));
+        }
+
+        copies.retain(|(_, values)| quality(values, &keys).0 > 0);
+        if !self.habits.prefers_last_copy {
+            copies.reverse();
+        }
+        let best = copies
+            .iter()
+            .max_by_key(|(name, values)| (quality(values, &keys), !has_no_repair(name, fix)));
+        let values = best.map_or(vec![0; self.state.slots.len()], |(_, values)| values.to_vec());
+        let mut missing = keys.iter().filter(|key| values[**key] == 0);
+        let is_split = missing.any(|key| copies.iter().any(|(_, other)| other[*key] > 0));
+        stop_if(self.read.contains(&Meaning::StopIfNoChoice) && (is_misjudged || is_split))?;
+
+        let chosen = best.map(|(name, _)| name.clone());
+        let master = names(list).remove(0);
+        let slots = slots.to_lowercase();
+        let shard = Shard { slots, keys, master, chosen, values, started_at: None };
+        stop_if(self.read.contains(&Meaning::StopIfNoChoice) && self.has_other_view(&shard))?;
+        self.shards.push(shard);
+        Ok(())
+    }
+
+    /// Returns true if the chosen node's own table gives its shard another master or more slots.
+    fn has_other_view(&self, shard: &Shard) -> bool {
+        let Some(chosen) = &shard.chosen else { return false };
+        let table = match self.stopped(chosen) {
+            Some(node) => &node.nodes_conf,
+            None => &self.running(chosen).unwrap().listing,
+        };
+        let Some(own) = own_entry(table) else { return false };
+        let id = if own.contains("master") { &own[..40] } else { own.split(' ').nth(3).unwrap() };
+        let Some(master) = table.lines().find(|entry| entry.starts_with(id)) else { return false };
+
+        let is_same_master = match &shard.master {
+            Name::Port(port) => master.contains(&format!(":{port}@")),
+            Name::IdPrefix(prefix) => id.starts_with(prefix),
+            Name::ForgottenMaster => self.listed_entry(id).is_none(),
+        };
+        let mut slots = self.state.slots.iter().enumerate();
+        !is_same_master
+            || slots
+                .any(|(key, slot)| has_slot(master, slot.number()) && !shard.keys.contains(&key))
+    }
+
+    pub(super) fn inspect_other_holders(&mut self, paragraph: &Paragraph) -> Result<(), Stop> {
+        self.cluster.steps.extend(paragraph.commands.clone());
+        for name in names(&paragraph.text) {
+            let is_best = |values| self.shards.iter().any(|shard| shard.is_behind(values));
+            if let Some(node) = self.stopped(&name).filter(|node| is_best(&node.values)) {
+                return self.start_from_files(node.name);
+            }
+            // The loop has no spare server, so the holder itself becomes the new node.
+            if let Some(server) = self.running(&name).filter(|server| is_best(&server.values)) {
+                let node = server.name.ok_or(Stop)?;
+                self.type_in(&[self.cluster.cli(server.port, "save"), format!("kill {node}")]);
+                return self.start_from_files(node);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn start_chosen(&mut self, paragraph: &Paragraph) -> Result<(), Stop> {
+        for name in names(&paragraph.text) {
+            let chooser = self.shards.iter().position(|shard| shard.chosen.as_ref() == Some(&name));
+            let (Some(index), Some(node)) = (chooser, self.stopped(&name).cloned()) else {
+                continue;
+            };
+            if node.id.is_none() {
+                return self.start_from_files(node.name);
+            }
+            let master = self.shards[index].master.clone();
+            if name != master && self.read.contains(&Meaning::StopOldMaster) {
+                self.stop_server_at(&master);
+            }
+            self.accept_choice(index);
+            self.shards[index].started_at = Some(self.start(node.name, &name));
+        }
+        Ok(())
+    }
+
+    fn stop_server_at(&mut self, name: &Name) {
+        if let Some(node) = self.listed_port(name).and_then(|port| self.state.server(port)?.name) {
+            self.type_in(&[format!("kill {node}")]);
+            self.cluster.load_disks(&[node]);
+        }
+    }
+
+    pub(super) fn look_for_unlisted_copies(&mut self) -> Result<(), Stop> {
+        for shard in self.shards.iter().filter(|shard| shard.chosen.is_none()) {
+            let holders = self.state.stopped.iter().filter(|node| shard.is_behind(&node.values));
+            if let Some(node) = holders.max_by_key(|node| quality(&node.values, &shard.keys)) {
+                return self.start_from_files(node.name);
+            }
+            let mut lone = self.state.servers.iter().filter(|server| !server.is_member());
+            if let Some(server) = lone.find(|server| shard.is_behind(&server.values)) {
+                self.outcome.more_input += &server.pasted(false);
+                return Err(Stop);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn follow_branch(&mut self, branch: &Paragraph) {
+        let Some(index) = self.shards.iter().position(|shard| shard.meets(&branch.text)) else {
+            return;
+        };
+        if branch.commands.is_empty() {
+            return;
+        }
+        if branch.text.contains("CLUSTER NODES") {
+            return self.collect_input(branch);
+        }
+
+        let mut commands = branch.commands.clone();
+        let shard = &self.shards[index];
+        if let Some(port) = shard.started_at.filter(|port| shard.chosen != Some(Name::Port(*port)))
+        {
+            for command in &mut commands {
+                if let Some((_, words)) = command.split_once(" cluster ") {
+                    *command = self.cluster.cli(port, &format!("cluster {words}"));
+                }
+            }
+        }
+        self.accept_choice(index);
+        self.type_in(&commands);
+    }
+
+    /// Accepts the loss of the writes that the chosen copy lacks, if the text has announced it.
+    fn accept_choice(&mut self, index: usize) {
+        let warning = match self.shards[index].chosen {
+            Some(_) => Meaning::LosesUnchosen,
+            None => Meaning::LosesShardWithoutCopy,
+        };
+        if self.read.contains(&warning) {
+            for key in self.shards[index].keys.clone() {
+                self.accept_loss(key, self.shards[index].values[key]);
+            }
+        }
+    }
+}

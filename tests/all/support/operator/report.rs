@@ -1,0 +1,226 @@
+//! Splits a printed report into paragraphs, and recognises each sentence by a short phrase.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+use sim_advice::report::diagnosis::DiagnosisReport;
+
+use super::cluster::TestCluster;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Meaning {
+    /// An explanation, a prohibition, or a detail of the paragraph's instruction.
+    Remark,
+    /// An instruction that the loop cannot follow, such as adding a spare server.
+    OutOfReach,
+    RunCommands,
+    AskForInput,
+    RepairNetwork,
+    RepairLink,
+    Restart,
+    RemoveIfGone,
+    BackUp,
+    PreventElections,
+    AllowElections,
+
+    // The repair of shards.
+    Wait,
+    StopIfNoChoice,
+    Copies,
+    OtherHolders,
+    StopOldMaster,
+    StartChosen,
+    StopIfUnlistedCopy,
+    Branch,
+
+    // Checks.
+    CheckLink,
+    CheckInSync,
+    CheckStopped,
+    CheckDatabases,
+    CheckFiles,
+    CheckSavedClaims,
+    CheckClaims,
+    CheckNoKeys,
+    CheckOpenSlots,
+    CheckOpenSlotCounts,
+    CheckKeysInSlots,
+    StopIfKeysOnDisk,
+
+    // Announced losses, and other ways past a check.
+    LosesUnchosen,
+    LosesShardWithoutCopy,
+    LosesReplicaWrites,
+    LosesStoppedWrites,
+    LosesKeysInSlots,
+    LosesKeysWithoutMaster,
+    LosesOwnersKeys,
+    GatherKeys,
+}
+
+/// The lowercase phrases of each meaning. The first match counts.
+#[rustfmt::skip]
+const PHRASES: &[(Meaning, &[&str])] = &[
+    (Meaning::Branch, &["if you chose", "if there is no copy"]),
+    (Meaning::Wait, &["wait a minute", "wait for this to finish"]),
+    (Meaning::StopIfNoChoice, &["only partitioned"]),
+    (Meaning::OtherHolders, &["may also be on"]),
+    (Meaning::StopOldMaster, &["stop any server"]),
+    (Meaning::StartChosen, &["start only the chosen"]),
+    (Meaning::StopIfUnlistedCopy, &["may have the keys"]),
+    (Meaning::PreventElections, &["prevent elections"]),
+    (Meaning::AllowElections, &["allow elections"]),
+    (Meaning::CheckLink, &["master_link_status:up"]),
+    (Meaning::CheckInSync, &["empty keyspace"]),
+    (Meaning::CheckStopped, &["down node is running"]),
+    (Meaning::CheckDatabases, &["outside db0"]),
+    (Meaning::CheckFiles, &["writes that the cluster lacks"]),
+    (Meaning::CheckSavedClaims, &["no greater config epoch"]),
+    (Meaning::CheckClaims, &["another role"]),
+    (Meaning::CheckNoKeys, &["without slots has keys"]),
+    (Meaning::CheckOpenSlots, &["reports an open slot"]),
+    (Meaning::CheckOpenSlotCounts, &["all are on one node"]),
+    (Meaning::CheckKeysInSlots, &["another one may get"]),
+    (Meaning::StopIfKeysOnDisk, &["has them on disk"]),
+    (Meaning::LosesUnchosen, &["chosen copy lacks"]),
+    (Meaning::LosesShardWithoutCopy, &["without a copy are lost"]),
+    (Meaning::LosesReplicaWrites, &["only a replica has"]),
+    (Meaning::LosesStoppedWrites, &["only a stopped node has"]),
+    (Meaning::LosesKeysInSlots, &["such keys are lost"]),
+    (Meaning::LosesKeysWithoutMaster, &["no running master has"]),
+    (Meaning::LosesOwnersKeys, &["owner's keys can be"]),
+    (Meaning::GatherKeys, &["to pass the check"]),
+    (Meaning::BackUp, &["back up"]),
+    (Meaning::RemoveIfGone, &["gone for good"]),
+    (Meaning::RepairNetwork, &["bus ports"]),
+    (Meaning::RepairLink, &["`masterauth`"]),
+    (Meaning::AskForInput, &[
+        "get the full output", "get a listing", "get the listing", "pass all of it",
+        "run cluster nodes", "of every node", "get the master's listing",
+    ]),
+    (Meaning::OutOfReach, &[
+        "start an empty node", "spread the masters", "copy any keys", "cluster-announce-ip",
+        "--cluster create",
+    ]),
+    (Meaning::RunCommands, &[
+        "mark the slot as importing", "assign each slot", "assign the slots", "join each empty",
+        "enable failover", "close the slots", "connect the nodes", "move masters", "move replicas",
+        "use spare nodes", "attach it", "attach them", "rebalance", "with cluster forget",
+    ]),
+    (Meaning::Remark, &[
+        // The repair of shards.
+        "best copy", "standalone server", "randomkey", "lost its link long before",
+        "if it is the best", "lacks its nodes.conf", "reconnect the masters", "promote only",
+        "readmit a chosen", "as a last resort",
+        // Checks.
+        "a resync may replace", "read the `myself` line", "count the keys", "compare its key count",
+        "count misses", "take slots back",
+        // Requests for input.
+        "repair depends on", "may be an excerpt", "can omit nodes", "connection error",
+        "do not assign slots", "has to join with", "forget nothing yet", "under the same ids",
+        "real id", "its old address",
+        // Other repairs.
+        "no tested fix", "no fix could be tested", "confirmed no repair", "do not promote",
+        "probably stale", "keep clients away", "one command for each", "can lose its mark",
+        "check again in a minute", "different values on", "loopback addresses",
+        "returns after this command", "replace such a master",
+    ]),
+];
+
+fn meaning(sentence: &str) -> Meaning {
+    let lowercase = sentence.to_lowercase();
+    if lowercase.starts_with("restart ") {
+        return Meaning::Restart;
+    }
+    if lowercase.starts_with("slot") || lowercase.starts_with("the shard of slot") {
+        return Meaning::Copies;
+    }
+    let mut table = PHRASES.iter();
+    let known = table.find(|(_, phrases)| phrases.iter().any(|phrase| lowercase.contains(phrase)));
+    known.unwrap_or_else(|| panic!("the operator does not know this sentence: {sentence}")).0
+}
+
+pub struct Paragraph {
+    /// The printed text, except that an abbreviated ID ends with `…`.
+    pub text: String,
+    pub commands: Vec<String>,
+    /// The meaning of each sentence.
+    pub meanings: Vec<Meaning>,
+}
+
+impl Paragraph {
+    fn new(text: &str, commands: Vec<String>) -> Self {
+        let text = text.replace("...", "…");
+        Paragraph { meanings: text.split(". ").map(meaning).collect(), text, commands }
+    }
+
+    pub fn has(&self, meaning: Meaning) -> bool {
+        self.meanings.contains(&meaning)
+    }
+}
+
+pub struct Fix {
+    /// The description of the first problem that it fixes.
+    pub problem: String,
+    pub paragraphs: Vec<Paragraph>,
+}
+
+#[derive(Default)]
+pub struct Report {
+    pub printed: String,
+    pub fixes: Vec<Fix>,
+}
+
+fn string(value: &Value) -> String {
+    value.as_str().unwrap().to_owned()
+}
+
+fn squeezed(text: &str) -> String {
+    text.replace([' ', '\n', '\\'], "")
+}
+
+impl Report {
+    /// Diagnoses `input`. JSON supplies the boundaries of the paragraphs in the printed text.
+    pub fn of(cluster: &mut TestCluster<'_>, input: &str) -> Arc<Report> {
+        let Some(diagnosis) = cluster.diagnose(input) else { return Arc::default() };
+        let findings = diagnosis.findings();
+        let report = DiagnosisReport { diagnosis: &diagnosis, findings: &findings };
+        let mut printed = Vec::new();
+        report.text(&mut printed).unwrap();
+        let printed = String::from_utf8(printed).unwrap();
+        let mut json = Vec::new();
+        report.json(&mut json).unwrap();
+        let json: Value = serde_json::from_slice(&json).unwrap();
+
+        let mut unread = &squeezed(&printed)[..];
+        let mut fixes = Vec::new();
+        for finding in json["findings"].as_array().unwrap() {
+            let mut paragraphs = Vec::new();
+            for instruction in finding["instructions"].as_array().unwrap() {
+                let text = string(&instruction["text"]);
+                if text.starts_with("See the instructions") {
+                    continue;
+                }
+                let commands =
+                    Vec::from_iter(instruction["commands"].as_array().unwrap().iter().map(string));
+                let found = unread.split_once(&squeezed(&(text.clone() + &commands.concat())));
+                unread = found.unwrap_or_else(|| panic!("not printed in this order: {text}")).1;
+                paragraphs.push(Paragraph::new(&text, commands));
+            }
+            fixes.push(Fix { problem: string(&finding["text"]), paragraphs });
+        }
+        Arc::new(Report { printed, fixes })
+    }
+
+    /// Returns the parts that determine an operator's actions.
+    pub fn instructions(&self) -> impl Iterator<Item = (&[Meaning], &[String])> {
+        let paragraphs = self.fixes.iter().flat_map(|fix| &fix.paragraphs);
+        paragraphs.map(|paragraph| (&paragraph.meanings[..], &paragraph.commands[..]))
+    }
+}
+
+#[test]
+#[should_panic(expected = "does not know this sentence: Flush")]
+fn an_unknown_sentence_fails_the_test() {
+    Paragraph::new("Prevent elections. Flush every node.", Vec::new());
+}
