@@ -142,6 +142,10 @@ pub(super) fn classify(line: TextLine<'_>) -> NoiseLine {
     if is_boundary(text) {
         return NoiseLine::Boundary;
     }
+    // `redis-cli --json` prints an error reply in the form of a field.
+    if text.starts_with("error:") {
+        return NoiseLine::Prose;
+    }
     if is_field(text) {
         return NoiseLine::Output("INFO");
     }

@@ -121,6 +121,12 @@ fn a_managed_service_gets_no_commands() {
 }
 
 #[test]
+fn an_error_reply_in_json_form_is_a_concern() {
+    let input = format!("{SAVED}$ redis-cli --json get a\nerror:\"ERR unknown\"\n");
+    assert_report(&diagnosis(&input), &["ERR unknown"], &[]);
+}
+
+#[test]
 fn json_has_a_format_version() {
     let run = Project::with(&[("nodes.txt", SAVED)]).sim("diagnose nodes.txt --format json");
     assert_eq!(serde_json::from_str::<Value>(&run.stdout).unwrap()["v"], 1);
