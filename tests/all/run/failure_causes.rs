@@ -14,6 +14,13 @@ fn error_of(limit: &str, steps: &str) -> String {
 }
 
 #[test]
+fn an_acknowledgement_precedes_the_fault_of_the_next_step() {
+    let error = error_of("15s", "set foo bar; kill 7002, restart; wait 3s; expect get foo = bar");
+    let acknowledgement = error.find("7002 acknowledges the write").expect(&error);
+    assert!(error[acknowledgement..].contains("7002 is killed"), "{error}");
+}
+
+#[test]
 fn a_failed_assertion_states_its_cause() {
     const NO_QUORUM: &str = "because only 1 of 3 masters flags";
     let cases = [

@@ -167,6 +167,10 @@ impl ClusterView for RealView<'_> {
         self.has_info(node, "master_link_status", "up")
     }
 
+    fn is_migrating(&self, node: NodeNo) -> bool {
+        self.snapshot(node).is_some_and(|snapshot| snapshot.nodes.contains("->-"))
+    }
+
     fn state_ok(&self, node: NodeNo) -> Option<bool> {
         self.snapshot(node).map(NodeSnapshot::state_ok)
     }

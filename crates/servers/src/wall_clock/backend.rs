@@ -170,9 +170,12 @@ impl<'a, 's> RealRun<'a, 's> {
             return Ok(());
         };
         let terminal = self.terminals.remove(index).terminal;
+        let span = terminal.span.clone();
         let FinishedCli { cli, text, piped, code } = terminal.finish(&self.cluster.addresses)?;
 
-        if !matches!(job, Job::Beside(_)) {
+        if matches!(job, Job::Beside(_)) {
+            self.script.review_delayed_cli(span, cli, text.clone(), &piped, code);
+        } else {
             self.script.set_cli_output(cli, text.clone(), &piped, code);
         }
         self.emit(RecordEvent::Output(job, Channel::Stdout, text))?;

@@ -1,5 +1,6 @@
 //! Assertions pass only on evidence, and mean the same on the model and on real servers.
 
+mod output;
 pub mod table;
 pub mod timing;
 mod warnings;

@@ -10,7 +10,11 @@ use crate::scenario::assertions::{last_step_passes, plan, run_on_model};
 const SETTINGS: &str =
     "config = { cluster-node-timeout = 2000, cluster-require-full-coverage = false }";
 
-const PASSING: [&str; 9] = [
+const PASSING: &[&str] = &[
+    "delay 7002 <-> 7000 100ms; delay 7002 <-> 7001 100ms; expect cluster is healthy for 1s",
+    "after 1ms on 7002 debug sleep 0.5; wait 300ms; wait until cluster recovers within 1s",
+    "on 7000 cluster setslot 12182 importing {7002.id}; on 7002 cluster setslot 12182 migrating {7000.id}; \
+     after 200ms on 7002 migrate 127.0.0.1 7000 foo 0 1000; expect cluster is healthy for 1s",
     "segfault 7002; wait until cluster recovers within 10s; expect 7005 is master",
     "kill 7005; expect cluster is healthy for 5s",
     "cut 7000 <-> 7001; expect cluster is healthy for 3s",
@@ -23,7 +27,11 @@ const PASSING: [&str; 9] = [
      after 2ms reboot 7003; expect get foo = 1; wait 1s",
 ];
 
-const FAILING: [&str; 15] = [
+const FAILING: &[&str] = &[
+    "kill 7005; delay 7002 <-> 7000 60s; delay 7002 <-> 7001 60s; wait until cluster recovers within 1s",
+    "delay clients <-> 7002 60s; expect cluster is healthy",
+    "after 1ms on 7002 debug sleep 20; wait 100ms; expect cluster is healthy",
+    "after 100ms on 7002 debug sleep 1; expect cluster is healthy for 2s",
     "kill 7005; segfault 7002; wait until cluster recovers within 10s",
     "isolate 7002; expect cluster is healthy",
     "cut clients <-> 7002; expect cluster is healthy",
@@ -44,7 +52,7 @@ const FAILING: [&str; 15] = [
 ];
 
 pub fn check(run: &dyn Fn(&Plan) -> Summary) {
-    for (scripts, should_pass) in [(&PASSING[..], true), (&FAILING[..], false)] {
+    for (scripts, should_pass) in [(PASSING, true), (FAILING, false)] {
         for script in scripts {
             let steps =
                 ["set foo 1", "wait until 7005 foo = 1"].into_iter().chain(script.split("; "));
@@ -63,6 +71,25 @@ pub fn check(run: &dyn Fn(&Plan) -> Summary) {
 #[test]
 fn the_model_notices_every_outage() {
     check(&run_on_model);
+}
+
+#[test]
+fn a_long_probe_does_not_see_the_faults_after_its_step() {
+    for check in [
+        "expect 500 times get foo = 1",
+        "expect 500 times get foo = 1 for 200ms",
+        "pause 7002 for 50ms, expect 500 times get foo = 1 for 200ms",
+    ] {
+        let plan = plan(SETTINGS, &["set foo 1", "after 300ms kill 7002 7005", check, "wait 1s"]);
+        assert_eq!(run_on_model(&plan).failure, None, "{check}");
+    }
+}
+
+#[test]
+fn a_long_probe_fails_no_earlier_than_the_fault() {
+    let steps = ["set foo 1", "after 300ms kill 7002", "expect 500 times get foo = 1 for 1s"];
+    let failure = run_on_model(&plan(SETTINGS, &steps)).failure.unwrap();
+    assert!(failure.message.contains("stopped holding after 300ms"), "{failure}");
 }
 
 #[test]

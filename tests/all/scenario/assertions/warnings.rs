@@ -4,6 +4,7 @@ use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Finished, Options};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
+use sim_scenario::step::{Command, Step};
 
 use crate::common;
 use crate::scenario::assertions::plan;
@@ -44,9 +45,35 @@ const DOUBTFUL: &[(&str, &str)] = &[
     ("!expect 7000 does not own slots 0-10000", "owns slots"),
     ("start workload w; !expect workload w lost = 0", "`wait 5s`"),
     ("start workload w; wait 1s; kill 7002; !expect workload w lost = 0", "kept = acknowledged"),
+    (
+        "on 7002 config set maxmemory 1; redis-cli -p 7002 --raw set foo used; !expect output contains used",
+        "contains OOM`",
+    ),
+    ("on all set foo bar; !expect output contains OK", "`expect on all set foo bar contains OK`"),
+    ("kill 7002; on 7000 7002 ping; !expect output contains PONG", "`expect on all ping"),
+    ("on all role; !expect output contains master", "`expect on all role"),
+    ("incrby foo 10; !expect output contains 1", "`contains 10`"),
+    ("set foo 10; !expect get foo contains 1", "`contains 10`"),
+    (
+        "kill 7004; wait 1s; cluster nodes | grep :7004; !expect output contains connected",
+        "`contains disconnected`",
+    ),
+    ("kill 7002; !set foo 1; set bar 2; expect output contains OK", "'Could not connect'"),
+    ("!after 1s on 7000 cluster failover; wait 2s; expect 7000 is master", "without `after`"),
+    (
+        "kill 7002; wait until 7005 is master; start 7002; !wait until 7002 is master",
+        "`wait until nodes agree`",
+    ),
 ];
 
 const SOUND: &[&str] = &[
+    "on all ping; expect output contains PONG",
+    "on all set foo bar; expect output contains MOVED; expect output contains OK",
+    "redis-cli -p 7000; > cluster failover; expect output contains ERR; expect 7000 is master",
+    "redis-cli -p 7000; > get foo; > set b 1; expect 7000 is master",
+    "after 1s on 7003 cluster failover; wait until 7003 is master",
+    "kill 7002; wait until 7005 is master; start 7002; expect 7002 is master; wait until 7002 is replica",
+    r#"expect on 7000 eval 'return redis.error_reply("boom")' 0 contains boom"#,
     "wait until cluster is ok; expect nodes agree",
     "kill 7002; wait until cluster recovers; expect cluster is ok; expect 7005 is master",
     "kill 7005; expect cluster is ok",
@@ -87,6 +114,24 @@ fn a_doubtful_step_gets_one_warning_that_names_a_better_step() {
         assert_eq!(warning.span, plan.steps[index].span, "{script}");
         assert!(warning.hint.as_ref().unwrap().contains(better_step), "{script}: {warning}");
     }
+}
+
+#[test]
+fn a_failed_command_in_a_session_is_reported_at_its_line() {
+    let plan = plan(
+        "",
+        &[
+            "redis-cli -p 7000",
+            "> set b 1",
+            "> cluster failover",
+            "> ping",
+            "expect 7000 is master",
+        ],
+    );
+    let warnings = warnings_of(&plan);
+    let [warning] = &warnings[..] else { panic!("{warnings:?}") };
+    let Step::Command(Command::RedisCli(cli)) = &plan.steps[0].step else { unreachable!() };
+    assert_eq!(warning.span, cli.typed[1].span);
 }
 
 #[test]

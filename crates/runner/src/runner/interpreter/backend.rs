@@ -148,7 +148,12 @@ pub trait Backend<'p> {
     fn transport(&mut self) -> &mut dyn Transport;
     /// Executes a read-only query on a copy of the run. Returns `None` if the query has to be sent
     /// in the run itself, where it takes time.
-    fn probe_copy(&mut self, _query: &ClientQuery, _: Patience) -> Option<RunResult<QueryVerdict>> {
+    fn probe_copy(
+        &mut self,
+        _query: &ClientQuery,
+        _: Patience,
+        _step_end: Time,
+    ) -> Option<RunResult<QueryVerdict>> {
         None
     }
     /// Is never called, because the interpreter sets the timeouts of queries. It remains so that

@@ -1,7 +1,7 @@
 //! Steps that run a program at the simulated terminal.
 
 use crate::runner::RunResult;
-use crate::runner::interpreter::output_check::OutputSource;
+use crate::runner::interpreter::output_check::{OutputSource, StoredOutput};
 use crate::runner::interpreter::{Backend, ScriptEvent};
 use crate::runner::record::{Channel, Job, RecordEvent};
 use sim_engine::admin::ExitCode;
@@ -61,23 +61,29 @@ impl dyn Backend<'_> + '_ {
 
     /// Runs each redis-cli, and keeps the output of all of them for `expect output`.
     fn run_in_turn(&mut self, invocations: Vec<RedisCli>, text: &str) -> RunResult {
-        let mut output = String::new();
-        let mut first_failure = None;
+        let mut outputs = Vec::new();
         for cli in invocations {
             self.command(&Command::RedisCli(cli), text)?;
-            output.push_str(&self.script().output);
-            if first_failure.is_none()
-                && self.script().checked_output().unexpected_error().is_some()
-            {
-                first_failure = Some(self.script().output_source.clone());
-            }
+            let script = self.script();
+            outputs.push(StoredOutput {
+                text: script.output.clone(),
+                source: script.output_source.clone(),
+            });
         }
 
+        let script = self.script_mut();
+        script.output = outputs.iter().map(|output| output.text.as_str()).collect();
         // A pipeline can hide an error, so the output alone does not show it.
-        if let Some(source) = first_failure {
-            self.script_mut().output_source = source;
+        if let Some(failed) =
+            outputs.iter().find(|output| output.checked().unexpected_error().is_some())
+        {
+            script.output_source = failed.source.clone();
         }
-        self.script_mut().output = output;
+        if outputs.len() > 1
+            && let OutputSource::RedisCli(combined) = &mut script.output_source
+        {
+            combined.per_node = outputs;
+        }
         Ok(())
     }
 

@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use crate::runner::interpreter::printed_errors::message;
+
 /// How clearly an expected text refers to an error message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum ErrorMatch {
@@ -9,7 +11,7 @@ pub(super) enum ErrorMatch {
     Accidental,
     /// The text is one word of the message, which could also be meant as a value.
     Word,
-    /// The text has the error code, or several words of the message.
+    /// The text has the error code, several words of the message, or all of it.
     Named,
 }
 
@@ -18,6 +20,9 @@ impl ErrorMatch {
         let expected = expected.trim();
         if expected.is_empty() {
             return ErrorMatch::Accidental;
+        }
+        if expected == message(error) {
+            return ErrorMatch::Named;
         }
         let places = error.match_indices(expected).map(|(start, _)| start..start + expected.len());
         places.map(|place| ErrorMatch::at(error, place)).max().unwrap_or(ErrorMatch::Accidental)
@@ -65,7 +70,7 @@ fn is_code(word: &str) -> bool {
 
 /// Returns a step argument that asks for this error: its code, or else its first words.
 pub(super) fn name_of_error(error: &str) -> String {
-    let words: Vec<&str> = error.trim_start_matches("(error) ").split(' ').take(3).collect();
+    let words: Vec<&str> = message(error).split(' ').take(3).collect();
     if is_code(words[0]) { words[0].to_owned() } else { format!("'{}'", words.join(" ")) }
 }
 

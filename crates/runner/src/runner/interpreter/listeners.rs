@@ -28,7 +28,10 @@ enum Received {
         payload: String,
     },
     /// The confirmation of a subscription, which echoes the channel.
-    Confirmation(String),
+    Confirmation {
+        text: String,
+        channel: String,
+    },
     Error(String),
 }
 
@@ -40,17 +43,21 @@ impl Received {
             return Received::Error(text);
         }
         let header_lines = match lines.lines().next() {
-            Some("message") => 2,
+            Some("message" | "smessage") => 2,
             Some("pmessage") => 3,
-            _ => return Received::Confirmation(text),
+            _ => {
+                let channel = lines.lines().nth(1).unwrap_or_default().to_owned();
+                return Received::Confirmation { text, channel };
+            }
         };
         let payload = lines.lines().skip(header_lines).collect::<Vec<_>>().join(" ");
         Received::Message { text, payload }
     }
 
     fn text(&self) -> &str {
-        let (Received::Message { text, .. } | Received::Confirmation(text) | Received::Error(text)) =
-            self;
+        let (Received::Message { text, .. }
+        | Received::Confirmation { text, .. }
+        | Received::Error(text)) = self;
         text
     }
 
@@ -61,9 +68,11 @@ impl Received {
                     || text.split(' ').any(|word| word == expected)
                     || (expected.contains(' ') && text.contains(expected))
             }
-            Received::Confirmation(text) => {
-                (expected.contains("subscribe") || expected.contains(' '))
-                    && text.contains(expected)
+            Received::Confirmation { text, channel } => {
+                let asks_for_confirmation =
+                    expected.contains("subscribe") || expected.contains(' ');
+                let is_echo = channel.contains(expected.trim()) && !text.starts_with(expected);
+                asks_for_confirmation && !is_echo && text.contains(expected)
             }
             Received::Error(error) => ErrorMatch::of(error, expected) == ErrorMatch::Named,
         }

@@ -17,6 +17,7 @@ mod names;
 mod output_check;
 mod patterns;
 mod pods;
+mod printed_errors;
 mod processes;
 mod queries;
 pub(crate) mod reasons;

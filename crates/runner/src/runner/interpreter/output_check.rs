@@ -6,35 +6,11 @@
 
 use std::ops::Range;
 
-use crate::runner::interpreter::ScriptState;
 use crate::runner::interpreter::error_match::{ErrorMatch, name_of_error};
 use crate::runner::interpreter::truth::Truth;
 use crate::runner::interpreter::warnings::Doubt;
-use sim_scenario::step::RedisCli;
-
-/// The starts of the lines with which redis-cli reports that it has no regular reply.
-const FAILURES: [&str; 5] =
-    ["(error) ", "Could not connect to ", "Error: ", "[ERR] Node ", "[ERR] Sorry"];
-
-/// The codes of the errors that can replace the reply to most commands. Other uppercase words, such as
-/// `BUMPED`, start regular replies.
-const RAW_ERROR_CODES: [&str; 15] = [
-    "ASK",
-    "BUSY",
-    "CLUSTERDOWN",
-    "CROSSSLOT",
-    "DENIED",
-    "ERR",
-    "LOADING",
-    "MASTERDOWN",
-    "MOVED",
-    "NOAUTH",
-    "NOPERM",
-    "NOREPLICAS",
-    "READONLY",
-    "TRYAGAIN",
-    "WRONGTYPE",
-];
+use crate::runner::interpreter::{ScriptState, printed_errors};
+use sim_scenario::step::{RedisCli, TypedLine};
 
 /// The origin of [`ScriptState::output`].
 #[derive(Debug, Clone)]
@@ -54,6 +30,37 @@ pub(super) struct CliOutput {
     piped_error: Option<String>,
     /// True once a step has asked for an error in this output.
     is_error_expected: bool,
+    /// The output for each node, if a command ran on several.
+    pub(super) per_node: Vec<StoredOutput>,
+}
+
+/// The output of one redis-cli.
+#[derive(Debug, Clone)]
+pub(super) struct StoredOutput {
+    pub(super) text: String,
+    pub(super) source: OutputSource,
+}
+
+impl StoredOutput {
+    /// `piped` is the input of the command's pipeline.
+    pub(super) fn new(cli: RedisCli, shown: String, piped: &str, exit_code: u8) -> StoredOutput {
+        let piped_error = piped.lines().find_map(|line| {
+            let place = printed_errors::find(line).into_iter().next()?;
+            Some(line[place].to_owned())
+        });
+        let source = OutputSource::RedisCli(CliOutput {
+            cli,
+            has_failed: exit_code != 0,
+            piped_error,
+            is_error_expected: false,
+            per_node: Vec::new(),
+        });
+        StoredOutput { text: shown, source }
+    }
+
+    pub(super) fn checked(&self) -> CheckedOutput<'_> {
+        CheckedOutput { text: &self.text, source: &self.source }
+    }
 }
 
 /// The output of the last command, with its origin.
@@ -84,6 +91,7 @@ enum LineKind {
     Echo(usize),
 }
 
+/// A line of the output, or a part of one that mixes errors with other replies.
 struct Line {
     place: Range<usize>,
     kind: LineKind,
@@ -111,15 +119,48 @@ impl<'a> CheckedOutput<'a> {
             Search::Failed(error) => error,
             // A filter such as `wc -l` prints a result even if its input is missing.
             Search::Found if self.cli().is_some_and(|cli| !cli.filters.is_empty()) => {
-                self.unexpected_error()?
+                let Some(error) = self.unexpected_error() else {
+                    return self.doubt_about_match(expected);
+                };
+                error
             }
-            Search::Found | Search::Absent => {
-                let cli = self.cli().filter(|cli| cli.typed.is_empty())?;
-                return Doubt::about_search(cli.command(), self.text, expected);
+            Search::Found => {
+                return self
+                    .doubt_about_search(expected)
+                    .or_else(|| self.doubt_about_match(expected));
             }
+            Search::Absent => return self.doubt_about_search(expected),
             _ => return None,
         };
         Some(Doubt::about_error(error, &format!("expect output contains {}", name_of_error(error))))
+    }
+
+    fn doubt_about_search(self, expected: &str) -> Option<Doubt> {
+        let cli = self.cli().filter(|cli| cli.typed.is_empty())?;
+        Doubt::about_search(cli.command(), self.text, expected)
+    }
+
+    /// Returns a warning if only some nodes have printed the text, or only as part of a word.
+    fn doubt_about_match(self, expected: &str) -> Option<Doubt> {
+        let OutputSource::RedisCli(output) = self.source else {
+            return Doubt::about_fragment(self.text, expected);
+        };
+
+        // The text may also come from a later `log` step.
+        if output.per_node.iter().any(|node| node.text.contains(expected)) {
+            return output.per_node.iter().map(StoredOutput::checked).find_map(|node| {
+                match node.search(expected) {
+                    Search::Found => node.doubt_about_match(expected),
+                    _ if output.is_error_expected && node.unexpected_error().is_some() => None,
+                    _ => Some(Doubt::about_other_node(node.cli()?, expected)),
+                }
+            });
+        }
+
+        let lines = self.lines(&output.cli).into_iter();
+        let printed = lines.filter(|line| !matches!(line.kind, LineKind::Echo(_)));
+        let printed: Vec<&str> = printed.map(|line| &self.text[line.place]).collect();
+        Doubt::about_fragment(&printed.join("\n"), expected)
     }
 
     pub(super) fn cli(self) -> Option<&'a RedisCli> {
@@ -192,6 +233,27 @@ impl<'a> CheckedOutput<'a> {
         shown.map(|line| &self.text[line.place]).or(output.piped_error.as_deref())
     }
 
+    /// Returns each line that was typed into a session, with the first error of its reply.
+    pub(super) fn typed_lines(self) -> Vec<(&'a TypedLine, Option<&'a str>)> {
+        // The output of a pipeline comes after all input, so it belongs to no single line.
+        let Some(cli) = self.cli().filter(|cli| cli.is_session() && cli.filters.is_empty()) else {
+            return Vec::new();
+        };
+
+        let mut inputs = cli.typed.iter();
+        let mut typed: Vec<(&TypedLine, Option<&str>)> = Vec::new();
+        for line in self.lines(cli) {
+            if matches!(line.kind, LineKind::Echo(_)) {
+                typed.extend(inputs.next().map(|input| (input, None)));
+            } else if line.kind == LineKind::Error
+                && let Some((_, error)) = typed.last_mut()
+            {
+                error.get_or_insert(&self.text[line.place]);
+            }
+        }
+        typed
+    }
+
     /// Returns the last line of a `--cluster` command that has failed to change the cluster.
     pub(super) fn failed_operation(self) -> Option<&'a str> {
         let OutputSource::RedisCli(output) = self.source else { return None };
@@ -217,8 +279,10 @@ impl<'a> CheckedOutput<'a> {
                 Some(input) => LineKind::Echo(place.end - input.text.len()),
                 None if is_session && text.ends_with("> ") => LineKind::Echo(place.end),
                 None if text.starts_with("-> Redirected to ") => LineKind::Redirection,
-                None if is_error(text) => LineKind::Error,
-                None => LineKind::Reply,
+                None => {
+                    lines.extend(split_at_errors(text, place.start));
+                    continue;
+                }
             };
             lines.push(Line { place, kind });
         }
@@ -239,14 +303,9 @@ impl ScriptState {
 
     /// Stores the output of a redis-cli that has exited. `piped` is the input of its pipeline.
     pub fn set_cli_output(&mut self, cli: RedisCli, shown: String, piped: &str, exit_code: u8) {
-        let piped_error = piped.lines().find(|line| is_error(line)).map(str::to_owned);
-        self.output = shown;
-        self.output_source = OutputSource::RedisCli(CliOutput {
-            cli,
-            has_failed: exit_code != 0,
-            piped_error,
-            is_error_expected: false,
-        });
+        let StoredOutput { text, source } = StoredOutput::new(cli, shown, piped, exit_code);
+        self.output = text;
+        self.output_source = source;
     }
 
     /// Notes that a check for `expected` has passed.
@@ -261,6 +320,20 @@ impl ScriptState {
     }
 }
 
+/// Splits a line that starts at `offset` of the output into errors and regular replies.
+fn split_at_errors(text: &str, offset: usize) -> Vec<Line> {
+    let mut parts = Vec::new();
+    let mut start = offset;
+    for error in printed_errors::find(text) {
+        let place = offset + error.start..offset + error.end;
+        parts.push(Line { place: start..place.start, kind: LineKind::Reply });
+        start = place.end;
+        parts.push(Line { place, kind: LineKind::Error });
+    }
+    parts.push(Line { place: start..offset + text.len(), kind: LineKind::Reply });
+    parts
+}
+
 fn is_echo(line: &str, input: &str, is_session: bool) -> bool {
     let Some(prompt) = line.strip_suffix(input) else { return false };
     // There is no prompt if redis-cli reads an argument, or if its output is piped.
@@ -268,13 +341,4 @@ fn is_echo(line: &str, input: &str, is_session: bool) -> bool {
         return true;
     }
     if is_session { prompt.ends_with("> ") } else { prompt.ends_with(' ') }
-}
-
-/// Returns true if a line of redis-cli's output is an error. Raw output, as for INFO or a pipe, has
-/// only the error code to show this.
-fn is_error(line: &str) -> bool {
-    if FAILURES.iter().any(|start| line.starts_with(start)) {
-        return true;
-    }
-    line.split_once(' ').is_some_and(|(word, _)| RAW_ERROR_CODES.contains(&word))
 }

@@ -80,7 +80,7 @@ impl dyn Backend<'_> + '_ {
 
     /// Executes a step such as `expect on 7000 get key = "Hello"`.
     pub(super) fn expect_reply(&mut self, inquiry: &ClientQuery, text: &str) -> RunResult {
-        match self.check_reply(inquiry, Patience::Client)? {
+        match self.check_reply(inquiry, Patience::Client, self.now())? {
             Ok(()) => self.emit(RecordEvent::Met(text.to_owned())),
             Err(found) => Err(self.unmet(Observed::found(&found))),
         }
@@ -91,8 +91,10 @@ impl dyn Backend<'_> + '_ {
         &mut self,
         query: &ClientQuery,
         patience: Patience,
+        step_end: Time,
     ) -> RunResult<InquiryResult> {
-        let on_copy = if query.is_read_only() { self.probe_copy(query, patience) } else { None };
+        let on_copy =
+            if query.is_read_only() { self.probe_copy(query, patience, step_end) } else { None };
         let verdict = match on_copy {
             Some(verdict) => verdict?,
             None => self.send_probe(query, patience)?,

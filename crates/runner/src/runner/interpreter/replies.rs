@@ -103,7 +103,13 @@ pub(super) fn check_round(query: &ClientQuery, replies: &[NamedReply], round: u6
     let described = answers.iter().take(if query.negated { REPLIES_MAX } else { 0 });
     let found = described.map(CheckedText::describe).collect::<Vec<_>>().join("; ");
     let doubt = doubt.or_else(|| doubtful_search(query, answers.first()?, round));
-    Round::Match { found, doubt }
+    Round::Match { found, doubt: doubt.or_else(|| matched_fragment(query, &answers, round)) }
+}
+
+fn matched_fragment(query: &ClientQuery, answers: &[CheckedText<'_>], round: u64) -> Option<Doubt> {
+    let ReplyCheck::Contains(expected) = &query.test else { return None };
+    let expected = expected.at(round);
+    answers.iter().find_map(|answer| Doubt::about_fragment(&answer.text, &expected))
 }
 
 /// Returns `None` if the answers pass the query's test.

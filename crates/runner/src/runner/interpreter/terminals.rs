@@ -385,13 +385,11 @@ impl dyn TerminalHost<'_> + '_ {
         }
 
         // `expect output` refers to the script's last command, not to that of a timer.
-        if !matches!(terminal.job, Job::Beside(_)) {
-            self.script_mut().set_cli_output(
-                terminal.cli,
-                terminal.output,
-                &terminal.piped,
-                exit_code,
-            );
+        let Terminal { span, cli, output, piped, .. } = terminal;
+        if matches!(terminal.job, Job::Beside(_)) {
+            self.script_mut().review_delayed_cli(span, cli, output, &piped, exit_code);
+        } else {
+            self.script_mut().set_cli_output(cli, output, &piped, exit_code);
         }
         let (tools, net) = self.tools_mut();
         tools.forget(net, terminal.tool);

@@ -39,7 +39,7 @@ impl dyn Backend<'_> + '_ {
         let end = begin + period;
         let mut held_for = Span::ZERO;
         loop {
-            if let Err(unexpected_reply) = self.check_reply(query, Patience::Probe)? {
+            if let Err(unexpected_reply) = self.check_reply(query, Patience::Probe, end)? {
                 return Err(self.stopped_holding(
                     held_for,
                     period,

@@ -59,6 +59,8 @@ pub(crate) struct Timers {
     /// The timed fault whose end starts each node.
     restarts: BTreeMap<NodeNo, FaultId>,
     pub(super) patterns: RunningPatterns,
+    /// The time from which no timer is due. Only a copy of the run has one.
+    pub(crate) cutoff: Option<Time>,
 }
 
 impl Timers {
@@ -144,7 +146,8 @@ impl ScriptState {
     #[must_use]
     pub fn next_timer(&self) -> Time {
         let timer = self.timers.queue.first_key_value().map_or(NEVER, |((at, _), _)| *at);
-        timer.min(self.timers.patterns.due().unwrap_or(NEVER))
+        let due = timer.min(self.timers.patterns.due().unwrap_or(NEVER));
+        if self.timers.cutoff.is_some_and(|cutoff| due >= cutoff) { NEVER } else { due }
     }
 }
 

@@ -80,6 +80,15 @@ pub trait ClusterView {
     /// Returns true if the node is a replica whose link to its master is up.
     fn has_master_link(&self, node: NodeNo) -> bool;
 
+    /// Returns true if the node has a slot in the migrating state.
+    fn is_migrating(&self, _node: NodeNo) -> bool {
+        false
+    }
+    /// Returns true if the node's event loop is blocked. The source of a migration is exempt,
+    /// because every MIGRATE blocks it for a round trip.
+    fn is_stalled(&self, node: NodeNo) -> bool {
+        self.status(node) == ProcessStatus::Blocked && !self.is_migrating(node)
+    }
     /// Returns true if the node is not responding, so its state is unknown.
     fn is_unresponsive(&self, _node: NodeNo) -> bool {
         false

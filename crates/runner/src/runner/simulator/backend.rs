@@ -8,7 +8,6 @@ use crate::runner::record::RecordEvent;
 use crate::runner::simulator::Runner;
 use crate::runner::simulator::changes::ChangeDetector;
 use crate::runner::simulator::faults::Affected;
-use crate::runner::simulator::query::RunCopy;
 use crate::runner::simulator::view::WorldView;
 use crate::runner::{Halt, RunResult};
 use sim_engine::admin::tools::{Status, ToolNo, ToolTransport, Tools};
@@ -86,6 +85,9 @@ impl<'a> Backend<'a> for Runner<'a> {
             let has_changed = changes.poll(&stage.world);
             has_changed && goal.is_reached(&WorldView(&stage.world))
         })?;
+        if changes.poll_stalls(&self.stage.world) {
+            return Ok(goal.is_reached(&*self.view()));
+        }
         debug_assert_eq!(is_reached, goal.is_reached(&*self.view()), "a change went unnoticed");
         Ok(is_reached)
     }
@@ -206,21 +208,9 @@ impl<'a> Backend<'a> for Runner<'a> {
         &mut self,
         query: &ClientQuery,
         patience: Patience,
+        step_end: Time,
     ) -> Option<RunResult<QueryVerdict>> {
-        let copy = RunCopy::of(self.plan, &self.stage, &self.script);
-        let verdict = copy.probe(self.plan, query, patience, None);
-
-        // If the reply has to wait for a timer, such as the end of a pause, so must the script.
-        // Otherwise, later steps would find the fault still active. Under `for`, time passes anyway.
-        let has_passed = matches!(verdict, Ok(Ok(_)));
-        if has_passed && patience == Patience::Client && !self.script.timers.is_empty() {
-            let copy = RunCopy::of(self.plan, &self.stage, &self.script).without_timers();
-            let verdict_without_timers = copy.probe(self.plan, query, patience, None);
-            if matches!(verdict_without_timers, Ok(Err(_))) {
-                return None;
-            }
-        }
-        Some(verdict)
+        self.query_copy(query, patience, step_end)
     }
 
     fn server_version(&self) -> String {

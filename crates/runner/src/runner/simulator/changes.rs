@@ -10,12 +10,19 @@ use sim_engine::world::activity::{Activity, Touched};
 use sim_engine::world::{ProcessStatus, World};
 use sim_scenario::condition::{Condition, PeerStatus};
 use sim_scenario::plan::Plan;
+use sim_store::time::{Span, Time};
+
+/// A stall can begin or end without any [`Activity`], so it takes a scan of all nodes to find.
+/// A large cluster has too many events to scan after each.
+const STALL_SCAN_INTERVAL: Span = Span::millis(1);
 
 pub(super) struct ChangeDetector<'a> {
     plan: &'a Plan,
     /// The activity at the last poll, or `None` before the first one.
     activity: Option<Activity>,
     nodes: Vec<WatchedNode<'a>>,
+    /// Is `None` if stalls do not affect the condition.
+    next_stall_scan: Option<Time>,
 }
 
 #[derive(Default)]
@@ -31,6 +38,7 @@ struct Stamp {
     is_up: bool,
     is_starting: bool,
     is_loading: bool,
+    is_stalled: bool,
     state_ok: Option<bool>,
     /// The sum of the change counters of the node table and the slot map.
     changes: u64,
@@ -43,6 +51,7 @@ impl Stamp {
             is_up: WorldView(world).is_up(node),
             is_starting: world.status(node) == ProcessStatus::Starting,
             is_loading: WorldView(world).is_loading(node),
+            is_stalled: WorldView(world).is_stalled(node),
             state_ok: bus.map(|bus| bus.state_ok),
             changes: bus.map_or(0, |bus| bus.table.revision() + bus.slots.changes()),
         }
@@ -57,11 +66,38 @@ impl<'a> ChangeDetector<'a> {
                 nodes[node.index()].uncounted.push((part, Truth::Unanswered));
             }
         }
-        ChangeDetector { plan, activity: None, nodes }
+        let reads_stalls = condition.contains(&|part| matches!(part, Condition::Healthy));
+        ChangeDetector {
+            plan,
+            activity: None,
+            nodes,
+            next_stall_scan: reads_stalls.then_some(Time::ZERO),
+        }
     }
 
     /// Returns true if the condition's value may have changed since the last call.
     pub(super) fn poll(&mut self, world: &World) -> bool {
+        let mut has_changed = self.poll_activity(world);
+        if self.next_stall_scan.is_some_and(|due| due <= world.now()) {
+            self.next_stall_scan = Some(world.now() + STALL_SCAN_INTERVAL);
+            has_changed |= self.poll_stalls(world);
+        }
+        has_changed
+    }
+
+    /// Returns true if a stall has begun or ended unnoticed.
+    pub(super) fn poll_stalls(&mut self, world: &World) -> bool {
+        let mut has_changed = false;
+        for node in self.plan.roster.all() {
+            let Some(stamp) = &mut self.nodes[node.index()].stamp else { continue };
+            let is_stalled = WorldView(world).is_stalled(node);
+            has_changed |= stamp.is_stalled != is_stalled;
+            stamp.is_stalled = is_stalled;
+        }
+        has_changed
+    }
+
+    fn poll_activity(&mut self, world: &World) -> bool {
         let activity = world.activity();
         let earlier = self.activity.replace(activity);
         match earlier.map_or(Touched::Everything, |earlier| activity.since(earlier)) {

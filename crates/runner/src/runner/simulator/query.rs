@@ -8,6 +8,51 @@ use sim_engine::stage::Stage;
 use sim_engine::world::World;
 use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::Plan;
+use sim_store::time::Time;
+
+impl Runner<'_> {
+    /// Executes the query of a step that ends at `step_end`. Returns `None` if it has to be sent in
+    /// the run itself.
+    pub(super) fn query_copy(
+        &self,
+        query: &ClientQuery,
+        patience: Patience,
+        step_end: Time,
+    ) -> Option<RunResult<QueryVerdict>> {
+        let copy = || RunCopy::of(self.plan, &self.stage, &self.script);
+        let verdict = copy().probe(self.plan, query, patience, None);
+        if self.script.timers.is_empty() {
+            return Some(verdict);
+        }
+        let now = self.stage.now();
+
+        if matches!(verdict, Ok(Ok(_))) {
+            // If the reply has to wait for a timer, such as the end of a pause, so must the script.
+            // Otherwise, later steps would find the fault still active. Under `for`, time passes anyway.
+            if patience == Patience::Client {
+                let untimed =
+                    copy().without_timers_from(now).probe(self.plan, query, patience, None);
+                if matches!(untimed, Ok(Err(_))) {
+                    return None;
+                }
+            }
+            return Some(verdict);
+        }
+
+        // Many prompt replies also take the copy far ahead of the run, to faults that are the
+        // concern of a later probe or a later step.
+        let mut cutoffs = vec![now, step_end];
+        cutoffs.dedup();
+        for cutoff in cutoffs {
+            let earlier =
+                copy().without_timers_from(cutoff).probe(self.plan, query, Patience::Probe, None);
+            if matches!(earlier, Ok(Ok(_))) {
+                return Some(earlier);
+            }
+        }
+        Some(verdict)
+    }
+}
 
 /// A throwaway copy of a run.
 pub(crate) struct RunCopy {
@@ -28,8 +73,8 @@ impl RunCopy {
         RunCopy { stage: Stage::from_world(world.clone(), script.seed), script }
     }
 
-    pub(super) fn without_timers(mut self) -> RunCopy {
-        self.script.timers = Default::default();
+    fn without_timers_from(mut self, cutoff: Time) -> RunCopy {
+        self.script.timers.cutoff = Some(cutoff);
         self
     }
 

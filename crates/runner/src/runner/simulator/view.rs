@@ -89,6 +89,10 @@ impl ClusterView for WorldView<'_> {
         self.0.node(node).is_some_and(|server| server.replication.upstream.is_connected())
     }
 
+    fn is_migrating(&self, node: NodeNo) -> bool {
+        self.bus(node).is_some_and(|bus| !bus.slots.migrating.is_empty())
+    }
+
     fn state_ok(&self, node: NodeNo) -> Option<bool> {
         Some(self.bus(node)?.state_ok)
     }

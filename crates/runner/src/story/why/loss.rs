@@ -22,7 +22,8 @@ struct LostWrite {
 
 /// Inserts a row without causes into a chronological chain, and renumbers the links to later rows.
 fn insert_reason(reasons: &mut Vec<Reason>, at: Time, text: String) {
-    let index = reasons.partition_point(|reason| reason.at <= at);
+    // A script takes its next step at the very instant of a reply, so the new row wins a tie.
+    let index = reasons.partition_point(|reason| reason.at < at);
     reasons.insert(index, Reason { at, until: at, text, after: Vec::new() });
     for link in reasons.iter_mut().flat_map(|reason| &mut reason.after) {
         if *link >= index {

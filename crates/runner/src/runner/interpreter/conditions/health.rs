@@ -27,6 +27,7 @@ pub(super) enum Unserved {
 pub(super) enum Outage {
     NotRunning,
     Loading,
+    Stalled,
     CutFromClients,
     CutFromMajority,
 }
@@ -78,7 +79,7 @@ impl Unserved {
             Unserved::Unclaimed(slot) => format!("no running node lists slot {slot} as its own"),
             Unserved::Owner(slot, owner, outage) => {
                 let state = match outage {
-                    Outage::NotRunning => status_word(view.status(owner)),
+                    Outage::NotRunning | Outage::Stalled => status_word(view.status(owner)),
                     Outage::Loading => "loading its data",
                     Outage::CutFromClients => "cut off from clients",
                     Outage::CutFromMajority => "cut off from the majority of masters",
@@ -94,13 +95,16 @@ impl Outage {
         if !view.is_up(owner) {
             return Some(Outage::NotRunning);
         }
-        if is_cut_either_way(view.paths(), owner.into(), Site::Clients) {
+        if !can_reach(view, owner, Site::Clients) {
             return Some(Outage::CutFromClients);
         }
         if is_cut_from_majority(view, owner, masters) {
             return Some(Outage::CutFromMajority);
         }
-        view.is_loading(owner).then_some(Outage::Loading)
+        if view.is_loading(owner) {
+            return Some(Outage::Loading);
+        }
+        view.is_stalled(owner).then_some(Outage::Stalled)
     }
 }
 
@@ -110,14 +114,23 @@ pub(crate) fn is_cut_from_majority<V: ClusterView + ?Sized>(
     node: NodeNo,
     masters: &[NodeNo],
 ) -> bool {
-    let paths = view.paths();
-    if paths.all_intact() || masters.is_empty() {
+    if view.paths().all_intact() || masters.is_empty() {
         return false;
     }
-    let reachable = masters
-        .iter()
-        .filter(|&&master| master == node || !is_cut_either_way(paths, node.into(), master.into()));
+    let reachable =
+        masters.iter().filter(|&&master| master == node || can_reach(view, node, master.into()));
     reachable.count() < majority(masters.len())
+}
+
+/// Returns true if a round trip between a node and a site can complete within the node timeout.
+fn can_reach<V: ClusterView + ?Sized>(view: &V, node: NodeNo, site: Site) -> bool {
+    let paths = view.paths();
+    if is_cut_either_way(paths, node.into(), site) {
+        return false;
+    }
+    let outbound = paths.between(node.into(), site).delay.low;
+    let inbound = paths.between(site, node.into()).delay.low;
+    view.node_timeout(node).is_none_or(|timeout| outbound + inbound <= timeout)
 }
 
 fn first_missing(slots: &SlotSet) -> Option<Slot> {

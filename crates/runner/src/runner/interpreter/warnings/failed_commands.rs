@@ -5,10 +5,13 @@
 
 use crate::runner::interpreter::ScriptState;
 use crate::runner::interpreter::error_match::name_of_error;
-use crate::runner::interpreter::warnings::Doubt;
+use crate::runner::interpreter::output_check::{CheckedOutput, StoredOutput};
+use sim_engine::codec::split_args;
+use sim_scenario::condition::Condition;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::inquiry::{ClientQuery, QueryTarget, ReplyCheck};
-use sim_scenario::step::{CliRunMode, Step};
+use sim_scenario::source::ByteSpan;
+use sim_scenario::step::{CliRunMode, RedisCli, Step};
 
 /// The errors that show a mistake in the command, rather than the state of the cluster.
 const MISTAKES: [&str; 4] = ["ERR", "MOVED", "CROSSSLOT", "WRONGTYPE"];
@@ -17,49 +20,135 @@ pub(super) struct FailedCommand {
     warning: Diagnostic,
     /// Set if the cluster refused a valid write. Only a check of that key can rely on it.
     refused_key: Option<String>,
-    /// True until another command has run.
-    is_latest: bool,
+    origin: Origin,
+    /// True as long as only commands have followed.
+    is_in_batch: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    /// The command that `expect output` refers to.
+    Latest,
+    Earlier,
+    /// A step with `after`, whose output no step can check.
+    Timer,
+}
+
+/// A command that was meant to change the cluster.
+struct Write {
+    span: ByteSpan,
+    key: Option<String>,
+    failure: Option<Failure>,
+}
+
+enum Failure {
+    Mistake(String),
+    Refusal(String),
+}
+
+impl Write {
+    /// Returns the writes of the redis-cli that the step at `span` has started.
+    fn all_of(output: CheckedOutput<'_>, span: ByteSpan) -> Vec<Write> {
+        if let Some(error) = output.failed_operation() {
+            return vec![Write {
+                span,
+                key: None,
+                failure: Some(Failure::Mistake(error.to_owned())),
+            }];
+        }
+        // A command in the background may have succeeded many times before its error.
+        let Some(cli) = output.cli().filter(|cli| cli.manner != CliRunMode::Background) else {
+            return Vec::new();
+        };
+
+        let mut writes = Vec::new();
+        writes.extend(Write::new(cli.command().to_vec(), output.unexpected_error(), span));
+        for (line, error) in output.typed_lines() {
+            let Some(words) = split_args(line.text.as_bytes()) else { continue };
+            let words = words.iter().map(|word| String::from_utf8_lossy(word).into_owned());
+            writes.extend(Write::new(words.collect(), error, line.span.clone()));
+        }
+        writes
+    }
+
+    /// Returns `None` if the command is a read.
+    fn new(words: Vec<String>, error: Option<&str>, span: ByteSpan) -> Option<Write> {
+        let query = ClientQuery::new(QueryTarget::AnyNode, words);
+        if query.command.is_empty() || query.is_read_only() {
+            return None;
+        }
+        let failure = error.map(|error| {
+            if MISTAKES.contains(&name_of_error(error).as_str()) {
+                Failure::Mistake(error.to_owned())
+            } else {
+                Failure::Refusal(error.to_owned())
+            }
+        });
+        Some(Write { span, key: query.key(), failure })
+    }
+
+    fn into_failed_command(self, origin: Origin) -> Option<FailedCommand> {
+        let (error, refused_key) = match self.failure? {
+            Failure::Mistake(error) => (error, None),
+            Failure::Refusal(error) => (error, Some(self.key?)),
+        };
+
+        let check = format!("add `expect output contains {}`", name_of_error(&error));
+        let hint = if origin == Origin::Timer {
+            format!("if it is meant to fail, run it without `after`, and {check}")
+        } else {
+            format!("if it is meant to fail, {check} after it")
+        };
+        let message = "this command failed, and no step checks for that";
+        let warning = Diagnostic::new(message, self.span, error).hint(hint);
+        Some(FailedCommand { warning, refused_key, origin, is_in_batch: origin == Origin::Latest })
+    }
 }
 
 impl ScriptState {
     /// Remembers the last command if it has failed.
     pub(super) fn review_command(&mut self) {
-        let output = self.checked_output();
-        // A command in the background may have succeeded many times before its error.
-        let foreground = output.cli().filter(|cli| cli.manner != CliRunMode::Background);
-        let words = foreground.map(|cli| cli.command().to_vec()).unwrap_or_default();
-        let query = ClientQuery::new(QueryTarget::AnyNode, words);
-        let is_write = !query.command.is_empty() && !query.is_read_only();
-        let key = if is_write { query.key() } else { None };
-
-        let failure = match output.unexpected_error() {
-            Some(error) if is_write && MISTAKES.contains(&name_of_error(error).as_str()) => {
-                Some(self.failed_command(error, None))
+        for command in &mut self.warnings.failed_commands {
+            if command.origin == Origin::Latest {
+                command.origin = Origin::Earlier;
             }
-            Some(error) if key.is_some() => Some(self.failed_command(error, key.clone())),
-            _ => output.failed_operation().map(|error| self.failed_command(error, None)),
-        };
-
-        // Another write to the key supersedes a refused one.
-        let commands = &mut self.warnings.failed_commands;
-        commands.retain(|command| key.is_none() || command.refused_key != key);
-        if let Some(previous) = commands.last_mut() {
-            previous.is_latest = false;
         }
-        if let Some(failure) = failure {
-            commands.retain(|command| command.warning.span != failure.warning.span);
-            commands.push(failure);
+        let writes = Write::all_of(self.checked_output(), self.span.clone());
+        self.review_writes(writes, Origin::Latest);
+    }
+
+    /// Like [`ScriptState::set_cli_output`], for a redis-cli that the `after` step at `span` has
+    /// started. Its output only matters for warnings.
+    pub fn review_delayed_cli(
+        &mut self,
+        span: ByteSpan,
+        cli: RedisCli,
+        shown: String,
+        piped: &str,
+        exit_code: u8,
+    ) {
+        if self.warnings.is_enabled {
+            let output = StoredOutput::new(cli, shown, piped, exit_code);
+            self.review_writes(Write::all_of(output.checked(), span), Origin::Timer);
         }
     }
 
-    fn failed_command(&self, error: &str, refused_key: Option<String>) -> FailedCommand {
-        let name = name_of_error(error);
-        let warning = self.locate(Doubt {
-            message: "this command failed, and no step checks for that",
-            label: error.to_owned(),
-            hint: format!("if it is meant to fail, add `expect output contains {name}` after it"),
-        });
-        FailedCommand { warning, refused_key, is_latest: true }
+    fn review_writes(&mut self, writes: Vec<Write>, origin: Origin) {
+        let commands = &mut self.warnings.failed_commands;
+        for write in writes {
+            // Another write to the key supersedes a refused one.
+            commands.retain(|command| write.key.is_none() || command.refused_key != write.key);
+            if let Some(failure) = write.into_failed_command(origin) {
+                commands.retain(|command| command.warning.span != failure.warning.span);
+                commands.push(failure);
+            }
+        }
+    }
+
+    pub(super) fn end_command_batch(&mut self) {
+        for command in &mut self.warnings.failed_commands {
+            command.is_in_batch = false;
+        }
     }
 
     /// Reports the failed commands on which an assertion may rely.
@@ -75,11 +164,21 @@ impl ScriptState {
             _ => None,
         };
 
+        // After several writes in a row, this check seems to cover them all.
+        let checks_for_ok =
+            matches!(assertion.condition(), Some(Condition::Output(text)) if text == "OK");
+
         for command in std::mem::take(&mut self.warnings.failed_commands) {
-            if command.is_latest && checks_output {
+            if command.origin == Origin::Latest && checks_output {
                 continue;
             }
-            if command.refused_key.is_none() || command.refused_key == loosely_checked_key {
+            // Commands race with the faults of a schedule, and invariants hold whichever wins.
+            let is_exempt =
+                command.origin == Origin::Timer && matches!(assertion, Step::ExpectInvariants(_));
+            let may_matter = command.refused_key.is_none()
+                || command.refused_key == loosely_checked_key
+                || (command.is_in_batch && checks_for_ok);
+            if may_matter && !is_exempt {
                 self.warnings.add(command.warning);
             } else {
                 self.warnings.failed_commands.push(command);

@@ -1,7 +1,9 @@
 //! Warnings about assertions that pass without showing what their author probably meant.
 
 mod failed_commands;
+mod fragments;
 mod negations;
+mod stale_roles;
 mod undetected;
 
 use crate::runner::interpreter::{Backend, ScriptState};
@@ -9,8 +11,9 @@ use crate::runner::record::Sink;
 use failed_commands::FailedCommand;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::PlannedStep;
-use sim_scenario::step::Step;
+use sim_scenario::step::{RedisCli, Step, quote_word};
 use sim_store::time::Time;
+use stale_roles::StaleRole;
 use undetected::{EarlyCheck, LastAction};
 
 /// A warning that does not have its location yet.
@@ -47,6 +50,32 @@ impl Doubt {
         })
     }
 
+    pub(super) fn about_fragment(reply: &str, expected: &str) -> Option<Doubt> {
+        let word = fragments::enclosing_word(reply, expected)?;
+        Some(Doubt {
+            message: "this text only matches part of a longer word or number",
+            label: format!("found in `{word}`"),
+            hint: format!(
+                "if you mean that, write `contains {}`; `expect COMMAND = VALUE` compares a whole reply",
+                quote_word(word)
+            ),
+        })
+    }
+
+    /// `cli` is the invocation whose reply lacks the text.
+    pub(super) fn about_other_node(cli: &RedisCli, expected: &str) -> Doubt {
+        let command: Vec<_> = cli.command().iter().map(|word| quote_word(word)).collect();
+        Doubt {
+            message: "this check passes as soon as one of the nodes prints the text",
+            label: format!("`{}` got no such reply", cli.line),
+            hint: format!(
+                "write `expect on all {} contains {}`, or list the nodes in place of `all`",
+                command.join(" "),
+                quote_word(expected)
+            ),
+        }
+    }
+
     pub(super) fn about_error(error: &str, better_check: &str) -> Doubt {
         Doubt {
             message: "this check passes on an error that it does not name",
@@ -63,6 +92,7 @@ pub(super) struct Warnings {
     /// The checks that have passed before a fault was detected. A later check can justify them.
     early_checks: Vec<EarlyCheck>,
     failed_commands: Vec<FailedCommand>,
+    stale_roles: Vec<StaleRole>,
     last_action: LastAction,
 }
 
@@ -123,8 +153,12 @@ impl dyn Backend<'_> + '_ {
                     self.script_mut().warn(doubt);
                 }
                 self.review_timing(step, begin);
+                self.review_roles(step);
             }
             _ => {}
+        }
+        if !matches!(step.step, Step::Command(_)) {
+            self.script_mut().end_command_batch();
         }
     }
 }

@@ -322,5 +322,8 @@ impl ScriptState {
         for check in std::mem::take(&mut self.warnings.early_checks) {
             self.warnings.add(check.warning);
         }
+        for check in std::mem::take(&mut self.warnings.stale_roles) {
+            self.warnings.add(check.warning);
+        }
     }
 }
