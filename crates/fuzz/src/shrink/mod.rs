@@ -4,7 +4,7 @@
 //! that meets the `goal`. There are two phases:
 //!
 //! 1. Remove the clients, steps and idle time that the violation does not need. This leaves only
-//!    the relevant triggers, so the [`cause`] can then be named.
+//!    the relevant triggers, so the cause can then be named.
 //! 2. Simplify the cluster, the settings and the durations, for as long as that cause holds.
 //!
 //! Throughout, the script has an `ending` that lets the cluster settle. It is trimmed last, and
