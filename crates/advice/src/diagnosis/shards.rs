@@ -338,6 +338,8 @@ impl BrokenShard {
         let mut actions = vec![Action::Sleep(GOSSIP_SECS)];
         actions.extend(self.forget_master(master));
         actions.push(Action::AddSlots(master, Box::new(self.slots.clone())));
+        // A node that still knows the old owner would otherwise bring its claim back.
+        actions.push(Action::BumpEpoch(master));
         actions
     }
 

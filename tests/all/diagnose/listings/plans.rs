@@ -84,6 +84,19 @@ fn a_failed_connection_confirms_a_suspicion() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn replicas_that_may_migrate_to_a_promoted_master_are_checked_first() {
+    let sibling = format!(
+        "{} 127.0.0.14:26326@26826 slave 0c586fc18c291c469e154b4b9e2ca734a22a2d81 0 1 3 connected\n",
+        "1".repeat(40)
+    );
+    let listing = bare(TWO_DEAD).replace("fail?", "fail");
+    assert_report(&diagnosis(&listing), &["takeover"], &["26325 info"]);
+    let expected = ["26325 info", "26326 info", "Start only", "takeover"];
+    assert_report(&diagnosis(&(listing + &sibling)), &expected, &[]);
+}
+
+#[test]
 fn one_rotation_separates_all_masters_from_their_replicas() {
     let expected = [
         "26313 cluster replicate",

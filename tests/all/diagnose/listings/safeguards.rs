@@ -47,13 +47,14 @@ fn without_info() -> &'static str {
 #[test]
 fn the_master_is_preferred_to_a_replica_that_lost_its_link_earlier() {
     let expected = [
+        "Prevent elections",
         "10.6.0.15:6379 lost its link long before the master failed",
         "Writes that the chosen copy lacks will be LOST",
         "bgsave",
         "Start ",
         "failover force",
     ];
-    assert_report(&diagnosis(STALE), &expected, &["Wait a minute"]);
+    assert_report(&diagnosis(STALE), &expected, &["normally elected"]);
     let tested = histories(&diagnosis(STALE));
     assert!(!tested.contains(&"a current replica") && !tested.contains(&"an empty replica"));
 }
@@ -62,16 +63,16 @@ fn the_master_is_preferred_to_a_replica_that_lost_its_link_earlier() {
 #[ignore = "slow"]
 fn a_history_that_fails_over_by_itself_only_justifies_waiting() {
     let mut stuck = diagnosis(without_info());
-    assert_report(&stuck, &["Wait a minute", "Start ", "failover force"], &[]);
+    assert_report(&stuck, &["normally elected", "Start ", "failover force"], &[]);
     assert!(!histories(&stuck).contains(&"a current replica"));
     stuck.add_staleness(SECOND_MASTER.parse().unwrap(), Staleness::DataTooOld);
-    assert_report(&stuck, &["data is too old", "Start "], &["Wait a minute"]);
+    assert_report(&stuck, &["data is too old", "Start "], &["normally elected"]);
 
     // Without a limit on the age of its data, any replica is elected.
     let mut unlimited = diagnosis(without_info());
     unlimited
         .set_directives(Directives(vec![Directive::new("cluster-replica-validity-factor", "0")]));
-    assert_report(&unlimited, &["Wait a minute"], &["failover force"]);
+    assert_report(&unlimited, &["normally elected"], &["failover force"]);
 }
 
 #[test]
@@ -121,10 +122,12 @@ fn no_uptime_of_the_master_vouches_for_the_files_of_a_stopped_replica() {
 
     // The master may have been a replica in between, and the replica may have promoted itself.
     let guarded = [
+        "Stop if a down node is running",
         "Stop if they have writes",
         "LOST",
         "data directory",
         "nodes.conf of 10.6.0.16:6379",
+        "any line disputes",
         "Restart 10.6.0.16:6379",
         "cluster forget 2ad54015",
     ];
@@ -144,7 +147,7 @@ fn a_log_beside_the_listing_narrows_the_histories() {
     project
         .sim("diagnose nodes.txt replica.log --format json")
         .assert(1, &["The logs show that a replica's data is too old"])
-        .assert_lacks("Wait a minute");
+        .assert_lacks("normally elected");
 }
 
 #[test]

@@ -2,8 +2,9 @@
 //!
 //! Only a node's own listing or INFO counts as evidence, so there is none for a stopped node. A check
 //! must stay true while the operator pauses and clients write. Keys are counted with INFO, because
-//! DBSIZE omits other databases and, in newer versions, the slots of other shards.
+//! DBSIZE omits other databases and, on newer replicas, imported keys.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use crate::diagnosis::evidence::author;
@@ -49,8 +50,10 @@ impl SafetyReview<'_> {
                         ids.contains(&node.id) && is_link_up(node) != Some(true)
                     })]
                 }
+                Hazard::ReplicaMigration { gaining } => vec![self.guard_migrants(gaining)],
                 Hazard::RestoredLinks => self.guard_restored_links(),
                 Hazard::Rejoin(ids) => vec![
+                    Safeguard::new(SafetyTest::Stopped, ids.clone()),
                     Safeguard::new(SafetyTest::Files, ids.clone()),
                     Safeguard::new(SafetyTest::SavedClaims, ids.clone()),
                 ],
@@ -152,6 +155,23 @@ impl SafetyReview<'_> {
         self.guard(SafetyTest::InSync, at_risk, &[argv!["info"]])
     }
 
+    /// The replicas of a broken shard are covered by the choice of its copy.
+    fn guard_migrants(&self, gaining: &[NodeId]) -> Safeguard {
+        let mut replica_counts: BTreeMap<NodeId, usize> = BTreeMap::new();
+        let listed = self.layout.cluster().nodes.iter().filter_map(ListedNode::master);
+        for master in listed.chain(gaining.iter().copied()) {
+            *replica_counts.entry(master).or_default() += 1;
+        }
+        for shard in self.broken {
+            replica_counts.remove(&shard.master.id);
+        }
+
+        self.guard_resyncs(|node| {
+            let count = node.master().and_then(|master| replica_counts.get(&master));
+            count > Some(&1) && is_link_up(node) != Some(true)
+        })
+    }
+
     fn guard_restored_links(&self) -> Vec<Safeguard> {
         let ends = self.layout.with_replicas(&self.input.ends_of_broken_links());
         vec![
@@ -229,8 +249,8 @@ impl SafetyReview<'_> {
         let Some(first) = slots.iter().next() else {
             return Safeguard::new(SafetyTest::KeysInSlots, Vec::new());
         };
-        let count = argv!["cluster", "countkeysinslot", first];
-        Safeguard { slots: slots.clone(), ..self.guard(SafetyTest::KeysInSlots, masters, &[count]) }
+        let checks = [argv!["cluster", "countkeysinslot", first], argv!["info", "keyspace"]];
+        Safeguard { slots: slots.clone(), ..self.guard(SafetyTest::KeysInSlots, masters, &checks) }
     }
 
     fn guard_open_slots(&self) -> Safeguard {

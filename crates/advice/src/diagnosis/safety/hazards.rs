@@ -26,7 +26,10 @@ pub(super) enum Hazard {
     /// The nodes at the ends of broken links resync or assert their claims. So do nodes that only
     /// seem to be down.
     RestoredLinks,
-    /// The files of these stopped nodes are replaced, or the nodes claim the slots in their nodes.conf.
+    /// A master is left without replicas, or these masters gain one. Any replica that has a sibling
+    /// may then migrate to another shard, and resync there.
+    ReplicaMigration { gaining: Vec<NodeId> },
+    /// The files of these stopped nodes are replaced, or the claims in their nodes.conf prevail.
     Rejoin(Vec<NodeId>),
     /// The losers of a dispute delete their keys in its slots.
     DisputedSlots,
@@ -48,12 +51,17 @@ pub(super) enum Hazard {
 
 impl Hazard {
     pub(super) fn of_reconnection() -> Vec<Hazard> {
-        vec![Hazard::RestoredLinks, Hazard::DisputedSlots, Hazard::Elections]
+        Hazard::with_side_effects(Hazard::RestoredLinks)
     }
 
-    /// A shard that gets a master gains a vote.
     fn of_shard_repair(shard: usize) -> Vec<Hazard> {
-        vec![Hazard::ChoiceOfCopy(shard), Hazard::DisputedSlots, Hazard::Elections]
+        Hazard::with_side_effects(Hazard::ChoiceOfCopy(shard))
+    }
+
+    /// Adds everything that a cluster does by itself once it has more working masters.
+    fn with_side_effects(direct: Hazard) -> Vec<Hazard> {
+        let migration = Hazard::ReplicaMigration { gaining: Vec::new() };
+        vec![direct, migration, Hazard::DisputedSlots, Hazard::Elections]
     }
 }
 
@@ -70,9 +78,12 @@ impl SafetyReview<'_> {
             }
             Action::Start(nodes) => nodes.iter().flat_map(|node| self.of_start(*node)).collect(),
             Action::Meet { from, .. } => self.of_meet(*from),
-            Action::Replicate { node, .. } => match self.broken_shard_at(*node) {
-                Some(shard) => vec![Hazard::ChoiceOfCopy(shard)],
-                None => self.of_replicate(*node),
+            Action::Replicate { node, master } => match self.broken_shard_at(*node) {
+                Some(shard) => vec![
+                    Hazard::ChoiceOfCopy(shard),
+                    Hazard::ReplicaMigration { gaining: vec![*master] },
+                ],
+                None => self.of_replicate(*node, *master),
             },
             Action::Forget { id, .. } | Action::ForgetEverywhere { id, .. } => {
                 match self.broken.iter().position(|shard| shard.master.id == *id) {
@@ -88,18 +99,30 @@ impl SafetyReview<'_> {
             Action::Fix { .. } => vec![Hazard::OtherDatabases, Hazard::OpenSlots],
             Action::BumpEpoch(master) => {
                 let claims = self.ids_at(*master).into_iter().map(Hazard::Claims);
-                claims.chain(Hazard::of_reconnection()).collect()
+                // The advice for a dispute also has the operator repair the network.
+                let others = if self.broken.is_empty() {
+                    Hazard::of_reconnection()
+                } else {
+                    vec![Hazard::DisputedSlots]
+                };
+                claims.chain(others).collect()
             }
             Action::Rebalance(_) => {
                 let mut hazards = self.of_slotless_masters(|_| true);
-                hazards.push(Hazard::OtherDatabases);
+                hazards.extend([
+                    Hazard::OtherDatabases,
+                    Hazard::ReplicaMigration { gaining: Vec::new() },
+                ]);
                 hazards
             }
             Action::ConfigSet { on, name, .. } => self.of_setting(on, name),
 
             // redis-cli only adds a node that is empty.
-            Action::AddNode { .. }
-            | Action::Import { .. }
+            Action::AddNode { master, .. } => {
+                vec![Hazard::ReplicaMigration { gaining: Vec::from_iter(*master) }]
+            }
+
+            Action::Import { .. }
             | Action::Migrate { .. }
             | Action::AwaitPromotion(_)
             | Action::Sleep(_) => Vec::new(),
@@ -118,10 +141,11 @@ impl SafetyReview<'_> {
         vec![Hazard::MigrationMarks(master), Hazard::Resync(siblings), Hazard::Handover(replica.id)]
     }
 
-    fn of_replicate(&self, address: SocketAddr) -> Vec<Hazard> {
+    fn of_replicate(&self, address: SocketAddr, master: NodeId) -> Vec<Hazard> {
         let mut hazards =
             self.of_slotless_masters(|node| node.address == address && !node.facts.is_orphan);
         hazards.push(Hazard::Resync(self.layout.with_replicas(&self.ids_at(address))));
+        hazards.push(Hazard::ReplicaMigration { gaining: vec![master] });
         hazards
     }
 
@@ -138,7 +162,18 @@ impl SafetyReview<'_> {
             return Hazard::of_shard_repair(shard);
         }
         let started = self.ids_at(address);
-        vec![Hazard::Resync(self.layout.with_replicas(&started)), Hazard::Rejoin(started)]
+
+        // The listings do not show which master a former master will replicate.
+        let mut gaining = Vec::new();
+        if started.iter().filter_map(|id| self.layout.node(*id)).any(|node| node.master().is_none())
+        {
+            gaining.extend(self.layout.shards().map(|master| master.id));
+        }
+        vec![
+            Hazard::Resync(self.layout.with_replicas(&started)),
+            Hazard::ReplicaMigration { gaining },
+            Hazard::Rejoin(started),
+        ]
     }
 
     fn of_meet(&self, from: SocketAddr) -> Vec<Hazard> {
@@ -162,6 +197,7 @@ impl SafetyReview<'_> {
                 hazards.extend(Hazard::of_shard_repair(index));
             }
         }
+        hazards.push(Hazard::ReplicaMigration { gaining: Vec::new() });
         hazards.push(Hazard::Assignment { slots: Box::new(slots.clone()), to });
         hazards
     }

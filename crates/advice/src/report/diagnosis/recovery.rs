@@ -13,14 +13,13 @@ use sim_store::id::NodeId;
 use sim_store::shared_sort::SharedSort;
 use sim_store::slot::SlotSet;
 
-pub(super) const WAIT: &str =
-    "Wait a minute: a replica that was in sync is normally elected without help";
+pub(super) const WAIT: &str = "A replica that was in sync is normally elected within seconds. Go on only if the outage persists";
 
-const INSPECT: &str = "Choose each shard's best copy, by key counts and recent values. To read a down \
-    node's files, load a copy into a standalone server with the same `appendonly`. A replica may hold \
-    another shard's keys (see RANDOMKEY). Stop if a down node is only partitioned, a replica has \
-    become master, no single copy has all needed keys, or the chosen node's own listing or nodes.conf \
-    gives its shard another master or more slots";
+const INSPECT: &str = "Choose each shard's best copy, by key counts and recent values in its own slots. \
+    To read a down node's files, load a copy into a standalone server with the same `appendonly`. Stop \
+    if a down node is only partitioned, a replica has become master, or no single copy has all needed \
+    keys. Also stop if the chosen node's listing or nodes.conf gives its shard another master or more \
+    slots, or disputes any owner with an equal or greater epoch";
 
 /// Returns true for the safeguards that come before the backup.
 fn is_inspection(guard: &Safeguard) -> bool {
@@ -50,7 +49,8 @@ fn chosen_node(branch: &AdviceBranch) -> Option<NodeId> {
 fn heading(phase: Phase, branches: &[&AdviceBranch]) -> String {
     let mut text = match phase {
         Phase::BringBack => "Reconnect the masters that you started, using their current addresses",
-        Phase::Promote => "Promote only the chosen replicas",
+        Phase::Promote => "Promote only the chosen replicas. If the master's nodes.conf has migration marks, the moved \
+             keys can be stranded until you set them again",
         Phase::Readmit => "Readmit a chosen lone node under its new ID, and answer `yes` to any question",
         Phase::GiveUp => {
             "As a last resort, give the slots to another master if no copy exists. Stop if an unlisted node \
@@ -86,6 +86,15 @@ impl DiagnosisReport<'_> {
         if branches.iter().any(|branch| branch.way == RemedyKind::Wait) {
             paragraphs.push(paragraph(WAIT, &[]));
         }
+
+        // With a quorum, an election does not wait for the inspection.
+        let has_quorum = branches
+            .iter()
+            .any(|branch| matches!(branch.way, RemedyKind::Wait | RemedyKind::Promote));
+        let (urgent, precautions): (Vec<_>, Vec<_>) = precautions
+            .into_iter()
+            .partition(|guard| has_quorum && guard.test == SafetyTest::Election);
+        paragraphs.extend(urgent.iter().flat_map(|guard| self.safeguard(guard)));
         paragraphs.extend(self.inspect_and_back_up(&inspections));
         paragraphs.extend(precautions.iter().flat_map(|guard| self.safeguard(guard)));
         paragraphs.extend(self.starts(&branches));
@@ -93,7 +102,7 @@ impl DiagnosisReport<'_> {
             paragraphs.extend(self.phase(phase, &branches));
         }
         paragraphs.extend(self.unrepaired(&branches));
-        paragraphs.extend(precautions.into_iter().filter_map(release));
+        paragraphs.extend(guards.iter().filter_map(release));
         paragraphs
     }
 
@@ -106,7 +115,7 @@ impl DiagnosisReport<'_> {
 
         let backups: Vec<String> = guards.iter().flat_map(|guard| guard.backups.clone()).collect();
         let text = format!(
-            "Writes that the chosen copy lacks will be LOST. Back up these nodes: {}",
+            "Writes that the chosen copy lacks will be LOST, and its keys of other slots may be. Back up these nodes: {}",
             backup_method(&backups)
         );
         paragraphs.push(paragraph(&text, &backups));
@@ -163,7 +172,8 @@ impl DiagnosisReport<'_> {
 
         let mut text = String::new();
         if branches.iter().any(|branch| branch.way == RemedyKind::StartReplica) {
-            text += "Before you start a replica, stop any server at its master's address. ";
+            text += "Before you start a replica, stop if a server answers at the master's address in its \
+                     nodes.conf. If that server has no keys and no peers, shut it down instead. ";
         }
         text += &format!(
             "Start only the chosen nodes among {}. If one lacks its nodes.conf, start it at a new \

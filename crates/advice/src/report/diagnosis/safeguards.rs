@@ -26,8 +26,7 @@ pub(super) fn release(guard: &Safeguard) -> Option<AdviceParagraph> {
 fn way_past(test: SafetyTest) -> Option<&'static str> {
     match test {
         SafetyTest::InSync => Some(
-            "Otherwise, compare its key count with its master's. If you go on regardless, writes that \
-             only a replica has are LOST",
+            "If you go on regardless, writes that only a replica has are LOST, until you restore them",
         ),
         SafetyTest::MasterUptime | SafetyTest::Files => {
             Some("Once it rejoins, writes that only a stopped node has are LOST")
@@ -36,10 +35,9 @@ fn way_past(test: SafetyTest) -> Option<&'static str> {
             "To pass the check, MIGRATE the keys that CLUSTER GETKEYSINSLOT lists on the other nodes. \
              If you leave that to redis-cli, the owner's keys can be LOST",
         ),
-        SafetyTest::KeysInSlots => Some(
-            "Such keys are LOST. The count misses other databases and, since Redis 8.4, slots that \
-             the node does not claim",
-        ),
+        SafetyTest::KeysInSlots => {
+            Some("Assign the slot to that master instead, or such keys are LOST")
+        }
         SafetyTest::Stopped
         | SafetyTest::OneDatabase
         | SafetyTest::NewestCopy(_)
@@ -98,13 +96,11 @@ impl DiagnosisReport<'_> {
                  and recent values. Stop if they have writes that the cluster lacks"
             ),
             SafetyTest::SavedClaims => format!(
-                "Read the `myself` line in the nodes.conf of {names}. Stop if it has an importing \
-                 mark, or a slot whose current owner has no greater config epoch. Such a node can \
-                 take slots back with old data, so keep its files and add an empty node instead"
+                "Read the nodes.conf of {names}. Stop if it has an importing mark, or if any line \
+                 disputes a slot's owner with an equal or greater config epoch. Such a node can make \
+                 the owner delete its keys, so keep its files and add an empty node instead"
             ),
-            SafetyTest::Claims => "Stop if the `myself` line of a reply has another role or other slots \
-                 than in the input, and add that reply"
-                .to_owned(),
+            SafetyTest::Claims => "Stop if a reply shows other roles or slots than the input, and add that reply".to_owned(),
             SafetyTest::Stopped => format!("Stop if a down node is running ({names}), and add its listing to the input"),
             SafetyTest::OneDatabase => "Stop if a node has keys outside db0, which redis-cli does not move".to_owned(),
             SafetyTest::NoKeys => "Stop if a master without slots has keys".to_owned(),
@@ -117,7 +113,8 @@ impl DiagnosisReport<'_> {
                  one node: the target if the owner marks the slot as migrating, and otherwise the owner".to_owned(),
             SafetyTest::KeysInSlots => format!(
                 "Count the keys of {slots} on these masters, one slot at a time. Stop if a master has \
-                 keys in a slot that another one may get"
+                 keys in a slot that another one may get, or hides keys, as Redis 8.4 and later do: \
+                 `redis-cli --scan` then lists fewer than INFO counts"
             ),
         }
     }
