@@ -57,6 +57,8 @@ impl Diagnosis {
             if let Some(question) = self.question(&finding.trouble) {
                 is_uncertain |= !matches!(finding.trouble, Problem::NoReplica(_));
                 finding.request_input(question);
+            } else if is_uncertain && matches!(finding.trouble, Problem::LinkDown(_)) {
+                // The master may be down, so this waits for the answer.
             } else if !finding.trouble.has_remedies() {
                 finding.settle_without_remedy();
             }

@@ -1,6 +1,6 @@
 //! Finds slots that are unavailable or stuck in a migration.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::diagnosis::evidence::push_if_any;
 use crate::diagnosis::{Diagnosis, OpenSlotMove, Problem};
@@ -97,6 +97,8 @@ impl Diagnosis {
     /// Combines the marks from all listings, since each node lists only its own open slots.
     pub(super) fn open_slots_of_masters(&self) -> Vec<OpenSlotMove> {
         let mut moves = BTreeMap::new();
+        let mut importers = BTreeSet::new();
+        let mut named_targets = BTreeSet::new();
         for master in self.entries().filter(|entry| entry.master.is_none()) {
             for mark in &master.open {
                 let slot = mark.slot;
@@ -104,13 +106,20 @@ impl Diagnosis {
 
                 // A node's own mark takes precedence over the peer that another mark names.
                 if mark.is_importing {
+                    importers.insert((slot, master.id));
                     open.to = Some(master.id);
                     open.from = open.from.or(mark.other);
                 } else {
+                    named_targets.extend(mark.other.map(|target| (slot, target)));
                     open.from = Some(master.id);
                     open.to = open.to.or(mark.other);
                 }
             }
+        }
+
+        // Of several importing nodes, the target is the one that the source names.
+        for &(slot, target) in importers.intersection(&named_targets) {
+            moves.entry(slot).and_modify(|open| open.to = Some(target));
         }
         moves.into_values().collect()
     }

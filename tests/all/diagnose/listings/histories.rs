@@ -55,7 +55,7 @@ fn the_most_recent_copy_decides_between_promoting_and_starting() {
     let [promote, start, give_up] = &remedy.steps[0][..] else { panic!("{remedy:?}") };
     assert!(matches!(promote.condition, Some(Precondition::HasKeys(..))));
     assert!(matches!(promote.case, Some(BranchCase::HasNewestCopy(_))));
-    assert_eq!(promote.safeguards[0].checks[0], "redis-cli -h 10.1.0.14 -p 6379 cluster nodes");
+    assert_eq!(promote.safeguards[0].checks[0], "redis-cli -h 10.1.0.14 -p 6379 info");
     assert_eq!(promote.commands, ["redis-cli -h 10.1.0.14 -p 6379 cluster failover force"]);
     assert_eq!(promote.loss, Some(KeyLoss::Unreplicated));
     assert_eq!((start.way, &start.loss), (RemedyKind::Start, &Some(KeyLoss::SinceLastSave)));

@@ -82,7 +82,9 @@ fn a_migration_is_reopened_towards_the_successor_of_its_target() {
         "10.6.0.11 -p 6379 cluster setslot 3300 migrating f161dda0",
         "outside db0",
         "Stop unless all are on one node",
-        "countkeysinslot 3300",
+        "10.6.0.11 -p 6379 cluster countkeysinslot 3300",
+        "10.6.0.13 -p 6379 cluster countkeysinslot 3300",
+        "10.6.0.15 -p 6379 cluster countkeysinslot 3300",
         "--cluster fix",
     ];
     assert_report(&diagnosis(OPEN), &expected, &[]);

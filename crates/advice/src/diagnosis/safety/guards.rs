@@ -19,6 +19,9 @@ use sim_store::id::NodeId;
 use sim_store::rules::Version;
 use sim_store::slot::SlotSet;
 
+/// With more masters than this, one command counts the keys of a slot on all of them.
+const COUNTED_SINGLY_MAX: usize = 10;
+
 fn key_count(node: &ListedNode) -> Option<u64> {
     node.facts.info.as_ref()?.keys
 }
@@ -139,11 +142,10 @@ impl SafetyReview<'_> {
         let (Some(_), Some(replica)) = (self.input.node(id), self.layout.node(id)) else {
             return Err(UnsafeStep);
         };
-        let unverified = match is_link_up(replica) {
-            Some(false) => return Err(UnsafeStep),
-            Some(true) => Vec::new(),
-            None => vec![id],
-        };
+        if self.input.unsynced_replicas().contains(&id) {
+            return Err(UnsafeStep);
+        }
+        let unverified = if is_link_up(replica) == Some(true) { Vec::new() } else { vec![id] };
         Ok(self.guard(SafetyTest::LinkUp, unverified, &[argv!["info", "replication"]]))
     }
 
@@ -253,16 +255,23 @@ impl SafetyReview<'_> {
         Safeguard { slots: slots.clone(), ..self.guard(SafetyTest::KeysInSlots, masters, &checks) }
     }
 
+    /// redis-cli gives an open slot to the master with the most keys in it, whatever the marks are.
     fn guard_open_slots(&self) -> Safeguard {
+        let masters = Vec::from_iter(self.input.running_masters());
         let mut parties = Vec::new();
         let mut checks = Vec::new();
         for open in &self.input.open_slots_of_masters() {
-            let count = argv!["cluster", "countkeysinslot", open.slot];
-            for node in
-                self.input.owner_of_open(open).into_iter().chain(self.input.counterparts(open))
-            {
-                parties.push(node.id);
-                checks.push(self.shell.command(node.address, &count));
+            let owner = self.input.owner_of_open(open);
+            parties.extend(owner.iter().chain(&self.input.counterparts(open)).map(|node| node.id));
+
+            let mut count = argv!["cluster", "countkeysinslot", open.slot];
+            checks.extend(owner.map(|owner| self.shell.command(owner.address, &count)));
+            if masters.len() > COUNTED_SINGLY_MAX {
+                count.push("--cluster-only-masters".to_owned());
+                checks.push(self.shell.manager("call", &[masters[0].address], &count, false));
+            } else {
+                let others = masters.iter().filter(|master| Some(**master) != owner);
+                checks.extend(others.map(|master| self.shell.command(master.address, &count)));
             }
         }
         let parties = self.input.ids(|node| parties.contains(&node.id));

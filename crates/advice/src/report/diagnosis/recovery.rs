@@ -19,7 +19,8 @@ const INSPECT: &str = "Choose each shard's best copy, by key counts and recent v
     To read a down node's files, load a copy into a standalone server with the same `appendonly`. Stop \
     if a down node is only partitioned, a replica has become master, or no single copy has all needed \
     keys. Also stop if the chosen node's listing or nodes.conf gives its shard another master or more \
-    slots, or disputes any owner with an equal or greater epoch";
+    slots, or disputes any owner with an equal or greater epoch: if you go on, the listed owner's keys \
+    in those slots are LOST";
 
 /// Returns true for the safeguards that come before the backup.
 fn is_inspection(guard: &Safeguard) -> bool {
@@ -83,7 +84,9 @@ impl DiagnosisReport<'_> {
         inspections.shared_sort_by_key(|guard| guard.test == SafetyTest::OtherHolders);
 
         let mut paragraphs = Vec::new();
-        if branches.iter().any(|branch| branch.way == RemedyKind::Wait) {
+        // An election that goes ahead erases the other running replicas of its shard.
+        let has_siblings = inspections.iter().any(|guard| guard.backups.len() > 1);
+        if !has_siblings && branches.iter().any(|branch| branch.way == RemedyKind::Wait) {
             paragraphs.push(paragraph(WAIT, &[]));
         }
 
@@ -176,8 +179,8 @@ impl DiagnosisReport<'_> {
                      nodes.conf. If that server has no keys and no peers, shut it down instead. ";
         }
         text += &format!(
-            "Start only the chosen nodes among {}. If one lacks its nodes.conf, start it at a new \
-             address, stop here and add its listing to the input",
+            "Start only the chosen nodes among {}. Never give one another node's address. If one lacks \
+             its nodes.conf, start it at a new address, stop here and add its listing to the input",
             self.holders(&stopped)
         );
         Some(paragraph(&text, &[]))

@@ -35,9 +35,7 @@ fn way_past(test: SafetyTest) -> Option<&'static str> {
             "To pass the check, MIGRATE the keys that CLUSTER GETKEYSINSLOT lists on the other nodes. \
              If you leave that to redis-cli, the owner's keys can be LOST",
         ),
-        SafetyTest::KeysInSlots => {
-            Some("Assign the slot to that master instead, or such keys are LOST")
-        }
+        SafetyTest::KeysInSlots => Some("If you go on regardless, such keys are LOST"),
         SafetyTest::Stopped
         | SafetyTest::OneDatabase
         | SafetyTest::NewestCopy(_)
