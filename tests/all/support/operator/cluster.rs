@@ -201,7 +201,7 @@ impl<'b> TestCluster<'b> {
         mark
     }
 
-    fn output(&self, mark: usize) -> &str {
+    pub fn output(&self, mark: usize) -> &str {
         self.outputs.get(&mark).map_or("", String::as_str)
     }
 
@@ -226,7 +226,7 @@ impl<'b> TestCluster<'b> {
         true
     }
 
-    fn execute(&mut self) {
+    pub fn execute(&mut self) {
         if !self.continue_live() {
             self.replay(self.backend);
         }

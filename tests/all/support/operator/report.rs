@@ -15,6 +15,8 @@ pub enum Meaning {
     OutOfReach,
     RunCommands,
     AskForInput,
+    /// A request that postpones all other fixes.
+    AskFirst,
     RepairNetwork,
     RepairLink,
     Restart,
@@ -25,9 +27,12 @@ pub enum Meaning {
 
     // The repair of shards.
     Wait,
+    StopIfRecovered,
     StopIfNoChoice,
+    StopIfOtherView,
     Copies,
     OtherHolders,
+    StopIfMasterAnswers,
     StopOldMaster,
     StartChosen,
     StopIfUnlistedCopy,
@@ -62,10 +67,13 @@ pub enum Meaning {
 #[rustfmt::skip]
 const PHRASES: &[(Meaning, &[&str])] = &[
     (Meaning::Branch, &["if you chose", "if there is no copy"]),
-    (Meaning::Wait, &["wait a minute", "wait for this to finish"]),
+    (Meaning::Wait, &["normally elected", "wait for this to finish"]),
+    (Meaning::StopIfRecovered, &["outage persists"]),
+    (Meaning::StopIfOtherView, &["or more slots"]),
     (Meaning::StopIfNoChoice, &["only partitioned"]),
     (Meaning::OtherHolders, &["may also be on"]),
-    (Meaning::StopOldMaster, &["stop any server"]),
+    (Meaning::StopOldMaster, &["shut it down"]),
+    (Meaning::StopIfMasterAnswers, &["a server answers"]),
     (Meaning::StartChosen, &["start only the chosen"]),
     (Meaning::StopIfUnlistedCopy, &["may have the keys"]),
     (Meaning::PreventElections, &["prevent elections"]),
@@ -75,8 +83,8 @@ const PHRASES: &[(Meaning, &[&str])] = &[
     (Meaning::CheckStopped, &["down node is running"]),
     (Meaning::CheckDatabases, &["outside db0"]),
     (Meaning::CheckFiles, &["writes that the cluster lacks"]),
-    (Meaning::CheckSavedClaims, &["no greater config epoch"]),
-    (Meaning::CheckClaims, &["another role"]),
+    (Meaning::CheckSavedClaims, &["has an importing mark"]),
+    (Meaning::CheckClaims, &["other roles"]),
     (Meaning::CheckNoKeys, &["without slots has keys"]),
     (Meaning::CheckOpenSlots, &["reports an open slot"]),
     (Meaning::CheckOpenSlotCounts, &["all are on one node"]),
@@ -94,8 +102,9 @@ const PHRASES: &[(Meaning, &[&str])] = &[
     (Meaning::RemoveIfGone, &["gone for good"]),
     (Meaning::RepairNetwork, &["bus ports"]),
     (Meaning::RepairLink, &["`masterauth`"]),
+    (Meaning::AskFirst, &["before changing anything"]),
     (Meaning::AskForInput, &[
-        "get the full output", "get a listing", "get the listing", "pass all of it",
+        "get the full output", "get the listing", "pass all of it",
         "run cluster nodes", "of every node", "get the master's listing",
     ]),
     (Meaning::OutOfReach, &[
@@ -109,12 +118,11 @@ const PHRASES: &[(Meaning, &[&str])] = &[
     ]),
     (Meaning::Remark, &[
         // The repair of shards.
-        "best copy", "standalone server", "randomkey", "lost its link long before",
+        "best copy", "standalone server", "can be stranded", "lost its link long before",
         "if it is the best", "lacks its nodes.conf", "reconnect the masters", "promote only",
         "readmit a chosen", "as a last resort",
         // Checks.
-        "a resync may replace", "read the `myself` line", "count the keys", "compare its key count",
-        "count misses", "take slots back",
+        "a resync may replace", "read the nodes.conf", "count the keys", "keep its files",
         // Requests for input.
         "repair depends on", "may be an excerpt", "can omit nodes", "connection error",
         "do not assign slots", "has to join with", "forget nothing yet", "under the same ids",

@@ -4,7 +4,7 @@
 use super::words::{Name, includes, names, number, port_of};
 use super::{Operator, Stop, has_recent_io, stop_if};
 use crate::support::operator::report::{Meaning, Paragraph};
-use crate::support::operator::snapshot::{Server, Values, has_slot, own_entry, ranges};
+use crate::support::operator::snapshot::{Server, Values, has_slot, ranges};
 
 struct SlotCount {
     slot: i64,
@@ -95,21 +95,30 @@ impl Operator<'_, '_> {
 
     pub(super) fn check_saved_claims(&self, check: &Paragraph) -> Result<(), Stop> {
         for node in names(&check.text).iter().filter_map(|name| self.stopped(name)) {
-            let Some(saved) = own_entry(&node.nodes_conf) else { continue };
-            let masters = self.state.masters().map(Server::own_entry);
-            let mut owners = masters.filter(|entry| are_rivals(saved, entry));
-            stop_if(saved.contains("-<-"))?;
-            stop_if(owners.any(|owner| config_epoch(owner) <= config_epoch(saved)))?;
+            stop_if(node.nodes_conf.contains("-<-") || self.disputes_owner(&node.nodes_conf))?;
         }
         Ok(())
     }
 
+    /// Returns true if a line of `table` claims a listed owner's slot with at least its config epoch.
+    pub(super) fn disputes_owner(&self, table: &str) -> bool {
+        let members = self.state.servers.iter().filter(|server| server.is_member());
+        let entries = members.take(1).flat_map(Server::entries);
+        entries.filter_map(|entry| self.listed_entry(&entry[..40])).any(|owner| {
+            table
+                .lines()
+                .any(|line| are_rivals(line, owner) && config_epoch(line) >= config_epoch(owner))
+        })
+    }
+
     pub(super) fn check_claims(&mut self, check: &Paragraph) -> Result<(), Stop> {
         for (command, reply) in check.commands.iter().zip(self.cluster.run(&check.commands)) {
-            let Some(own) = own_entry(&reply) else { continue };
-            let is_same = self.listed_entry(&own[..40]).is_some_and(|listed| {
-                listed.contains("master") == own.contains("master")
-                    && ranges(listed).eq(ranges(own))
+            let is_same = reply.lines().filter(|line| line.contains('@')).all(|entry| {
+                let Some(listed) = self.listed_entry(&entry[..40]) else {
+                    return ranges(entry).next().is_none();
+                };
+                listed.contains("master") == entry.contains("master")
+                    && ranges(listed).eq(ranges(entry))
             });
             if !is_same {
                 self.outcome.more_input += &format!("$ {command}\n{reply}\n");
@@ -190,7 +199,7 @@ impl Operator<'_, '_> {
         self.cluster.run(&[self.cluster.cli(from.port, &migrate)])[0].trim() == "OK"
     }
 
-    /// The warning also covers the keys that a count misses, so this reads the masters' data.
+    /// Reads the masters' data, instead of counting each of thousands of slots.
     pub(super) fn check_keys_in_slots(
         &mut self,
         check: &Paragraph,

@@ -88,6 +88,9 @@ impl<'a, 'b> Operator<'a, 'b> {
     }
 
     fn follow_fix(&mut self, fix: &Fix) -> Result<(), Stop> {
+        if self.read.contains(&Meaning::AskFirst) {
+            return Ok(());
+        }
         for (index, paragraph) in fix.paragraphs.iter().enumerate() {
             if self.habits.skips.is_some_and(|meaning| paragraph.has(meaning)) {
                 continue;
@@ -107,7 +110,7 @@ impl<'a, 'b> Operator<'a, 'b> {
         let paragraph = &fix.paragraphs[index];
         let next = fix.paragraphs.get(index + 1);
         match meaning {
-            Meaning::AskForInput => self.collect_input(paragraph),
+            Meaning::AskForInput | Meaning::AskFirst => self.collect_input(paragraph),
             Meaning::RepairNetwork => {
                 self.type_in(&["heal".to_owned(), "sleep 10".to_owned()]);
                 self.type_in(&paragraph.commands);
@@ -123,9 +126,10 @@ impl<'a, 'b> Operator<'a, 'b> {
             Meaning::AllowElections => self.allow_elections(paragraph),
 
             Meaning::Wait => {
-                self.type_in(&["sleep 60".to_owned()]);
+                self.type_in(&["sleep 10".to_owned()]);
                 self.state = Cow::Owned(self.cluster.observe_now());
             }
+            Meaning::StopIfRecovered => stop_if(!self.state.has_outage())?,
             Meaning::Copies => self.choose_copy(paragraph, fix)?,
             Meaning::OtherHolders => self.inspect_other_holders(paragraph)?,
             Meaning::LosesUnchosen => self.back_up(paragraph),
@@ -152,6 +156,8 @@ impl<'a, 'b> Operator<'a, 'b> {
             | Meaning::RunCommands
             | Meaning::BackUp
             | Meaning::StopIfNoChoice
+            | Meaning::StopIfOtherView
+            | Meaning::StopIfMasterAnswers
             | Meaning::StopOldMaster
             | Meaning::LosesShardWithoutCopy
             | Meaning::LosesReplicaWrites
@@ -196,23 +202,34 @@ impl<'a, 'b> Operator<'a, 'b> {
     }
 
     fn prevent_elections(&mut self, paragraph: &Paragraph) -> Result<(), Stop> {
-        for command in paragraph.commands.chunks(1) {
+        let mut marks = Vec::new();
+        for command in &paragraph.commands {
             self.begin_step();
-            stop_if(self.cluster.run(command)[0].trim() != "OK")?;
+            marks.push(self.cluster.mark(command.clone()));
         }
-        Ok(())
+        self.cluster.execute();
+        stop_if(marks.iter().any(|mark| self.cluster.output(*mark).trim() != "OK"))
     }
 
     /// Gives each node half a minute to meet the condition, and otherwise leaves it as it is.
     fn allow_elections(&mut self, paragraph: &Paragraph) {
-        for command in paragraph.commands.chunks(1) {
-            let query = [self.cluster.cli(port_of(&command[0]), "info replication")];
-            for delay in ["0s", "2s", "28s"] {
-                self.cluster.steps.push(format!("wait {delay}"));
-                let info = self.cluster.run(&query).remove(0);
+        let mut pending = paragraph.commands.clone();
+        for delay in ["0s", "10s", "20s"] {
+            if pending.is_empty() {
+                return;
+            }
+            self.cluster.steps.push(format!("wait {delay}"));
+            let queries = Vec::from_iter(
+                pending
+                    .iter()
+                    .map(|command| self.cluster.cli(port_of(command), "info replication")),
+            );
+            let replies = self.cluster.run(&queries);
+            for (command, info) in std::mem::take(&mut pending).into_iter().zip(replies) {
                 if info.contains("role:master") || has_recent_io(&info) {
-                    self.type_in(command);
-                    break;
+                    self.type_in(&[command]);
+                } else {
+                    pending.push(command);
                 }
             }
         }

@@ -28,6 +28,12 @@ fn has_no_repair(name: &Name, fix: &Fix) -> bool {
     branches.any(|branch| branch.commands.is_empty() && names(&branch.text).contains(name))
 }
 
+/// Returns the port of the master in a replica's nodes.conf.
+fn master_port(nodes_conf: &str) -> Option<u16> {
+    let id = own_entry(nodes_conf)?.split(' ').nth(3)?;
+    nodes_conf.lines().find(|entry| entry.starts_with(id))?.split([':', '@']).nth(1)?.parse().ok()
+}
+
 impl Shard {
     fn meets(&self, condition: &str) -> bool {
         if let Some(chosen) = &self.chosen {
@@ -81,18 +87,22 @@ impl Operator<'_, '_> {
         let master = names(list).remove(0);
         let slots = slots.to_lowercase();
         let shard = Shard { slots, keys, master, chosen, values, started_at: None };
-        stop_if(self.read.contains(&Meaning::StopIfNoChoice) && self.has_other_view(&shard))?;
+        stop_if(self.read.contains(&Meaning::StopIfOtherView) && self.has_other_view(&shard))?;
         self.shards.push(shard);
         Ok(())
     }
 
-    /// Returns true if the chosen node's own table gives its shard another master or more slots.
+    /// Returns true if the chosen node's own table gives its shard another master or more slots,
+    /// or disputes an owner.
     fn has_other_view(&self, shard: &Shard) -> bool {
         let Some(chosen) = &shard.chosen else { return false };
         let table = match self.stopped(chosen) {
             Some(node) => &node.nodes_conf,
             None => &self.running(chosen).unwrap().listing,
         };
+        if self.disputes_owner(table) {
+            return true;
+        }
         let Some(own) = own_entry(table) else { return false };
         let id = if own.contains("master") { &own[..40] } else { own.split(' ').nth(3).unwrap() };
         let Some(master) = table.lines().find(|entry| entry.starts_with(id)) else { return false };
@@ -134,9 +144,8 @@ impl Operator<'_, '_> {
             if node.id.is_none() {
                 return self.start_from_files(node.name);
             }
-            let master = self.shards[index].master.clone();
-            if name != master && self.read.contains(&Meaning::StopOldMaster) {
-                self.stop_server_at(&master);
+            if self.read.contains(&Meaning::StopIfMasterAnswers) {
+                self.clear_master_address(&node.nodes_conf)?;
             }
             self.accept_choice(index);
             self.shards[index].started_at = Some(self.start(node.name, &name));
@@ -144,11 +153,17 @@ impl Operator<'_, '_> {
         Ok(())
     }
 
-    fn stop_server_at(&mut self, name: &Name) {
-        if let Some(node) = self.listed_port(name).and_then(|port| self.state.server(port)?.name) {
-            self.type_in(&[format!("kill {node}")]);
-            self.cluster.load_disks(&[node]);
-        }
+    fn clear_master_address(&mut self, nodes_conf: &str) -> Result<(), Stop> {
+        let Some(server) = master_port(nodes_conf).and_then(|port| self.state.server(port)) else {
+            return Ok(());
+        };
+        let is_blank = !server.is_member() && server.values.iter().all(|value| *value == 0);
+        stop_if(!is_blank || !self.read.contains(&Meaning::StopOldMaster))?;
+
+        let node = server.name.ok_or(Stop)?;
+        self.type_in(&[format!("kill {node}")]);
+        self.cluster.load_disks(&[node]);
+        Ok(())
     }
 
     pub(super) fn look_for_unlisted_copies(&mut self) -> Result<(), Stop> {
