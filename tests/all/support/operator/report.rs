@@ -120,7 +120,7 @@ const PHRASES: &[(Meaning, &[&str])] = &[
         // The repair of shards.
         "best copy", "standalone server", "can be stranded", "lost its link long before",
         "if it is the best", "lacks its nodes.conf", "reconnect the masters", "promote only",
-        "readmit a chosen", "as a last resort",
+        "readmit a chosen", "as a last resort", "another node's address",
         // Checks.
         "a resync may replace", "read the nodes.conf", "count the keys", "keep its files",
         // Requests for input.

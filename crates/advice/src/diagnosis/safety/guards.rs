@@ -62,6 +62,9 @@ impl SafetyReview<'_> {
                 ],
                 Hazard::DisputedSlots => self.guard_disputes(),
                 Hazard::Claims(master) => vec![self.guard_claims(&[*master])],
+                Hazard::ForeignClaims(index) => {
+                    Vec::from_iter(self.guard_foreign_claims(&self.broken[*index])?)
+                }
                 Hazard::Assignment { slots, to } => self.guard_assignment(slots, *to),
                 Hazard::SlotlessMaster(address, id) => {
                     Vec::from_iter(self.guard_emptiness(*address, *id))
@@ -226,6 +229,24 @@ impl SafetyReview<'_> {
             guards.push(self.guard_slots(losers.map(|rival| rival.id).collect(), &slots));
         }
         guards
+    }
+
+    fn guard_foreign_claims(&self, shard: &BrokenShard) -> Result<Option<Safeguard>, UnsafeStep> {
+        let (Some(address), Some(claim)) = (shard.claimant, &shard.claim) else { return Ok(None) };
+        let slots = claim.slots.without(&shard.slots);
+        let Some(first) = slots.iter().next() else { return Ok(None) };
+
+        // A node that has lost its nodes.conf has epoch 0, so normally only its own keys are at stake.
+        let mut owners = slots.iter().filter_map(|slot| self.input.owner_of_slot(slot));
+        if owners.any(|owner| owner.config_epoch <= claim.config_epoch) {
+            return Err(UnsafeStep);
+        }
+
+        let mut guard = Safeguard::new(SafetyTest::KeysInSlots, vec![claim.id]);
+        guard.slots = slots.clone();
+        guard.checks.push(self.shell.command(address, &argv!["cluster", "countkeysinslot", first]));
+        guard.backups.push(self.shell.command(address, &argv!["bgsave"]));
+        Ok(Some(guard))
     }
 
     /// Any master may have keys of an unowned slot. Those of a failed owner's slot can only have

@@ -35,6 +35,8 @@ pub(super) enum Hazard {
     DisputedSlots,
     /// This master takes every slot that it claims from any other owner.
     Claims(NodeId),
+    /// The lone node that claims this broken shard also disputes the slots of other shards.
+    ForeignClaims(usize),
     /// These slots get an owner, so their keys on any other master are stranded.
     Assignment { slots: Box<SlotSet>, to: Option<SocketAddr> },
     /// A master without slots receives keys, which mix with or replace any that it has.
@@ -182,12 +184,9 @@ impl SafetyReview<'_> {
         }
         let Some(index) = self.broken_shard_at(from) else { return Hazard::of_reconnection() };
 
-        // A claimant deletes its keys in the slots that another shard turns out to own.
-        let shard = &self.broken[index];
-        if shard.claim.as_ref().is_some_and(|claim| !claim.slots.without(&shard.slots).is_empty()) {
-            return vec![Hazard::Unknown];
-        }
-        Hazard::of_shard_repair(index)
+        let mut hazards = Hazard::of_shard_repair(index);
+        hazards.push(Hazard::ForeignClaims(index));
+        hazards
     }
 
     fn of_assignment(&self, slots: &SlotSet, to: Option<SocketAddr>) -> Vec<Hazard> {

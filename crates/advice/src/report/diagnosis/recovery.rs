@@ -19,8 +19,8 @@ const INSPECT: &str = "Choose each shard's best copy, by key counts and recent v
     To read a down node's files, load a copy into a standalone server with the same `appendonly`. Stop \
     if a down node is only partitioned, a replica has become master, or no single copy has all needed \
     keys. Also stop if the chosen node's listing or nodes.conf gives its shard another master or more \
-    slots, or disputes any owner with an equal or greater epoch: if you go on, the listed owner's keys \
-    in those slots are LOST";
+    slots, or disputes any owner with an equal or greater epoch: if you go on, the keys of those \
+    slots can be LOST";
 
 /// Returns true for the safeguards that come before the backup.
 fn is_inspection(guard: &Safeguard) -> bool {

@@ -87,19 +87,45 @@ impl Operator<'_, '_> {
         let master = names(list).remove(0);
         let slots = slots.to_lowercase();
         let shard = Shard { slots, keys, master, chosen, values, started_at: None };
-        stop_if(self.read.contains(&Meaning::StopIfOtherView) && self.has_other_view(&shard))?;
+        if self.read.contains(&Meaning::StopIfOtherView) && self.has_other_view(&shard) {
+            self.accept_disputed_slots(&shard);
+        }
         self.shards.push(shard);
         Ok(())
+    }
+
+    fn table_of_chosen(&self, shard: &Shard) -> Option<&str> {
+        let chosen = shard.chosen.as_ref()?;
+        match self.stopped(chosen) {
+            Some(node) => Some(&node.nodes_conf),
+            None => Some(&self.running(chosen).unwrap().listing),
+        }
+    }
+
+    /// Accepts the loss of the slots on whose owner the chosen node and a member disagree.
+    fn accept_disputed_slots(&mut self, shard: &Shard) {
+        let table = self.table_of_chosen(shard).unwrap().to_owned();
+        for (key, slot) in self.state.slots.clone().into_iter().enumerate() {
+            let owner = |table: &str| {
+                let entry = table.lines().find(|entry| has_slot(entry, slot.number()))?;
+                Some(entry[..40].to_owned())
+            };
+            let Some(claimed) = owner(&table) else { continue };
+            // A lone node's new ID is no reason to doubt its own shard.
+            if shard.keys.contains(&key) && table.trim().lines().count() == 1 {
+                continue;
+            }
+            let members = self.state.servers.iter().filter(|server| server.is_member());
+            if members.filter_map(|server| owner(&server.listing)).any(|listed| listed != claimed) {
+                self.accept_loss(key, 0);
+            }
+        }
     }
 
     /// Returns true if the chosen node's own table gives its shard another master or more slots,
     /// or disputes an owner.
     fn has_other_view(&self, shard: &Shard) -> bool {
-        let Some(chosen) = &shard.chosen else { return false };
-        let table = match self.stopped(chosen) {
-            Some(node) => &node.nodes_conf,
-            None => &self.running(chosen).unwrap().listing,
-        };
+        let Some(table) = self.table_of_chosen(shard) else { return false };
         if self.disputes_owner(table) {
             return true;
         }
