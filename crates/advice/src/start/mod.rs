@@ -1,6 +1,6 @@
 //! Builds the cluster from which `sim whatif` and `sim diagnose` start their trials.
 //!
-//! A listing gives the topology, and a [`StartingState`] adds the evidence from INFO and the
+//! A listing gives the topology, and a `StartingState` adds the evidence from INFO and the
 //! settings. Each fact is either observed or unknown. An unknown link is simulated as up, and an
 //! unknown AOF follows the settings.
 //!

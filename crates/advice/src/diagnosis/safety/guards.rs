@@ -16,6 +16,7 @@ use crate::remedy::Action;
 use sim_scenario::argv;
 use sim_scenario::listing::ListedNode;
 use sim_store::id::NodeId;
+use sim_store::keys::keyspace::CLUSTER_HAS_DATABASES;
 use sim_store::rules::Version;
 use sim_store::slot::SlotSet;
 
@@ -34,7 +35,7 @@ fn is_link_up(node: &ListedNode) -> Option<bool> {
 fn may_have_databases(node: &ListedNode) -> bool {
     let origin = node.facts.info.as_ref().and_then(|info| info.origin);
     let version = origin.and_then(|origin| Version::named(origin.version()));
-    version.is_none_or(|version| version.is_valkey() && version.release().number() >= (9, 0, 0))
+    version.is_none_or(|version| CLUSTER_HAS_DATABASES.is_in(version.release()))
 }
 
 impl SafetyReview<'_> {

@@ -41,7 +41,7 @@ pub(super) enum Hazard {
     Assignment { slots: Box<SlotSet>, to: Option<SocketAddr> },
     /// A master without slots receives keys, which mix with or replace any that it has.
     SlotlessMaster(SocketAddr, NodeId),
-    /// redis-cli and the checks only count and move the keys of database 0.
+    /// redis-cli and the checks only count the keys of database 0.
     OtherDatabases,
     /// redis-cli closes every open slot, and may reassign one before its keys have moved.
     OpenSlots,

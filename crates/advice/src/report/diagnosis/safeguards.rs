@@ -100,7 +100,7 @@ impl DiagnosisReport<'_> {
             ),
             SafetyTest::Claims => "Stop if a reply shows other roles or slots than the input, and add that reply".to_owned(),
             SafetyTest::Stopped => format!("Stop if a down node is running ({names}), and add its listing to the input"),
-            SafetyTest::OneDatabase => "Stop if a node has keys outside db0, which redis-cli does not move".to_owned(),
+            SafetyTest::OneDatabase => "Stop if a node has keys outside db0, which redis-cli can leave behind".to_owned(),
             SafetyTest::NoKeys => "Stop if a master without slots has keys".to_owned(),
             SafetyTest::NoOtherOpenSlots => {
                 let exception =
