@@ -97,6 +97,14 @@ fn replicas_that_may_migrate_to_a_promoted_master_are_checked_first() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn slots_are_only_given_up_after_a_count_on_the_other_masters() {
+    let listing = without(PAIRS, &["26315"]).replace("26812 master", "26812 master,fail");
+    let expected = ["cluster countkeysinslot 10923", "cluster addslots", "cluster bumpepoch"];
+    assert_report(&diagnosis(&listing), &expected, &[]);
+}
+
+#[test]
 fn one_rotation_separates_all_masters_from_their_replicas() {
     let expected = [
         "26313 cluster replicate",

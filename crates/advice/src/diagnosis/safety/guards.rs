@@ -20,7 +20,7 @@ use sim_store::keys::keyspace::CLUSTER_HAS_DATABASES;
 use sim_store::rules::Version;
 use sim_store::slot::SlotSet;
 
-/// With more masters than this, one command counts the keys of a slot on all of them.
+/// With more masters than this, one command checks all of them.
 const COUNTED_SINGLY_MAX: usize = 10;
 
 fn key_count(node: &ListedNode) -> Option<u64> {
@@ -66,13 +66,15 @@ impl SafetyReview<'_> {
                 Hazard::ForeignClaims(index) => {
                     Vec::from_iter(self.guard_foreign_claims(&self.broken[*index])?)
                 }
-                Hazard::Assignment { slots, to } => self.guard_assignment(slots, *to),
+                Hazard::Assignment { slots, to } => vec![self.guard_assignment(slots, *to)],
                 Hazard::SlotlessMaster(address, id) => {
                     Vec::from_iter(self.guard_emptiness(*address, *id))
                 }
                 Hazard::OtherDatabases => Vec::from_iter(self.guard_databases()),
                 Hazard::OpenSlots => {
-                    vec![self.guard_unlisted_marks(self.open_slots()), self.guard_open_slots()]
+                    let mut guards = Vec::from(self.guard_absent_parties());
+                    guards.extend([self.guard_unlisted_marks(), self.guard_open_slots()]);
+                    guards
                 }
                 Hazard::MigrationMarks(id) => vec![self.guard_marks(*id)?],
                 Hazard::Unknown => return Err(UnsafeStep),
@@ -250,23 +252,13 @@ impl SafetyReview<'_> {
         Ok(Some(guard))
     }
 
-    /// Any master may have keys of an unowned slot. Those of a failed owner's slot can only have
-    /// arrived through a migration.
-    fn guard_assignment(&self, slots: &SlotSet, to: Option<SocketAddr>) -> Vec<Safeguard> {
-        let mut shared = self.open_slots();
-        shared.union_with(&self.input.survey.unowned);
+    /// Any master may have keys of a slot that it does not own.
+    fn guard_assignment(&self, slots: &SlotSet, to: Option<SocketAddr>) -> Safeguard {
         let others = self
             .layout
             .running_masters()
             .filter(|master| Some(master.address) != to && key_count(master) != Some(0));
-
-        let mut guards = Vec::new();
-        if !slots.without(&shared).is_empty() {
-            guards.push(self.guard_unlisted_marks(self.open_slots()));
-        }
-        let others = others.map(|master| master.id).collect();
-        guards.push(self.guard_slots(others, &shared.intersection(slots)));
-        guards
+        self.guard_slots(others.map(|master| master.id).collect(), slots)
     }
 
     fn guard_slots(&self, masters: Vec<NodeId>, slots: &SlotSet) -> Safeguard {
@@ -274,30 +266,41 @@ impl SafetyReview<'_> {
             return Safeguard::new(SafetyTest::KeysInSlots, Vec::new());
         };
         let checks = [argv!["cluster", "countkeysinslot", first], argv!["info", "keyspace"]];
-        Safeguard { slots: slots.clone(), ..self.guard(SafetyTest::KeysInSlots, masters, &checks) }
+        let mut guard = self.guard_masters(SafetyTest::KeysInSlots, masters, &checks);
+        guard.slots = slots.clone();
+        guard
     }
 
     /// redis-cli gives an open slot to the master with the most keys in it, whatever the marks are.
     fn guard_open_slots(&self) -> Safeguard {
-        let masters = Vec::from_iter(self.input.running_masters());
-        let mut parties = Vec::new();
-        let mut checks = Vec::new();
+        let test = SafetyTest::OpenSlotCounts;
+        let mut guards = Vec::new();
         for open in &self.input.open_slots_of_masters() {
-            let owner = self.input.owner_of_open(open);
-            parties.extend(owner.iter().chain(&self.input.counterparts(open)).map(|node| node.id));
-
-            let mut count = argv!["cluster", "countkeysinslot", open.slot];
-            checks.extend(owner.map(|owner| self.shell.command(owner.address, &count)));
-            if masters.len() > COUNTED_SINGLY_MAX {
-                count.push("--cluster-only-masters".to_owned());
-                checks.push(self.shell.manager("call", &[masters[0].address], &count, false));
-            } else {
-                let others = masters.iter().filter(|master| Some(**master) != owner);
-                checks.extend(others.map(|master| self.shell.command(master.address, &count)));
-            }
+            let count = [argv!["cluster", "countkeysinslot", open.slot]];
+            let owner = self.input.owner_of_open(open).map(|owner| owner.id);
+            let masters = self.input.running_masters().map(|master| master.id).collect();
+            guards.push(self.guard(test, Vec::from_iter(owner), &count));
+            guards.push(self.guard_masters(test, masters, &count));
         }
-        let parties = self.input.ids(|node| parties.contains(&node.id));
-        Safeguard { checks, ..self.guard(SafetyTest::OpenSlotCounts, parties, &[]) }
+        Safeguard::merge(&guards).pop().unwrap_or_else(|| Safeguard::new(test, Vec::new()))
+    }
+
+    /// Protects the moved keys that redis-cli cannot see, because their master is down. A master
+    /// without slots gets no failover, so its replicas may still have them.
+    fn guard_absent_parties(&self) -> [Safeguard; 2] {
+        let moves = self.input.open_slots_of_masters();
+        let parties = Vec::from_iter(moves.iter().flat_map(|open| [open.from, open.to]).flatten());
+        let absent = self.input.ids(|node| !node.is_up && parties.contains(&node.id));
+
+        let nodes = self.input.with_replicas(&absent);
+        let stopped = self.input.ids(|node| nodes.contains(&node.id) && !node.is_up);
+        let running = self
+            .input
+            .ids(|node| nodes.contains(&node.id) && node.is_up && key_count(node) != Some(0));
+        [
+            self.guard(SafetyTest::NoKeys, running, &[argv!["info", "keyspace"]]),
+            Safeguard::new(SafetyTest::Files, stopped),
+        ]
     }
 
     /// Only a new listing can show that a migration has ended.
@@ -309,33 +312,47 @@ impl SafetyReview<'_> {
                 return Err(UnsafeStep);
             }
         }
-        Ok(self.guard_unlisted_marks(self.open_slots()))
+        Ok(self.guard_unlisted_marks())
     }
 
     /// A node only lists its own marks, so those of a master without a listing are unknown. So are
-    /// those of a master that the plan starts, and those that an interrupted rebalance leaves.
-    fn guard_unlisted_marks(&self, listed: SlotSet) -> Safeguard {
+    /// those that an interrupted rebalance leaves.
+    fn guard_unlisted_marks(&self) -> Safeguard {
         let may_have_moved =
             self.earlier.iter().any(|action| matches!(action, Action::Rebalance(_)));
-        let mut unlisted = self.input.ids(|node| {
+        let unlisted = self.input.ids(|node| {
             node.is_up
                 && node.master().is_none()
                 && (may_have_moved || !self.input.has_listing(node))
         });
-        if self.broken.len() > 1 {
-            unlisted.extend(self.broken.iter().map(|shard| shard.master.id));
-        }
 
         let mut guard = Safeguard::new(SafetyTest::NoOtherOpenSlots, unlisted);
-        guard.slots = listed;
+        guard.slots = self.input.open_slots_of_masters().iter().map(|open| open.slot).collect();
         guard.checks.extend(
             self.input.entry_point().map(|via| self.shell.manager("check", &[via], &[], false)),
         );
         guard
     }
 
-    fn open_slots(&self) -> SlotSet {
-        self.input.open_slots_of_masters().iter().map(|open| open.slot).collect()
+    /// Like [`guard`](Self::guard), but addresses many masters with one command.
+    fn guard_masters(
+        &self,
+        test: SafetyTest,
+        ids: Vec<NodeId>,
+        checks: &[Vec<String>],
+    ) -> Safeguard {
+        let Some(via) = self.input.entry_point().filter(|_| ids.len() > COUNTED_SINGLY_MAX) else {
+            return self.guard(test, ids, checks);
+        };
+        let on_all = |words: &Vec<String>| {
+            let options = [words.clone(), argv!["--cluster-only-masters"]].concat();
+            self.shell.manager("call", &[via], &options, false)
+        };
+
+        let mut guard = Safeguard::new(test, ids);
+        guard.checks.extend(checks.iter().map(on_all));
+        guard.backups.push(on_all(&argv!["bgsave"]));
+        guard
     }
 
     /// Returns a safeguard that runs `checks` on each running node of `ids`, and backs it up.

@@ -233,7 +233,7 @@ impl DiagnosisReport<'_> {
             }
             // Of the two steps that close an open slot, only the second has safeguards.
             (RemedyKind::Fix, _) if branch.safeguards.is_empty() => {
-                "mark the slot as importing wherever moved keys may be. A target can lose its mark \
+                "mark the slot as importing on the masters that may have moved keys. A target can lose its mark \
                     in a failover, and redis-cli may then overlook its keys"
             }
             (

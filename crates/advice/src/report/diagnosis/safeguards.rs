@@ -29,7 +29,7 @@ fn way_past(test: SafetyTest) -> Option<&'static str> {
             "If you go on regardless, writes that only a replica has are LOST, until you restore them",
         ),
         SafetyTest::MasterUptime | SafetyTest::Files => {
-            Some("Once it rejoins, writes that only a stopped node has are LOST")
+            Some("If you go on, writes that only a stopped node has are LOST")
         }
         SafetyTest::OpenSlotCounts => Some(
             "To pass the check, MIGRATE the keys that CLUSTER GETKEYSINSLOT lists on the other nodes. \
@@ -82,7 +82,7 @@ impl DiagnosisReport<'_> {
                 "A copy may also be on {names}. If it is the best, stop: start a new node with only \
                  its AOF or RDB file, and add that node's listing to the input"
             ),
-            SafetyTest::Election => "Prevent elections, and stop if this fails".to_owned(),
+            SafetyTest::Election => "Prevent elections now, and stop if this fails".to_owned(),
             SafetyTest::LinkUp => "Stop unless each reply has `master_link_status:up`, because the \
                                    promotion of an unsynced replica erases its master's keys"
                 .to_owned(),
@@ -101,7 +101,7 @@ impl DiagnosisReport<'_> {
             SafetyTest::Claims => "Stop if a reply shows other roles or slots than the input, and add that reply".to_owned(),
             SafetyTest::Stopped => format!("Stop if a down node is running ({names}), and add its listing to the input"),
             SafetyTest::OneDatabase => "Stop if a node has keys outside db0, which redis-cli can leave behind".to_owned(),
-            SafetyTest::NoKeys => "Stop if a master without slots has keys".to_owned(),
+            SafetyTest::NoKeys => "Stop if a node of a shard without slots has keys".to_owned(),
             SafetyTest::NoOtherOpenSlots => {
                 let exception =
                     if guard.slots.is_empty() { String::new() } else { format!(" besides {slots}") };
