@@ -118,3 +118,17 @@ fn a_step_whose_hazards_no_check_covers_is_refused() {
     let unrelated = Action::Failover(address(5), FailoverMode::Planned);
     assert!(review.approve(RemedyKind::FailOver, vec![unrelated]).is_ok());
 }
+
+#[test]
+fn open_slots_are_not_closed_if_an_importer_may_lose_its_last_slot() {
+    let marks = format!("[0->-{}] [6000-<-{}]", id(2), id(1));
+    for (first, second, is_safe) in [("0", "1-10922", false), ("0-1", "2-10922", true)] {
+        let text = listing(SEPARATE_HOSTS, &[]).replace("5461-10922", second);
+        let diagnosis = read(&text.replace("0-5460", &format!("{first} {marks}")));
+
+        let fix =
+            Action::Fix { via: diagnosis.entry_point().unwrap(), skips_failed_masters: false };
+        let result = SafetyReview::new(&diagnosis).approve(RemedyKind::Fix, vec![fix]);
+        assert_eq!(result.is_ok(), is_safe);
+    }
+}

@@ -49,6 +49,7 @@ fn every_shard_is_protected_before_the_first_is_repaired() {
         "127.0.0.11:26320, 127.0.0.11:26321",
         "26323 cluster failover takeover",
         "26324 cluster failover takeover",
+        "no longer flags its master",
         "26323 config set cluster-replica-no-failover no",
     ];
     assert_report(&diagnosis(TWO_DEAD), &phases, &["26323 info", "persistence"]);

@@ -241,7 +241,7 @@ impl SafetyReview<'_> {
 
         // A node that has lost its nodes.conf has epoch 0, so normally only its own keys are at stake.
         let mut owners = slots.iter().filter_map(|slot| self.input.owner_of_slot(slot));
-        if owners.any(|owner| owner.config_epoch <= claim.config_epoch) {
+        if owners.any(|owner| !owner.is_up || owner.config_epoch <= claim.config_epoch) {
             return Err(UnsafeStep);
         }
 
@@ -252,13 +252,17 @@ impl SafetyReview<'_> {
         Ok(Some(guard))
     }
 
-    /// Any master may have keys of a slot that it does not own.
+    /// Any master may have keys of a slot that it does not own, including one that the plan brings
+    /// back for another shard.
     fn guard_assignment(&self, slots: &SlotSet, to: Option<SocketAddr>) -> Safeguard {
         let others = self
             .layout
             .running_masters()
             .filter(|master| Some(master.address) != to && key_count(master) != Some(0));
-        self.guard_slots(others.map(|master| master.id).collect(), slots)
+        let repaired =
+            self.broken.iter().filter(|shard| shard.slots.intersection(slots).is_empty());
+        let masters = others.chain(repaired.map(|shard| &shard.master));
+        self.guard_slots(masters.map(|master| master.id).collect(), slots)
     }
 
     fn guard_slots(&self, masters: Vec<NodeId>, slots: &SlotSet) -> Safeguard {

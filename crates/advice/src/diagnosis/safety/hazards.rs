@@ -31,7 +31,7 @@ pub(super) enum Hazard {
     ReplicaMigration { gaining: Vec<NodeId> },
     /// The files of these stopped nodes are replaced, or the claims in their nodes.conf prevail.
     Rejoin(Vec<NodeId>),
-    /// The losers of a dispute delete their keys in its slots.
+    /// The losers of a dispute delete their keys in its slots, or all keys with their last slot.
     DisputedSlots,
     /// This master takes every slot that it claims from any other owner.
     Claims(NodeId),
@@ -98,6 +98,7 @@ impl SafetyReview<'_> {
             Action::Cover { .. } => self.of_cover(),
             // redis-cli would also offer to assign the slots that have no working owner.
             Action::Fix { .. } if self.has_uncovered_slots() => vec![Hazard::Unknown],
+            Action::Fix { .. } if self.may_demote_importer() => vec![Hazard::Unknown],
             Action::Fix { .. } => vec![Hazard::OtherDatabases, Hazard::OpenSlots],
             Action::BumpEpoch(master) => {
                 let claims = self.ids_at(*master).into_iter().map(Hazard::Claims);
@@ -224,6 +225,18 @@ impl SafetyReview<'_> {
             return vec![Hazard::Unknown];
         }
         Vec::new()
+    }
+
+    /// A master that gives up its last slot becomes a replica, which erases its imported keys.
+    fn may_demote_importer(&self) -> bool {
+        let moves = self.input.open_slots_of_masters();
+        moves.iter().any(|import| {
+            let others = moves.iter().map(|open| open.slot).filter(|slot| *slot != import.slot);
+            let others: SlotSet = others.collect();
+            let mut owned =
+                self.input.counterparts(import).into_iter().filter_map(ListedNode::slots);
+            owned.any(|slots| slots.without(&others).is_empty())
+        })
     }
 
     fn has_uncovered_slots(&self) -> bool {

@@ -17,8 +17,8 @@ pub(super) fn release(guard: &Safeguard) -> Option<AdviceParagraph> {
     if guard.releases.is_empty() {
         return None;
     }
-    let text = "Allow elections on each node once its INFO shows `role:master` or \
-                `master_last_io_seconds_ago` from 0 to 10";
+    let text = "Allow elections on each node once it is a master, or once it no longer flags its \
+                master as `fail` and has `master_last_io_seconds_ago` from 0 to 10";
     Some(paragraph(text, &guard.releases))
 }
 
@@ -110,8 +110,9 @@ impl DiagnosisReport<'_> {
             SafetyTest::OpenSlotCounts => "Count the keys of each open slot, first on its owner. Stop unless all are on \
                  one node: the target if the owner marks the slot as migrating, and otherwise the owner".to_owned(),
             SafetyTest::KeysInSlots => format!(
-                "Count the keys of {slots} on these masters, one slot at a time. Stop if a master has \
-                 keys in a slot that another one may get, or hides keys, as Redis 8.4 and later do: \
+                "Count the keys of {slots} on the other masters, including any that you started or \
+                 promoted, one slot at a time. Stop if a master has keys in a slot that another one may \
+                 get, has any key and may lose its last slot, or hides keys, as Redis 8.4 and later do: \
                  `redis-cli --scan` then lists fewer than INFO counts"
             ),
         }

@@ -329,7 +329,7 @@ impl DiagnosisReport<'_> {
             Problem::Down(ids) => self.describe_down(ids),
             Problem::Empty(_) => format!(
                 "{names} {is} listed without slots. Such a master has no vote in failovers. It \
-                 may be new or drained, or a former replica that still has keys."
+                 may be new or drained, or a replaced master or former replica that still has keys."
             ),
             Problem::Leftovers(_) => {
                 format!(
