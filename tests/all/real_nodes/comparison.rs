@@ -98,8 +98,9 @@ fn a_release_with_a_catalogued_bug_differs_from_the_one_that_fixed_it() {
             &format!(r#"sim fuzz --on-server "{new}" --baseline "{baseline}" {options}"#),
         )
     };
-    let buggy = "${REAL_REDIS_DIR:?}/redis-server";
-    let fixed = "${REAL_REDIS_7:?}";
+    let path = |name| std::env::var_os(name).expect(name).into_string().unwrap();
+    let buggy = &format!("{}/redis-server", path("REAL_REDIS_DIR"));
+    let fixed = &path("REAL_REDIS_7");
 
     let result = compare(buggy, fixed);
     result.assert(1, &["MOVED 16383", "9 of 9 seeds on the new build, 0 of 9 on the baseline"]);
