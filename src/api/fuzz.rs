@@ -115,17 +115,22 @@ impl Fuzzer {
         self.run.state.tally.untested().map(|invariant| invariant.name())
     }
 
-    /// Shrinks the failures so far, and merges those with the same cause.
+    /// Shrinks the failures so far, and merges those with the same violation and kinds of faults. If
+    /// the scenario's own script fails, that comes first.
     pub fn findings(&mut self) -> Vec<FuzzFinding> {
         let CampaignState { tally, shrink_cache, .. } = &mut self.run.state;
         shrink_cache.reset_findings();
-        let findings = self.run.campaign.findings(tally, shrink_cache, || true);
-        findings.into_iter().map(FuzzFinding).collect()
+        let findings = self.run.campaign.named_findings(tally, shrink_cache, |_| true);
+        self.run.state.script_finding().into_iter().chain(findings).map(FuzzFinding).collect()
     }
 
     /// Like [`findings`](Fuzzer::findings), but stops shrinking at the first one that is wanted.
     pub fn find(&mut self, mut is_wanted: impl FnMut(&FuzzFinding) -> bool) -> Option<FuzzFinding> {
         let mut is_wanted = |finding: &Finding| is_wanted(&FuzzFinding(finding.clone()));
+        if let Some(script) = self.run.state.script_finding().filter(&mut is_wanted) {
+            return Some(FuzzFinding(script));
+        }
+
         let CampaignState { tally, shrink_cache, .. } = &mut self.run.state;
         search::first_finding(&self.run.campaign, tally, shrink_cache, &mut is_wanted)
             .map(FuzzFinding)
@@ -203,6 +208,7 @@ impl FuzzerBuilder {
             .map_err(|error| Error::new(ErrorKind::Impossible, error))?;
         let mut run = CampaignRun::new(campaign, state, jobs);
         run.answers_promises = false;
+        run.is_detailed = self.directory.is_some();
 
         if let Some(path) = &self.directory {
             let opened =
@@ -273,14 +279,14 @@ impl FuzzFinding {
         self.0.signature.promise()
     }
 
-    /// Returns the ID of the known weakness of Redis that causes the violation, or `None` if the
+    /// Returns the ID of the known weakness of Redis that the violation resembles, or `None` if the
     /// finding is new.
     #[must_use]
     pub fn known_weakness(&self) -> Option<&'static str> {
         Weakness::of(&self.0).map(|weakness| weakness.id.as_str())
     }
 
-    /// Returns the seed of the test case that was shrunk.
+    /// Returns the seed of the test case that was shrunk, or `u64::MAX` for the scenario's own script.
     #[must_use]
     pub fn seed(&self) -> Seed {
         self.0.seed
@@ -298,8 +304,8 @@ impl FuzzFinding {
         self.0.shrunk.file.script.value.steps.len()
     }
 
-    /// Reruns the test case with eight seeds, without the cluster's defects and rule overrides.
-    /// Returns true if the violation no longer occurs.
+    /// Returns true if reruns with fresh seeds have shown that the violation needs one of the
+    /// cluster's defects or rule overrides.
     #[must_use]
     pub fn needs_defect(&self) -> bool {
         search::needs_planted_bug(&self.0)

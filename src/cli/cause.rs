@@ -71,7 +71,10 @@ fn may_be_redirected_to_dead_node(assertion: &FailedAssertion) -> bool {
 /// Returns false for steps whose error already states all that a replay could find.
 fn is_explainable(step: &Step) -> bool {
     step.is_assertion()
-        && !matches!(step, Step::ExpectInvariants(_) | Step::Expect(Condition::Output(_)))
+        && !matches!(
+            step,
+            Step::ExpectInvariants(_) | Step::ExpectAlways(_) | Step::Expect(Condition::Output(_))
+        )
 }
 
 fn advice(assertion: &FailedAssertion, outlook: Outlook) -> String {

@@ -61,6 +61,7 @@ pub(super) fn keep_only_invariant_checks(plan: &mut Plan) {
         !matches!(
             planned.step,
             Step::Expect(_)
+                | Step::ExpectAlways(_)
                 | Step::ExpectReply(_)
                 | Step::ExpectHeard(_)
                 | Step::ExpectWorkload(..)

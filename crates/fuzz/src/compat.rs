@@ -13,7 +13,7 @@ use sim_store::renamed_methods;
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
 
-use crate::campaign::dedup::{self, FailureSource, Postponed};
+use crate::campaign::dedup::{self, Postponed};
 use crate::campaign::tally::Tally;
 use crate::campaign::{Campaign, Finding, ShrinkCache, ShrinkProgress};
 use crate::causes::known::Weakness;
@@ -108,7 +108,7 @@ impl FuzzedServer {
             let shrunk = self.shrink(&campaign.plan(seed), target, is_cancelled);
             if must_stop() { Err(Postponed) } else { Ok(shrunk) }
         };
-        dedup::findings(FailureSource::Server, tally, cache, shrink, &|next| {
+        dedup::findings(tally, cache, &|_| true, &shrink, &|next| {
             should_continue(next) && !must_stop()
         })
     }
@@ -132,7 +132,7 @@ impl Campaign {
         is_cancelled: IsCancelled<'_>,
     ) -> RemedyReport {
         with_token(is_cancelled, |token| {
-            self.search_remedy(tally, finding, first_unused_seed, token)
+            self.search_remedy(tally, std::slice::from_ref(finding), first_unused_seed, token)
         })
     }
 

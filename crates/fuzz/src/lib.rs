@@ -6,12 +6,12 @@
 //! 1. `generate` generates a schedule of [`faults`] from a seed and a [`profile`].
 //! 2. [`trial`] runs it under the invariant checker. Each violation is reduced to a [`Signature`],
 //!    which omits times and nodes so that it can be compared across runs.
-//! 3. [`campaign::tally`] counts the failing seeds, and [`causes::triage`] groups them by their
-//!    likely cause.
+//! 3. [`campaign::tally`] counts the failing seeds, and [`causes::triage`] groups them by
+//!    [`trigger`], so that a varied sample can be shrunk.
 //! 4. [`shrink`] removes clients, steps, nodes and settings from a failing test case and rounds its
 //!    durations, keeping each change only if the same signature still occurs.
-//! 5. [`causes`] names the finding after a known weakness if that weakness's [`trigger`] occurs
-//!    in the shrunk run and its fix ends the violation. Otherwise the finding is new.
+//! 5. [`causes`] and [`remedy`] rerun the result with fresh seeds, without and with a change
+//!    ([`trial::experiment`]). Every claim about a finding is such a count.
 //!
 //! The [`driver`] takes a campaign through these stages within a time limit, and stores it.
 //!

@@ -6,6 +6,7 @@ use clap::{ArgMatches, Subcommand, ValueEnum};
 
 use crate::cli::args::{JobsArgs, format_of_file};
 use crate::cli::servers::ServerArgs;
+use sim_fuzz::campaign::verdict::FailOn;
 use sim_fuzz::exhaustive::{
     PARTITIONS_MAX, PartitionDuration, PartitionGap, PartitionShape, PartitionUnit,
 };
@@ -90,6 +91,7 @@ const FUZZ_EXAMPLES: &str = "\
 Examples:
   sim fuzz --as valkey-9.1 --for 1m       all kinds of faults
   sim fuzz SCENARIO --exhaustive 1        every single partition of your cluster
+  sim fuzz SCENARIO --fail-on promises    in CI: fail if an `expect` step can fail
   sim fuzz --on-server PROGRAM --for 1h   your own build instead of the model
   sim fuzz --on-server NEW --baseline OLD --for 2m
                                           failures that only the new build has
@@ -144,6 +146,14 @@ pub(in crate::cli) struct SearchArgs {
     /// The output format.
     #[arg(long, value_enum, default_value_t = FuzzFormat::Text, conflicts_with_all = ["show", "with_each"], help_heading = RESULTS)]
     pub(in crate::cli) format: FuzzFormat,
+
+    /// The results that make the command fail.
+    #[arg(long, value_enum, value_name = "LEVEL", default_value_t = FailLevel::New, conflicts_with_all = ["show", "with_each", "baseline"], help_heading = RESULTS)]
+    pub(in crate::cli) fail_on: FailLevel,
+
+    /// Write the results to this file as JUnit XML.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["show", "with_each"], help_heading = RESULTS)]
+    pub(in crate::cli) junit: Option<PathBuf>,
 
     /// The server version to simulate, for example `redis-8.10` or `valkey-9.1` (see
     /// `sim versions`).
@@ -221,10 +231,6 @@ pub(in crate::cli) struct ComparisonArgs {
     /// Run only the scenarios of the suite whose path contains this text. Can be repeated.
     #[arg(long, short = 'k', value_name = "TEXT", requires = "baseline")]
     pub(in crate::cli) filter: Vec<String>,
-
-    /// Write the results of the comparison to this file as JUnit XML.
-    #[arg(long, value_name = "FILE", requires = "baseline")]
-    pub(in crate::cli) junit: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -297,6 +303,14 @@ pub(in crate::cli) struct MergeArgs {
     #[arg(long, value_enum, default_value_t = FuzzFormat::Text)]
     pub(in crate::cli) format: FuzzFormat,
 
+    /// The results that make the command fail.
+    #[arg(long, value_enum, value_name = "LEVEL", default_value_t = FailLevel::New)]
+    pub(in crate::cli) fail_on: FailLevel,
+
+    /// Write the results to this file as JUnit XML.
+    #[arg(long, value_name = "FILE")]
+    pub(in crate::cli) junit: Option<PathBuf>,
+
     #[command(flatten)]
     pub(in crate::cli) jobs: JobsArgs,
 }
@@ -342,4 +356,24 @@ pub(in crate::cli) enum FuzzFormat {
     Text,
     /// JSON Lines, with an object for each finding, and a summary.
     Json,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(in crate::cli) enum FailLevel {
+    /// Only a failed `expect` step or a server crash. Other violations are not shrunk.
+    Promises,
+    /// Also a finding that matches no known weakness.
+    New,
+    /// Also any other violation of an invariant.
+    Any,
+}
+
+impl From<FailLevel> for FailOn {
+    fn from(level: FailLevel) -> FailOn {
+        match level {
+            FailLevel::Promises => FailOn::Promises,
+            FailLevel::New => FailOn::New,
+            FailLevel::Any => FailOn::Any,
+        }
+    }
 }

@@ -4,11 +4,13 @@ mod base;
 mod comparison;
 mod errors;
 mod exhaustive;
+mod junit;
 mod on_server;
 mod part;
 mod printer;
 #[cfg(unix)]
 mod real;
+mod results;
 mod show;
 mod status;
 
@@ -16,34 +18,30 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::cli::args::{
-    FuzzAction, FuzzArgs, FuzzFormat, MergeArgs, ReportArgs, SearchArgs, ShrinkArgs,
-};
+use crate::cli::args::{FuzzAction, FuzzArgs, FuzzFormat, MergeArgs, SearchArgs, ShrinkArgs};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
+use crate::cli::fuzz::junit::JunitReport;
 use crate::cli::fuzz::printer::ResultPrinter;
 use crate::cli::fuzz::status::CampaignStorage;
 use crate::cli::load;
-use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::progress::note_slow_build;
 use crate::cli::signal::Signals;
 use crate::cli::versions;
 use crate::cli::{input, jobs};
-use sim_fuzz::campaign::{Campaign, Finding};
+use sim_fuzz::campaign::Campaign;
+use sim_fuzz::campaign::verdict::FailOn;
 use sim_fuzz::causes::RuleChange;
-use sim_fuzz::driver::directory::{self, CampaignDir, HTML_REPORT, OpenedCampaign, TEXT_REPORT};
+use sim_fuzz::driver::directory::{self, CampaignDir, OpenedCampaign};
 use sim_fuzz::driver::{
-    CampaignOutcome, CampaignRun, CampaignState, GAPS_MAX, Gap, Limits, PromiseAnswer, SeedShard,
-    ServerRecord, check_same_server, earlier,
+    CampaignOutcome, CampaignRun, CampaignState, GAPS_MAX, Gap, Limits, SeedShard, ServerRecord,
+    check_same_server,
 };
 use sim_fuzz::faults::kind::FaultKind;
 use sim_fuzz::on_server::FuzzedServer;
 use sim_fuzz::profile::{Profile, VariedSetting};
-use sim_fuzz::report::exhaustive::verdict;
-use sim_fuzz::report::{
-    CampaignReport, FuzzReport, ReplayCache, ReportContext, counterexample, effects, page, remedy,
-    replay,
-};
-use sim_fuzz::{Signature, embed_files, shrink, trial};
+use sim_fuzz::report::{effects, replay};
+use sim_fuzz::shrink::Effort;
+use sim_fuzz::{BaseScenario, embed_files, shrink, trial};
 use sim_scenario::units;
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
@@ -54,22 +52,14 @@ const DEFAULT_CASES: u64 = 10_000;
 const WITH_EACH: u64 = 200;
 /// The shortest `--for` at which an optimised build is recommended.
 const LONG_SEARCH: Duration = Duration::from_secs(1);
-/// The exit code for a merged campaign or an exhaustive search that has untried test cases.
+/// The exit code for a campaign that has untried test cases or an untested promise.
 const INCOMPLETE: u8 = 4;
-
-const REPORTS: OutputKind = OutputKind {
-    name: "a `sim fuzz` report",
-    matches: |text| {
-        // Older builds used the second title.
-        text.contains("<title>sim fuzz report") || text.contains("<title>What sim fuzz has found")
-    },
-};
 
 pub(super) fn run(args: &FuzzArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     match &args.action {
         Some(FuzzAction::Merge(args)) => merge(args, out),
         Some(FuzzAction::Shrink(args)) => shrink_file(args, out),
-        Some(FuzzAction::Report(args)) => write_report(args, out),
+        Some(FuzzAction::Report(args)) => results::write_page(args, out),
         None => search(&args.search, out, err),
     }
 }
@@ -97,10 +87,13 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     let replay_servers = real::servers(args)?;
     let shard = part::parse(args.shard.as_deref(), variable)?;
     let limits = limits(args, &campaign)?;
+    check_has_promises(&campaign, args.fail_on.into())?;
+    let junit = args.junit.as_deref().map(JunitReport::at).transpose()?;
 
     let signals = Signals::watch();
     let mut run = open_campaign(args, campaign, server, shard, &limits, err)?;
     run.token = signals.token();
+    run.reports_early = args.format == FuzzFormat::Text && run.is_long(&limits);
     show::note_unsaved_input(args);
     exhaustive::announce(&run, err)?;
     if limits.time.is_none_or(|time| time >= LONG_SEARCH) {
@@ -111,12 +104,18 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     if let Some(server) = &run.state.server {
         replay.run_args.extend(server.run_args());
     }
-    let mut printer = ResultPrinter { out, format: args.format, is_full: args.full, replay };
+    let mut printer = ResultPrinter {
+        out,
+        format: args.format,
+        is_full: args.full,
+        replay,
+        reports_early: run.reports_early,
+    };
     let (CampaignOutcome { findings, unfinished }, throughput) =
         run.search(&limits, &mut printer)?;
     // The message is only informational, so ignore write errors.
     let _ = writeln!(err, "{}", status::throughput(throughput, run.server.is_some()));
-    let status = report(&run, &findings, !unfinished.is_empty(), &mut printer)?;
+    let status = results::publish(&run, &findings, !unfinished.is_empty(), &mut printer, junit)?;
 
     // Replay the findings on real servers, unless a signal has arrived.
     #[cfg(unix)]
@@ -146,6 +145,7 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     {
         return Err(status::interruption(signal, &unfinished, storage));
     }
+    let status = results::exit_status(status)?;
     if status == ExitStatus::Success {
         on_server::check_completed(&run.state.tally)?;
         let remaining = run.state.remaining(limits.last);
@@ -154,6 +154,18 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
         }
     }
     Ok(status)
+}
+
+/// Refuses a gate that no generated test case could fail.
+fn check_has_promises(campaign: &Campaign, fail_on: FailOn) -> CliResult<()> {
+    if fail_on != FailOn::Promises
+        || campaign.ground.as_ref().is_some_and(BaseScenario::has_promises)
+    {
+        return Ok(());
+    }
+    let hint = "pass a scenario with an `expect` step that holds without faults, such as \
+                `expect workload NAME lost = 0`";
+    Err(CliError::usage("`--fail-on promises` needs a promise to test", hint))
 }
 
 /// Determines where the search ends from `--for`, `--exhaustive` and `--seeds`.
@@ -213,7 +225,7 @@ fn open_campaign(
     };
     let is_detailed = args.full || args.format == FuzzFormat::Json || dir.is_some();
     let run = CampaignRun::new(campaign, state, jobs::pool(&args.jobs)?);
-    Ok(CampaignRun { server, dir, is_detailed, ..run })
+    Ok(CampaignRun { server, dir, is_detailed, fail_on: args.fail_on.into(), ..run })
 }
 
 /// Runs `--with-each`, which measures the effect of toggling each version rule.
@@ -321,98 +333,9 @@ fn enable_known_fixes(campaign: &mut Campaign) -> CliResult<()> {
     Ok(())
 }
 
-/// Prints the report, and saves the full one in the campaign's directory.
-fn report(
-    run: &CampaignRun,
-    findings: &[Finding],
-    was_interrupted: bool,
-    printer: &mut ResultPrinter<'_>,
-) -> CliResult {
-    let CampaignRun { campaign, state, answer, replays, .. } = run;
-    let tally = &state.tally;
-    let context = ReportContext {
-        replay: printer.replay.clone(),
-        details: run.dir.as_ref().map(|dir| dir.path().join(TEXT_REPORT)),
-        ..context(campaign, state)
-    };
-    let report = CampaignReport {
-        tally,
-        findings,
-        context: &context,
-        replays,
-        campaign: replayable(campaign, state),
-        counterexample: answer.counterexample.as_ref(),
-    };
-
-    if let Some(dir) = &run.dir {
-        save_reports(dir, &report, answer)?;
-    }
-    let findings_dir = run.dir.as_ref().map(CampaignDir::findings);
-    let is_complete = !was_interrupted && state.gaps().is_empty() && tally.incomplete.is_empty();
-    printer.results(&report, findings_dir.as_deref(), is_complete)?;
-
-    if !context.failed_promises.is_empty() {
-        return Ok(ExitStatus::Failure);
-    }
-    let worst_violation = FuzzReport { tally, findings }.worst_new();
-    Ok(worst_violation.map_or(ExitStatus::Success, ExitStatus::from))
-}
-
-/// Saves the full report as HTML and as text. Both begin with the counterexample and its remedy.
-fn save_reports(
-    dir: &CampaignDir,
-    report: &CampaignReport<'_>,
-    answer: &PromiseAnswer,
-) -> CliResult<()> {
-    let mut opening = String::new();
-    if let Some(finding) = &answer.counterexample {
-        opening += &counterexample::text(finding, &report.context.replay, report.replays);
-    }
-    if let Some(remedy) = &answer.remedy {
-        opening += &remedy::text(remedy);
-    }
-    dir.write(HTML_REPORT, &page::render(report, &opening))?;
-
-    let mut text = opening.into_bytes();
-    report.write_full(Some(&dir.findings()), &mut text)?;
-    Ok(dir.write(TEXT_REPORT, &String::from_utf8_lossy(&text))?)
-}
-
-/// Returns the campaign if its results come from the current model.
-fn replayable<'a>(campaign: &'a Campaign, state: &CampaignState) -> Option<&'a Campaign> {
-    if state.server.is_some() || state.is_of_earlier_checker() {
-        return None;
-    }
-    Some(campaign)
-}
-
-/// Returns the context that all forms of the report share.
-fn context(campaign: &Campaign, state: &CampaignState) -> ReportContext {
-    let base = campaign.ground.as_ref();
-    // A promise is an `expect` step of the base scenario. A crash always counts as failing one.
-    let mut failed_promises: Vec<Signature> = Vec::new();
-    for violation in state.tally.broken.keys() {
-        if violation.is_crash() || base.is_some_and(|base| base.promises(violation)) {
-            failed_promises.push(violation.clone());
-        }
-    }
-
-    let mut notes = Vec::new();
-    if let Some(server) = &state.server {
-        notes.extend(server.notes(&state.tally));
-    }
-    if state.is_of_earlier_checker() {
-        notes.extend(earlier::NOTE.map(str::to_owned));
-    } else if let Some(space) = &campaign.profile.exhaustive {
-        notes.extend(verdict(space, &state.tally));
-    } else if base.is_some_and(|base| base.has_promises()) && failed_promises.is_empty() {
-        notes.push("The scenario's `expect` steps did not fail in any test case.".to_owned());
-    }
-    ReportContext { notes, failed_promises, ..ReportContext::default() }
-}
-
 /// Runs `sim fuzz merge`.
 fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
+    let junit = args.junit.as_deref().map(JunitReport::at).transpose()?;
     let mut run = open_merged(args)?;
     let signals = Signals::watch();
     run.token = signals.token();
@@ -422,7 +345,13 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
     if let Some(server) = &run.state.server {
         replay.run_args.extend(server.run_args());
     }
-    let mut printer = ResultPrinter { out, format: args.format, is_full: args.full, replay };
+    let mut printer = ResultPrinter {
+        out,
+        format: args.format,
+        is_full: args.full,
+        replay,
+        reports_early: run.reports_early,
+    };
 
     let gaps = run.state.gaps();
     let lacks_shards = !gaps.is_empty();
@@ -430,7 +359,7 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
     run.show_counterexample(time_limit, &mut printer)?;
     let CampaignOutcome { findings, unfinished } =
         run.analyse(lacks_shards, time_limit, &mut printer)?;
-    let status = report(&run, &findings, !unfinished.is_empty(), &mut printer)?;
+    let status = results::publish(&run, &findings, !unfinished.is_empty(), &mut printer, junit)?;
 
     if !unfinished.is_empty()
         && let Some(signal) = signals.caught()
@@ -440,6 +369,7 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
     if lacks_shards {
         return Err(incomplete(&gaps));
     }
+    let status = results::exit_status(status)?;
     if status == ExitStatus::Success {
         on_server::check_completed(&run.state.tally)?;
     }
@@ -449,6 +379,7 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
 /// Loads the shards as one campaign, and creates the directory of `--out` for it.
 fn open_merged(args: &MergeArgs) -> CliResult<CampaignRun> {
     let (campaign, mut state) = directory::merged(&args.from)?;
+    check_has_promises(&campaign, args.fail_on.into())?;
 
     let server = on_server::probe(args.on_server.as_ref())?;
     let record = ServerRecord::of(server.as_ref(), args.on_server.as_ref());
@@ -457,37 +388,8 @@ fn open_merged(args: &MergeArgs) -> CliResult<CampaignRun> {
 
     let dir = args.out.as_ref().map(|path| CampaignDir::create(path, &campaign)).transpose()?;
     let run = CampaignRun::new(campaign, state, jobs::pool(&args.jobs)?);
-    Ok(CampaignRun { server, dir, ..run })
-}
-
-/// Runs `sim fuzz report`.
-fn write_report(args: &ReportArgs, out: &mut dyn io::Write) -> CliResult {
-    let (campaign, mut state) = directory::merged(std::slice::from_ref(&args.from))?;
-    let path = args.output.clone().unwrap_or_else(|| args.from.join(HTML_REPORT));
-    let output = OutputFile::at(&path, REPORTS)?;
-
-    let (findings, is_complete) = state.stored_findings(&campaign);
-    let report = CampaignReport {
-        tally: &state.tally,
-        findings: &findings,
-        context: &context(&campaign, &state),
-        replays: &ReplayCache::default(),
-        campaign: replayable(&campaign, &state),
-        counterexample: None,
-    };
-    let opening = "";
-    let html = page::render(&report, opening);
-    output.write(|file| file.write_all(html.as_bytes()))?;
-
-    writeln!(out, "{}", path.display())?;
-    if !is_complete {
-        writeln!(
-            out,
-            "the report is incomplete because some failures have not been shrunk; rerun the \
-                campaign to finish"
-        )?;
-    }
-    Ok(ExitStatus::Success)
+    let is_detailed = args.full || args.format == FuzzFormat::Json || dir.is_some();
+    Ok(CampaignRun { server, dir, is_detailed, fail_on: args.fail_on.into(), ..run })
 }
 
 /// Returns the error for a merge in which some shards are missing or unfinished.
@@ -519,11 +421,12 @@ fn shrink_file(args: &ShrinkArgs, out: &mut dyn io::Write) -> CliResult {
     };
 
     note_slow_build();
-    let shrunk = jobs::pool(&args.jobs)?.install(|| shrink::shrink(&file, &failure));
-    let scenario = match shrunk {
-        Some(shrunk) => replay::diagnosed(&shrunk, &failure),
-        None => replay::annotated(&file, &failure),
-    };
+    let scenario = jobs::pool(&args.jobs)?.install(|| {
+        match shrink::named(&file, &failure, Effort::Thorough) {
+            Some(shrunk) => replay::diagnosed(&shrunk, &failure),
+            None => replay::annotated(&file, &failure),
+        }
+    });
     out.write_all(scenario.as_bytes())?;
     Ok(ExitStatus::Success)
 }

@@ -8,14 +8,16 @@ use crate::cli::fuzz::status;
 use crate::cli::progress::Progress;
 use sim_fuzz::campaign::Finding;
 use sim_fuzz::driver::{ActivityGuard, CampaignActivity, CampaignObserver};
-use sim_fuzz::remedy::RemedyReport;
-use sim_fuzz::report::{CampaignReport, ReplayCache, ReplayCommand, counterexample, json, remedy};
+use sim_fuzz::remedy::{PartialRemedy, RemedyReport};
+use sim_fuzz::report::{CampaignReport, ReplayCache, ReplayCommand, entry, json, remedy};
 
 pub(super) struct ResultPrinter<'a> {
     pub(super) out: &'a mut dyn io::Write,
     pub(super) format: FuzzFormat,
     pub(super) is_full: bool,
     pub(super) replay: ReplayCommand,
+    /// Whether text is printed during the search. Otherwise, it all waits for the verdict.
+    pub(super) reports_early: bool,
 }
 
 impl CampaignObserver for ResultPrinter<'_> {
@@ -25,9 +27,8 @@ impl CampaignObserver for ResultPrinter<'_> {
 
     fn counterexample(&mut self, first: &Finding, replays: &ReplayCache) -> io::Result<()> {
         match self.format {
-            FuzzFormat::Text => {
-                write!(self.out, "{}", counterexample::text(first, &self.replay, replays))?
-            }
+            FuzzFormat::Text if self.reports_early => self.finding(first, true, replays)?,
+            FuzzFormat::Text => {}
             FuzzFormat::Json => {
                 writeln!(self.out, "{}", json::counterexample(first, &self.replay, replays))?
             }
@@ -35,10 +36,24 @@ impl CampaignObserver for ResultPrinter<'_> {
         self.out.flush()
     }
 
+    fn candidate_remedy(&mut self, candidate: &PartialRemedy) -> io::Result<()> {
+        write!(self.out, "{}", remedy::candidate(candidate))?;
+        self.out.flush()
+    }
+
+    fn finding(
+        &mut self,
+        finding: &Finding,
+        breaks_promise: bool,
+        replays: &ReplayCache,
+    ) -> io::Result<()> {
+        write!(self.out, "{}", entry::text(finding, breaks_promise, &self.replay, replays))?;
+        self.out.flush()
+    }
+
     fn remedy(&mut self, report: &RemedyReport) -> io::Result<()> {
-        match self.format {
-            FuzzFormat::Text => write!(self.out, "{}", remedy::text(report))?,
-            FuzzFormat::Json => writeln!(self.out, "{}", json::remedy(report))?,
+        if self.format == FuzzFormat::Json {
+            writeln!(self.out, "{}", json::remedy(report))?;
         }
         self.out.flush()
     }
@@ -50,13 +65,12 @@ impl ResultPrinter<'_> {
         &mut self,
         report: &CampaignReport<'_>,
         folder: Option<&Path>,
-        is_complete: bool,
     ) -> io::Result<()> {
         match self.format {
             FuzzFormat::Text if self.is_full => report.write_full(folder, self.out),
             FuzzFormat::Text => report.write_screen(self.out),
             FuzzFormat::Json => {
-                let records = json::results(report, is_complete);
+                let records = json::results(report);
                 records.iter().try_for_each(|record| writeln!(self.out, "{record}"))
             }
         }

@@ -7,6 +7,7 @@ use crate::cli::args::SearchArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::fuzz::exhaustive;
 use crate::cli::{input, jobs, load};
+use sim_fuzz::campaign::script::{SCRIPT_SEED, script_failure};
 use sim_fuzz::campaign::{Campaign, ShrinkCache};
 use sim_fuzz::driver::directory;
 use sim_fuzz::on_server::FuzzedServer;
@@ -43,6 +44,7 @@ fn scenario_text(id: &str, args: &SearchArgs) -> CliResult<String> {
         ShownCampaign::load(args, server.as_ref())?;
     if let Some(last) = exhaustive::last_case(&campaign)
         && seed.0 > last
+        && seed != SCRIPT_SEED
     {
         let hint = format!("this search has the test cases 0 to {last}");
         return Err(CliError::Usage { message: format!("invalid `--show {id}`"), hint });
@@ -53,9 +55,10 @@ fn scenario_text(id: &str, args: &SearchArgs) -> CliResult<String> {
         return Ok(replay::text(&campaign.plan(seed)));
     }
 
-    let mut text = saved(&cache, id);
+    let pool = jobs::pool(&args.jobs)?;
+    let mut text = pool.install(|| saved(&cache, id));
     if text.is_none() && can_rebuild {
-        text = jobs::pool(&args.jobs)?.install(|| rebuilt(&campaign, server.as_ref(), seed, id))?;
+        text = pool.install(|| rebuilt(&campaign, server.as_ref(), seed, id))?;
         super::on_server::check_host(server.as_ref().and_then(FuzzedServer::host_problem))?;
     }
     text.ok_or_else(|| {
@@ -67,6 +70,9 @@ fn scenario_text(id: &str, args: &SearchArgs) -> CliResult<String> {
 
 fn parse_seed(id: &str) -> CliResult<Seed> {
     let digits = id.split_once('-').map_or(id, |(digits, _hash)| digits);
+    if digits == "script" && digits != id {
+        return Ok(SCRIPT_SEED);
+    }
     digits.parse().map(Seed).map_err(|_| {
         let hint = "expected a seed such as `42`, or the ID of a finding such as `42-9f3c`";
         CliError::usage(format!("invalid `--show {id}`"), hint)
@@ -113,6 +119,17 @@ fn rebuilt(
     seed: Seed,
     id: &str,
 ) -> CliResult<Option<String>> {
+    if seed == SCRIPT_SEED
+        && let Some(script) = campaign.script()
+    {
+        let failure = match server {
+            Some(server) => server.script_failure(&script).ok().flatten(),
+            None => script_failure(&script),
+        };
+        let failure = failure.filter(|finding| finding_id(seed, &finding.signature) == id);
+        return Ok(failure.map(|finding| replay::diagnosed(&finding.shrunk, &finding.signature)));
+    }
+
     let tally = match server {
         Some(server) => server.run_cases(campaign, vec![seed]),
         None => campaign.run_one(seed),
@@ -123,7 +140,7 @@ fn rebuilt(
 
     let shrunk = match server {
         Some(server) => server.shrink_case(&campaign.plan(seed), signature),
-        None => campaign.shrink(seed, signature),
+        None => campaign.shrink_and_name(seed, signature),
     };
     Ok(shrunk.map(|shrunk| replay::diagnosed(&shrunk, signature)))
 }

@@ -27,6 +27,7 @@ pub(super) fn activity(activity: &CampaignActivity) -> String {
             "shrinking the first counterexample".to_owned()
         }
         CampaignActivity::TestingRemedies => "testing remedies".to_owned(),
+        CampaignActivity::RerunningFindings => "rerunning findings with fresh seeds".to_owned(),
     }
 }
 
@@ -51,7 +52,11 @@ pub(super) fn throughput(throughput: Throughput, is_on_server: bool) -> String {
     let analysing = throughput.analysing.as_secs_f64();
     let speed = speed(throughput.cases, searching, is_on_server);
     let cases = plural(throughput.cases as usize, "test case");
-    format!("{cases} in {searching:.1} s, {speed}; {analysing:.1} s analysing")
+    let mut line = format!("{cases} in {searching:.1} s, {speed}; {analysing:.1} s analysing");
+    if !is_on_server {
+        line += &format!("; {:.2} M events", sim_fuzz::trial::simulated_events() as f64 / 1e6);
+    }
+    line
 }
 
 fn speed(cases: u64, seconds: f64, is_on_server: bool) -> String {

@@ -75,12 +75,12 @@ fn campaign_of_an_earlier_release_resumes() {
     assert!(stderr.contains("resume it with `--profile hunt/profile.toml`"), "{stderr}");
     let again = fuzz(&dir, &search).output().unwrap();
     let (stdout, stderr) = assert_exit(&again, &DONE);
-    assert!(stdout.starts_with("3 test cases, "), "{stdout}");
+    assert!(stdout.contains(" 3 test cases"), "{stdout}");
     assert!(stderr.contains("\n3 test cases in "), "all are checked again: {stderr}");
     let report = fuzz(&dir, &["report", "hunt"]).output().unwrap();
     assert_eq!(assert_exit(&report, &[0]).0, "hunt/report.html\n");
     let page = std::fs::read_to_string(dir.join("hunt/report.html")).unwrap();
-    assert!(page.contains("<p>3 test cases, ") && page.ends_with("</html>\n"), "{page}");
+    assert!(page.contains(" 3 test cases</p>") && page.ends_with("</html>\n"), "{page}");
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn merge_reports_missing_seeds() {
     }
     let merge = |parts: &[&str]| fuzz(&dir, &[&["merge"][..], parts].concat()).output().unwrap();
     let (stdout, stderr) = assert_exit(&merge(&["part0", "part1"]), &[4]);
-    assert!(stdout.starts_with("4 test cases, "), "expected a partial result: {stdout}");
+    assert!(stdout.contains(" 4 test cases"), "expected a partial result: {stdout}");
     for gap in ["2 seeds starting at 4 in shard 1/3", "3 seeds starting at 2 in shard 2/3"] {
         assert!(stderr.contains(gap), "{stderr}");
     }

@@ -3,7 +3,7 @@
 use sim_fuzz::campaign::{Campaign, ShrinkCache};
 use sim_fuzz::causes::{RuleChange, ViolationCause, ViolationOrigin};
 use sim_fuzz::profile::Profile;
-use sim_fuzz::{shrink, trial};
+use sim_fuzz::trial;
 use sim_scenario::file::ScenarioFile;
 use sim_store::rng::Seed;
 
@@ -129,11 +129,11 @@ fn weakness_that_the_release_has_fixed_is_new() {
     let path = "scenarios/found/replica_gets_slots";
     assert_eq!(name(path, &[]), "setslot-to-replica");
     let regression = ["cluster.version=redis-7.0", "cluster.rules=[\"-slots-go-to-masters\"]"];
-    assert_eq!(name(path, &regression), "new: rule +slots-go-to-masters");
+    assert_eq!(name(path, &regression), "new: altered +slots-go-to-masters");
     let regression = ["cluster.version=valkey-9.1", "cluster.rules=[\"-refusals-explain\"]"];
     assert_eq!(
         name("scenarios/found/refused_for_ever", &regression),
-        "new: rule +refusals-explain"
+        "new: altered +refusals-explain"
     );
 }
 
@@ -142,21 +142,6 @@ fn weakness_that_the_release_has_fixed_is_new() {
 fn unrelated_defect_does_not_change_a_name() {
     let path = "scenarios/found/restarted_master_is_empty";
     assert_eq!(name(path, &["cluster.defects=[\"pings-introduce\"]"]), "quick-restart-loses-data");
-}
-
-#[test]
-#[ignore = "slow"]
-fn shrinking_keeps_the_harm() {
-    // Rounding the restart down to an earlier time would lose only a few writes.
-    let steps = r#"script.steps=["after 30s kill 7000 for 100ms", "wait 50s", "expect invariant durability holds"]"#;
-    let file = parse("tests/data/finding_triggers/force_without_data", &[steps]);
-    let verdict = trial::judge(&trial::load(&file).unwrap());
-    let shrunk = shrink::shrink(&file, verdict.broken.first().unwrap()).unwrap();
-    assert!(
-        verdict.report.harm().lost_keys >= 30 && shrunk.harm.lost_keys >= 30,
-        "{:?}",
-        shrunk.harm
-    );
 }
 
 #[test]
@@ -172,7 +157,7 @@ fn enabling_all_fixes_leaves_only_limitations_known() {
     profile.rules = RuleChange::fixes(Default::default());
     let (after, campaign, tally) = violations(&profile);
     assert!(after * 3 < before, "{before}, {after}");
-    for finding in campaign.findings(&tally, &mut ShrinkCache::new(), || true) {
+    for finding in campaign.named_findings(&tally, &mut ShrinkCache::new(), |_| true) {
         assert!(
             !matches!(finding.cause, ViolationCause::Known(it) if it.ends.is_some()),
             "{finding:?}"

@@ -1,4 +1,4 @@
-//! Tests that the fuzzer reports injected defects as new, without knowing that they were injected.
+//! Tests that the fuzzer reports injected defects as new.
 
 use sim_fuzz::profile::Profile;
 use sim_store::rules::Defect;

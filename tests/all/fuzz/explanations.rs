@@ -93,8 +93,8 @@ fn harm_and_name_describe_the_replay() {
     for (name, expected) in [
         ("spare_node_never_starts", "(7002 stays dead)"),
         ("promotion_after_the_deadline", "for clients that do not switch masters"),
-        ("flapping_beside_a_cut_replica", "# Known: Several healthy masters"),
-        ("quorum_after_healing", "# Known: During or just after a partition"),
+        ("flapping_beside_a_cut_replica", "`: Several healthy masters"),
+        ("quorum_after_healing", "`: During or just after a partition"),
     ] {
         let file = parse(&format!("tests/data/explained_findings/{name}"), &[]);
         let target = trial::first_failure(&trial::load(&file).unwrap()).unwrap();

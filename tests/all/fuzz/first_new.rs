@@ -12,9 +12,6 @@ const SIZES: [u64; 3] = [50, 400, 2_000];
 
 /// Returns the first new finding that the profile's defects or rule overrides cause, and the number
 /// of test cases that were run, starting with the seed `first`.
-///
-/// The campaign is an ordinary one, which never looks at the planted bug. Only this function does,
-/// so that an unrelated new finding does not count.
 pub(crate) fn first_new(profile: Profile, first: u64) -> Option<(Finding, u64)> {
     let campaign = Campaign { profile, ground: None };
     let (mut tally, mut cache) = (Tally::default(), ShrinkCache::new());

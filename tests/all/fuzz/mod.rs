@@ -3,11 +3,13 @@
 mod campaigns;
 pub mod catalogue;
 mod causes;
+mod claims;
 mod cuts;
 mod defects;
 mod exhaustive;
 mod explanations;
 mod first_new;
+mod gate;
 mod generation;
 mod own_cluster;
 mod remedies;
@@ -22,7 +24,7 @@ use sim_fuzz::campaign::tally::Tally;
 use sim_fuzz::campaign::{Campaign, Finding, ShrinkCache};
 use sim_fuzz::profile::Profile;
 use sim_fuzz::report::replay;
-use sim_fuzz::trial;
+use sim_fuzz::{BaseScenario, trial};
 use sim_runner::runner::cancellation::CancellationToken;
 use sim_runner::runner::record::{Ending, Silence};
 use sim_runner::runner::{self, Options};
@@ -58,9 +60,11 @@ fn results_do_not_depend_on_how_seeds_are_split() {
 #[ignore = "slow"]
 fn every_finding_reproduces_its_violation() {
     let tally = tally(0..40);
-    let findings: Vec<Finding> = campaign().findings(&tally, &mut ShrinkCache::new(), || true);
+    let findings: Vec<Finding> =
+        campaign().named_findings(&tally, &mut ShrinkCache::new(), |_| true);
     assert!(findings.len() > 2, "{findings:?}");
-    let again = single_threaded(|| campaign().findings(&tally, &mut ShrinkCache::new(), || true));
+    let again =
+        single_threaded(|| campaign().named_findings(&tally, &mut ShrinkCache::new(), |_| true));
     assert_eq!(again, findings);
     for finding in &findings {
         let plan = trial::load(&finding.shrunk.file).unwrap();
@@ -79,9 +83,9 @@ fn every_finding_reproduces_its_violation() {
 #[ignore = "slow"]
 fn findings_are_stable_when_more_seeds_are_run() {
     let mut cut = ShrinkCache::new();
-    let before = campaign().findings(&tally(0..30), &mut cut, || true);
+    let before = campaign().named_findings(&tally(0..30), &mut cut, |_| true);
     assert!(before.len() > 2, "{before:?}");
-    let without_time = campaign().findings(&tally(0..60), &mut cut, || false);
+    let without_time = campaign().named_findings(&tally(0..60), &mut cut, |_| false);
     let plans = |findings: &[Finding]| -> Vec<_> {
         findings.iter().map(|finding| (finding.signature.clone(), finding.seed)).collect()
     };
@@ -112,6 +116,31 @@ fn stopping_at_convergence_finds_the_same_violations() {
         let plan = trial::load(&campaign().plan(seed)).unwrap();
         assert_eq!(trial::judge(&plan).broken, trial::judge_to_the_end(&plan).broken, "{seed:?}");
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn stopping_at_convergence_breaks_the_same_promises() {
+    let text = "cluster = { masters = 3, replicas-per-master = 1, formed = true }\n\
+                config.cluster-node-timeout = 1000\n\
+                workload = [{ name = 'w', rate = 20, wait = 1, started = true }]\n\
+                script.steps = ['expect workload w lost = 0', 'expect workload w unknown = 0']";
+    let mut failures = 0;
+    for text in [text, &text.replace("workload w unknown = 0", "cluster is healthy")] {
+        let base = BaseScenario::of(sim_scenario::parse("a.toml", text.as_bytes(), &[]).unwrap());
+        let campaign = Campaign { profile: Profile::default(), ground: base.ok() };
+        for seed in (0..100).map(Seed) {
+            let plan = trial::load(&campaign.plan(seed)).unwrap();
+            let mut early = trial::judge_with_promises(&plan).broken;
+            early.retain(|signature| signature.promise().is_some());
+            let whole = trial::broken_promises(&plan, |plan| {
+                runner::run(plan, &Options::default(), &mut Silence).summary
+            });
+            assert_eq!(early, whole, "{seed:?}");
+            failures += whole.len();
+        }
+    }
+    assert!(failures > 20, "{failures}");
 }
 
 #[test]

@@ -157,8 +157,8 @@ fn outcome_of_a_scripted_fault_is_not_a_promise() {
     assert_eq!(base.timeout(), Span::secs(15));
     base.check(&profile, &source).unwrap();
     let notes = base.notes(&profile, &source);
-    assert!(notes[0].starts_with("not checked") && notes[0].contains("`expect slot 0 owner"));
-    assert!(notes[1].starts_with("replaced") && notes[1].contains("`kill 10.0.0.1:6379`"));
+    assert!(text.contains("expect slot 0 owner") && !base.has_promises());
+    assert!(notes[0].starts_with("replaced") && notes[0].contains("`kill 10.0.0.1:6379`"));
 }
 
 #[test]
@@ -261,7 +261,7 @@ fn broken_promise_is_a_finding_with_exit_code_1() {
         scenario(settings, &["wait 1s", "stop workload shop", "expect workload shop lost = 0"]);
     let (code, text) = fuzz("promise", &[("a.toml", &base)], "a.toml --seeds 7300003..7300003");
     assert_eq!(code, 1, "{text}");
-    let report = &text[text.find("1 test case,").unwrap()..];
+    let report = &text[text.find("FAILED: a promise is broken in 1 of 1").unwrap()..];
     assert!(report.contains("expect workload shop lost = 0"), "{text}");
 }
 

@@ -60,6 +60,16 @@ fn wait_prevents_the_loss_at_the_cost_of_confirmed_writes() {
     let lost = format!("the actual value is {}\n", first["harm"]["lost_writes"]);
     project.sim("run first.toml").assert(1, &[&lost]);
     project.sim("run first.toml --set workload.shop.wait=1").assert(0, &[]);
+
+    let test = &remedy["counterexamples"][0];
+    let number = |name: &str| test[name].as_u64().unwrap();
+    for (count, args) in [("unchanged", ""), ("changed", " --set workload.shop.wait=1")] {
+        let seeds = (number("first_seed")..).take(number("seeds") as usize);
+        let failing = seeds.filter(|seed| {
+            project.sim(&format!("run first.toml --seed {seed}{args}")).code != Some(0)
+        });
+        assert_eq!(failing.count() as u64, number(count), "{test}");
+    }
 }
 
 #[test]
@@ -67,7 +77,7 @@ fn wait_prevents_the_loss_at_the_cost_of_confirmed_writes() {
 fn the_answer_does_not_depend_on_jobs_or_shards() {
     let project = project(NO_LOSS);
     let single = project.sim(&format!("{SEARCH} --jobs 1 --out hunt1")).stdout;
-    assert!(single.starts_with(&format!("FAILED: {NO_LOSS}\n")), "{single}");
+    assert!(single.starts_with("FAILED: a promise is broken"), "{single}");
     assert!(project.read("hunt1/report.txt").contains("\nRemedy: "));
     let parallel = project.sim(&format!("{SEARCH} --jobs 3 --out hunt2")).stdout;
     assert_eq!(parallel.replace("hunt2", "hunt1"), single);
@@ -142,6 +152,6 @@ fn the_counterexample_is_printed_while_the_search_continues() {
     let remainder: String = lines.collect();
 
     assert_eq!(search.wait().unwrap().code(), Some(130));
-    assert_eq!(first, Some(format!("FAILED: {NO_LOSS}")));
+    assert_eq!(first, Some(format!("Counterexample: {NO_LOSS}")));
     assert!(remainder.contains("The search for a remedy was cut short"), "{remainder}");
 }

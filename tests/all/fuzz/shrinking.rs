@@ -86,7 +86,8 @@ fn waiting_longer_does_not_change_the_harm_of_a_finding() {
         let report = trial::judge_to_the_end(&plan).report;
         let violation = report.violations().find(|it| Signature::of(it) == finding.signature);
         let text = replay::text(&finding.shrunk.file);
-        let mut later = report.harm_of(violation.expect(&text));
+        assert!(violation.is_some(), "{text}");
+        let mut later = report.harm();
         let stated = finding.shrunk.harm;
         if stated.is_down {
             later.downtime = stated.downtime;

@@ -4,7 +4,7 @@
 //! The fixtures must not be regenerated. Those in format 1, which identifies violations by their
 //! message, were written by `sim fuzz --seeds 0..11 --shard N/2 --out shardN`. The one in format 2
 //! was written by `sim fuzz --seeds 10..11 --out format2`, and the one in format 3 by
-//! `sim fuzz --seeds 10..11 --out format3`.
+//! `sim fuzz --seeds 10..11 --out format3`. Format 6 has the first search of the guide to fuzzing.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,12 +21,12 @@ const LABEL: &str = "stored results of an earlier version of sim";
 fn fixtures(name: &str) -> PathBuf {
     let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let _ = fs::remove_dir_all(&root);
-    for path in ["format1/shard0", "format1/shard1", "format2", "format3"] {
+    for path in ["format1/shard0", "format1/shard1", "format2", "format3", "format6"] {
         let source = common::path("tests/data/campaign").join(path);
         let copy = root.join(source.file_name().unwrap());
         fs::create_dir_all(&copy).unwrap();
-        for file in ["campaign.json", "profile.toml"] {
-            fs::copy(source.join(file), copy.join(file)).unwrap();
+        for file in fs::read_dir(source).unwrap().flatten() {
+            fs::copy(file.path(), copy.join(file.file_name())).unwrap();
         }
     }
     root
@@ -54,7 +54,10 @@ fn state(campaign: &Path) -> Value {
 fn earlier_shards_merge_with_their_stored_findings() {
     let root = fixtures("earlier-merge");
     let merged = report(&root, "merge shard0 shard1 --out merged");
-    assert!(merged.starts_with("12 test cases, 6 findings: 0 new, 6 known\n"), "{merged}");
+    assert!(
+        merged.contains("of 12 test cases") && merged.contains("6 findings: 0 new, 6 known"),
+        "{merged}"
+    );
     assert!(merged.contains(LABEL), "{merged}");
 
     let saved = state(&root.join("merged"));
@@ -70,7 +73,10 @@ fn earlier_campaign_is_reported_as_stored() {
     let root = fixtures("earlier-report");
     assert_eq!(report(&root, "report format2"), "format2/report.html\n");
     let page = fs::read_to_string(root.join("format2/report.html")).unwrap();
-    assert!(page.contains("2 test cases, 1 finding: 0 new, 1 known"), "{page}");
+    assert!(
+        page.contains("of 2 test cases") && page.contains("1 finding: 0 new, 1 known"),
+        "{page}"
+    );
     assert!(page.contains(LABEL), "{page}");
 }
 
@@ -89,7 +95,7 @@ fn resuming_moves_earlier_results_aside_and_starts_again() {
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(stderr.contains("the earlier results are now in shard0"), "{stderr}");
     let stdout = report(&root, resume);
-    assert!(stdout.starts_with("0 test cases, 0 findings") && !stdout.contains(LABEL), "{stdout}");
+    assert!(stdout.contains("in 0 test cases") && !stdout.contains(LABEL), "{stdout}");
 
     let kept = root.join("shard0/earlier-checker");
     assert_eq!(state(&kept), before);
@@ -118,7 +124,7 @@ fn results_from_before_faults_composed_are_kept_apart() {
     fs::rename(root.join("format2"), campaign.join("earlier-checker")).unwrap();
     let before = state(&campaign);
     let resumed = report(&root, "--seeds 10..11 --out format3 --for 1us");
-    assert!(resumed.starts_with("0 test cases, 0 findings"), "{resumed}");
+    assert!(resumed.contains("in 0 test cases"), "{resumed}");
     assert_eq!(state(&campaign.join("earlier-checker-3")), before);
     assert_eq!(state(&campaign.join("earlier-checker")), oldest);
 }
@@ -133,4 +139,15 @@ fn unknown_format_is_rejected() {
     let output = fuzz(&root, "merge shard0");
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(!output.status.success() && stderr.contains("format version 99"), "{stderr}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn stored_counterexample_keeps_its_id_and_its_steps() {
+    let root = fixtures("format6");
+    let merged = fuzz(&root, "merge format6");
+    let screen = String::from_utf8_lossy(&merged.stdout);
+    assert_eq!(merged.status.code(), Some(1), "{merged:?}");
+    assert!(screen.contains(LABEL) && screen.contains("--show 0-6156"), "{screen}");
+    assert!(report(&root, "--out format6 --show 0-6156").contains("7000 7003 | rest for 5s"));
 }

@@ -2,6 +2,7 @@
 //!
 //! The constructors are in `generate::base`, because classifying a script runs a test case.
 
+pub(crate) mod promises;
 pub(crate) mod script;
 pub(crate) mod topology;
 
@@ -10,6 +11,7 @@ use std::sync::Arc;
 use crate::base::script::{LineRole, UserScript};
 use crate::base::topology::Topology;
 use crate::trial::signature::Signature;
+use sim_engine::invariants::settling_bound;
 use sim_scenario::file::ScenarioFile;
 use sim_store::rules::Version;
 use sim_store::time::Span;
@@ -22,6 +24,13 @@ pub(crate) const TIMEOUT_MAX: Span = Span::secs(600);
 
 /// The default version when neither the profile nor the scenario specifies one.
 pub(crate) const OLDEST: &str = "6.2.3";
+
+/// Returns the time after the last fault from which an outage counts as permanent. Beyond the
+/// checker's deadlines, it covers the blacklist of CLUSTER FORGET and the default `repl-timeout`,
+/// which both last a minute.
+pub(crate) fn longest_recovery(node_timeout: Span) -> Span {
+    settling_bound(node_timeout) + Span::secs(62)
+}
 
 /// The starting point of a test case: a healthy cluster, its configuration and its workloads.
 #[derive(Debug, Clone)]

@@ -11,13 +11,16 @@ use sim_scenario::located::Located;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{CliRunMode, Command, ProcessAction, Step};
+use sim_store::time::Span;
 
 /// How test cases use a line of the base scenario's script.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LineRole {
     /// Runs before the faults.
     Setup,
-    /// An `expect` step that runs after the quiet period.
+    /// The wait for a redis-cli that runs in the background during the faults. It follows them.
+    Join,
+    /// An `expect` step. It runs after the quiet period, unless it is an `expect always`.
     Promise,
     /// A command whose output a promise reads. It runs just before that promise.
     Probe,
@@ -41,10 +44,23 @@ pub(crate) struct ScriptLine {
     pub(crate) follows_fault: bool,
 }
 
+impl ScriptLine {
+    fn is(&self, test: impl Fn(&Step) -> bool) -> bool {
+        self.step.as_ref().is_some_and(|planned| test(&planned.step))
+    }
+
+    /// Returns true for a promise that must also hold during the faults.
+    pub(crate) fn is_standing_promise(&self) -> bool {
+        self.role == LineRole::Promise && self.is(|step| matches!(step, Step::ExpectAlways(_)))
+    }
+}
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct UserScript {
     entries: Vec<Located<ScriptStep>>,
     pub(crate) lines: Vec<ScriptLine>,
+    /// How long the [`LineRole::Join`] step waits if there are no faults.
+    pub(crate) background_time: Option<Span>,
 }
 
 impl UserScript {
@@ -68,8 +84,9 @@ impl UserScript {
             lines.push(ScriptLine { span, role: LineRole::Unused, step, follows_fault: false });
         }
 
-        let mut script = UserScript { entries, lines };
+        let mut script = UserScript { entries, lines, background_time: None };
         script.assign_roles();
+        script.overlap_background_tool();
         Some((script, plan))
     }
 
@@ -88,6 +105,44 @@ impl UserScript {
             line.role = context.role_of(planned, earlier);
             context.advance(index, planned, line.role);
         }
+    }
+
+    /// Lets the faults overlap a redis-cli in the background, if the setup ends with waiting for it.
+    fn overlap_background_tool(&mut self) {
+        let find_last = |test: fn(&Step) -> bool| {
+            self.lines.iter().rposition(|line| line.role == LineRole::Setup && line.is(test))
+        };
+        let Some(start) = find_last(starts_background_tool) else { return };
+        let Some(join) = find_last(|step| matches!(step, Step::WaitForTool(_))) else { return };
+        let last_action = find_last(|step| !is_wait(step) && !is_promise(step));
+        if last_action != Some(join) || self.lines[start].is(creates_cluster) {
+            return;
+        }
+
+        // The waits before the tool let the clients write the keys that it moves.
+        for line in &mut self.lines[..start] {
+            if line.is(|step| matches!(step, Step::Wait(_))) {
+                line.role = LineRole::Setup;
+            }
+        }
+        for line in &mut self.lines[start..] {
+            if line.is(is_wait) {
+                line.role = LineRole::Unused;
+            }
+        }
+        self.lines[join].role = LineRole::Join;
+
+        // Only the checks of the tool's output are left.
+        for line in self.lines[join..].iter_mut().filter(|line| line.role == LineRole::Setup) {
+            line.role = LineRole::Promise;
+        }
+    }
+
+    /// Returns false for a mere list of promises, which means nothing without generated faults.
+    pub(crate) fn has_actions(&self) -> bool {
+        self.lines
+            .iter()
+            .any(|line| line.is(|step| !step.is_assertion() && !matches!(step, Step::Note(_))))
     }
 
     /// Returns the steps that have `role`.
@@ -127,10 +182,22 @@ impl UserScript {
         self.steps(LineRole::Invariants).flat_map(named)
     }
 
-    /// Returns the script entries that have one of `roles`, preserving `repeat` blocks.
-    pub(crate) fn entries(&self, roles: &[LineRole]) -> Vec<Located<ScriptStep>> {
-        select(&self.entries, &mut self.lines.iter(), roles)
+    /// Returns the script entries of some lines, preserving `repeat` blocks.
+    pub(crate) fn entries(&self, is_wanted: fn(&ScriptLine) -> bool) -> Vec<Located<ScriptStep>> {
+        select(&self.entries, &mut self.lines.iter(), is_wanted)
     }
+}
+
+pub(crate) fn starts_background_tool(step: &Step) -> bool {
+    matches!(step, Step::Command(Command::RedisCli(cli)) if cli.manner == CliRunMode::Background)
+}
+
+fn creates_cluster(step: &Step) -> bool {
+    matches!(step, Step::Command(Command::RedisCli(cli)) if cli.cluster_command() == Some("create"))
+}
+
+fn is_wait(step: &Step) -> bool {
+    matches!(step, Step::Wait(_) | Step::WaitUntil(..) | Step::WaitReply(..) | Step::WaitHeard(..))
 }
 
 /// The facts about the earlier lines that decide the role of the next one.
@@ -171,11 +238,8 @@ impl RoleContext {
             _ if self.has_fault => false,
             Step::Command(command) => !is_read_only(command),
             Step::Send(_) | Step::Process(ProcessAction::Start, _) => true,
-            // These waits let the effects of the setup steps propagate.
-            Step::Wait(_) | Step::WaitUntil(..) | Step::WaitReply(..) | Step::WaitHeard(..) => {
-                self.has_setup
-            }
-            _ => false,
+            // Waits let the effects of the setup steps propagate.
+            _ => is_wait(step) && self.has_setup,
         }
     }
 
@@ -191,9 +255,7 @@ impl RoleContext {
 
         self.has_setup = true;
         match &planned.step {
-            Step::Command(Command::RedisCli(cli)) if cli.manner == CliRunMode::Background => {
-                self.has_background_tool = true;
-            }
+            step if starts_background_tool(step) => self.has_background_tool = true,
             Step::WaitForTool(_) => self.has_background_tool = false,
             _ => {}
         }
@@ -242,18 +304,18 @@ fn spans(entries: &[Located<ScriptStep>]) -> Vec<ByteSpan> {
     entries.iter().flat_map(of_entry).collect()
 }
 
-/// Returns the entries that have one of `roles`. `lines` yields the flattened lines of `entries`.
+/// Returns the entries of the wanted lines. `lines` yields the flattened lines of `entries`.
 fn select(
     entries: &[Located<ScriptStep>],
     lines: &mut std::slice::Iter<'_, ScriptLine>,
-    roles: &[LineRole],
+    is_wanted: fn(&ScriptLine) -> bool,
 ) -> Vec<Located<ScriptStep>> {
     let mut selected = Vec::new();
     for entry in entries {
         match &entry.value {
             ScriptStep::Line(written) => {
                 let Some(line) = lines.next() else { continue };
-                if !roles.contains(&line.role) {
+                if !is_wanted(line) {
                     continue;
                 }
 
@@ -266,7 +328,7 @@ fn select(
                 selected.push(Located::new(ScriptStep::Line(text.clone())));
             }
             ScriptStep::Repeat(table) => {
-                let steps = select(&table.steps, lines, roles);
+                let steps = select(&table.steps, lines, is_wanted);
                 if !steps.is_empty() {
                     let block = RepeatTable { repeat: table.repeat.clone(), steps };
                     selected.push(Located::new(ScriptStep::Repeat(block)));

@@ -1,13 +1,16 @@
 //! Runs a fuzzing campaign and turns its violations into deduplicated findings.
 //!
-//! Shrinking is expensive and most violations share a few causes, so a failing test case is shrunk
-//! only if no earlier finding explains it (`dedup`).
+//! Shrinking is expensive and most violations share a few causes, so only a `selection` of the
+//! failing test cases is shrunk.
 
 pub(crate) mod dedup;
 pub mod effects;
+pub mod script;
 pub mod search;
+mod selection;
 pub mod tally;
 mod upgrades;
+pub mod verdict;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,9 +18,11 @@ use std::sync::Arc;
 use rayon::prelude::*;
 
 use crate::base::BaseScenario;
-use crate::campaign::dedup::{FailureSource, unless_cancelled};
+use crate::campaign::dedup::unless_cancelled;
+use crate::campaign::script::SCRIPT_SEED;
 use crate::campaign::tally::Tally;
 use crate::causes::known::Weakness;
+use crate::causes::planted;
 use crate::causes::triage::FailureClass;
 use crate::causes::{RuleChange, ViolationCause};
 use crate::exhaustive::{InvalidSearch, Numbering, ScheduleSpace, SearchBounds};
@@ -25,11 +30,13 @@ use crate::faults::kind::{FaultKind, Kinds};
 use crate::generate::{self, TestCase};
 use crate::profile::Profile;
 use crate::shrink::Shrunk;
+
+use crate::trial::harm::HarmFigure;
 use crate::trial::signature::Signature;
-use crate::trial::{self, LoggedTrial};
-use sim_engine::invariants::Harm;
+use crate::trial::{self, LoggedTrial, TrialResult};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
+
 use sim_store::rng::Seed;
 
 /// Generates and runs test cases, and shrinks the ones that fail.
@@ -43,17 +50,16 @@ pub struct Campaign {
 /// A violation and the seed of a test case that triggers it.
 pub type Hit = (Signature, u64);
 
-/// Cached triage and shrinking results, which let a campaign resume without repeating work.
+/// Cached shrinking results, which let a campaign resume without repeating work.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ShrinkCache {
     /// The shrunk test cases. `None` means that the violation could not be reproduced.
     pub shrunk: BTreeMap<Hit, Option<Shrunk>>,
-    /// For each triaged violation, the rule change that appears to fix it, if any.
+    /// Unused. It remains because it was released.
     pub likely: BTreeMap<Hit, Option<RuleChange>>,
-    /// Whether each triaged violation was explained by earlier findings. Only older campaigns
-    /// contain any entries.
+    /// Unused. It remains because it was released.
     pub explained: BTreeMap<Hit, bool>,
-    /// The findings so far, each paired with the other violations that have the same cause.
+    /// The findings so far, each paired with its [`Finding::also`].
     pub found: Vec<(Hit, Vec<Signature>)>,
 }
 
@@ -66,7 +72,6 @@ impl ShrinkCache {
     /// Discards results that depend on earlier findings. This keeps the outcome the same regardless
     /// of how the seeds were split across runs.
     pub fn reset_findings(&mut self) {
-        self.explained.clear();
         self.found.clear();
     }
 }
@@ -75,7 +80,8 @@ impl ShrinkCache {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     pub signature: Signature,
-    /// Other violations with the same cause.
+    /// The violations of other test cases that were merged into this one. Only the stored findings
+    /// of older campaigns have any.
     pub also: Vec<Signature>,
     pub kinds: Kinds,
     /// The seed of the test case that was shrunk.
@@ -100,7 +106,20 @@ impl Finding {
     /// Returns false for a protocol anomaly, whose harm is at most concurrent with it.
     pub(crate) fn harms_clients(&self) -> bool {
         self.signature.promise().is_some()
-            || (self.signature.concerns_clients() && self.shrunk.harm != Harm::default())
+            || (self.signature.concerns_clients() && self.harm().is_some())
+    }
+
+    pub(crate) fn harm(&self) -> Option<HarmFigure> {
+        HarmFigure::of(self.shrunk.harm, &self.signature)
+    }
+
+    /// Returns false for a finding on a real server that the model does not explain.
+    pub(crate) fn occurs_in_model(&self) -> bool {
+        self.shrunk.on_server.is_none() || self.cause != ViolationCause::Unknown
+    }
+
+    pub(crate) fn is_script(&self) -> bool {
+        self.seed == SCRIPT_SEED
     }
 
     pub(crate) fn hit(&self) -> Hit {
@@ -115,7 +134,7 @@ impl Finding {
 }
 
 impl Weakness {
-    /// Returns the known weakness that caused a finding. If there are several, returns the first.
+    /// Returns the known weakness that a finding is named after. If there are several, returns the first.
     #[must_use]
     pub fn of(finding: &Finding) -> Option<&'static Weakness> {
         match &finding.cause {
@@ -131,7 +150,7 @@ impl Weakness {
 pub struct ShrinkProgress {
     /// The 1-based position of the next test case.
     pub number: usize,
-    /// The length of the queue, including entries that will be skipped as duplicates.
+    /// The length of the queue.
     pub of: usize,
 }
 
@@ -165,7 +184,11 @@ impl Campaign {
 
     #[must_use]
     pub fn plan(&self, seed: Seed) -> ScenarioFile {
-        self.case(seed).into_file()
+        self.script_for(seed).unwrap_or_else(|| self.case(seed).into_file())
+    }
+
+    fn script_for(&self, seed: Seed) -> Option<ScenarioFile> {
+        if seed == SCRIPT_SEED { self.script() } else { None }
     }
 
     pub(crate) fn case(&self, seed: Seed) -> TestCase {
@@ -195,7 +218,10 @@ impl Campaign {
     /// # Errors
     /// Fails if the generated test case is invalid, which indicates a bug in the generator.
     pub fn run_one(&self, seed: Seed) -> Result<Tally, Box<Rejected>> {
-        let plan = match self.case(seed).plan() {
+        let loaded = self
+            .script_for(seed)
+            .map_or_else(|| self.case(seed).plan(), |script| trial::load(&script));
+        let plan = match loaded {
             Ok(plan) => plan,
             Err(error) => {
                 // Prefer the error from loading the text, which has source locations.
@@ -204,18 +230,20 @@ impl Campaign {
             }
         };
 
-        let LoggedTrial { mut result, log, .. } = trial::judge_and_log(&plan, None);
+        let LoggedTrial { mut result, log, .. } = trial::judge_and_log(&plan);
         self.drop_violations_of_other_version(seed, &plan, &mut result.broken);
 
         let kinds: Kinds = plan.steps.iter().filter_map(|step| FaultKind::of(&step.text)).collect();
-        let mut tally = Tally::default();
-        tally.add(seed, kinds, &result);
+        let mut tally = self.tally_of(seed, kinds, &result);
 
         // An exhaustive search must not vouch for a schedule that did not run to its end.
         if result.is_cut_short() && self.profile.exhaustive.is_some() {
             tally.incomplete.insert(seed.0, result.ending.word().to_owned());
         }
 
+        for signature in planted::likely_consequences(&plan, &result.broken) {
+            tally.altered.entry(signature.clone()).or_default().count_plan(kinds, seed);
+        }
         for signature in result.broken {
             let class = FailureClass::of_run(&plan, &signature, &result.report, &log);
             tally.failures.add(signature, class, kinds, seed);
@@ -223,7 +251,31 @@ impl Campaign {
         Ok(tally)
     }
 
-    /// Triages and shrinks the failing test cases in `tally`, reusing the results cached in `cache`.
+    /// Returns the tally of a single test case.
+    pub(crate) fn tally_of(&self, seed: Seed, kinds: Kinds, result: &TrialResult) -> Tally {
+        let mut tally = Tally::default();
+        tally.add(seed, kinds, result);
+        tally.breaking_promises =
+            result.broken.iter().any(|signature| self.promises(signature)).into();
+
+        for promise in self.ground.iter().flat_map(BaseScenario::promise_list) {
+            let count = tally.promises.entry(promise.text.clone()).or_default();
+            if result.broken.iter().any(|signature| promise.is_broken_by(signature)) {
+                count.failed += 1;
+            } else if promise.is_tested_by(result) {
+                count.held += 1;
+            }
+        }
+        tally
+    }
+
+    /// Returns true if `signature` breaks a promise. Every campaign promises that no server crashes.
+    #[must_use]
+    pub fn promises(&self, signature: &Signature) -> bool {
+        signature.is_crash() || self.ground.as_ref().is_some_and(|base| base.promises(signature))
+    }
+
+    /// Shrinks the failing test cases in `tally`, reusing the results cached in `cache`.
     ///
     /// `should_continue` is called before each expensive step. If it returns false, the findings so far are
     /// returned and a later call can resume.
@@ -244,11 +296,11 @@ impl Campaign {
         should_continue: impl Fn(ShrinkProgress) -> bool,
     ) -> Vec<Finding> {
         let shrink = |seed, target: &Signature| unless_cancelled(self.shrink(seed, target));
-        dedup::findings(FailureSource::Model(self), tally, cache, shrink, &should_continue)
+        dedup::findings(tally, cache, &|_| true, &shrink, &should_continue)
     }
 
-    /// Returns the same findings as [`Campaign::findings_with_progress`], but without the affected
-    /// versions and the rules that end new findings. `cache` is then unfit for a complete report.
+    /// Returns the same findings as [`Campaign::findings_with_progress`], but runs only the
+    /// experiments that decide whether a finding is new.
     pub fn named_findings(
         &self,
         tally: &Tally,
@@ -257,6 +309,6 @@ impl Campaign {
     ) -> Vec<Finding> {
         let shrink =
             |seed, target: &Signature| unless_cancelled(self.shrink_and_name(seed, target));
-        dedup::findings(FailureSource::Model(self), tally, cache, shrink, &should_continue)
+        dedup::findings(tally, cache, &|_| true, &shrink, &should_continue)
     }
 }

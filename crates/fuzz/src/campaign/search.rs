@@ -4,8 +4,6 @@ use std::cell::Cell;
 
 use crate::campaign::tally::Tally;
 use crate::campaign::{Campaign, Finding, ShrinkCache};
-use crate::trial;
-use sim_store::rng::Seed;
 
 /// Shrinks the failures in `tally` until one of the findings is wanted.
 pub fn first_finding(
@@ -18,7 +16,7 @@ pub fn first_finding(
         // Allow one expensive step per round. The earlier steps are repeated from the cache.
         cache.reset_findings();
         let requested_steps = Cell::new(0);
-        let findings = campaign.findings(tally, cache, || {
+        let findings = campaign.named_findings(tally, cache, |_| {
             requested_steps.set(requested_steps.get() + 1);
             requested_steps.get() == 1
         });
@@ -34,22 +32,8 @@ pub fn first_finding(
     }
 }
 
-/// Returns true if the violation disappears without the cluster's defects and rule overrides.
+/// Returns true if an experiment has shown that the violation needs a defect or a rule override.
 #[must_use]
 pub fn needs_planted_bug(finding: &Finding) -> bool {
-    let mut file = finding.shrunk.file.clone();
-    if let Some(cluster) = &mut file.cluster {
-        cluster.value.defects = None;
-        cluster.value.rules = None;
-    }
-    let Ok(mut plan) = trial::load(&file) else { return false };
-
-    // Try several seeds, because removing the bug also shifts unrelated races.
-    for seed in std::iter::once(plan.header.seed).chain((1..8).map(Seed)) {
-        plan.header.seed = seed;
-        if trial::judge(&plan).broken.contains(&finding.signature) {
-            return false;
-        }
-    }
-    true
+    finding.cause.is_planted()
 }

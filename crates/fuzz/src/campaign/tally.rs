@@ -20,6 +20,15 @@ use sim_store::rng::Seed;
 pub struct Tally {
     /// The number of test cases run.
     pub plans: u64,
+    /// The number of test cases that violated an invariant or broke a promise. Older campaigns lack it.
+    #[serde(default)]
+    pub failing: u64,
+    /// The number of test cases that broke a promise.
+    #[serde(default)]
+    pub breaking_promises: u64,
+    /// The results for each `expect` step of the base scenario.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub promises: BTreeMap<String, PromiseCount>,
     /// The number of test cases that used each fault kind.
     pub kinds: BTreeMap<FaultKind, u64>,
     /// Counts of acknowledged and lost writes.
@@ -47,13 +56,19 @@ pub struct Tally {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub incomplete: BTreeMap<u64, String>,
     pub broken: BTreeMap<Signature, Hits>,
-    /// The test cases in `broken`, grouped by their likely cause.
+    /// The test cases in `broken`, grouped by their triggers.
     #[serde(default)]
     pub failures: FailureIndex,
-    /// The violations that only occur with the profile's rule overrides. Only older campaigns
-    /// contain any.
+    /// The test cases in `broken` that seem to need a defect or a rule override.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub altered: BTreeMap<Signature, Hits>,
+}
+
+/// The numbers of test cases in which a promise held and failed. The others did not test it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PromiseCount {
+    pub held: u64,
+    pub failed: u64,
 }
 
 /// Statistics on test cases in which two masters served the same slots at once.
@@ -83,6 +98,7 @@ impl Tally {
         let report = &verdict.report;
         self.unobserved = Some(self.blind_spots().union(BlindSpots::of(report)));
         self.plans += 1;
+        self.failing += u64::from(!verdict.broken.is_empty());
 
         // Coverage of faults, protocol decisions and checks.
         for kind in kinds.iter() {
@@ -138,6 +154,13 @@ impl Tally {
         }
         self.plans += other.plans;
         self.incomplete.extend(other.incomplete.clone());
+        self.failing += other.failing;
+        self.breaking_promises += other.breaking_promises;
+        for (promise, count) in &other.promises {
+            let total = self.promises.entry(promise.clone()).or_default();
+            total.held += count.held;
+            total.failed += count.failed;
+        }
 
         add_counts(&mut self.kinds, &other.kinds);
         add_counts(&mut self.reached, &other.reached);

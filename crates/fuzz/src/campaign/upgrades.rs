@@ -24,8 +24,8 @@ impl Campaign {
         Some(self.shrink_and_name(seed, target)?.analysed(target))
     }
 
-    /// Shrinks a failure and identifies its cause, but skips the search for the affected versions
-    /// and for a rule that fixes it. Returns `None` if the failure does not reproduce, or if it
+    /// Shrinks and names a failure, but runs only the experiments that decide whether it is
+    /// new. Returns `None` if the failure does not reproduce, or if it
     /// belongs to the other version of an upgrade.
     #[must_use]
     pub fn shrink_and_name(&self, seed: Seed, target: &Signature) -> Option<Shrunk> {
@@ -76,7 +76,7 @@ impl Campaign {
         }
     }
 
-    fn version(&self) -> &str {
+    pub(crate) fn version(&self) -> &str {
         let given = self.profile.version;
         self.ground.as_ref().map_or(given.unwrap_or(OLDEST), |base| base.version(given))
     }

@@ -199,7 +199,7 @@ mod tests {
             }
 
             let plan = sim_scenario::load(name, &std::fs::read(&path).unwrap(), &[]).unwrap();
-            let fired = trial::judge_and_log(&plan, None).log.triggers(plan.nodes.len(), None, &[]);
+            let fired = trial::judge_and_log(&plan).log.triggers(plan.nodes.len(), None, &[]);
             if cause.variants.iter().all(|variant| variant.triggers.is_disjoint(&fired)) {
                 missed.push(name.to_owned());
             }

@@ -158,18 +158,21 @@ impl RuleChange {
     }
 }
 
+/// Returns `version` without its rule overrides.
+pub(super) fn release_of(version: Version) -> Version {
+    let mut release = version;
+    for (rule, is_enabled) in version.changes() {
+        release = if is_enabled { release.without(rule) } else { release.with(rule) };
+    }
+    release
+}
+
 /// Returns the changes that revert the known fixes. Returns `None` unless the plan enables every
 /// known fix.
 pub(crate) fn known_fix_reverts(plan: &Plan) -> Option<Vec<RuleChange>> {
     let version = plan.nodes.first()?.config.version;
 
-    // Undo the overrides to get the rules of the release.
-    let mut release = version;
-    for (rule, is_enabled) in version.changes() {
-        release = if is_enabled { release.without(rule) } else { release.with(rule) };
-    }
-
-    let fixes = RuleChange::fixes(release);
+    let fixes = RuleChange::fixes(release_of(version));
     let has_all_fixes = fixes.iter().all(|fix| version.has(fix.rule) == fix.has);
     if fixes.is_empty() || !has_all_fixes {
         return None;

@@ -1,46 +1,41 @@
-//! Names a violation after a known weakness, or finds the version rule that ends it.
+//! Attributes a violation to a planted bug, a known weakness or a version rule.
 //!
-//! A name needs two kinds of evidence: the weakness's trigger occurs in the run, and its fix, if it
-//! has one, ends the violation. A fix alone is not enough, because any rule change shifts the
-//! timing of a run. Injected defects and removed rules are never looked up, so they are named, or
-//! reported as new, exactly as a real bug would be.
+//! A violation *resembles* a weakness of the [`catalogue`] if the weakness's trigger occurs in its
+//! run. Only an experiment (`attribution`) makes that weakness, or anything else, *the cause*.
+//! [`Evidence`] holds the counts.
 
+mod attribution;
 pub mod catalogue;
-pub(crate) mod evidence;
+mod evidence;
+mod fix_effect;
 pub(crate) mod hits;
 pub mod known;
-pub(crate) mod related;
+pub(crate) mod planted;
 pub mod triage;
 
 use std::fmt;
 
-use rayon::prelude::*;
-
-pub use crate::causes::evidence::FixEffect;
-use crate::causes::evidence::SeedSample;
-use crate::causes::known::{Weakness, known_fix_reverts, with_fixes};
-use crate::trial;
+pub(crate) use crate::causes::attribution::{TestedChange, name};
+pub use crate::causes::evidence::{Evidence, EvidenceDepth};
+pub use crate::causes::fix_effect::{FixEffect, fix_effect};
+use crate::causes::known::Weakness;
 pub use crate::trial::change::RuleChange;
-use crate::trial::change::{with_change, with_changes};
-use crate::trial::find_first::find_first;
 use crate::trial::names::serde_by_name;
-use crate::trial::signature::{Signature, property};
-use sim_engine::invariants::Invariant;
+use crate::trial::signature::Signature;
 use sim_scenario::file::ScenarioFile;
-use sim_scenario::plan::Plan;
-use sim_store::rules::{Defect, Version};
-use sim_store::shared_sort::SharedSort;
+use sim_store::rules::Defect;
 
 /// The root cause of a violation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ViolationCause {
-    /// An injected defect. Only older campaigns contain this cause.
+    /// An injected defect.
     Defect(Defect),
-    /// A rule override, given as the change that reverts it. Only older campaigns contain this cause.
+    /// A rule override, given as the change that reverts it.
     Altered(RuleChange),
     /// A side effect of enabling all known fixes. The value is the change that reverts the
     /// offending fix, or `None` if several must be reverted.
     SideEffect(Option<RuleChange>),
+    /// The run has the trigger of this weakness. Only its [`Evidence`] can confirm it as the cause.
     Known(&'static Weakness),
     /// Several known weaknesses, whose fixes end the violation only together.
     Several(Vec<&'static Weakness>),
@@ -62,156 +57,13 @@ impl ViolationOrigin {
     /// Determines why `file` triggers `target`, and which versions are affected.
     #[must_use]
     pub fn of(file: &ScenarioFile, target: &Signature) -> ViolationOrigin {
-        let Ok(plan) = trial::load(file) else {
-            return ViolationOrigin { cause: ViolationCause::Unknown, versions: Vec::new() };
-        };
-        ViolationOrigin::complete(&plan, target, name(&plan, target))
-    }
-
-    /// Adds the results that take hundreds of runs to a cause from [`name`].
-    pub(crate) fn complete(
-        plan: &Plan,
-        target: &Signature,
-        mut cause: ViolationCause,
-    ) -> ViolationOrigin {
-        let Some(sample) = SeedSample::gather(plan, target) else {
-            return ViolationOrigin { cause, versions: Vec::new() };
-        };
-        if cause == ViolationCause::Unknown
-            && let Some(change) = ending_rule(&sample)
-        {
-            cause = ViolationCause::Rule(change);
-        }
-        ViolationOrigin { cause, versions: affected_versions(&sample) }
-    }
-}
-
-/// Returns the known cause of a violation, or else [`ViolationCause::Unknown`].
-pub(crate) fn name(plan: &Plan, target: &Signature) -> ViolationCause {
-    let Some(sample) = SeedSample::gather(plan, target) else { return ViolationCause::Unknown };
-    let suspects = Weakness::suspects(plan, target, &sample.triggers);
-    if let Some(cause) = confirmed(&sample, &suspects) {
-        return cause;
-    }
-    if let Some(limitation) = suspects.iter().find(|weakness| weakness.ends.is_none()) {
-        return ViolationCause::Known(limitation);
-    }
-    side_effect(&sample).unwrap_or(ViolationCause::Unknown)
-}
-
-/// Returns the suspect whose fix ends the violation most reliably or, failing that, the suspects
-/// whose fixes end it together.
-fn confirmed(sample: &SeedSample<'_>, suspects: &[&'static Weakness]) -> Option<ViolationCause> {
-    let mut fixable = suspects.to_vec();
-    fixable.retain(|weakness| weakness.ends.is_some());
-
-    // Try each fix alone. A fix that leaves no seed failing beats one that leaves some.
-    let mut nearly_fixed = None;
-    for &weakness in &fixable {
-        match sample.failures_left(&with_fixes(&sample.plan, &[weakness])) {
-            Some(0) => return Some(ViolationCause::Known(weakness)),
-            Some(_) if nearly_fixed.is_none() => nearly_fixed = Some(weakness),
-            _ => {}
+        match Evidence::gather(file, target, EvidenceDepth::Full) {
+            Some(evidence) => {
+                ViolationOrigin { versions: evidence.affected_versions(), cause: evidence.cause }
+            }
+            None => ViolationOrigin { cause: ViolationCause::Unknown, versions: Vec::new() },
         }
     }
-    if let Some(weakness) = nearly_fixed {
-        return Some(ViolationCause::Known(weakness));
-    }
-
-    // Try all fixes together, and then drop those that are not needed.
-    if fixable.len() < 2 || !fixes_suffice(sample, &fixable) {
-        return None;
-    }
-    for index in (0..fixable.len()).rev() {
-        let removed = fixable.remove(index);
-        if !fixes_suffice(sample, &fixable) {
-            fixable.insert(index, removed);
-        }
-    }
-    Some(ViolationCause::Several(fixable))
-}
-
-fn fixes_suffice(sample: &SeedSample<'_>, weaknesses: &[&Weakness]) -> bool {
-    sample.failures_left(&with_fixes(&sample.plan, weaknesses)).is_some()
-}
-
-/// Checks whether the violation occurs only because all known fixes are enabled.
-fn side_effect(sample: &SeedSample<'_>) -> Option<ViolationCause> {
-    let reverts = known_fix_reverts(&sample.plan)?;
-    if !sample.is_ruled_out_in(&with_changes(&sample.plan, reverts.iter().copied())) {
-        return None;
-    }
-    let culprit = find_first(&reverts, |&change| {
-        sample.is_ruled_out_in(&with_change(&sample.plan, change)?).then_some(change)
-    });
-    Some(ViolationCause::SideEffect(culprit))
-}
-
-/// Returns a rule change that ends the violation and its harm, preferring the rules of real releases.
-fn ending_rule(sample: &SeedSample<'_>) -> Option<RuleChange> {
-    // Give up if the violation is too rare to tell a fix from chance.
-    sample.seeds_to_rule_out()?;
-
-    let property = property(&sample.plan, sample.target);
-    let mut changes: Vec<RuleChange> = RuleChange::all()
-        .filter(|&change| is_plausible_fix(change, sample.target, property))
-        .collect();
-    // `false` sorts first: try enabling before disabling, and released rules before the others.
-    changes.shared_sort_by_key(|change| {
-        let disables_rule = !change.has;
-        let is_unreleased = change.rule.versions().is_empty();
-        (disables_rule, is_unreleased)
-    });
-
-    find_first(&changes, |&change| {
-        let changed = with_change(&sample.plan, change)?;
-        let is_fixed =
-            sample.effect_of(&changed) == FixEffect::Fixed && sample.is_ruled_out_in(&changed);
-        is_fixed.then_some(change)
-    })
-}
-
-fn is_plausible_fix(change: RuleChange, target: &Signature, property: Option<Invariant>) -> bool {
-    // A timing rule can only make the violation rarer.
-    if change.rule.affects_only_timing() {
-        return false;
-    }
-    if Weakness::fixed_by(change).is_none() {
-        return true;
-    }
-
-    // The fix for an unrelated weakness can only remove the occasion for the violation, such as the
-    // election in which it shows.
-    Weakness::all()
-        .iter()
-        .any(|weakness| weakness.ends == Some(change) && weakness.can_cause(target, property))
-}
-
-/// Runs `file` with and without `changes`, and returns their weakest effect over a few seeds.
-#[must_use]
-pub fn fix_effect(file: &ScenarioFile, target: &Signature, changes: &[RuleChange]) -> FixEffect {
-    let Ok(plan) = trial::load(file) else { return FixEffect::Untested };
-    let Some(sample) = SeedSample::gather(&plan, target) else { return FixEffect::Untested };
-    sample.effect_of(&with_changes(&sample.plan, changes.iter().copied()))
-}
-
-fn affected_versions(sample: &SeedSample<'_>) -> Vec<&'static str> {
-    if !sample.is_reproducible() {
-        return Vec::new();
-    }
-    Version::ALL
-        .par_iter()
-        .filter(|(_, version)| recurs_on(sample, *version))
-        .map(|(name, _)| *name)
-        .collect()
-}
-
-fn recurs_on(sample: &SeedSample<'_>, version: Version) -> bool {
-    let mut plan = sample.plan.clone();
-    for node in &mut plan.nodes {
-        node.config.upgrade(version);
-    }
-    sample.recurs_in(&plan)
 }
 
 impl ViolationCause {
@@ -234,6 +86,16 @@ impl ViolationCause {
             "rule" => ViolationCause::Rule(RuleChange::named(name)?),
             _ => return None,
         })
+    }
+
+    /// Returns false for a known weakness, and for a side effect of the known fixes.
+    #[must_use]
+    pub fn is_new(&self) -> bool {
+        self.is_planted() || matches!(self, ViolationCause::Rule(_) | ViolationCause::Unknown)
+    }
+
+    pub(crate) fn is_planted(&self) -> bool {
+        matches!(self, ViolationCause::Defect(_) | ViolationCause::Altered(_))
     }
 
     /// Returns the known weaknesses that make up the cause.

@@ -157,8 +157,8 @@ impl CampaignDir {
                 continue;
             }
 
-            let hits = &state.tally.broken[&finding.signature];
-            let frequency = (hits.count, state.tally.plans);
+            let hits = state.tally.broken.get(&finding.signature).map_or(0, |hits| hits.count);
+            let frequency = (hits, state.tally.plans);
             let Replay { scenario, timeline } = replay::explained_with(finding, frequency, replays);
             self.write(&format!("{FINDINGS}/{name}/scenario.toml"), &scenario)?;
             self.write(&format!("{FINDINGS}/{name}/timeline.txt"), &timeline)?;

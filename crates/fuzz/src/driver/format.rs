@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::Signature;
+use crate::campaign::script::{SCRIPT_SEED, ScriptResult};
 use crate::campaign::tally::Tally;
 use crate::campaign::{Hit, ShrinkCache};
-use crate::causes::{RuleChange, ViolationCause, ViolationOrigin};
+use crate::causes::{self, Evidence, ViolationCause};
 use crate::driver::seeds::TriedSeeds;
 use crate::driver::server_record::ServerRecord;
 use crate::driver::state::CampaignState;
@@ -15,7 +16,7 @@ use crate::exhaustive::{Numbering, SearchBounds};
 use crate::on_server::ServerEvidence;
 use crate::report::replay;
 use crate::shrink::Shrunk;
-use crate::trial::harm;
+use crate::trial::{self, harm};
 use sim_engine::invariants::Harm;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
@@ -28,7 +29,8 @@ use sim_store::rules::Version;
 /// the faults that overlapped it.
 /// Up to version 4, convergence ignored replication, and downtime ignored refused and held writes.
 /// Up to version 5, several checks had false alarms, and a finding had the harm of its whole run.
-pub(super) const VERSION: u32 = MODEL_REVISION + 4;
+/// Up to version 7, clients stopped with the last fault, and promises were not counted.
+pub(super) const VERSION: u32 = MODEL_REVISION + 5;
 /// The last format version whose exhaustive searches use [`Numbering::Original`].
 const LAST_WITH_ORIGINAL_NUMBERING: u32 = 5;
 /// The program version. Seeds and results are not comparable across versions.
@@ -45,10 +47,9 @@ pub(super) struct CampaignFile {
     tally: Tally,
     cut: Vec<StoredShrink>,
     #[serde(default)]
-    likely: Vec<StoredTriage<Option<RuleChange>>>,
-    /// Missing in files written by older builds.
-    #[serde(default)]
-    explained: Option<Vec<StoredTriage<bool>>>,
+    evidence: Vec<(Hit, Option<Evidence>)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    script: Option<ScriptResult>,
     #[serde(default)]
     found: Vec<StoredFinding>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -102,12 +103,16 @@ impl StoredShrink {
     /// Combines the parsed scenario with the stored analysis, and recomputes any missing part.
     fn restore(&self, mut file: ScenarioFile) -> Shrunk {
         // The stored title may contain an older wording of the violation message.
-        file.title = Some(Located::new(self.breaks.to_string()));
+        if self.seed != SCRIPT_SEED.0 {
+            file.title = Some(Located::new(self.breaks.to_string()));
+        }
 
-        let ViolationOrigin { cause, versions } = match self.cause.clone() {
-            Some(cause) => ViolationOrigin { cause, versions: self.known_versions().collect() },
-            None => ViolationOrigin::of(&file, &self.breaks),
-        };
+        let cause = self
+            .cause
+            .clone()
+            .or_else(|| Some(causes::name(&trial::load(&file).ok()?, &self.breaks)));
+        let cause = cause.unwrap_or(ViolationCause::Unknown);
+        let versions = self.known_versions().collect();
         let harm = self.harm.unwrap_or_else(|| harm::of_scenario(&file));
         let on_server = self.on_server.clone();
         Shrunk { file, proposals: self.proposals, cause, versions, harm, on_server }
@@ -117,28 +122,6 @@ impl StoredShrink {
     fn known_versions(&self) -> impl Iterator<Item = &'static str> {
         let names = Version::with_patches().map(|(name, _)| name);
         names.filter(|name| self.versions.iter().any(|stored| stored == name))
-    }
-}
-
-/// A stored triage result: either the likely fix for a violation, or a flag that says whether
-/// earlier findings explain it.
-#[derive(Serialize, Deserialize)]
-struct StoredTriage<T> {
-    seed: u64,
-    breaks: Signature,
-    ends: T,
-}
-
-impl<T: Copy> StoredTriage<T> {
-    fn list(results: &BTreeMap<Hit, T>) -> Vec<Self> {
-        results
-            .iter()
-            .map(|((signature, seed), &ends)| Self { seed: *seed, breaks: signature.clone(), ends })
-            .collect()
-    }
-
-    fn into_entry(self) -> (Hit, T) {
-        ((self.breaks, self.seed), self.ends)
     }
 }
 
@@ -207,8 +190,8 @@ impl From<&CampaignState> for CampaignFile {
             tried: state.tried.clone(),
             tally: state.tally.clone(),
             cut: shrunk.collect(),
-            likely: StoredTriage::list(&cache.likely),
-            explained: Some(StoredTriage::list(&cache.explained)),
+            evidence: state.evidence.clone().into_iter().collect(),
+            script: state.script.clone(),
             found: found.collect(),
             server: state.server.clone(),
         }
@@ -219,14 +202,6 @@ impl From<CampaignFile> for CampaignState {
     fn from(file: CampaignFile) -> CampaignState {
         let shrunk: BTreeMap<_, _> =
             file.cut.into_iter().filter_map(StoredShrink::into_entry).collect();
-        let likely: BTreeMap<_, _> =
-            file.likely.into_iter().map(StoredTriage::into_entry).collect();
-        let explained = match file.explained {
-            Some(entries) => entries.into_iter().map(StoredTriage::into_entry).collect(),
-            // Older builds did not store this field. Treat all violations triaged by those builds
-            // as unexplained.
-            None => shrunk.keys().chain(likely.keys()).map(|hit| (hit.clone(), false)).collect(),
-        };
         let found = file.found.into_iter().map(StoredFinding::into_entry).collect();
 
         CampaignState {
@@ -234,7 +209,9 @@ impl From<CampaignFile> for CampaignState {
             exhaustive: file.exhaustive,
             tried: file.tried,
             tally: file.tally,
-            shrink_cache: ShrinkCache { shrunk, likely, explained, found },
+            shrink_cache: ShrinkCache { shrunk, found, ..ShrinkCache::new() },
+            evidence: file.evidence.into_iter().collect(),
+            script: file.script,
             server: file.server,
         }
     }

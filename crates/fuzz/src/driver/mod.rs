@@ -1,8 +1,9 @@
 //! Drives a campaign from its first seed to its findings, for `sim fuzz` and the Rust API.
 //!
 //! A [`CampaignRun`] alternates between its `search` and `shrinking` as the time `budget` allows,
-//! and answers a broken `promise` first. Its `state` records the `seeds` that have run, and is
-//! stored in a [`directory`]. Progress and early results go to an `observer`.
+//! answers a broken `promise` first, and ends with the `experiments` on its findings. Its `state`
+//! records the `seeds` that have run, and is stored in a [`directory`]. Progress and early results
+//! go to an `observer`.
 
 pub mod atomic_file;
 mod budget;
@@ -10,6 +11,7 @@ pub mod directory;
 pub mod earlier;
 mod error;
 mod estimate;
+mod experiments;
 mod format;
 mod observer;
 mod promise;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::campaign::Finding;
 use crate::driver::shrinking::ShrinkPhase;
-use crate::remedy::RemedyReport;
+use crate::remedy::{PartialRemedy, RemedyReport};
 use crate::report::ReplayCache;
 use sim_runner::runner::stopwatch::Stopwatch;
 
@@ -22,6 +22,21 @@ pub trait CampaignObserver {
 
     /// Receives the first test case that breaks a promise, as soon as it is shrunk.
     fn counterexample(&mut self, _first: &Finding, _replays: &ReplayCache) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// Receives the change that ends the first counterexample of a long campaign.
+    fn candidate_remedy(&mut self, _candidate: &PartialRemedy) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// Receives a finding of a long campaign that is new, or worse than those before it.
+    fn finding(
+        &mut self,
+        _finding: &Finding,
+        _breaks_promise: bool,
+        _replays: &ReplayCache,
+    ) -> io::Result<()> {
         Ok(())
     }
 
@@ -41,6 +56,7 @@ pub enum CampaignActivity {
     Shrinking(Arc<ShrinkPhase>),
     ShrinkingCounterexample,
     TestingRemedies,
+    RerunningFindings,
 }
 
 /// The progress of one round of searching.

@@ -3,12 +3,16 @@
 use std::time::Duration;
 
 use crate::Signature;
+use crate::campaign::script::{ScriptResult, script_failure};
 use crate::campaign::{Finding, Hit};
+use crate::causes::EvidenceDepth;
 use crate::driver::error::{CampaignError, CampaignResult};
 use crate::driver::observer::{CampaignActivity, CampaignObserver};
-use crate::driver::search::{CampaignRun, UnfinishedWork};
+use crate::driver::search::{CampaignRun, UnfinishedWork, time_left};
+use crate::driver::shrinking::FailureScope;
 use crate::remedy::{RemedyObstacle, RemedyReport, RemedyVerdict};
 use crate::shrink::Shrunk;
+use sim_runner::runner::stopwatch::Stopwatch;
 use sim_store::rng::Seed;
 
 /// The results about the user's promises that have been reported.
@@ -21,10 +25,36 @@ pub struct PromiseAnswer {
 }
 
 impl CampaignRun {
+    /// Runs the base scenario's script as written, unless its result is known.
+    pub(super) fn run_script(&mut self) -> CampaignResult<()> {
+        if self.state.script.is_some() {
+            return Ok(());
+        }
+        let Some(file) = self.campaign.script() else { return Ok(()) };
+        let outcome = self.token.apply_in(&self.jobs, || match &self.server {
+            Some(server) => server.script_failure(&file),
+            None => Ok(script_failure(&file)),
+        });
+        self.check_host()?;
+
+        // A real server may not support the script's faults. The verdict then does not mention it.
+        let Ok(failure) = outcome else { return Ok(()) };
+        if self.token.is_cancelled() {
+            return Ok(());
+        }
+        self.state.script = Some(ScriptResult::Passed);
+        if let Some(finding) = failure {
+            self.state.script = Some(ScriptResult::Failed(finding.signature.clone()));
+            self.state.shrink_cache.shrunk.insert(finding.hit(), Some(finding.shrunk));
+        }
+        Ok(())
+    }
+
     pub(super) fn awaits_counterexample(&self) -> bool {
         self.answers_promises
             && !self.answer.is_examined
-            && self.campaign.ground.iter().any(|base| base.has_promises())
+            && (self.campaign.ground.iter().any(|base| base.has_promises())
+                || self.state.script_finding().is_some())
     }
 
     pub(super) fn has_unshown_counterexample(&self) -> bool {
@@ -36,6 +66,9 @@ impl CampaignRun {
     pub(super) fn first_broken_promise(&self) -> Option<Hit> {
         if !self.answers_promises {
             return None;
+        }
+        if let Some(script) = self.state.script_finding() {
+            return Some(script.hit());
         }
         let base = self.campaign.ground.as_ref()?;
         let broken = self.state.tally.broken.iter();
@@ -58,20 +91,43 @@ impl CampaignRun {
         let Some((signature, seed)) = self.first_broken_promise() else { return Ok(()) };
         // Set this first, so that a failed attempt to shrink is not repeated.
         self.answer.is_examined = true;
+        let watch = Stopwatch::start();
         let shrunk = self.shrink_one(&signature, Seed(seed), limit, observer);
         self.check_host()?;
         let Some(shrunk) = shrunk else { return Ok(()) };
 
-        let finding = Finding::new(&signature, Seed(seed), &shrunk);
-        observer.counterexample(&finding, &self.replays).map_err(CampaignError::Output)?;
-        self.answer.counterexample = Some(finding);
+        let mut first = [Finding::new(&signature, Seed(seed), &shrunk)];
+        self.state.shrink_cache.shrunk.insert((signature, seed), Some(shrunk));
 
-        // Shrinking on the model has skipped the analysis that a detailed report needs.
-        let is_reusable = self.server.is_some() || !self.is_detailed;
-        if is_reusable {
-            self.state.shrink_cache.shrunk.insert((signature, seed), Some(shrunk));
+        // Leave most of the time to the search.
+        let share = || time_left(limit, watch).map(|left| left / 4);
+        self.examine(&mut first, EvidenceDepth::Cause, share(), observer)?;
+        let [finding] = first;
+        observer.counterexample(&finding, &self.replays).map_err(CampaignError::Output)?;
+        if self.reports_early {
+            self.show_candidate_remedy(&finding, share(), observer)?;
+            self.reported.push(finding.clone());
         }
+        self.answer.counterexample = Some(finding);
         Ok(())
+    }
+
+    fn show_candidate_remedy(
+        &self,
+        finding: &Finding,
+        limit: Option<Duration>,
+        observer: &mut dyn CampaignObserver,
+    ) -> CampaignResult<()> {
+        if self.server.is_some() || self.state.is_sharded() {
+            return Ok(());
+        }
+        let token = self.token.with_timeout(limit);
+        let activity = observer.begin(CampaignActivity::TestingRemedies);
+        let candidate = token.apply_in(&self.jobs, || self.campaign.first_remedy(finding, &token));
+        drop(activity);
+
+        let Some(candidate) = candidate else { return Ok(()) };
+        observer.candidate_remedy(&candidate).map_err(CampaignError::Output)
     }
 
     /// Shrinks the test case of `seed`. Returns `None` if that fails or is cut short.
@@ -109,7 +165,14 @@ impl CampaignRun {
         if self.first_broken_promise().is_none() {
             return Ok(None);
         }
-        let report = self.find_remedy(lacks_shards, limit, observer);
+        // A remedy is tested against every counterexample, so shrink those first.
+        let watch = Stopwatch::start();
+        let mut counterexamples =
+            self.shrink_within(FailureScope::Promises, None, limit, observer)?.findings;
+        counterexamples.retain(|finding| self.campaign.promises(&finding.signature));
+
+        let report =
+            self.find_remedy(&counterexamples, lacks_shards, time_left(limit, watch), observer);
         observer.remedy(&report).map_err(CampaignError::Output)?;
 
         let is_cut_short = matches!(report.verdict, RemedyVerdict::CutShort(_));
@@ -120,9 +183,10 @@ impl CampaignRun {
         Ok(None)
     }
 
-    /// Searches for a change that prevents the counterexample, or reports why none was tried.
+    /// Searches for a change that prevents the counterexamples, or reports why none was tried.
     fn find_remedy(
         &self,
+        counterexamples: &[Finding],
         lacks_shards: bool,
         limit: Option<Duration>,
         observer: &mut dyn CampaignObserver,
@@ -140,16 +204,12 @@ impl CampaignRun {
         if token.is_cancelled() {
             return RemedyVerdict::CutShort(None).into();
         }
-        let Some(counterexample) = &self.answer.counterexample else {
-            return RemedyVerdict::NotTried(RemedyObstacle::NoCounterexample).into();
-        };
-
         let _activity = observer.begin(CampaignActivity::TestingRemedies);
         let first_unused_seed = self.state.first_unused_seed();
-        self.jobs.install(|| {
+        token.apply_in(&self.jobs, || {
             self.campaign.search_remedy(
                 &self.state.tally,
-                counterexample,
+                counterexamples,
                 first_unused_seed,
                 &token,
             )

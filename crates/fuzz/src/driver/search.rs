@@ -6,12 +6,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::campaign::tally::Tally;
+use crate::campaign::verdict::FailOn;
 use crate::campaign::{Campaign, Finding};
+use crate::causes::EvidenceDepth;
 use crate::driver::budget::TimeBudget;
 use crate::driver::directory::CampaignDir;
 use crate::driver::error::{CampaignError, CampaignResult};
 use crate::driver::observer::{CampaignActivity, CampaignObserver, SearchProgress};
 use crate::driver::promise::PromiseAnswer;
+use crate::driver::shrinking::{FailureScope, shrinking_share};
 use crate::driver::state::CampaignState;
 use crate::on_server::FuzzedServer;
 use crate::report::ReplayCache;
@@ -28,6 +31,16 @@ const BATCH_DURATION: Duration = Duration::from_secs(2);
 const SHORT_BATCH_DURATION: Duration = Duration::from_millis(250);
 /// The interval between saves of the campaign state.
 pub(super) const SAVE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// A campaign is long if its number of test cases times its number of nodes exceeds this.
+const LONG_CAMPAIGN: u64 = 10_000;
+/// The typical size of a generated cluster.
+const GENERATED_NODES: u64 = 8;
+/// The cost of a test case on a real server, relative to the model.
+const SERVER_COST: u64 = 30;
+/// The number of test cases after which a long campaign reports its first findings. It does so
+/// again whenever it has grown fourfold.
+const FIRST_CHECKPOINT: u64 = 100;
 
 /// The time limit and last seed of a campaign.
 pub struct Limits {
@@ -92,11 +105,16 @@ pub struct CampaignRun {
     pub jobs: rayon::ThreadPool,
     /// Stops the campaign in a state from which it can resume.
     pub token: CancellationToken,
-    /// Whether the output includes the affected versions, and the rules that end new findings.
+    /// Whether the output includes all experiments on every finding.
     pub is_detailed: bool,
     /// Whether a broken promise gets an early counterexample and a remedy.
     pub answers_promises: bool,
     pub answer: PromiseAnswer,
+    /// With [`FailOn::Promises`], no other failure is shrunk.
+    pub fail_on: FailOn,
+    /// Whether findings go to the observer while the search continues.
+    pub reports_early: bool,
+    pub reported: Vec<Finding>,
     pub replays: ReplayCache,
 }
 
@@ -114,8 +132,21 @@ impl CampaignRun {
             is_detailed: true,
             answers_promises: true,
             answer: PromiseAnswer::default(),
+            fail_on: FailOn::default(),
+            reports_early: false,
+            reported: Vec::new(),
             replays: ReplayCache::default(),
         }
+    }
+
+    /// Returns true if the search takes so long that findings should not wait for its end. This does
+    /// not depend on the machine, so neither does the output.
+    #[must_use]
+    pub fn is_long(&self, limits: &Limits) -> bool {
+        let base = self.campaign.ground.as_ref();
+        let nodes = base.map_or(GENERATED_NODES, |base| base.topology().nodes().len() as u64);
+        let cost = if self.server.is_some() { nodes * SERVER_COST } else { nodes };
+        self.state.remaining(limits.last).saturating_mul(cost) > LONG_CAMPAIGN
     }
 
     /// Runs test cases and analyses the failures.
@@ -169,6 +200,8 @@ impl CampaignRun {
         watch: Stopwatch,
         observer: &mut dyn CampaignObserver,
     ) -> CampaignResult<(Duration, RoundEnd)> {
+        self.run_script()?;
+
         let cases_before = self.state.tally.plans;
         let mut search_time = Duration::ZERO;
         loop {
@@ -192,11 +225,56 @@ impl CampaignRun {
             if end == RoundEnd::Cancelled || self.is_search_over(limits.last, budget) {
                 return Ok((search_time, end));
             }
-            if !stopped_for_counterexample {
-                let shrink_time = budget.map(TimeBudget::pause);
-                self.shrink_within(shrink_time, time_left(limits.time, watch), observer)?;
+            if !stopped_for_counterexample || self.is_at_checkpoint(limits) {
+                let may_continue = self.pause(budget, observer)?;
+                if !may_continue {
+                    return Ok((search_time, end));
+                }
             }
         }
+    }
+
+    /// Shrinks failures between two rounds. Returns false if the analysis needs all the time left.
+    fn pause(
+        &mut self,
+        budget: Option<TimeBudget>,
+        observer: &mut dyn CampaignObserver,
+    ) -> CampaignResult<bool> {
+        let watch = Stopwatch::start();
+        let left = budget.map(TimeBudget::left);
+        if let Some(budget) = budget.filter(|budget| budget.reserved().is_zero()) {
+            let share = shrinking_share(budget.pause());
+            let mut findings =
+                self.shrink_within(FailureScope::All, Some(share), left, observer)?.findings;
+            let has_shrunk_all = watch.elapsed() < share;
+            let depth = if has_shrunk_all { self.evidence_depth() } else { EvidenceDepth::Cause };
+            self.examine(&mut findings, depth, time_left(left, watch), observer)?;
+            return Ok(watch.elapsed() < share);
+        }
+
+        let scope = if budget.is_some() { FailureScope::All } else { FailureScope::First };
+        let findings =
+            self.shrink_within(scope, budget.map(TimeBudget::pause), left, observer)?.findings;
+        if self.reports_early {
+            self.report_early(&findings, observer)?;
+        }
+        Ok(true)
+    }
+
+    /// Returns the next size above `cases` at which the campaign pauses to report findings. With a time
+    /// limit, it pauses by the clock instead.
+    fn checkpoint_after(&self, cases: u64, limits: &Limits) -> u64 {
+        if !self.reports_early || limits.time.is_some() {
+            return u64::MAX;
+        }
+        let mut checkpoints =
+            std::iter::successors(Some(FIRST_CHECKPOINT), |size| size.checked_mul(4));
+        checkpoints.find(|&size| size > cases).unwrap_or(u64::MAX)
+    }
+
+    fn is_at_checkpoint(&self, limits: &Limits) -> bool {
+        let cases = self.state.tally.plans;
+        self.checkpoint_after(cases.saturating_sub(1), limits) == cases
     }
 
     fn is_search_over(&self, last_seed: u64, budget: Option<TimeBudget>) -> bool {
@@ -210,8 +288,8 @@ impl CampaignRun {
         budget.is_spent() || is_remedy_due
     }
 
-    /// Runs test cases until the last seed, the end of `round_length`, or the first failure of an
-    /// `expect` step.
+    /// Runs test cases until the last seed, the end of `round_length`, a checkpoint, or the first
+    /// failure of an `expect` step.
     fn run_round(
         &mut self,
         limits: &Limits,
@@ -223,11 +301,13 @@ impl CampaignRun {
         let progress = Arc::new(self.initial_progress(limits, watch));
         let activity = observer.begin(CampaignActivity::Searching(Arc::clone(&progress)));
         let mut since_save = Stopwatch::start();
+        let checkpoint = self.checkpoint_after(cases_before, limits);
         // Start small. Later batches are sized by the measured throughput.
         let mut next_batch_size = 2 * self.jobs.current_num_threads();
 
         let end = loop {
-            let batch = self.state.next_seeds(next_batch_size.min(BATCH_MAX), limits.last);
+            let room = (checkpoint - self.state.tally.plans).min(BATCH_MAX as u64) as usize;
+            let batch = self.state.next_seeds(next_batch_size.min(room), limits.last);
             let round_left = time_left(round_length, watch).unwrap_or(Duration::MAX);
             if batch.is_empty() {
                 break RoundEnd::Finished;

@@ -4,17 +4,31 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use crate::campaign::{Finding, ShrinkProgress};
+use crate::Signature;
+use crate::campaign::dedup::{self, unless_cancelled};
+use crate::campaign::verdict::FailOn;
+use crate::campaign::{Finding, Hit, ShrinkProgress};
+
 use crate::driver::directory::FindingsUpdate;
 use crate::driver::earlier;
-use crate::driver::error::CampaignResult;
+use crate::driver::error::{CampaignError, CampaignResult};
 use crate::driver::observer::{CampaignActivity, CampaignObserver};
 use crate::driver::search::{
     CampaignOutcome, CampaignRun, SAVE_INTERVAL, UnfinishedWork, time_left,
 };
 use crate::driver::state::CampaignState;
+use crate::report;
 use sim_runner::runner::cancellation::CancellationToken;
 use sim_runner::runner::stopwatch::Stopwatch;
+
+/// The failures that a pass shrinks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum FailureScope {
+    /// The first test case with each violation, which later test cases cannot replace.
+    First,
+    Promises,
+    All,
+}
 
 impl CampaignRun {
     /// Looks for a remedy and shrinks the failing test cases, until `limit` or a cancellation.
@@ -32,27 +46,49 @@ impl CampaignRun {
         // Leave at least a quarter of the time for shrinking.
         let remedy_limit = limit.map(|limit| limit / 4 * 3);
         let unfinished_remedy = self.show_remedy(lacks_shards, remedy_limit, observer)?;
-        let soft_limit = None;
+        let left = time_left(limit, watch);
         let CampaignOutcome { mut findings, mut unfinished } =
-            self.shrink_within(soft_limit, time_left(limit, watch), observer)?;
+            self.shrink_within(FailureScope::All, left.map(shrinking_share), left, observer)?;
         if let Some(remedy) = unfinished_remedy {
             unfinished = vec![remedy];
         }
 
-        // The time may have run out before shrinking reached the counterexample already shown.
-        if let Some(counterexample) = &self.answer.counterexample
-            && !findings.iter().any(|finding| finding.covers(&counterexample.signature))
-        {
-            findings.push(counterexample.clone());
-        }
+        self.examine(&mut findings, self.evidence_depth(), time_left(limit, watch), observer)?;
         self.write_findings(&findings, FindingsUpdate::ReplaceAll)?;
         Ok(CampaignOutcome { findings, unfinished })
+    }
+
+    /// Reports the findings that break a promise or are new. Without promises, it also reports
+    /// those that are worse than all so far.
+    pub(super) fn report_early(
+        &mut self,
+        findings: &[Finding],
+        observer: &mut dyn CampaignObserver,
+    ) -> CampaignResult<()> {
+        let broken = self.state.verdict(&self.campaign, self.fail_on).broken;
+        let has_promises = self.campaign.ground.iter().any(|base| base.has_promises());
+        for finding in report::by_urgency(findings, &broken) {
+            let breaks_promise = broken.contains(&finding.signature);
+            let is_repeat =
+                self.reported.iter().any(|earlier| earlier.signature == finding.signature);
+            let is_worst = !has_promises
+                && finding.harms_clients()
+                && self.reported.iter().all(|earlier| earlier.harm() < finding.harm());
+            if !is_repeat && (breaks_promise || finding.cause.is_new() || is_worst) {
+                observer
+                    .finding(finding, breaks_promise, &self.replays)
+                    .map_err(CampaignError::Output)?;
+                self.reported.push(finding.clone());
+            }
+        }
+        Ok(())
     }
 
     /// Shrinks failing test cases. No new one is started after `soft_limit`, and the current one is
     /// cancelled after `hard_limit`.
     pub(super) fn shrink_within(
         &mut self,
+        scope: FailureScope,
         soft_limit: Option<Duration>,
         hard_limit: Option<Duration>,
         observer: &mut dyn CampaignObserver,
@@ -66,7 +102,14 @@ impl CampaignRun {
         // refusing the next test case.
         let (findings, is_complete) = loop {
             let gate = PassGate::new(Arc::clone(&phase), pass_length);
-            let findings = self.shrink_pass(&hard_token, &gate);
+            let mut findings = self.shrink_pass(scope, &hard_token, &gate);
+            if let Some(first) =
+                self.state.script_finding().or_else(|| self.answer.counterexample.clone())
+            {
+                findings.retain(|finding| finding.hit() != first.hit());
+                findings.insert(0, first);
+            }
+            self.state.attach_evidence(&mut findings, &self.replays);
             self.check_host()?;
 
             self.save()?;
@@ -97,7 +140,12 @@ impl CampaignRun {
     }
 
     /// Makes one pass over the failing test cases, and returns the findings so far.
-    fn shrink_pass(&mut self, token: &CancellationToken, gate: &PassGate) -> Vec<Finding> {
+    fn shrink_pass(
+        &mut self,
+        scope: FailureScope,
+        token: &CancellationToken,
+        gate: &PassGate,
+    ) -> Vec<Finding> {
         // Results of an earlier version of the checker are reported as they were stored.
         if let Some(stored) = earlier::findings(&self.state) {
             return stored;
@@ -106,11 +154,20 @@ impl CampaignRun {
 
         let campaign = &self.campaign;
         let CampaignState { tally, shrink_cache, .. } = &mut self.state;
-        let admit = |next| gate.admit(next);
-        token.apply_in(&self.jobs, || match &self.server {
-            Some(server) => server.shrink_failures(campaign, tally, shrink_cache, admit),
-            None if self.is_detailed => campaign.findings_with_progress(tally, shrink_cache, admit),
-            None => campaign.named_findings(tally, shrink_cache, admit),
+        let only_promises = scope == FailureScope::Promises || self.fail_on == FailOn::Promises;
+        let is_wanted = |(signature, seed): &Hit| {
+            let is_first = tally.broken[signature].first == Some(*seed);
+            (is_first || scope != FailureScope::First)
+                && (campaign.promises(signature) || !only_promises)
+        };
+        let shrink = |seed, target: &Signature| match &self.server {
+            // A test case may have waited in its batch until after the soft limit.
+            _ if gate.phase.token.is_cancelled() => Err(dedup::Postponed),
+            Some(server) => server.try_shrink(&campaign.plan(seed), target),
+            None => unless_cancelled(campaign.shrink_and_name(seed, target)),
+        };
+        token.apply_in(&self.jobs, || {
+            dedup::findings(tally, shrink_cache, &is_wanted, &shrink, &|next| gate.admit(next))
         })
     }
 
@@ -118,6 +175,11 @@ impl CampaignRun {
         let Some(dir) = &self.dir else { return Ok(()) };
         dir.write_findings(&self.campaign, &self.state, findings, &self.replays, update)
     }
+}
+
+/// Returns the part of the time left in which shrinking may start. The rest is for experiments.
+pub(super) fn shrinking_share(left: Duration) -> Duration {
+    left / 4 * 3
 }
 
 /// A period of shrinking, which its passes share with the observer.

@@ -1,15 +1,19 @@
 //! The progress and the results of a campaign.
 
-use std::cell::Cell;
+use std::collections::BTreeMap;
 
+use crate::campaign::script::{SCRIPT_SEED, ScriptResult};
 use crate::campaign::tally::Tally;
-use crate::campaign::{Campaign, Finding, ShrinkCache};
+use crate::campaign::verdict::{CampaignVerdict, FailOn};
+use crate::campaign::{Campaign, Finding, Hit, ShrinkCache, dedup};
+use crate::causes::Evidence;
 use crate::driver::earlier;
 use crate::driver::format::VERSION;
 use crate::driver::seeds::{self, Gap, SeedShard, TriedSeeds};
 use crate::driver::server_record::ServerRecord;
 use crate::exhaustive::SearchBounds;
-use crate::on_server::FuzzedServer;
+use crate::report::ReplayCache;
+
 use sim_store::rng::Seed;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -21,6 +25,10 @@ pub struct CampaignState {
     pub(super) tried: Vec<TriedSeeds>,
     pub tally: Tally,
     pub shrink_cache: ShrinkCache,
+    /// The experiments on each finding. `None` means that the model does not reproduce it.
+    pub(super) evidence: BTreeMap<Hit, Option<Evidence>>,
+    /// The result of the base scenario's own script, once it has run.
+    pub(super) script: Option<ScriptResult>,
     /// The real server on which the test cases ran, or `None` for the model.
     pub server: Option<ServerRecord>,
 }
@@ -41,6 +49,8 @@ impl CampaignState {
             tried,
             tally: Tally::default(),
             shrink_cache: ShrinkCache::new(),
+            evidence: BTreeMap::new(),
+            script: None,
             server: None,
         }
     }
@@ -100,22 +110,59 @@ impl CampaignState {
     }
 
     /// Returns the findings that need no further shrinking, and whether they cover all failures.
-    pub fn stored_findings(&mut self, campaign: &Campaign) -> (Vec<Finding>, bool) {
-        if let Some(findings) = earlier::findings(self) {
-            return (findings, true);
-        }
-        self.begin_shrinking();
-        if self.server.is_some() {
-            return FuzzedServer::stored_findings(&self.tally, &mut self.shrink_cache);
-        }
+    pub fn stored_findings(&mut self, replays: &ReplayCache) -> (Vec<Finding>, bool) {
+        let (mut findings, is_complete) = match earlier::findings(self) {
+            Some(findings) => (findings, true),
+            None => {
+                self.begin_shrinking();
+                dedup::cached_findings(&self.tally, &mut self.shrink_cache)
+            }
+        };
+        findings.splice(..0, self.script_finding());
+        self.attach_evidence(&mut findings, replays);
+        (findings, is_complete)
+    }
 
-        // The callback declines all work that the cache lacks.
-        let is_complete = Cell::new(true);
-        let findings = campaign.findings(&self.tally, &mut self.shrink_cache, || {
-            is_complete.set(false);
-            false
-        });
-        (findings, is_complete.get())
+    /// Returns the failure of the base scenario's own script.
+    #[must_use]
+    pub fn script_finding(&self) -> Option<Finding> {
+        let Some(ScriptResult::Failed(signature)) = &self.script else { return None };
+        let shrunk = self.shrink_cache.shrunk.get(&(signature.clone(), SCRIPT_SEED.0))?.as_ref()?;
+        Some(Finding::new(signature, SCRIPT_SEED, shrunk))
+    }
+
+    /// Passes the stored experiments on to the reports.
+    pub(super) fn attach_evidence(&self, findings: &mut [Finding], replays: &ReplayCache) {
+        for finding in findings {
+            if let Some(Some(evidence)) = self.evidence.get(&finding.hit()) {
+                replays.attach(finding, evidence.clone());
+            }
+        }
+    }
+
+    #[must_use]
+    pub fn verdict(&self, campaign: &Campaign, fail_on: FailOn) -> CampaignVerdict {
+        let mut verdict = CampaignVerdict::of(campaign, &self.tally, self.script.clone());
+        verdict.fail_on = fail_on;
+        verdict.lacks_cases = !self.gaps().is_empty() || !self.tally.incomplete.is_empty();
+        let attempts = self.shrink_cache.shrunk.iter();
+        verdict.dismissed = attempts
+            .filter(|(_, shrunk)| shrunk.is_none())
+            .map(|((signature, _), _)| signature.clone())
+            .collect();
+        if self.is_of_earlier_checker() {
+            // These results are no evidence for today's promises, and may not have counted them.
+            verdict.promises.clear();
+        }
+        verdict
+    }
+
+    /// Returns the lowest and the highest seed that have run.
+    #[must_use]
+    pub fn seed_range(&self) -> Option<(u64, u64)> {
+        let started = self.tried.iter().filter(|tried| tried.count > 0);
+        let first = started.filter_map(|tried| tried.seed(0)).min()?;
+        Some((first, self.first_unused_seed().0.wrapping_sub(1)))
     }
 
     /// Sets the last seed, or `None` for a campaign with only a time limit.
@@ -146,7 +193,8 @@ impl CampaignState {
         self.tried.extend(shard.tried);
         self.tally.merge(&shard.tally);
         self.shrink_cache.shrunk.extend(shard.shrink_cache.shrunk);
-        self.shrink_cache.likely.extend(shard.shrink_cache.likely);
+        self.evidence.extend(shard.evidence);
+        self.script = self.script.take().or(shard.script);
 
         if self.is_of_earlier_checker() {
             // These findings cannot be rebuilt, because that would run the current checker.

@@ -117,7 +117,9 @@ fn band_start(count: u64, counts: &[u64]) -> u64 {
 /// Returns true if a step cannot tell one node or shard from another.
 fn is_anonymous(step: &Step) -> bool {
     match step {
-        Step::Expect(condition) | Step::WaitUntil(condition, _) => is_cluster_wide(condition),
+        Step::Expect(condition) | Step::ExpectAlways(condition) | Step::WaitUntil(condition, _) => {
+            is_cluster_wide(condition)
+        }
         Step::Wait(_) | Step::ExpectInvariants(_) | Step::Note(_) => true,
         _ => step.is_about_workload(),
     }

@@ -1,5 +1,6 @@
 //! Builds a base scenario from a user's file or from a profile.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use crate::base::script::{LineRole, UserScript};
@@ -10,7 +11,7 @@ use crate::profile::Profile;
 use crate::trial;
 use crate::trial::promise;
 use crate::trial::signature::Signature;
-use sim_runner::runner::record::Silence;
+use sim_runner::runner::record::{Record, RecordEvent, Sink};
 use sim_runner::runner::{self, Options, WorldView};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::{
@@ -75,9 +76,12 @@ impl BaseScenario {
         }
         let Some((mut script, as_written)) = self.parse_script() else { return };
 
-        if let Some(topology) = self.topology_after(script.entries(&[LineRole::Setup])) {
+        let mut join = JoinTimer::of(&script);
+        let setup = script.entries(|line| matches!(line.role, LineRole::Setup | LineRole::Join));
+        if let Some(topology) = self.topology_after(setup, &mut join) {
             self.topology = Arc::new(topology);
         }
+        script.background_time = join.took;
 
         // Marking runs a test case, which is built from the preliminary roles in `self.script`.
         self.script = Some(Arc::new(script.clone()));
@@ -99,7 +103,11 @@ impl BaseScenario {
     }
 
     /// Runs the setup steps and returns the resulting cluster, or `None` if there are no steps.
-    fn topology_after(&self, mut setup: Vec<Located<ScriptStep>>) -> Option<Topology> {
+    fn topology_after(
+        &self,
+        mut setup: Vec<Located<ScriptStep>>,
+        sink: &mut dyn Sink,
+    ) -> Option<Topology> {
         if setup.is_empty() {
             return None;
         }
@@ -110,7 +118,7 @@ impl BaseScenario {
         file.script.value.steps = setup;
         let plan = trial::load(&file).ok()?;
         let options = Options { without_logs: true, ..Options::default() };
-        let world = runner::run(&plan, &options, &mut Silence).world;
+        let world = runner::run(&plan, &options, sink).world;
         Some(Topology::observed(&WorldView(&world), &plan.roster))
     }
 
@@ -188,6 +196,30 @@ impl BaseScenario {
         let formed = Arc::new(Topology::even(masters, replicas));
         let topology = Arc::clone(&formed);
         BaseScenario { file, formed, topology, timeout, is_mixed: false, script: None }
+    }
+}
+
+/// A sink that measures how long a script's [`LineRole::Join`] step waits.
+struct JoinTimer {
+    text: Option<String>,
+    took: Option<Span>,
+}
+
+impl JoinTimer {
+    fn of(script: &UserScript) -> JoinTimer {
+        let join = script.lines.iter().find(|line| line.role == LineRole::Join);
+        JoinTimer { text: join.and_then(|line| Some(line.step.as_ref()?.text.clone())), took: None }
+    }
+}
+
+impl Sink for JoinTimer {
+    fn record(&mut self, record: &Record) -> ControlFlow<()> {
+        if let RecordEvent::Step(text, duration) = &record.what
+            && self.text.as_ref() == Some(text)
+        {
+            self.took = Some(duration.time);
+        }
+        ControlFlow::Continue(())
     }
 }
 

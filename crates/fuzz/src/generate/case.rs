@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::base::script::{LineRole, UserScript};
+use crate::base::script::{LineRole, ScriptLine, UserScript};
 use crate::base::{BaseScenario, OLDEST};
-use crate::generate::{default_workload, with_version};
+use crate::generate::{Stream, default_workload, with_version};
 use crate::profile::Profile;
 use crate::trial;
 use sim_engine::invariants::{Invariant, settling_bound};
@@ -57,18 +57,46 @@ impl TestCase {
             steps.iter().map(|step| step.line(&roster).unwrap_or_else(UnwritableStep::into_line));
         let mut steps = lines.collect::<ScriptTable>().steps;
 
-        // The user's setup goes first, and the promises go before the final check of the invariants.
+        // The generated steps end by stopping each workload, waiting, and checking the invariants.
         if let Some(script) = script {
             let last = steps.len() - 1;
-            steps.splice(last..last, script.entries(&[LineRole::Probe, LineRole::Promise]));
-            steps.splice(0..0, script.entries(&[LineRole::Setup]));
+            let first_stop = last - 1 - settings.workload.len();
+            steps.splice(last..last, script.entries(is_final_check));
+            steps
+                .splice(first_stop..first_stop, script.entries(|line| line.role == LineRole::Join));
+            steps.splice(0..0, script.entries(ScriptLine::is_standing_promise));
+            steps.splice(0..0, script.entries(|line| line.role == LineRole::Setup));
         }
         settings.script.value.steps = steps;
         settings
     }
 }
 
+fn is_final_check(line: &ScriptLine) -> bool {
+    matches!(line.role, LineRole::Probe | LineRole::Promise) && !line.is_standing_promise()
+}
+
 impl BaseScenario {
+    /// Returns the scenario with its own script, on the servers that `profile` asks for. Returns `None`
+    /// if the script cannot run by itself.
+    pub(crate) fn as_written(&self, profile: &Profile) -> Option<ScenarioFile> {
+        if profile.is_first_generator() || !self.script.as_ref()?.has_actions() {
+            return None;
+        }
+        let mut file = match profile.version {
+            Some(version) => with_version(self.file.clone(), version),
+            None => self.file.clone(),
+        };
+        add_defects(&mut file, profile);
+        add_rules(&mut file, profile);
+        trial::load(&file).is_ok().then_some(file)
+    }
+
+    /// Returns the shortest time between the end of the faults and the final checks.
+    pub(crate) fn recovery_period(&self, profile: &Profile) -> Span {
+        self.client_tail().length + quiet_period(profile, self.timeout, &[])
+    }
+
     /// Builds the test case for a schedule. The `faults` must be delayed with `after`, and all but
     /// the permanent ones must be over at `end`.
     ///
@@ -113,17 +141,31 @@ impl BaseScenario {
         profile: &Profile,
         version: Option<&str>,
         seed: Seed,
-        faults: Vec<TimedStep>,
-        faults_end: Span,
+        mut faults: Vec<TimedStep>,
+        mut faults_end: Span,
     ) -> TestCase {
+        if let Some(background_time) =
+            self.script.as_ref().and_then(|script| script.background_time)
+        {
+            let start = Stream::Overlap.of(seed).span(Span::ZERO, background_time);
+            faults_end = start_at(Span::millis(start.as_millis().max(1)), &mut faults, faults_end);
+        }
+
+        let tail = self.client_tail();
+        if let Some(endless_after) = tail.endless_after {
+            for workload in &mut self.file.workload {
+                workload.value.endless_after = Some(Located::new(endless_after.to_string()));
+            }
+        }
+        let clients_end = faults_end + tail.length;
         let quiet_period = quiet_period(profile, self.timeout, &faults);
-        self.raise_time_limit(faults_end, quiet_period);
+        self.raise_time_limit(clients_end, quiet_period);
 
         // Faults run in the background, so wait for the last one to end and then for the cluster to
         // converge.
         let mut steps = self.start_workloads();
         steps.extend(faults);
-        steps.push(Step::wait(faults_end).into());
+        steps.push(Step::wait(clients_end).into());
         for workload in &self.file.workload {
             steps.push(Step::StopWorkload(workload.value.name.value.clone()).into());
         }
@@ -178,8 +220,18 @@ impl BaseScenario {
     }
 }
 
+/// Moves a schedule so that its first fault occurs at `start`, and returns its new `end`.
+fn start_at(start: Span, faults: &mut [TimedStep], end: Span) -> Span {
+    let Some(first) = faults.iter().filter_map(|fault| fault.after).min() else { return end };
+    let moved = |time: Span| start + Span(time.0 - first.0);
+    for fault in faults {
+        fault.after = fault.after.map(moved);
+    }
+    moved(end)
+}
+
 /// Returns the time to wait after the last fault, which lets the checker decide every liveness
-/// property. A run without promises ends as soon as they are decided.
+/// property. A run may end as soon as they are decided.
 fn quiet_period(profile: &Profile, timeout: Span, faults: &[TimedStep]) -> Span {
     let minimum = profile.rest.max(timeout.times(8));
     if profile.is_first_generator() {

@@ -106,5 +106,6 @@ impl ScheduleBuilder<'_> {
         let master = self.pick_other_master();
         self.emit(self.command(replica, argv!["cluster", "reset", "hard"]));
         self.emit_later(ACTION_GAP, self.meet(replica, master));
+        self.joining.insert(replica);
     }
 }

@@ -44,7 +44,23 @@ impl ScheduleBuilder<'_> {
         let add = argv!["add-node", self.nodes.address(node), self.nodes.address(entry_node)];
         self.emit_later(STARTED, RedisCli::cluster_manager([add, options].concat()));
         self.start_maintenance(STARTED + JOIN_TIME);
+        self.joining.insert(node);
         Some(node)
+    }
+
+    /// Sends CLUSTER MEET to each joining node once all faults are over, as an operator would after a
+    /// failed join. A node that stays outside the cluster would break a promise about all nodes.
+    pub(super) fn repeat_joins(&mut self) {
+        let joining = std::mem::take(&mut self.joining);
+        let Some(member) = (0..self.nodes.count()).find(|node| !joining.contains(node)) else {
+            return;
+        };
+
+        // A node may still be restarting, or waiting for its first handshake to time out.
+        self.now = self.end + self.timeout + JOIN_TIME;
+        for node in joining {
+            self.emit(self.meet(node, member));
+        }
     }
 
     /// Removes a replica, or a master that was added earlier. A master's slots are moved back

@@ -32,6 +32,7 @@ pub use crate::generate::imports::embed_files;
 pub(crate) use crate::generate::nodes::{id as id_of_added, is_outsider};
 
 use crate::base::BaseScenario;
+use crate::base::script::ScriptLine;
 use crate::faults::kind::FaultKind;
 use crate::generate::concurrent_elections::RivalPicker;
 use crate::generate::moves::MoveCommand;
@@ -65,6 +66,7 @@ enum Stream {
     BridgedCuts = 4,
     LongCuts = 5,
     PermanentCut = 6,
+    Overlap = 7,
 }
 
 impl Stream {
@@ -86,7 +88,9 @@ pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -
     schedule.fail_domains(profile.domain_faults, Stream::Domains.of(seed));
     schedule.bridge_cuts(profile.bridged_cuts, Stream::BridgedCuts.of(seed));
     schedule.lengthen_cuts(profile.long_cuts, profile.longest_cut, Stream::LongCuts.of(seed));
-    if !base.needs_all_nodes() {
+    if base.needs_all_nodes() {
+        schedule.repeat_joins();
+    } else {
         let may_bump_epoch = profile.weight(FaultKind::BumpEpoch) > 0;
         schedule.add_permanent_cut(
             profile.permanent_cuts,
@@ -125,8 +129,12 @@ fn random_schedule<'a>(
     let may_lose_nodes = !base.needs_all_nodes();
     let move_command =
         if base.is_mixed { None } else { MoveCommand::of(base.version(profile.version)) };
+    let has_standing_promise =
+        base.script.iter().flat_map(|script| &script.lines).any(ScriptLine::is_standing_promise);
     let kinds = pick_kinds(profile, rng, |kind| match kind {
         FaultKind::MoveSlots => move_command.is_some(),
+        // A node reports that the cluster is down until it has joined.
+        FaultKind::AddReplica | FaultKind::AddMaster | FaultKind::Reset => !has_standing_promise,
         _ => may_lose_nodes || !REMOVE_NODES.contains(&kind),
     });
     let fault_count = between(rng, profile.steps);

@@ -3,11 +3,12 @@
 use crate::base::BaseScenario;
 use crate::base::script::{LineRole, ScriptLine, UserScript};
 use crate::profile::Profile;
-use crate::trial::promise::{is_promise, without_invariant_steps};
+use crate::trial::promise::without_invariant_steps;
 use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Options};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::source::Source;
+use sim_scenario::step::Step;
 
 /// The number of steps that a note quotes.
 const QUOTED_MAX: usize = 5;
@@ -73,9 +74,11 @@ impl BaseScenario {
 
         let mut notes = Vec::new();
         for (role, treatment) in [
-            (LineRole::Promise, "checked after the faults of each test case"),
-            (LineRole::Setup, "checked before the faults, with the command that it follows"),
-            (LineRole::FaultOutcome, "not checked, because it needs the script's faults"),
+            (LineRole::Setup, "waited for before the faults, which do not overlap this redis-cli"),
+            (
+                LineRole::Join,
+                "moved behind the faults, the first of which occurs while redis-cli runs",
+            ),
             (LineRole::Unused, "replaced by the generated schedule"),
         ] {
             let steps = quote_steps(script, source, role);
@@ -104,9 +107,13 @@ impl BaseScenario {
 fn quote_steps(script: &UserScript, source: &Source, role: LineRole) -> Vec<String> {
     let mut quotes = Vec::new();
     for line in script.lines.iter().filter(|line| line.role == role) {
-        let Some(planned) = &line.step else { continue };
-        // Of the setup steps, only the checks are worth a note.
-        if role == LineRole::Setup && !is_promise(&planned.step) {
+        let Some(planned) =
+            line.step.as_ref().filter(|planned| !matches!(planned.step, Step::Note(_)))
+        else {
+            continue;
+        };
+        // Of the setup steps, only the end of a background step is worth a note.
+        if role == LineRole::Setup && !matches!(planned.step, Step::WaitForTool(_)) {
             continue;
         }
         let number = source.location(line.span.start).line;

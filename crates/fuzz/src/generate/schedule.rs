@@ -1,5 +1,7 @@
 //! Generates the steps of a test case.
 
+use std::collections::BTreeSet;
+
 use crate::faults::kind::FaultKind;
 use crate::generate::concurrent_elections::RivalPicker;
 use crate::generate::moves::MoveCommand;
@@ -40,6 +42,8 @@ pub(super) struct ScheduleBuilder<'a> {
     /// The nodes that were killed permanently.
     pub(super) dead: Vec<Death>,
     pub(super) dead_max: u32,
+    /// The nodes that were started or reset, and then asked to join the cluster.
+    pub(super) joining: BTreeSet<u32>,
     /// Whether the first permanent kill may take a shard's only node or the majority of masters.
     /// This tests failure detection in generated clusters, but would break a user's promises
     /// trivially.
@@ -77,6 +81,7 @@ impl ScheduleBuilder<'_> {
             now: Span::ZERO,
             end: Span::ZERO,
             dead: Vec::new(),
+            joining: BTreeSet::new(),
             dead_max,
             may_lose_core: false,
             maintained_until: Span::ZERO,

@@ -4,13 +4,14 @@
 //! shrunk, each with a fixed number of runs. The model is the baseline: a violation that it lacks
 //! must not shrink to one that it has, and a violation that it shares is shrunk on the model.
 
-use crate::campaign::dedup::{self, FailureSource, Postponed};
+use crate::campaign::dedup::{self, Postponed, ShrinkAttempt};
+use crate::campaign::script::{self, SCRIPT_SEED};
 use crate::campaign::tally::Tally;
-use crate::campaign::{Campaign, Finding, ShrinkCache, ShrinkProgress};
+use crate::campaign::{Finding, ShrinkCache};
 use crate::causes::{ViolationCause, ViolationOrigin};
-use crate::on_server::{CaseEnd, FuzzedServer, ServerEvidence};
+use crate::on_server::{CaseEnd, FuzzedServer, IncompleteRun, ServerEvidence};
 use crate::shrink::{self, Effort, ShrinkScope, Shrunk, focused_on, shrink_while};
-use crate::trial::harm;
+
 use crate::trial::signature::Signature;
 use crate::trial::{self, TrialResult};
 use sim_runner::report::timeline::TimelineReport;
@@ -31,22 +32,35 @@ const MODEL_SEEDS: usize = 64;
 const COMMON: usize = MODEL_SEEDS / 8;
 
 impl FuzzedServer {
-    /// Shrinks the failures in `tally` on real servers, and returns the findings. `should_continue`
-    /// is called before each test case. Cancellation postpones the one that is being shrunk.
-    pub(crate) fn shrink_failures(
-        &self,
-        campaign: &Campaign,
-        tally: &Tally,
-        cache: &mut ShrinkCache,
-        should_continue: impl Fn(ShrinkProgress) -> bool,
-    ) -> Vec<Finding> {
-        let shrink = |seed, target: &Signature| {
-            let shrunk = self.shrink_case(&campaign.plan(seed), target);
-            if self.must_stop() { Err(Postponed) } else { Ok(shrunk) }
+    /// Like [`Self::shrink_case`], but a cancellation or a problem of the host postpones the work.
+    pub(crate) fn try_shrink(&self, file: &ScenarioFile, target: &Signature) -> ShrinkAttempt {
+        let shrunk = if self.must_stop() { None } else { self.shrink_case(file, target) };
+        if self.must_stop() { Err(Postponed) } else { Ok(shrunk) }
+    }
+
+    /// Runs a script as `sim run --server` does, and returns its failure.
+    ///
+    /// # Errors
+    /// Fails if the run cannot be completed.
+    pub fn script_failure(&self, file: &ScenarioFile) -> Result<Option<Finding>, IncompleteRun> {
+        let plan = trial::load(file).map_err(|error| IncompleteRun::Script(error.to_string()))?;
+        let run = self.run_as_written(&plan)?;
+        let report = run.report.unwrap_or_default();
+        let signature = match &run.crash_site {
+            Some(site) => Some(Signature::of_crash(site)),
+            None => script::signature_of(&plan, &run.summary, &report),
         };
-        dedup::findings(FailureSource::Server, tally, cache, shrink, &|next| {
-            should_continue(next) && !self.must_stop()
-        })
+        let Some(signature) = signature else { return Ok(None) };
+
+        let evidence = self.evidence(file).ok_or(IncompleteRun::Cancelled)?;
+        let ViolationOrigin { cause, versions } = self.origin(file, &signature, |_| false);
+        let shrunk = Shrunk {
+            cause,
+            versions,
+            on_server: Some(evidence),
+            ..script::unshrunk(file, &report)
+        };
+        Ok(Some(Finding::new(&signature, SCRIPT_SEED, &shrunk)))
     }
 
     fn must_stop(&self) -> bool {
@@ -56,13 +70,7 @@ impl FuzzedServer {
     /// Returns the findings that have already been shrunk, and whether they are all. This needs
     /// no server.
     pub fn stored_findings(tally: &Tally, cache: &mut ShrinkCache) -> (Vec<Finding>, bool) {
-        let mut is_complete = true;
-        let postpone = |_, _: &Signature| {
-            is_complete = false;
-            Err(Postponed)
-        };
-        let findings = dedup::findings(FailureSource::Server, tally, cache, postpone, &|_| true);
-        (findings, is_complete)
+        dedup::cached_findings(tally, cache)
     }
 
     /// Shrinks `file` while it violates `target`. Returns `None` if `sim run` would not show that.
@@ -202,7 +210,7 @@ impl ServerOracle<'_> {
             proposals: 0,
             cause: ViolationCause::Unknown,
             versions: Vec::new(),
-            harm: harm::of_failure(&result.report, self.target),
+            harm: result.report.harm(),
             on_server: Some(self.server.evidence(&file)?),
             file,
         })

@@ -16,7 +16,7 @@ use crate::campaign::tally::Tally;
 use crate::faults::kind::{FaultKind, Kinds};
 use crate::profile::Profile;
 use crate::trial::coverage::Reached;
-use crate::trial::promise::is_promise;
+use crate::trial::promise::PromiseLog;
 use crate::trial::signature::Signature;
 use crate::trial::{self, TrialResult};
 use sim_engine::world::Stats;
@@ -160,7 +160,7 @@ impl FuzzedServer {
 
         let mut tally = Tally::default();
         match self.judge_case(&plan, CaseEnd::AtRest) {
-            Ok(result) => tally.add(seed, Kinds::of(&file), &result),
+            Ok(result) => tally = campaign.tally_of(seed, Kinds::of(&file), &result),
             Err(error) => tally.add_incomplete(seed, error.to_string()),
         }
         Ok(tally)
@@ -181,15 +181,15 @@ impl FuzzedServer {
 
         // Promises, which are the user's `expect` steps, must see the same state as in `sim run`,
         // so their runs never end early.
-        let has_promises = plan.steps.iter().any(|planned| is_promise(&planned.step));
-        let ends_at_rest = end == CaseEnd::AtRest && !has_promises;
+        let ends_at_rest = end == CaseEnd::AtRest && !trial::has_promises(plan);
         let options = Options { judged: true, ends_at_rest, ..Options::default() };
 
         // The plan is rerun after each broken promise, so the last run gets furthest.
         let mut last_run = None;
+        let mut promises = PromiseLog::new(plan);
         let mut broken = trial::broken_promises(plan, |variant| {
             let run =
-                virtual_time::run_variant(variant, plan, &self.servers, &options, &mut Silence)
+                virtual_time::run_variant(variant, plan, &self.servers, &options, &mut promises)
                     .inspect_err(|error| self.note_error(error));
             let summary = match &run {
                 Ok(finished) if finished.crash_site.is_none() => finished.summary.clone(),
@@ -210,7 +210,13 @@ impl FuzzedServer {
             check_completed(&summary, &broken)?;
             broken.extend(report.violations().map(Signature::of));
         }
-        Ok(TrialResult { ending: summary.ending, broken, report, reached: Reached::of(&decisions) })
+        Ok(TrialResult {
+            ending: summary.ending,
+            broken,
+            report,
+            reached: Reached::of(&decisions),
+            held: promises.held(summary.ending),
+        })
     }
 
     /// Returns the number of `runs` with consecutive seeds that violate the invariant or the

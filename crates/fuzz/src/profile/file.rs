@@ -36,6 +36,10 @@ const REST_MAX: Span = Span::secs(3_600);
 struct ProfileFile {
     /// The built-in profile that supplies the defaults: `default` or `partitions`.
     base: Option<Located<String>>,
+    /// The only kinds of faults to inject, such as `["kill", "pause"]`. It also changes the defaults of
+    /// `long-cuts` and `permanent-cuts` to 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    faults: Option<Located<Vec<Located<String>>>>,
     /// The number of masters, such as `3` or `"3..4"`.
     masters: Option<Located<CountRange>>,
     /// The number of replicas per master, such as `1` or `"0..2"`.
@@ -72,8 +76,8 @@ struct ProfileFile {
     /// Version rules to enable (`+name`) or disable (`-name`) on all nodes.
     #[serde(skip_serializing_if = "Option::is_none")]
     rules: Option<Located<Vec<Located<String>>>>,
-    /// Defects to inject into all nodes, such as `["half-is-a-majority"]`. Only violations caused
-    /// by these defects are reported.
+    /// Defects to inject into all nodes, such as `["half-is-a-majority"]`. A finding that needs
+    /// one of them is new.
     #[serde(skip_serializing_if = "Option::is_none")]
     defects: Option<Located<Vec<Located<String>>>>,
     /// Server settings to randomise, each with the values to choose from:
@@ -111,6 +115,7 @@ pub(super) fn write(profile: &Profile) -> String {
         FaultKind::all().map(|kind| Directive::new(kind.name(), profile.weight(kind).to_string()));
     let mut file = ProfileFile {
         base: None,
+        faults: None,
         masters: Some(count_range(profile.masters)),
         replicas_per_master: Some(count_range(profile.replicas)),
         steps: Some(count_range(profile.steps)),
@@ -191,6 +196,9 @@ impl ProfileReader<'_> {
         let mut profile = self.base(file.base.as_ref());
         // An older generator changes the defaults, so it is selected first.
         self.read_generator(&mut profile, file);
+        if let Some(names) = &file.faults {
+            self.read_faults(&mut profile, names);
+        }
         self.read_fault_shapes(&mut profile, file);
         self.read_case_parameters(&mut profile, file);
         self.read_server_options(&mut profile, file);
@@ -208,6 +216,29 @@ impl ProfileReader<'_> {
         if profile.is_first_generator() || predates_revisions {
             profile.use_first_generator();
         }
+    }
+
+    fn read_faults(&mut self, profile: &mut Profile, names: &Located<Vec<Located<String>>>) {
+        let mut kinds = Vec::new();
+        self.list(&mut kinds, Some(names), |name| {
+            FaultKind::named(name).ok_or_else(|| InvalidValue {
+                problem: "expected a fault kind such as `kill` or `partition`".to_owned(),
+                hint: suggest::hint(
+                    name,
+                    FaultKind::all().map(FaultKind::name).collect::<Vec<_>>(),
+                ),
+            })
+        });
+        if kinds.is_empty() {
+            return;
+        }
+
+        for kind in FaultKind::all() {
+            let weight = if kinds.contains(&kind) { kind.default_weight().max(1) } else { 0 };
+            profile.set_weight(kind, weight);
+        }
+        profile.long_cuts = 0;
+        profile.permanent_cuts = 0;
     }
 
     fn read_fault_shapes(&mut self, profile: &mut Profile, file: &ProfileFile) {
@@ -373,6 +404,18 @@ impl ProfileReader<'_> {
 mod tests {
     use super::*;
     use sim_store::rules::Defect;
+
+    #[test]
+    fn a_list_of_faults_excludes_all_others() {
+        let profile = read("a.toml", b"faults = ['pause', 'kill']").unwrap();
+        let kinds: Vec<_> = FaultKind::all().filter(|&kind| profile.weight(kind) > 0).collect();
+        assert_eq!((kinds, profile.permanent_cuts), (vec![FaultKind::Kill, FaultKind::Pause], 0));
+        assert_eq!(read("a.toml", write(&profile).as_bytes()).unwrap(), profile);
+
+        for invalid in ["faults = []", "faults = ['kil']"] {
+            assert!(read("a.toml", invalid.as_bytes()).is_err(), "{invalid}");
+        }
+    }
 
     #[test]
     fn file_overrides_only_its_own_keys() {

@@ -2,7 +2,7 @@
 
 use crate::base::BaseScenario;
 use crate::trial;
-use crate::trial::promise::is_promise;
+
 use sim_runner::runner::record::Ending;
 use sim_scenario::plan::Plan;
 use sim_store::time::Span;
@@ -22,12 +22,7 @@ impl ServiceTotals {
     /// Runs one test case, and measures the service that clients received. Returns `None` if it
     /// ends before its promises, which are the user's `expect` steps, are checked.
     pub(super) fn of(plan: &Plan, base: &BaseScenario) -> Option<ServiceTotals> {
-        // Neither call ends a run early, which would shorten a permanent outage.
-        let result = if plan.steps.iter().any(|planned| is_promise(&planned.step)) {
-            trial::judge_with_promises(plan)
-        } else {
-            trial::judge_to_the_end(plan)
-        };
+        let result = trial::judge_with_promises(plan);
         let breaks_promise = result.broken.iter().any(|signature| base.promises(signature));
         if !breaks_promise && !matches!(result.ending, Ending::Done | Ending::Unexpected) {
             return None;

@@ -1,14 +1,17 @@
 //! Looks for the smallest change with which an operator can keep a broken promise.
 //!
-//! Each candidate (`change`) first runs the known counterexamples, which usually rejects it after one
-//! run. The others face a new search with unused seeds, which also measures their `cost`. All limits
-//! count test cases, so the result does not depend on the number of threads.
+//! Each candidate (`change`) first runs the known failures, which usually rejects it after one run.
+//! The others must pass all shrunk `counterexamples` with fresh seeds, and then a new search, which
+//! also measures their `cost`. All limits count test cases, so the result does not depend on the
+//! number of threads.
 
 mod change;
 mod cost;
+mod counterexamples;
 
 pub use change::{OperatorChange, Remedy};
 pub use cost::{RemedyCost, ServiceTotals};
+pub use counterexamples::{CounterexampleTest, PartialRemedy};
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +22,9 @@ use crate::base::BaseScenario;
 use crate::campaign::tally::Tally;
 use crate::campaign::{Campaign, Finding};
 use crate::exhaustive::ScheduleSpace;
+use crate::remedy::counterexamples::Counterexample;
 use crate::trial;
+use crate::trial::experiment::Contrast;
 use sim_runner::runner::Options;
 use sim_runner::runner::cancellation::CancellationToken;
 use sim_runner::runner::record::Silence;
@@ -39,8 +44,6 @@ const FAULTLESS_TIME: Span = Span::secs(10);
 /// A new search is as large as the campaign, within these limits.
 const CASES_MIN: u64 = 200;
 const CASES_MAX: u64 = 1_000;
-/// For a rare failure, the search exceeds [`CASES_MAX`] until this many failures would be expected.
-const EXPECTED_FAILURES: u64 = 10;
 /// No further search starts once the failed ones add up to this many complete searches.
 const SEARCHES_MAX: u64 = 4;
 /// The most test cases that also run on the unchanged cluster.
@@ -55,6 +58,8 @@ pub struct RemedyReport {
     /// The candidates that were ruled out, smallest first.
     pub rejected: Vec<(Remedy, Rejection)>,
     pub verdict: RemedyVerdict,
+    /// If no candidate survives, the smallest one that ends the first counterexample.
+    pub partial: Option<PartialRemedy>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -79,7 +84,7 @@ pub enum RemedyObstacle {
 
 impl From<RemedyVerdict> for RemedyReport {
     fn from(verdict: RemedyVerdict) -> RemedyReport {
-        RemedyReport { rejected: Vec::new(), verdict }
+        RemedyReport { rejected: Vec::new(), verdict, partial: None }
     }
 }
 
@@ -97,6 +102,7 @@ pub enum Rejection {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemedyEvidence {
     pub remedy: Remedy,
+    pub counterexamples: Vec<CounterexampleTest>,
     /// The schedules of an exhaustive search, or `None` for random test cases.
     pub space: Option<Arc<ScheduleSpace>>,
     pub first_seed: u64,
@@ -106,40 +112,53 @@ pub struct RemedyEvidence {
     pub cost: RemedyCost,
 }
 
+impl RemedyEvidence {
+    /// Returns false if the unchanged cluster fails so rarely that a useless change could pass too.
+    #[must_use]
+    pub fn is_significant(&self) -> bool {
+        let RemedyCost { cases, unchanged, changed } = self.cost;
+        let in_search = Contrast {
+            seeds: cases as u32,
+            unchanged: unchanged.failed as u32,
+            changed: changed.failed as u32,
+        };
+        in_search.helps() || self.counterexamples.iter().any(|test| test.contrast.helps())
+    }
+}
+
 impl Campaign {
-    /// Looks for a configuration change with which all of the user's `expect` steps pass. `finding`
-    /// is a shrunk counterexample, and the seeds from `first_unused_seed` on are not part of
+    /// Looks for a configuration change with which all of the user's `expect` steps pass. `findings`
+    /// are the shrunk counterexamples, and the seeds from `first_unused_seed` on are not part of
     /// `tally`. `token` is checked before each test case.
     pub fn search_remedy(
         &self,
         tally: &Tally,
-        finding: &Finding,
+        findings: &[Finding],
         first_unused_seed: Seed,
         token: &CancellationToken,
     ) -> RemedyReport {
-        let Some((base, faultless)) = self.ground.as_ref().zip(self.faultless_plan()) else {
+        let Some(mut search) = RemedySearch::new(self, findings, token) else {
             return RemedyVerdict::NotTried(RemedyObstacle::NoCounterexample).into();
         };
+        search.failures =
+            failing_seeds(tally, search.base).into_iter().map(|seed| self.plan(seed)).collect();
+        search.first_unused_seed = first_unused_seed;
+        search.cases_per_search = tally.plans.clamp(CASES_MIN, CASES_MAX);
 
-        let mut counterexamples = vec![finding.shrunk.file.clone()];
-        counterexamples.extend(failing_seeds(tally, base).into_iter().map(|seed| self.plan(seed)));
+        let mut report = search.run();
+        if matches!(report.verdict, RemedyVerdict::NoneSurvives | RemedyVerdict::GaveUp(_)) {
+            report.partial = search.partial_remedy();
+        }
+        report
+    }
 
-        // A new search must be large enough that a rare failure would show several times.
-        let failures = tally.broken.get(&finding.signature).map_or(1, |hits| hits.count.max(1));
-        let for_rare_failure = (tally.plans * EXPECTED_FAILURES / failures).min(tally.plans);
-        let cases_per_search = tally.plans.clamp(CASES_MIN, CASES_MAX).max(for_rare_failure);
-
-        let search = RemedySearch {
-            campaign: self,
-            base,
-            counterexamples,
-            baseline_confirmed_ratios: confirmed_ratios(&faultless),
-            first_unused_seed,
-            cases_per_search,
-            searched: 0,
-            token,
-        };
-        search.run(&Remedy::candidates(base, &faultless))
+    /// Returns the smallest change that ends one counterexample, without searching for others.
+    pub(crate) fn first_remedy(
+        &self,
+        finding: &Finding,
+        token: &CancellationToken,
+    ) -> Option<PartialRemedy> {
+        RemedySearch::new(self, std::slice::from_ref(finding), token)?.partial_remedy()
     }
 
     fn faultless_plan(&self) -> Option<Plan> {
@@ -159,7 +178,7 @@ impl Campaign {
     }
 }
 
-/// Returns seeds that break a promise: the most harmful, then one for each likely cause, and then one
+/// Returns seeds that break a promise: the most harmful, then one for each set of triggers, and then one
 /// for each combination of faults.
 fn failing_seeds(tally: &Tally, base: &BaseScenario) -> Vec<Seed> {
     let broken = tally.broken.iter().filter(|(signature, _)| base.promises(signature));
@@ -180,7 +199,8 @@ fn failing_seeds(tally: &Tally, base: &BaseScenario) -> Vec<Seed> {
 /// Returns the ratio of confirmed to attempted writes for each workload.
 fn confirmed_ratios(plan: &Plan) -> BTreeMap<String, f64> {
     let options = Options { without_logs: true, ..Options::default() };
-    let workloads = Story::of(plan, &options, &mut Silence).workloads;
+    let Story { workloads, summary, .. } = Story::of(plan, &options, &mut Silence);
+    trial::count_events(&summary);
     workloads
         .into_iter()
         .map(|workload| {
@@ -192,8 +212,10 @@ fn confirmed_ratios(plan: &Plan) -> BTreeMap<String, f64> {
 struct RemedySearch<'a> {
     campaign: &'a Campaign,
     base: &'a BaseScenario,
-    /// Test cases of the unchanged cluster, starting with the shrunk one.
-    counterexamples: Vec<ScenarioFile>,
+    candidates: Vec<Remedy>,
+    counterexamples: Vec<Counterexample<'a>>,
+    /// Failing test cases that were not shrunk.
+    failures: Vec<ScenarioFile>,
     /// The [`confirmed_ratios`] of the unchanged cluster without faults.
     baseline_confirmed_ratios: BTreeMap<String, f64>,
     first_unused_seed: Seed,
@@ -214,44 +236,113 @@ enum CaseResult {
     },
     Failed,
     Incomplete,
-    Cancelled,
 }
 
-impl RemedySearch<'_> {
-    fn run(mut self, candidates: &[Remedy]) -> RemedyReport {
-        let mut rejected = Vec::new();
-        for remedy in candidates {
+impl<'a> RemedySearch<'a> {
+    fn new(
+        campaign: &'a Campaign,
+        findings: &'a [Finding],
+        token: &'a CancellationToken,
+    ) -> Option<RemedySearch<'a>> {
+        let base = campaign.ground.as_ref()?;
+        let faultless = campaign.faultless_plan()?;
+        let counterexamples: Vec<_> = findings.iter().filter_map(Counterexample::of).collect();
+        if counterexamples.is_empty() {
+            return None;
+        }
+        Some(RemedySearch {
+            campaign,
+            base,
+            candidates: Remedy::candidates(base, &faultless),
+            counterexamples,
+            failures: Vec::new(),
+            baseline_confirmed_ratios: confirmed_ratios(&faultless),
+            first_unused_seed: Seed(0),
+            cases_per_search: CASES_MIN,
+            searched: 0,
+            token,
+        })
+    }
+
+    fn run(&mut self) -> RemedyReport {
+        let mut report = RemedyReport::from(RemedyVerdict::NoneSurvives);
+        for remedy in self.candidates.clone() {
             if self.searched >= SEARCHES_MAX * self.cases_per_search {
-                let verdict = RemedyVerdict::GaveUp(candidates.len() - rejected.len());
-                return RemedyReport { rejected, verdict };
+                let verdict = RemedyVerdict::GaveUp(self.candidates.len() - report.rejected.len());
+                return RemedyReport { verdict, ..report };
             }
-            match self.test(remedy) {
-                Ok(verdict) => return RemedyReport { rejected, verdict },
-                Err(rejection) => rejected.push((remedy.clone(), rejection)),
+            match self.test(&remedy) {
+                Ok(verdict) => return RemedyReport { verdict, ..report },
+                // A cancelled run is no reason for a rejection.
+                Err(_) if self.token.is_cancelled() => {
+                    return RemedyReport { verdict: RemedyVerdict::CutShort(None), ..report };
+                }
+                Err(rejection) => report.rejected.push((remedy, rejection)),
             }
         }
-        RemedyReport { rejected, verdict: RemedyVerdict::NoneSurvives }
+        report
+    }
+
+    /// Finds the smallest candidate that ends the first counterexample, and tests it on all of them.
+    fn partial_remedy(&self) -> Option<PartialRemedy> {
+        let first = &self.counterexamples[0];
+        for remedy in &self.candidates {
+            let ends_first = first.fails_with(remedy) == Some(false)
+                && self.changed_campaign(remedy).is_ok()
+                && first.test(remedy).is_some_and(|test| test.passes() && test.contrast.helps());
+            if !ends_first {
+                continue;
+            }
+            let counterexamples = self
+                .counterexamples
+                .iter()
+                .filter_map(|counterexample| counterexample.test(remedy))
+                .collect();
+            let partial = PartialRemedy { remedy: remedy.clone(), counterexamples };
+            return (!self.token.is_cancelled()).then_some(partial);
+        }
+        None
     }
 
     /// Tests one candidate, starting with the cheapest checks.
     fn test(&mut self, remedy: &Remedy) -> Result<RemedyVerdict, Rejection> {
-        for (index, file) in self.counterexamples.iter().enumerate() {
-            if self.token.is_cancelled() {
-                return Ok(RemedyVerdict::CutShort(None));
-            }
-
-            // Only the first counterexample, which is the shrunk one, has to run to its end.
-            let run = self.measure(&remedy.applied_to(file));
+        let rejection = |index| {
             if index == 0 {
-                let run = run.ok_or(Rejection::Untestable)?;
-                if run.failed > 0 {
-                    return Err(Rejection::FailsFirstCounterexample);
-                }
-            } else if run.is_some_and(|run| run.failed > 0) {
+                Rejection::FailsFirstCounterexample
+            } else {
+                Rejection::FailsOtherSchedule
+            }
+        };
+        for (index, counterexample) in self.counterexamples.iter().enumerate() {
+            if counterexample.fails_with(remedy).ok_or(Rejection::Untestable)? {
+                return Err(rejection(index));
+            }
+        }
+        for file in &self.failures {
+            if self.measure(&remedy.applied_to(file)).is_some_and(|run| run.failed > 0) {
                 return Err(Rejection::FailsOtherSchedule);
             }
         }
+        let changed = self.changed_campaign(remedy)?;
 
+        let mut tests = Vec::new();
+        for (index, counterexample) in self.counterexamples.iter().enumerate() {
+            let test = counterexample.test(remedy).ok_or(Rejection::Untestable)?;
+            if !test.passes() {
+                return Err(rejection(index));
+            }
+            tests.push(test);
+        }
+        if self.token.is_cancelled() {
+            return Ok(RemedyVerdict::CutShort(None));
+        }
+
+        let schedules = if remedy.keeps_schedules() { self.campaign } else { &changed };
+        self.search(remedy, schedules, tests)
+    }
+
+    /// Returns the campaign for the changed cluster, if that cluster still serves its clients.
+    fn changed_campaign(&self, remedy: &Remedy) -> Result<Campaign, Rejection> {
         // A remedy must not avoid losses merely by leaving writes unconfirmed.
         let changed = self.campaign.with_remedy(remedy).ok_or(Rejection::Untestable)?;
         let faultless = changed.faultless_plan().ok_or(Rejection::Untestable)?;
@@ -262,8 +353,7 @@ impl RemedySearch<'_> {
             }
         }
 
-        let schedules = if remedy.keeps_schedules() { self.campaign } else { &changed };
-        self.search(remedy, schedules)
+        Ok(changed)
     }
 
     /// Runs the test cases of `schedules` with the remedy, until one of them fails.
@@ -271,9 +361,11 @@ impl RemedySearch<'_> {
         &mut self,
         remedy: &Remedy,
         schedules: &Campaign,
+        counterexamples: Vec<CounterexampleTest>,
     ) -> Result<RemedyVerdict, Rejection> {
         let mut evidence = Box::new(RemedyEvidence {
             remedy: remedy.clone(),
+            counterexamples,
             space: schedules.profile.exhaustive.clone(),
             first_seed: self.seed(schedules, 0).0,
             planned: self.size_of(schedules),
@@ -293,7 +385,6 @@ impl RemedySearch<'_> {
                 .collect();
             self.searched += results.len() as u64;
 
-            let mut is_cut_short = false;
             for (index, result) in results {
                 match result {
                     CaseResult::Passed => evidence.passed += 1,
@@ -303,18 +394,17 @@ impl RemedySearch<'_> {
                     }
                     CaseResult::Failed => {
                         // The next candidates are likely to fail in the same way, so they get this
-                        // test case right after the shrunk one at index 0.
+                        // test case first.
                         if remedy.keeps_schedules() {
                             let file = schedules.plan(self.seed(schedules, index));
-                            self.counterexamples.insert(1, file);
+                            self.failures.insert(0, file);
                         }
                         return Err(Rejection::FailsOtherSchedule);
                     }
                     CaseResult::Incomplete => {}
-                    CaseResult::Cancelled => is_cut_short = true,
                 }
             }
-            if is_cut_short {
+            if self.token.is_cancelled() {
                 return Ok(RemedyVerdict::CutShort(Some(evidence)));
             }
         }
@@ -328,7 +418,7 @@ impl RemedySearch<'_> {
     /// Runs one test case with the remedy. The first few also run without it, to measure its cost.
     fn run_case(&self, remedy: &Remedy, schedules: &Campaign, index: u64) -> CaseResult {
         if self.token.is_cancelled() {
-            return CaseResult::Cancelled;
+            return CaseResult::Incomplete;
         }
         let file = remedy.applied_to(&schedules.plan(self.seed(schedules, index)));
         let Some(run) = self.measure(&file) else { return CaseResult::Incomplete };

@@ -3,6 +3,7 @@
 use textwrap::core::display_width;
 
 use crate::Signature;
+use crate::campaign::script::SCRIPT_SEED;
 use sim_runner::report::shell;
 use sim_store::rng::Seed;
 
@@ -19,7 +20,8 @@ pub fn finding_id(seed: Seed, signature: &Signature) -> String {
     for byte in text.bytes() {
         hash = (hash ^ u32::from(byte)).wrapping_mul(FNV_PRIME);
     }
-    format!("{}-{:04x}", seed.0, hash >> 16)
+    let name = if seed == SCRIPT_SEED { "script".to_owned() } else { seed.0.to_string() };
+    format!("{name}-{:04x}", hash >> 16)
 }
 
 /// The arguments that are common to all replay commands of a campaign.

@@ -5,10 +5,11 @@ use std::path::Path;
 
 use crate::campaign::Finding;
 use crate::report::figures::{self, CoverageGaps};
-use crate::report::harm::describe_harm;
+use crate::report::harm::{describe_harm, harm_sentence};
 use crate::report::origin::origin;
-use crate::report::ranking::{RankedResult, ResultClass, heading, ranked};
-use crate::report::{CampaignReport, ReplayCommand, directory_name_in, replay, summary};
+use crate::report::ranking::{RankedResult, heading, ranked};
+use crate::report::{CampaignReport, ReplayCommand, directory_name_in, remedy, replay, summary};
+use crate::trial::harm::HarmFigure;
 use sim_scenario::units::plural;
 use sim_scenario::visible::Visible;
 
@@ -20,15 +21,18 @@ pub(super) fn write(
     folder: Option<&Path>,
     out: &mut dyn io::Write,
 ) -> io::Result<()> {
-    let mut lines = vec![summary(report)];
-    lines.extend_from_slice(&report.context.notes);
+    let mut lines = opening(report);
+    if let Some(remedy) = report.remedy {
+        lines.push(String::new());
+        lines.extend(remedy::text(remedy).trim_end().lines().map(str::to_owned));
+    }
 
     let results = ranked(report);
     for (index, result) in results.iter().enumerate() {
         if let Some(heading) = heading(&results, index) {
             lines.extend([String::new(), format!("{heading}:")]);
         }
-        lines.extend([String::new(), title(report, result)]);
+        lines.extend([String::new(), result.headline()]);
         lines.extend(facts(report, result).iter().map(|line| format!("  {line}")));
         if let Some(command) = command {
             let unlimited_width = usize::MAX;
@@ -48,31 +52,31 @@ pub(super) fn write(
     Ok(())
 }
 
-/// Describes the harm and the violation.
-pub(super) fn title(report: &CampaignReport<'_>, result: &RankedResult<'_>) -> String {
-    let failed = if result.class == ResultClass::FailedPromise { "FAILED " } else { "" };
-    result.with_harm(format!("{failed}{}", result.signature), report)
+/// Returns the verdict, the promises, the notes and the number of findings.
+pub(super) fn opening(report: &CampaignReport<'_>) -> Vec<String> {
+    let mut lines = vec![report.headline()];
+    lines.extend(report.promise_lines().iter().map(|line| format!("  {line}")));
+    lines.extend_from_slice(&report.context.notes);
+    lines.push(summary(report));
+    lines
 }
 
-/// Describes the cause of a result and the test cases that led to it.
+/// Describes the harm and the cause of a result, and the test cases with the same violation.
 pub(super) fn facts(report: &CampaignReport<'_>, result: &RankedResult<'_>) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(finding) = result.finding {
+        lines.extend(harm_sentence(finding, report.replays));
         lines.extend(origin(finding, report.replays));
-        lines.push(format!("faults: {} (shrunk from seed {})", finding.kinds, result.seed));
-    } else {
-        lines.push(format!("not shrunk, so the cause is unknown (seed {})", result.seed));
     }
 
     let Some(hits) = report.tally.broken.get(result.signature) else { return lines };
     let cases = plural(hits.count as usize, "test case");
-    let mut frequency = format!("this violation occurred in {cases}");
-    // A result that was not shrunk is the worst test case itself.
-    if result.finding.is_some()
-        && let Some(worst) = hits.worst
+    let mut frequency = format!("This kind of violation, from any cause, occurred in {cases}.");
+    if let Some(worst) = hits.worst
+        && let Some(harm) = HarmFigure::of(worst.harm, result.signature)
     {
-        let harm = describe_harm(worst.harm, || report.aftermath_of_seed(worst.seed));
-        frequency += &format!("; the worst, with all its faults: {harm} (seed {})", worst.seed);
+        let harm = describe_harm(harm, || report.aftermath_of_seed(worst.seed));
+        frequency += &format!(" With all its faults, seed {} {harm}.", worst.seed);
     }
     lines.push(frequency);
     lines
@@ -80,7 +84,7 @@ pub(super) fn facts(report: &CampaignReport<'_>, result: &RankedResult<'_>) -> V
 
 fn scenario(report: &CampaignReport<'_>, finding: &Finding, folder: Option<&Path>) -> Vec<String> {
     let Some(folder) = folder else {
-        let text = replay::with_harm(finding, report.replays);
+        let text = replay::annotated_finding(finding);
         return text.lines().map(|line| format!("    {line}")).collect();
     };
     let path =

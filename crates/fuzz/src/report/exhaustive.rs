@@ -9,7 +9,6 @@ use sim_scenario::units::{human, plural};
 pub fn verdict(space: &ScheduleSpace, tally: &Tally) -> Vec<String> {
     let all =
         format!("all {} within these bounds:", plural(space.schedules() as usize, "schedule"));
-    let has_broken_promise = tally.broken.keys().any(|signature| space.base().promises(signature));
     let completed = tally.plans - tally.incomplete.len() as u64;
 
     let headline = if completed != space.cases() {
@@ -20,8 +19,6 @@ pub fn verdict(space: &ScheduleSpace, tally: &Tally) -> Vec<String> {
         )
     } else if tally.broken.is_empty() {
         format!("Violations: none among {all}")
-    } else if space.base().has_promises() && !has_broken_promise {
-        format!("Failed `expect` steps: none among {all}")
     } else {
         format!("Searched {all}")
     };

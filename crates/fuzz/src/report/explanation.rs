@@ -9,6 +9,7 @@ use sim_runner::report::timeline::TimelineReport;
 use sim_runner::report::why::WhyReport;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
+use sim_runner::story::narration::capitalize;
 use sim_runner::story::timeline::RowContent;
 use sim_runner::story::why::{self, Question, Reason, Subject};
 use sim_runner::story::{Act, Story, Timeline};
@@ -27,6 +28,8 @@ const DETAILS_MAX: usize = 12;
 pub(super) struct ViolationExplanation {
     /// The output of `sim why`. Empty if the violation did not occur.
     pub(super) why: String,
+    /// The first sentence of `why`, if it gives a reason.
+    pub(super) reason: Option<String>,
     /// The output of `sim timeline`.
     pub(super) timeline: String,
     /// Another violation that the scenario's `expect invariant` step reports in place of this one.
@@ -41,7 +44,7 @@ impl ViolationExplanation {
         ViolationExplanation {
             why: evidence.failure.clone(),
             timeline: evidence.timeline.clone(),
-            reported_instead: None,
+            ..ViolationExplanation::default()
         }
     }
 
@@ -54,6 +57,7 @@ impl ViolationExplanation {
         let recording = question.as_ref().map(Question::recording_options).unwrap_or_default();
         let options = Options { judged: true, without_logs: true, ..Options::default() };
         let mut story = Story::with_options(plan, &options, &recording, &mut Silence);
+        trial::count_events(&story.summary);
         let timeline = &Timeline::of(&story);
         if let Some(Step::ExpectWorkload(name, _)) = promise.map(|planned| &planned.step) {
             // Only the first loss is explained, so move the workload that the step checks to the
@@ -72,6 +76,10 @@ impl ViolationExplanation {
             // A condition that did not hold is examined at the end of the run.
             let at = matches!(question, Question::WhyNot(_)).then_some(story.ended);
             if let Ok(answer) = why::answer(&story, &question, at) {
+                explanation.reason = answer
+                    .because
+                    .as_ref()
+                    .map(|because| format!("{}, because {because}.", capitalize(&answer.claim)));
                 explanation.why = answer_text(answer, broken, &story, timeline, story.ended);
             }
         }
@@ -113,12 +121,15 @@ fn question_for(promise: &Step) -> Option<Question> {
     };
 
     match promise {
-        Step::Expect(
-            condition @ (Condition::Cluster(_)
+        Step::Expect(condition) | Step::ExpectAlways(condition) => match condition {
+            Condition::Cluster(_)
             | Condition::Healthy
             | Condition::State(..)
-            | Condition::SlotOwner(..)),
-        ) => Some(Question::WhyNot(Subject::Condition(condition.clone()))),
+            | Condition::SlotOwner(..) => {
+                Some(Question::WhyNot(Subject::Condition(condition.clone())))
+            }
+            _ => None,
+        },
         Step::ExpectReply(_) => Some(Question::Lost(None)),
         Step::ExpectWorkload(_, assertion) => match assertion.figure {
             Kept | Lost | LostByFailover | LostByMerge | LostUnseen | NoticedLost => {

@@ -3,41 +3,32 @@
 use crate::campaign::Finding;
 use crate::report::ReplayCache;
 use crate::trial::aftermath::Aftermath;
-use sim_engine::invariants::Harm;
+use crate::trial::harm::HarmFigure;
+use sim_runner::story::narration::capitalize;
 use sim_scenario::units::{human, plural};
 use sim_store::time::Span;
 
-/// Describes harm as in `3 keys lost writes, down for 12.5s`. `aftermath` is called only if the
-/// outage never ends.
-///
-/// Writes are mentioned only if some were lost, because a run need not have any clients.
-pub(super) fn describe_harm(harm: Harm, aftermath: impl FnOnce() -> Aftermath) -> String {
-    let Harm { lost_writes, lost_keys, downtime, is_down, served_twice } = harm;
-    let mut parts = Vec::new();
-    if lost_keys > 0 {
-        parts.push(format!("{} lost writes", plural(lost_keys as usize, "key")));
-    } else if lost_writes > 0 {
-        parts.push(format!("{} lost", plural(lost_writes as usize, "write")));
-    }
-
-    if is_down {
-        let aftermath = aftermath();
-        let mut text = format!("still down after {}", rounded(downtime));
-        if aftermath.is_served_elsewhere {
-            text += " for clients that do not switch masters";
+/// Describes harm as in `loses 3 writes`. `aftermath` is called only for an outage.
+pub(super) fn describe_harm(harm: HarmFigure, aftermath: impl FnOnce() -> Aftermath) -> String {
+    let mut text = match harm {
+        HarmFigure::LostWrites(count) => {
+            return format!("loses {}", plural(count as usize, "write"));
         }
-        if let Some(faults) = lasting_faults(&aftermath) {
-            text += &format!(" ({faults})");
+        HarmFigure::TwoMasters(span) => return format!("has two masters for {}", rounded(span)),
+        HarmFigure::Downtime(span) => format!("has {} of downtime", rounded(span)),
+        HarmFigure::StillDown(span) => {
+            format!("ends in an outage, after {} of downtime", rounded(span))
         }
-        parts.push(text);
-    } else if downtime > Span::ZERO {
-        parts.push(format!("down for {}", rounded(downtime)));
-    }
+    };
 
-    if served_twice > Span::ZERO {
-        parts.push(format!("two masters for {}", rounded(served_twice)));
+    let aftermath = aftermath();
+    if aftermath.is_served_elsewhere {
+        text += " for clients that do not switch masters";
     }
-    if parts.is_empty() { "no harm measured".to_owned() } else { parts.join(", ") }
+    if let (HarmFigure::StillDown(_), Some(faults)) = (harm, lasting_faults(&aftermath)) {
+        text += &format!(" ({faults})");
+    }
+    text
 }
 
 pub(super) fn lasting_faults(aftermath: &Aftermath) -> Option<String> {
@@ -53,31 +44,15 @@ pub(super) fn lasting_faults(aftermath: &Aftermath) -> Option<String> {
     (!parts.is_empty()).then(|| parts.join(" and "))
 }
 
-/// States the harm of a violation and, if it is greater, that of the whole replay.
-pub(super) fn harm_sentences(finding: &Finding, replays: &ReplayCache) -> Vec<String> {
-    let aftermath = replays.aftermath(finding);
-    let attributed = finding.shrunk.harm;
-    let attributed_text = describe_harm(attributed, || aftermath.clone());
-
-    let mut sentences = Vec::new();
-    if finding.harms_clients() {
-        sentences.push(format!("Harm: {attributed_text}."));
-    } else if attributed == Harm::default() {
-        sentences.push("Protocol anomaly: no harm to clients is attributed to it.".to_owned());
-    } else {
-        sentences.push("Protocol anomaly: whether it causes the harm below is unknown.".to_owned());
-        sentences.push(format!("At the same time: {attributed_text}."));
+/// States the harm in the replay of a finding. For a promise, that is what its step observes.
+pub(super) fn harm_sentence(finding: &Finding, replays: &ReplayCache) -> Option<String> {
+    if finding.signature.promise().is_some()
+        && let Some(observed) = replays.aftermath(finding).observed
+    {
+        return Some(format!("{}.", capitalize(&observed)));
     }
-
-    let whole = aftermath.harm;
-    let whole_text = describe_harm(whole, || aftermath);
-    let costs_more = whole.lost_keys > attributed.lost_keys
-        || whole.downtime > attributed.downtime
-        || whole.served_twice > attributed.served_twice;
-    if costs_more && whole_text != attributed_text {
-        sentences.push(format!("In the whole replay: {whole_text}."));
-    }
-    sentences
+    let harm = describe_harm(finding.harm()?, || replays.aftermath(finding));
+    Some(format!("The replay {harm}."))
 }
 
 /// Formats a duration, with at most one decimal if it is in seconds.

@@ -6,15 +6,21 @@ use serde_json::{Value, json};
 
 use crate::Signature;
 use crate::campaign::Finding;
+use crate::campaign::script::ScriptResult;
+use crate::campaign::verdict::CampaignStatus;
+use crate::causes::Evidence;
 use crate::causes::known::Weakness;
-use crate::causes::{FixEffect, ViolationCause};
-use crate::remedy::{Rejection, Remedy, RemedyReport, RemedyVerdict, ServiceTotals};
-use crate::report::counterexample::steps;
+use crate::remedy::{
+    CounterexampleTest, Rejection, Remedy, RemedyReport, RemedyVerdict, ServiceTotals,
+};
+use crate::report::origin::is_confirmed;
+use crate::trial;
+
 use crate::report::explanation::ViolationExplanation;
 use crate::report::figures::CoverageGaps;
 use crate::report::ranking::{RankedResult, ResultClass, ranked};
 use crate::report::{
-    CampaignReport, ReplayCache, ReplayCommand, exhaustive, finding_id, is_new, remedy, replay,
+    CampaignReport, ReplayCache, ReplayCommand, exhaustive, finding_id, remedy, replay,
 };
 use sim_engine::invariants::Harm;
 
@@ -54,8 +60,16 @@ pub fn remedy(report: &RemedyReport) -> Value {
         "rejected": rejected.collect::<Value>(),
     });
 
+    if let Some(partial) = &report.partial {
+        let tests: Value = partial.counterexamples.iter().map(counterexample_test).collect();
+        record["partial"] =
+            json!({ "settings": settings(&partial.remedy), "counterexamples": tests });
+    }
     if let Some(evidence) = remedy::evidence(report) {
         record["settings"] = settings(&evidence.remedy);
+        record["significant"] = json!(evidence.is_significant());
+        record["counterexamples"] =
+            evidence.counterexamples.iter().map(counterexample_test).collect();
         record["search"] = json!({
             "planned": evidence.planned,
             "passed": evidence.passed,
@@ -75,7 +89,7 @@ pub fn remedy(report: &RemedyReport) -> Value {
 
 /// Returns a record for each result, and then the summary.
 #[must_use]
-pub fn results(report: &CampaignReport<'_>, is_complete: bool) -> Vec<Value> {
+pub fn results(report: &CampaignReport<'_>) -> Vec<Value> {
     let CampaignReport { tally, context, .. } = report;
     let mut records: Vec<Value> =
         ranked(report).iter().map(|entry| result(report, entry)).collect();
@@ -90,10 +104,14 @@ pub fn results(report: &CampaignReport<'_>, is_complete: bool) -> Vec<Value> {
         "v": VERSION,
         "type": "summary",
         "cases": tally.plans,
-        "complete": is_complete,
+        "verdict": verdict(report.status()),
+        "failing_cases": (tally.failing > 0 || tally.broken.is_empty()).then_some(tally.failing),
+        "promises": promises(report),
+        "script_passed": report.verdict.script.as_ref().map(|script| *script == ScriptResult::Passed),
+        "complete": !report.verdict.lacks_cases,
         "findings": report.findings.len(),
-        "new": report.findings.iter().filter(|finding| is_new(finding)).count(),
-        "failed_promises": context.failed_promises.iter().map(Signature::id).collect::<Value>(),
+        "new": report.findings.iter().filter(|finding| finding.cause.is_new()).count(),
+        "failed_promises": report.verdict.broken.iter().map(Signature::id).collect::<Value>(),
         "notes": context.notes,
         "outcomes": outcomes,
         "tested": tally.tested,
@@ -117,11 +135,39 @@ fn result(report: &CampaignReport<'_>, result: &RankedResult<'_>) -> Value {
 
     add_shrunk(&mut record, finding, report.replays);
     record["harms_clients"] = json!(!result.is_anomaly());
-    record["also"] = finding.also.iter().map(Signature::id).collect();
-    record["related"] = report.replays.related(finding).into_iter().map(weakness).collect();
+    record["also"] = report.replays.other_violations(finding).iter().map(Signature::id).collect();
     record["versions"] = json!(finding.shrunk.versions);
-    record["fix"] = json!(fix(finding, report.replays));
+
+    let evidence = report.replays.evidence(finding);
+    let related = evidence.iter().flat_map(Evidence::resembled);
+    record["related"] =
+        related.filter(|other| !finding.cause.weaknesses().contains(other)).map(weakness).collect();
+    record["fix"] = json!(evidence.as_ref().and_then(fix));
+    record["experiments"] = json!(evidence.as_ref().map(experiments));
     record
+}
+
+fn verdict(status: CampaignStatus) -> &'static str {
+    use CampaignStatus::{
+        BrokenPromise, Incomplete, NewFinding, Passed, Unexamined, UntestedPromise, Violation,
+    };
+    match status {
+        BrokenPromise | NewFinding(_) | Violation(_) => "failed",
+        Incomplete | UntestedPromise | Unexamined => "undecided",
+        Passed => "passed",
+    }
+}
+
+fn promises(report: &CampaignReport<'_>) -> Value {
+    let records = report.verdict.promises.iter().map(|result| {
+        json!({
+            "step": result.step(),
+            "held": result.count.held,
+            "failed": result.count.failed,
+            "text": report.promise_summary(result),
+        })
+    });
+    records.collect()
 }
 
 fn violation(
@@ -146,14 +192,21 @@ fn violation(
 
 fn add_shrunk(record: &mut Value, finding: &Finding, replays: &ReplayCache) {
     let Finding { shrunk, signature, cause, .. } = finding;
-    record["steps"] = json!(steps(finding));
+    if let Ok(plan) = trial::load(&shrunk.file) {
+        record["steps"] = plan.steps.iter().flat_map(|step| step.lines()).collect();
+        if finding.is_script() {
+            record["seed"] = json!(plan.header.seed.0);
+            record["seed_text"] = json!(plan.header.seed.0.to_string());
+        }
+    }
     record["scenario"] = json!(replay::text(&shrunk.file));
     record["explanation"] = json!(ViolationExplanation::of_shrunk(shrunk, signature).why);
-    record["harm"] = harm(shrunk.harm);
-    record["new"] = json!(is_new(finding));
+    record["confirmed"] = json!(is_confirmed(finding, replays));
+    record["new"] = json!(finding.cause.is_new());
     record["known"] = cause.weaknesses().iter().copied().map(weakness).collect();
 
     let aftermath = replays.aftermath(finding);
+    record["harm"] = harm(aftermath.violations.get(signature).copied().unwrap_or(shrunk.harm));
     record["ends_partitioned"] = json!(aftermath.is_partitioned);
     if shrunk.on_server.is_none() {
         record["dead_nodes"] = json!(aftermath.dead);
@@ -171,20 +224,33 @@ fn weakness(weakness: &Weakness) -> Value {
     })
 }
 
-fn fix(finding: &Finding, replays: &ReplayCache) -> Option<Value> {
-    let (changes, effect) = match finding.cause {
-        ViolationCause::Rule(change) => (vec![change], FixEffect::Fixed),
-        _ => replays.known_fix(finding)?,
-    };
-    Some(json!({
-        "rules": changes.iter().map(ToString::to_string).collect::<Value>(),
-        "effect": match effect {
-            FixEffect::Recurs => "recurs",
-            FixEffect::Untested => "untested",
-            FixEffect::HarmRemains => "harm-remains",
-            FixEffect::Fixed => "fixed",
-        },
-    }))
+fn fix(evidence: &Evidence) -> Option<Value> {
+    let change = evidence.change.as_ref().filter(|change| change.removed_defects.is_empty())?;
+    Some(json!({ "rules": change.rules, "effect": change.effect }))
+}
+
+fn experiments(evidence: &Evidence) -> Value {
+    let change = evidence.change.as_ref().map(|change| {
+        let mut record = json!(change.contrast);
+        record["rules"] = json!(change.rules);
+        record["removed_defects"] = json!(change.removed_defects);
+        record
+    });
+    json!({
+        "first_seed": evidence.first_seed,
+        "seeds": evidence.recurrence.seeds,
+        "failed": evidence.recurrence.failed,
+        "versions": evidence.versions.iter().cloned().collect::<BTreeMap<_, _>>(),
+        "change": change,
+    })
+}
+
+fn counterexample_test(test: &CounterexampleTest) -> Value {
+    let mut record = json!(test.contrast);
+    record["id"] = json!(remedy::id(test));
+    record["first_seed"] = json!(test.first_seed);
+    record["replay_fails"] = json!(test.replay_fails);
+    record
 }
 
 fn harm(harm: Harm) -> Value {

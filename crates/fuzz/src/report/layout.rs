@@ -34,6 +34,19 @@ pub(super) fn fitted(text: &str) -> Vec<String> {
     lines
 }
 
+/// Wraps text at spaces, with one indent for the first line and another for the rest.
+pub(super) fn indented(text: &str, first: &str, rest: &str) -> Vec<String> {
+    if text.is_empty() {
+        return Vec::new();
+    }
+    let options = textwrap::Options::new(COLUMNS)
+        .initial_indent(first)
+        .subsequent_indent(rest)
+        .word_separator(textwrap::WordSeparator::AsciiSpace)
+        .word_splitter(textwrap::WordSplitter::NoHyphenation);
+    textwrap::wrap(&printable(text), options).into_iter().map(String::from).collect()
+}
+
 /// Escapes control characters. Promises and paths come from the user.
 pub(super) fn printable(text: &str) -> String {
     Visible(&text.replace(['\n', '\r', '\t'], " ")).to_string()

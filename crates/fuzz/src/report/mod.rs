@@ -2,11 +2,12 @@
 
 mod command;
 pub mod comparison;
-pub mod counterexample;
+
 mod details;
 #[cfg(all(feature = "servers", unix))]
 pub mod differential;
 pub mod effects;
+pub mod entry;
 pub mod exhaustive;
 mod explanation;
 mod figures;
@@ -20,18 +21,21 @@ pub mod remedy;
 pub mod replay;
 mod replays;
 mod screen;
+pub mod verdict;
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 pub use command::{ReplayCommand, finding_id};
+pub(crate) use ranking::{by_urgency, worst_findings};
 pub use replays::ReplayCache;
 
 use crate::Signature;
 use crate::campaign::tally::Tally;
+use crate::campaign::verdict::CampaignVerdict;
 use crate::campaign::{Campaign, Finding};
-use crate::causes::ViolationCause;
 use crate::causes::known::Weakness;
+use crate::remedy::RemedyReport;
 use crate::trial::aftermath::Aftermath;
 use crate::trial::legacy;
 use sim_engine::invariants;
@@ -60,7 +64,7 @@ impl FuzzReport<'_> {
     /// Returns the most severe invariant kind among the new findings.
     #[must_use]
     pub fn worst_new(&self) -> Option<invariants::InvariantKind> {
-        let new = self.findings.iter().filter(|finding| is_new(finding));
+        let new = self.findings.iter().filter(|finding| finding.cause.is_new());
         new.map(|finding| finding.signature.invariant.kind()).min()
     }
 
@@ -101,7 +105,20 @@ impl FuzzReport<'_> {
         replays: &'a ReplayCache,
     ) -> CampaignReport<'a> {
         let FuzzReport { tally, findings } = *self;
-        CampaignReport { tally, findings, context, replays, campaign: None, counterexample: None }
+        let verdict = CampaignVerdict {
+            broken: context.failed_promises.clone(),
+            ..CampaignVerdict::default()
+        };
+        CampaignReport {
+            tally,
+            findings,
+            verdict,
+            context,
+            replays,
+            campaign: None,
+            counterexample: None,
+            remedy: None,
+        }
     }
 }
 
@@ -110,12 +127,14 @@ impl FuzzReport<'_> {
 pub struct CampaignReport<'a> {
     pub tally: &'a Tally,
     pub findings: &'a [Finding],
+    pub verdict: CampaignVerdict,
     pub context: &'a ReportContext,
     pub replays: &'a ReplayCache,
     /// The campaign, if its test cases replay on the current model.
     pub campaign: Option<&'a Campaign>,
-    /// The counterexample that precedes the report.
+    /// The counterexample that was printed before the report.
     pub counterexample: Option<&'a Finding>,
+    pub remedy: Option<&'a RemedyReport>,
 }
 
 impl CampaignReport<'_> {
@@ -146,23 +165,17 @@ impl CampaignReport<'_> {
     }
 }
 
-/// Returns the summary line with the counts of test cases and findings.
+/// Counts the findings, and the kinds of violation that have none.
 fn summary(report: &CampaignReport<'_>) -> String {
-    let CampaignReport { tally, findings, context, .. } = report;
-    let cases = plural(tally.plans as usize, "test case");
+    let CampaignReport { tally, findings, .. } = report;
     let total = plural(findings.len(), "finding");
-    let new = findings.iter().filter(|finding| is_new(finding)).count();
+    let new = findings.iter().filter(|finding| finding.cause.is_new()).count();
     let known = findings.iter().filter(|finding| Weakness::of(finding).is_some()).count();
-    let mut line = format!("{cases}, {total}: {new} new, {known} known");
+    let mut line = format!("{total}: {new} new, {known} known");
 
     let side_effects = findings.len() - new - known;
     if side_effects > 0 {
         line += &format!(", {side_effects} caused by fixes");
-    }
-
-    if !context.failed_promises.is_empty() {
-        let only_crashes = context.failed_promises.iter().all(Signature::is_crash);
-        line += if only_crashes { "; the server CRASHED" } else { "; an expectation FAILED" };
     }
 
     let not_shrunk =
@@ -171,11 +184,6 @@ fn summary(report: &CampaignReport<'_>) -> String {
         line += &format!("; {} not shrunk", plural(not_shrunk, "violation"));
     }
     line
-}
-
-/// Returns true if the finding is neither a known weakness nor a side effect of the known fixes.
-fn is_new(finding: &Finding) -> bool {
-    Weakness::of(finding).is_none() && !matches!(finding.cause, ViolationCause::SideEffect(_))
 }
 
 fn list(all: &[impl ToString]) -> String {

@@ -1,142 +1,141 @@
-//! Describes the cause of a finding, the rule that ends it, and the affected versions.
+//! Describes the experiments on a finding, and the cause that they support.
 
 use crate::campaign::Finding;
-use crate::causes::{FixEffect, RuleChange, ViolationCause};
+use crate::causes::{Evidence, FixEffect, TestedChange, ViolationCause};
 use crate::on_server::ServerEvidence;
 use crate::report::{ReplayCache, list};
+use crate::trial::experiment::{Contrast, FailureCount};
 
-/// Describes a finding's cause, its known fix and the versions that have it, one sentence per line.
+/// Returns the two sentences that fit on the screen: how often the finding recurs, and its cause.
+pub(super) fn brief_origin(finding: &Finding, replays: &ReplayCache) -> Vec<String> {
+    let mut evidence = replays.evidence(finding);
+
+    // The counts for a fix that does not help are left to the full report.
+    let mut caveat = "";
+    if let Some(unconfirmed) = evidence.as_mut().filter(|evidence| !evidence.is_confirmed) {
+        let change = unconfirmed.change.take();
+        if change.is_some_and(|change| change.effect == FixEffect::Recurs) {
+            caveat = ", but recurs with its fix";
+        }
+    }
+    let mut sentences = Vec::from_iter(evidence.iter().map(|evidence| counts(finding, evidence)));
+
+    let mut ids: Vec<_> = finding
+        .cause
+        .weaknesses()
+        .iter()
+        .map(|weakness| format!("`{}`", weakness.cause().id))
+        .collect();
+    ids.dedup();
+    if !ids.is_empty() {
+        sentences.push(format!("{} {}{caveat}.", relation(finding, replays), ids.join(" and ")));
+    } else if evidence.is_none() || matches!(finding.cause, ViolationCause::SideEffect(_)) {
+        sentences.extend(required_change(&finding.cause));
+    }
+    sentences
+}
+
+/// Describes all experiments, the cause and the other violations of the replay, one per line.
 pub(super) fn origin(finding: &Finding, replays: &ReplayCache) -> Vec<String> {
-    let Finding { shrunk, also, .. } = finding;
-    let mut lines = cause(finding);
-    let related = replays.related(finding);
-    if !related.is_empty() {
-        lines.push("it may be a variant or a combination of these known weaknesses; their triggers occur, \
-             but none is confirmed as the cause".to_owned());
-        lines.extend(
-            related.iter().map(|weakness| format!("  {}: {}", weakness.cause().id, weakness.name)),
-        );
-    }
-    if let Some((changes, effect)) = replays.known_fix(finding) {
-        let place = if shrunk.on_server.is_some() { "in the model, " } else { "" };
-        lines.push(format!("{place}{}", describe_fix(&changes, effect, &shrunk.versions)));
+    let mut lines = Vec::new();
+    let evidence = replays.evidence(finding);
+    if let Some(evidence) = &evidence {
+        lines.push(counts(finding, evidence));
+        lines.extend(versions(evidence));
+        lines.push(format!(
+            "Fresh seeds start at {}, and only this violation counts.",
+            evidence.first_seed
+        ));
     }
 
-    if let Some(ServerEvidence { server, .. }) = &shrunk.on_server {
-        lines.push(match &shrunk.versions[..] {
-            _ if finding.signature.is_crash() => format!("found on {server}"),
-            [] => format!("found on {server}; the model does not reproduce it"),
-            versions => format!("found on {server}; the model reproduces it in {}", list(versions)),
-        });
-    } else if !shrunk.versions.is_empty() {
-        lines.push(format!("seen in {}", list(&shrunk.versions)));
+    for weakness in finding.cause.weaknesses() {
+        let relation = relation(finding, replays);
+        lines.push(format!(
+            "{relation} `{}`: {} ({}).",
+            weakness.cause().id,
+            weakness.name,
+            weakness.link
+        ));
     }
-    if !also.is_empty() {
-        lines.push(format!("also violates {}", list(also)));
+    if matches!(finding.cause, ViolationCause::Rule(_) | ViolationCause::Unknown) {
+        lines.push("New: it is not attributed to a known weakness.".to_owned());
     }
+    lines.extend(required_change(&finding.cause));
+
+    if let Some(ServerEvidence { server, .. }) = &finding.shrunk.on_server {
+        let is_absent_from_model =
+            finding.shrunk.versions.is_empty() && !finding.signature.is_crash();
+        let model = if is_absent_from_model { "; the model does not reproduce it" } else { "" };
+        lines.push(format!("Found on {server}{model}."));
+    }
+    lines.extend(
+        replays.other_violations(finding).iter().map(|other| format!("Also violates {other}.")),
+    );
     lines
 }
 
-/// Describes the cause of a finding, and whether it is new or known.
-fn cause(finding: &Finding) -> Vec<String> {
-    let Finding { cause, shrunk, .. } = finding;
-    // A recorded change ends the violation, so the opposite change is its cause.
-    let describe_opposite =
-        |change: &RuleChange| action(&RuleChange { has: !change.has, ..*change });
-    let line = match cause {
-        ViolationCause::Known(weakness) => format!("known: {} ({})", weakness.name, weakness.link),
-        ViolationCause::Several(weaknesses) => {
-            let heading =
-                "known: it takes the fixes for all of these weaknesses to end the violation"
-                    .to_owned();
-            let items = weaknesses
-                .iter()
-                .map(|weakness| format!("  {} ({})", weakness.name, weakness.link));
-            return std::iter::once(heading).chain(items).collect();
-        }
-        ViolationCause::Rule(change) => {
-            format!("new: {}", describe_fix(&[*change], FixEffect::Fixed, &shrunk.versions))
-        }
-        ViolationCause::Unknown if shrunk.on_server.is_some() => "new".to_owned(),
-        ViolationCause::Unknown if shrunk.versions.is_empty() => {
-            "new: the cause was not determined".to_owned()
-        }
-        ViolationCause::Unknown => "new: no rule change could be shown to end it".to_owned(),
-        ViolationCause::Defect(defect) => {
-            format!("caused by the injected defect `{}`", defect.name())
-        }
-        ViolationCause::SideEffect(Some(change)) => {
-            format!("side effect of a fix: caused by {}", describe_opposite(change))
-        }
-        ViolationCause::SideEffect(None) => {
-            "side effect of several fixes in combination".to_owned()
-        }
-        ViolationCause::Altered(change) => format!("new: caused by {}", describe_opposite(change)),
-    };
-    vec![line]
+/// Returns true if an experiment on the system that has the finding supports its cause.
+pub(super) fn is_confirmed(finding: &Finding, replays: &ReplayCache) -> bool {
+    finding.shrunk.on_server.is_none()
+        && replays.evidence(finding).is_some_and(|evidence| evidence.is_confirmed)
 }
 
-fn action(change: &RuleChange) -> String {
+fn relation(finding: &Finding, replays: &ReplayCache) -> &'static str {
+    if is_confirmed(finding, replays) { "The cause is" } else { "Resembles" }
+}
+
+/// Names the defect or the rule override without which the violation does not occur.
+fn required_change(cause: &ViolationCause) -> Option<String> {
+    Some(match cause {
+        ViolationCause::Defect(_) => "New: it needs an injected defect.".to_owned(),
+        ViolationCause::Altered(_) => "New: it needs a rule override.".to_owned(),
+        ViolationCause::SideEffect(_) => "This is a side effect of the known fixes.".to_owned(),
+        _ => return None,
+    })
+}
+
+/// States how many fresh seeds fail, without and with the change that was tested.
+fn counts(finding: &Finding, evidence: &Evidence) -> String {
+    let fails = if finding.shrunk.on_server.is_some() { "The model fails" } else { "Fails" };
+    let Some(change) = &evidence.change else {
+        let FailureCount { failed, seeds } = evidence.recurrence;
+        let remark = if evidence.replay_needs_planted_bug {
+            ", too few to rule out the defect or rule override that the replay needs"
+        } else if evidence.recurrence.is_too_rare() {
+            ", too few for experiments"
+        } else {
+            ""
+        };
+        return format!("{fails} with {failed} of {seeds} fresh seeds{remark}.");
+    };
+
+    let Contrast { seeds, unchanged, changed } = change.contrast;
+    let remark = match change.effect {
+        _ if evidence.cause.is_planted() || changed > 0 => "",
+        FixEffect::Fixed => "",
+        FixEffect::Recurs => ", but the replay still fails",
+        FixEffect::HarmRemains => ", but harm or a related violation remains in the replay",
+        FixEffect::Untested if change.contrast.helps() => {
+            ", but the replay then does not test the invariant"
+        }
+        FixEffect::Untested => ", which may be chance",
+    };
+    let change = describe_change(change);
     format!(
-        "{} `{}`",
-        if change.has { "enabling" } else { "disabling" },
-        change.rule.display_name()
+        "{fails} with {unchanged} of {seeds} fresh seeds; {change}, {changed} of {seeds}{remark}."
     )
 }
 
-fn describe_fix(changes: &[RuleChange], effect: FixEffect, affected: &[&str]) -> String {
-    let actions = changes.iter().map(action).collect::<Vec<_>>().join(" and ");
-    match (effect, changes) {
-        (FixEffect::Fixed, [change]) => {
-            format!("fixed by {actions}{}", releases(*change, affected))
-        }
-        (FixEffect::Fixed, _) => format!("fixed by {actions}"),
-        (FixEffect::HarmRemains, _) => {
-            format!("{actions} ends this violation, but harm or a related violation remains")
-        }
-        (FixEffect::Untested, _) => {
-            format!("{actions} is not shown to fix it, because the replay then does not test it")
-        }
-        (FixEffect::Recurs, _) => format!("with some seeds, it still occurs after {actions}"),
-    }
+fn describe_change(change: &TestedChange) -> String {
+    let defects = change.removed_defects.iter().map(|defect| format!("without `{defect}`"));
+    let rules = change.rules.iter().map(|rule| format!("with `{}`", rule.display_name()));
+    defects.chain(rules).collect::<Vec<_>>().join(" and ")
 }
 
-/// Names the releases that have a change, except those in which the violation occurs anyway.
-fn releases(change: RuleChange, affected: &[&str]) -> String {
-    let mut versions = change.versions();
-    if versions.is_empty() {
-        return "; no version has this change".to_owned();
+fn versions(evidence: &Evidence) -> Option<String> {
+    let mut counts = Vec::new();
+    for (version, FailureCount { failed, seeds }) in &evidence.versions {
+        counts.push(format!("{failed} of {seeds} as {version}"));
     }
-    versions.retain(|version| !affected.contains(version));
-    if versions.is_empty() {
-        return " on this version, but the versions with this change are also affected".to_owned();
-    }
-    format!(", as in {}", list(&versions))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn released_change() -> RuleChange {
-        RuleChange::all().find(|change| change.versions().len() == 2).unwrap()
-    }
-
-    #[test]
-    fn only_an_effective_rule_is_called_a_fix() {
-        use FixEffect::{Fixed, HarmRemains, Recurs, Untested};
-
-        for effect in [Recurs, Untested, HarmRemains, Fixed] {
-            let text = describe_fix(&[released_change()], effect, &[]);
-            assert_eq!(text.contains("fixed by"), effect == Fixed, "{text}");
-        }
-    }
-
-    #[test]
-    fn an_affected_version_is_no_example_of_the_fix() {
-        let change = released_change();
-        let versions = change.versions();
-        assert_eq!(releases(change, &versions[..1]), format!(", as in {}", versions[1]));
-        assert!(!releases(change, &versions).contains("as in"));
-    }
+    (!counts.is_empty()).then(|| format!("The model fails with {}.", list(&counts)))
 }

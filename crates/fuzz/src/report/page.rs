@@ -6,7 +6,7 @@ use crate::campaign::Finding;
 use crate::campaign::tally::Tally;
 use crate::report::ranking::{RankedResult, heading, ranked};
 use crate::report::replay::{self, Replay};
-use crate::report::{CampaignReport, FuzzReport, ReplayCache, ReportContext, details, summary};
+use crate::report::{CampaignReport, FuzzReport, ReplayCache, ReportContext, details, remedy};
 use sim_runner::report::xml::Escaped;
 use sim_scenario::units::plural;
 
@@ -29,28 +29,26 @@ pub fn page(tally: &Tally, findings: &[Finding]) -> String {
 /// Like [`page`], but adds the notes and marks the failed promises.
 #[must_use]
 pub fn page_in(tally: &Tally, findings: &[Finding], context: &ReportContext) -> String {
-    render(&FuzzReport { tally, findings }.with(context, &ReplayCache::default()), "")
+    render(&FuzzReport { tally, findings }.with(context, &ReplayCache::default()))
 }
 
-/// Renders the page. `answer` is the text of the first counterexample and the remedy, if any.
+/// Renders the page of a campaign.
 #[must_use]
-pub fn render(report: &CampaignReport<'_>, answer: &str) -> String {
-    let CampaignReport { tally, context, .. } = report;
+pub fn render(report: &CampaignReport<'_>) -> String {
     let mut out = String::new();
     // Writing to a string cannot fail.
     let _ = write!(
         out,
         "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\
          <meta name=\"viewport\" content=\"width=device-width\"><title>sim fuzz report</title>\
-         <style>{STYLE}</style></head><body>\n<h1>sim fuzz report</h1>\n\
-         <p>{}</p>\n",
-        summary(report)
+         <style>{STYLE}</style></head><body>\n<h1>sim fuzz report</h1>\n"
     );
-    for note in &context.notes {
-        let _ = writeln!(out, "<p>{}</p>", Escaped(note));
+    for line in details::opening(report) {
+        let _ = writeln!(out, "<p>{}</p>", Escaped(&line));
     }
-    if !answer.is_empty() {
-        let _ = writeln!(out, "<pre tabindex=\"0\">{}</pre>", Escaped(answer.trim_end()));
+    if let Some(remedy) = report.remedy {
+        let _ =
+            writeln!(out, "<pre tabindex=\"0\">{}</pre>", Escaped(remedy::text(remedy).trim_end()));
     }
 
     let results = ranked(report);
@@ -65,12 +63,12 @@ pub fn render(report: &CampaignReport<'_>, answer: &str) -> String {
     for line in details::totals(report) {
         let _ = writeln!(out, "<li>{}</li>", Escaped(&line));
     }
-    out + "</ul>\n" + &growth(tally) + "</body></html>\n"
+    out + "</ul>\n" + &growth(report.tally) + "</body></html>\n"
 }
 
 /// Renders a result. A finding is a collapsible section with its scenario and timeline.
 fn entry(out: &mut String, report: &CampaignReport<'_>, result: &RankedResult<'_>) {
-    let mut heading = format!("<strong>{}</strong>", Escaped(&details::title(report, result)));
+    let mut heading = format!("<strong>{}</strong>", Escaped(&result.headline()));
     for line in details::facts(report, result) {
         let _ = write!(heading, "<br>{}", Escaped(&line));
     }

@@ -5,13 +5,14 @@ use std::cmp::Reverse;
 use crate::Signature;
 use crate::campaign::Finding;
 use crate::campaign::tally::Hits;
-use crate::causes::known::Weakness;
+use crate::report::CampaignReport;
 use crate::report::command::finding_id;
-use crate::report::harm::describe_harm;
-use crate::report::{CampaignReport, is_new};
+use crate::trial::harm::HarmFigure;
 use sim_engine::invariants::Harm;
-use sim_runner::story::narration::capitalize;
 use sim_store::shared_sort::SharedSort;
+
+/// The most findings on the screen.
+const WORST_MAX: usize = 3;
 
 /// The parts of a report, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,7 +29,6 @@ pub(super) enum ResultClass {
     FailedPromise,
     New,
     Known,
-    SideEffect,
     NotShrunk,
 }
 
@@ -39,28 +39,56 @@ pub(super) struct RankedResult<'a> {
     pub(super) finding: Option<&'a Finding>,
     pub(super) class: ResultClass,
     pub(super) seed: u64,
-    /// The harm of a finding's violation, or of a whole test case that was not shrunk. Older campaigns
-    /// did not record the latter.
+    /// The harm of the whole run. Older campaigns lack it for a test case that was not shrunk.
     pub(super) harm: Option<Harm>,
 }
 
 /// Returns the results by section. Broken promises come first, and then the most harmful.
 pub(super) fn ranked<'a>(report: &CampaignReport<'a>) -> Vec<RankedResult<'a>> {
-    let mut results: Vec<_> = report.findings.iter().map(RankedResult::of).collect();
+    let broken = &report.verdict.broken;
+    let mut results: Vec<_> =
+        report.findings.iter().map(|finding| RankedResult::of(finding, broken)).collect();
     for (signature, hits) in &report.tally.broken {
         if !report.has_finding_for(signature) {
-            results.extend(RankedResult::not_shrunk(signature, hits));
+            results.extend(RankedResult::not_shrunk(signature, hits, broken));
         }
     }
-
-    for result in &mut results {
-        if report.context.failed_promises.iter().any(|promise| result.covers(promise)) {
-            result.class = ResultClass::FailedPromise;
-        }
-    }
-
-    results.shared_sort_by_key(RankedResult::rank);
+    results.shared_sort_by_key(|result| {
+        (result.section(), result.class != ResultClass::FailedPromise, Reverse(result.severity()))
+    });
     results
+}
+
+/// Sorts findings by their effect on the exit code, and then by harm. `broken` lists the failures
+/// that break a promise.
+pub(crate) fn by_urgency<'a>(findings: &'a [Finding], broken: &[Signature]) -> Vec<&'a Finding> {
+    let mut findings = Vec::from_iter(findings);
+    findings.shared_sort_by_key(|finding| {
+        let result = RankedResult::of(finding, broken);
+        (result.class, result.section(), Reverse(result.severity()))
+    });
+    findings
+}
+
+/// Returns the findings for the screen. Only the most urgent class has a place there.
+pub(crate) fn worst_findings<'a>(
+    findings: &'a [Finding],
+    broken: &[Signature],
+) -> Vec<&'a Finding> {
+    let class = |finding| RankedResult::of(finding, broken).class;
+    let mut worst: Vec<&Finding> = Vec::new();
+    for finding in by_urgency(findings, broken) {
+        // One test case can show the same problem through several invariants.
+        let is_repeat = finding.signature.promise().is_none()
+            && worst
+                .iter()
+                .any(|earlier| earlier.seed == finding.seed && earlier.kinds == finding.kinds);
+        if !is_repeat && worst.iter().all(|earlier| class(earlier) == class(finding)) {
+            worst.push(finding);
+        }
+    }
+    worst.truncate(WORST_MAX);
+    worst
 }
 
 /// Returns the heading of the section that starts at `index`, if one does.
@@ -77,35 +105,35 @@ pub(super) fn heading(results: &[RankedResult<'_>], index: usize) -> Option<&'st
 }
 
 impl<'a> RankedResult<'a> {
-    fn of(finding: &'a Finding) -> RankedResult<'a> {
-        let class = match Weakness::of(finding) {
-            Some(_) => ResultClass::Known,
-            None if is_new(finding) => ResultClass::New,
-            None => ResultClass::SideEffect,
+    pub(super) fn of(finding: &'a Finding, broken: &[Signature]) -> RankedResult<'a> {
+        let class = if broken.iter().any(|promise| finding.covers(promise)) {
+            ResultClass::FailedPromise
+        } else if finding.cause.is_new() {
+            ResultClass::New
+        } else {
+            ResultClass::Known
         };
         let signature = &finding.signature;
         let harm = Some(finding.shrunk.harm);
         RankedResult { signature, finding: Some(finding), class, seed: finding.seed.0, harm }
     }
 
-    fn not_shrunk(signature: &'a Signature, hits: &Hits) -> Option<RankedResult<'a>> {
+    fn not_shrunk(
+        signature: &'a Signature,
+        hits: &Hits,
+        broken: &[Signature],
+    ) -> Option<RankedResult<'a>> {
         let seed = match hits.worst {
             Some(worst) => worst.seed,
             None => *hits.simplest.values().min()?,
         };
         let harm = hits.worst.map(|worst| worst.harm);
-        Some(RankedResult { signature, finding: None, class: ResultClass::NotShrunk, seed, harm })
-    }
-
-    fn covers(&self, signature: &Signature) -> bool {
-        match self.finding {
-            Some(finding) => finding.covers(signature),
-            None => self.signature == signature,
-        }
-    }
-
-    fn resembles_known_weakness(&self, report: &CampaignReport<'_>) -> bool {
-        self.finding.is_some_and(|finding| !report.replays.related(finding).is_empty())
+        let class = if broken.contains(signature) {
+            ResultClass::FailedPromise
+        } else {
+            ResultClass::NotShrunk
+        };
+        Some(RankedResult { signature, finding: None, class, seed, harm })
     }
 
     /// Returns the argument of `--show`.
@@ -127,57 +155,26 @@ impl<'a> RankedResult<'a> {
         self.section() == ReportSection::Anomalies
     }
 
-    pub(super) fn is_counterexample(&self, report: &CampaignReport<'_>) -> bool {
-        self.finding
-            .zip(report.counterexample)
-            .is_some_and(|(finding, first)| finding.hit() == first.hit())
+    pub(super) fn harm_figure(&self) -> Option<HarmFigure> {
+        HarmFigure::of(self.harm?, self.signature)
     }
 
-    pub(super) fn rank(&self) -> impl Ord + use<> {
-        let harm = if self.is_anomaly() { None } else { self.harm };
-        (self.section(), self.class != ResultClass::FailedPromise, Reverse(harm), self.class)
+    /// Counterexamples keep their order, so that the first one stays first.
+    fn severity(&self) -> Option<HarmFigure> {
+        if self.class == ResultClass::FailedPromise { None } else { self.harm_figure() }
     }
 
-    /// Describes the harm and the class, and names the known weaknesses or else the violation.
-    pub(super) fn headline(&self, report: &CampaignReport<'_>) -> String {
-        let signature = self.signature;
-        let promise = signature.promise().map_or_else(|| signature.to_string(), str::to_owned);
-        let weaknesses = self.finding.iter().flat_map(|finding| finding.cause.weaknesses());
-        let known = weaknesses.map(|weakness| &*weakness.name).collect::<Vec<_>>().join("; or: ");
-
-        let description = match self.class {
-            ResultClass::FailedPromise if self.is_counterexample(report) => {
-                format!("FAILED: {promise} (see above)")
-            }
-            ResultClass::FailedPromise if self.finding.is_none() => {
-                format!("FAILED (not shrunk): {promise}")
-            }
-            ResultClass::FailedPromise if known.is_empty() => format!("FAILED: {promise}"),
-            ResultClass::FailedPromise => format!("FAILED: {promise}. Known cause: {known}"),
-            ResultClass::Known => format!("Known: {known}"),
-            ResultClass::SideEffect => format!("Caused by a fix: {signature}"),
-            ResultClass::New if self.resembles_known_weakness(report) => {
-                format!("NEW: {signature} (may be a variant of a known weakness)")
-            }
-            ResultClass::New => format!("NEW: {signature}"),
-            ResultClass::NotShrunk => format!("Not shrunk: {signature}"),
+    /// Names the class and the violation.
+    pub(super) fn headline(&self) -> String {
+        let label = match (self.class, self.finding) {
+            (_, Some(finding)) if finding.is_script() => "The script fails: ",
+            (ResultClass::FailedPromise, Some(_)) => "Counterexample: ",
+            (_, None) => "Not shrunk: ",
+            (ResultClass::New, _) => "NEW: ",
+            _ => "",
         };
-        self.with_harm(description, report)
-    }
-
-    /// Adds the harm to a description of the result.
-    pub(super) fn with_harm(&self, description: String, report: &CampaignReport<'_>) -> String {
-        let Some(harm) = self.harm.filter(|harm| *harm != Harm::default()) else {
-            return description;
-        };
-        let harm = describe_harm(harm, || match self.finding {
-            Some(finding) => report.replays.aftermath(finding),
-            None => report.aftermath_of_seed(self.seed),
-        });
-        if self.finding.is_some_and(|finding| !finding.harms_clients()) {
-            format!("{description}. At the same time: {harm}")
-        } else {
-            format!("{}. {description}", capitalize(&harm))
-        }
+        let violation =
+            self.signature.promise().map_or_else(|| self.signature.to_string(), str::to_owned);
+        format!("{label}{violation}")
     }
 }

@@ -1,16 +1,16 @@
 //! Formats the result of looking for a remedy.
 
 use crate::remedy::{
-    Rejection, RemedyCost, RemedyEvidence, RemedyObstacle, RemedyReport, RemedyVerdict,
+    CounterexampleTest, PartialRemedy, Rejection, RemedyCost, RemedyEvidence, RemedyObstacle,
+    RemedyReport, RemedyVerdict,
 };
-use crate::report::exhaustive;
 use crate::report::harm::rounded;
-use crate::report::layout::wrapped;
+use crate::report::layout::{indented, wrapped};
+use crate::report::{exhaustive, finding_id};
+use crate::trial::experiment::Contrast;
 use sim_scenario::units::plural;
+use sim_store::rng::Seed;
 use sim_store::time::Span;
-
-/// If the unchanged cluster fails less often than this, a useless change could easily pass too.
-const CONVINCING_FAILURES: u64 = 3;
 
 /// Returns the verdict and its evidence, followed by a blank line.
 #[must_use]
@@ -20,11 +20,58 @@ pub fn text(report: &RemedyReport) -> String {
     lines.join("\n") + "\n\n"
 }
 
+/// Returns the change that ends the first counterexample of a search that is still running.
+#[must_use]
+pub fn candidate(candidate: &PartialRemedy) -> String {
+    let mut lines = wrapped(&format!("Remedy for this counterexample: {}", candidate.remedy));
+    let counts = pooled_counts(&candidate.counterexamples);
+    lines.extend(indented(
+        &format!("{counts} The search may still find others that it does not cover."),
+        "  ",
+        "  ",
+    ));
+    lines.join("\n") + "\n\n"
+}
+
+/// Returns the verdict, the counts and the cost in a few lines.
+pub(super) fn brief(report: &RemedyReport) -> Vec<String> {
+    let mut sentences = Vec::from_iter(report.partial.as_ref().map(shortfall));
+    if let Some(evidence) = evidence(report) {
+        sentences.push(pooled_counts(&evidence.counterexamples));
+        sentences.push(format!("It passes {}.", plural(evidence.passed as usize, "new test case")));
+        sentences.extend(brief_cost(evidence.cost));
+    }
+
+    let mut lines = wrapped(&headline(report));
+    lines.extend(indented(&sentences.join(" "), "  ", "  "));
+    lines
+}
+
 /// Describes the search for a remedy: the verdict, its evidence and the rejected candidates.
 pub(super) fn paragraphs(report: &RemedyReport) -> Vec<String> {
+    let mut paragraphs = vec![headline(report)];
+    if let Some(partial) = &report.partial {
+        paragraphs.push(format!("{} ends the first counterexample.", partial.remedy));
+        paragraphs.extend(partial.counterexamples.iter().map(counts));
+    }
+    if let Some(evidence) = evidence(report).filter(|evidence| evidence.passed > 0) {
+        paragraphs.extend(evidence.counterexamples.iter().map(counts));
+        paragraphs.push(new_search(evidence));
+        paragraphs.extend(cost(evidence));
+    }
+    paragraphs.extend(rejections(report));
+    paragraphs
+}
+
+fn headline(report: &RemedyReport) -> String {
     let tried = plural(report.rejected.len(), "candidate");
-    let mut paragraphs = vec![match &report.verdict {
-        RemedyVerdict::Survives(evidence) => format!("Remedy: {}", evidence.remedy),
+    match &report.verdict {
+        RemedyVerdict::Survives(evidence) if evidence.is_significant() => {
+            format!("Remedy: {}", evidence.remedy)
+        }
+        RemedyVerdict::Survives(evidence) => {
+            format!("Unconfirmed remedy, because the failure is too rare: {}", evidence.remedy)
+        }
         RemedyVerdict::NoneSurvives => {
             format!("No remedy: none of {tried} (single changes and pairs) survives.")
         }
@@ -41,14 +88,69 @@ pub(super) fn paragraphs(report: &RemedyReport) -> Vec<String> {
         RemedyVerdict::NotTried(obstacle) => {
             format!("Remedies were not tried: {}.", why(*obstacle))
         }
-    }];
-
-    if let Some(evidence) = evidence(report).filter(|evidence| evidence.passed > 0) {
-        paragraphs.push(new_search(evidence));
-        paragraphs.extend(cost(evidence));
     }
-    paragraphs.extend(rejections(report));
-    paragraphs
+}
+
+pub(super) fn id(test: &CounterexampleTest) -> String {
+    let (signature, seed) = &test.hit;
+    finding_id(Seed(*seed), signature)
+}
+
+fn counts(test: &CounterexampleTest) -> String {
+    let Contrast { seeds, unchanged, changed } = test.contrast;
+    let replay =
+        if test.replay_fails && changed == 0 { ", but its replay still fails" } else { "" };
+    format!(
+        "{} fails with {unchanged} of {seeds} fresh seeds; with the change, {changed} of {seeds}{replay}.",
+        id(test)
+    )
+}
+
+fn pooled_counts(tests: &[CounterexampleTest]) -> String {
+    if let [only] = tests {
+        return counts(only);
+    }
+    let sum =
+        |count: fn(Contrast) -> u32| tests.iter().map(|test| count(test.contrast)).sum::<u32>();
+    format!(
+        "The {} counterexamples fail {} of {} runs with fresh seeds; with the change, {}.",
+        tests.len(),
+        sum(|contrast| contrast.unchanged),
+        sum(|contrast| contrast.seeds),
+        sum(|contrast| contrast.changed)
+    )
+}
+
+/// Names the counterexample that a change ends, and one that it does not cover.
+fn shortfall(PartialRemedy { remedy, counterexamples }: &PartialRemedy) -> String {
+    let first = id(&counterexamples[0]);
+    match counterexamples.iter().find(|test| !test.passes()) {
+        Some(uncovered) => format!(
+            "{remedy} ends {first}, but does not cover all counterexamples: {}",
+            counts(uncovered)
+        ),
+        None => format!("{remedy} ends {first}, but did not pass a wider search."),
+    }
+}
+
+/// Names the figures that the remedy makes worse by more than a tenth.
+fn brief_cost(RemedyCost { cases, unchanged, changed }: RemedyCost) -> Option<String> {
+    let mut costs = Vec::new();
+    if changed.confirmed_writes * 10 < unchanged.confirmed_writes * 9 {
+        costs.push(format!(
+            "{} confirmed writes instead of {}",
+            changed.confirmed_writes, unchanged.confirmed_writes
+        ));
+    }
+    if changed.downtime.0 * 10 > unchanged.downtime.0 * 11 {
+        let mean = |total: Span| rounded(Span(total.0 / cases));
+        costs.push(format!(
+            "{} of mean downtime instead of {}",
+            mean(changed.downtime),
+            mean(unchanged.downtime)
+        ));
+    }
+    (!costs.is_empty()).then(|| format!("Cost: {}.", costs.join(", and ")))
 }
 
 pub(super) fn evidence(report: &RemedyReport) -> Option<&RemedyEvidence> {
@@ -65,7 +167,7 @@ fn why(obstacle: RemedyObstacle) -> &'static str {
         RemedyObstacle::RealServer => "they are only tested on the model",
         RemedyObstacle::MissingShards => "`sim fuzz merge` tries them once all shards are complete",
         RemedyObstacle::EarlierResults => "these results come from an earlier version of sim",
-        RemedyObstacle::NoCounterexample => "the first counterexample could not be shrunk",
+        RemedyObstacle::NoCounterexample => "no counterexample could be shrunk",
     }
 }
 
@@ -123,12 +225,6 @@ fn cost(evidence: &RemedyEvidence) -> Vec<String> {
         ));
     }
 
-    // Scale the unchanged cluster's failure rate to the test cases that the remedy has passed.
-    if unchanged.failed * evidence.passed < CONVINCING_FAILURES * cases {
-        lines.push(
-            "The unchanged cluster fails too few of these cases to rule out luck.".to_owned(),
-        );
-    }
     lines
 }
 

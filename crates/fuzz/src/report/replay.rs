@@ -2,12 +2,14 @@
 
 use crate::Signature;
 use crate::campaign::Finding;
+use crate::causes::{Evidence, EvidenceDepth};
 use crate::report::ReplayCache;
 use crate::report::explanation::ViolationExplanation;
-use crate::report::harm::harm_sentences;
+use crate::report::harm::harm_sentence;
+use crate::report::layout::printable;
 use crate::report::origin::origin;
 use crate::shrink::Shrunk;
-use sim_runner::story::narration::capitalize;
+
 use sim_scenario::file::ScenarioFile;
 use sim_store::rng::Seed;
 
@@ -32,32 +34,31 @@ pub fn annotated(file: &ScenarioFile, broken: &Signature) -> String {
     header(broken, &ViolationExplanation::of(file, broken)) + &text(file)
 }
 
-/// Like [`annotated`], but also states the harm, and whether the cause is a known weakness.
+/// Like [`annotated`], but also states the harm, and runs the experiments on the cause.
 #[must_use]
 pub fn diagnosed(shrunk: &Shrunk, broken: &Signature) -> String {
-    let finding = Finding::new(broken, Seed(0), shrunk);
+    let mut finding = Finding::new(broken, Seed(0), shrunk);
+    let replays = ReplayCache::default();
+    if finding.occurs_in_model()
+        && let Some(evidence) = Evidence::gather(&shrunk.file, broken, EvidenceDepth::Full)
+    {
+        replays.attach(&mut finding, evidence);
+    }
     header(broken, &ViolationExplanation::of_shrunk(shrunk, broken))
-        + &diagnosis(&finding, &ReplayCache::default())
+        + &diagnosis(&finding, &replays)
         + &text(&shrunk.file)
 }
 
-/// Like [`annotated`], but also states the harm.
-pub(super) fn with_harm(finding: &Finding, replays: &ReplayCache) -> String {
+/// Like [`annotated`], but also works for a finding on a real server.
+pub(super) fn annotated_finding(finding: &Finding) -> String {
     let Finding { shrunk, signature, .. } = finding;
-    header(signature, &ViolationExplanation::of_shrunk(shrunk, signature))
-        + &comments(&harm_sentences(finding, replays))
-        + &text(&shrunk.file)
+    header(signature, &ViolationExplanation::of_shrunk(shrunk, signature)) + &text(&shrunk.file)
 }
 
-/// Returns comment lines that state the harm, the cause and the affected versions.
+/// Returns comment lines that state the harm, the experiments and the cause.
 fn diagnosis(finding: &Finding, replays: &ReplayCache) -> String {
-    let mut sentences = harm_sentences(finding, replays);
-    sentences.extend(origin(finding, replays).iter().map(|line| capitalize(line) + "."));
-    comments(&sentences)
-}
-
-fn comments(lines: &[String]) -> String {
-    lines.iter().map(|line| format!("# {line}\n")).collect()
+    let sentences = harm_sentence(finding, replays).into_iter().chain(origin(finding, replays));
+    sentences.map(|sentence| format!("# {}\n", printable(&sentence))).collect()
 }
 
 /// Returns comment lines that state the invariant, the violation and the events that led to it.
@@ -93,11 +94,13 @@ pub fn explained_with(
     let file = &finding.shrunk.file;
     let explanation = ViolationExplanation::of_shrunk(&finding.shrunk, &finding.signature);
     let mut scenario = header(&finding.signature, &explanation);
-    let seed = finding.seed.0;
-    scenario.push_str(&format!(
-        "# This kind of violation, from any cause, occurred in {hits} of {cases} test cases.\n\
-         # Shrunk from seed {seed} (first.toml).\n"
-    ));
+    if !finding.is_script() {
+        scenario.push_str(&format!(
+            "# This kind of violation, from any cause, occurred in {hits} of {cases} test cases.\n\
+             # Shrunk from seed {} (first.toml).\n",
+            finding.seed.0
+        ));
+    }
     scenario.push_str(&diagnosis(finding, replays));
     scenario.push_str(&text(file));
     Replay { scenario, timeline: explanation.timeline }

@@ -3,11 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
+use crate::Signature;
 use crate::campaign::{Campaign, Finding, Hit};
-use crate::causes::known::Weakness;
-use crate::causes::related::related_weaknesses;
-use crate::causes::{FixEffect, RuleChange, fix_effect};
-use crate::report::is_new;
+use crate::causes::Evidence;
 use crate::trial::aftermath::Aftermath;
 use sim_store::rng::Seed;
 
@@ -16,8 +14,7 @@ use sim_store::rng::Seed;
 pub struct ReplayCache {
     aftermaths: Mutex<BTreeMap<Hit, Aftermath>>,
     seeds: Mutex<BTreeMap<u64, Aftermath>>,
-    fixes: Mutex<BTreeMap<Hit, FixEffect>>,
-    related: Mutex<BTreeMap<Hit, Vec<&'static Weakness>>>,
+    evidence: Mutex<BTreeMap<Hit, Evidence>>,
 }
 
 impl ReplayCache {
@@ -35,26 +32,28 @@ impl ReplayCache {
         cached(&self.seeds, seed.0, || Aftermath::of(&campaign.plan(seed)))
     }
 
-    /// Returns the known weaknesses of which a new finding may be a variant.
-    pub(super) fn related(&self, finding: &Finding) -> Vec<&'static Weakness> {
-        if !is_new(finding) || finding.shrunk.on_server.is_some() {
-            return Vec::new();
+    /// Stores the experiments on a finding, and gives the finding the cause that they support.
+    pub(crate) fn attach(&self, finding: &mut Finding, evidence: Evidence) {
+        // A finding on a real server was named by comparing it with the model.
+        if finding.shrunk.on_server.is_none() {
+            finding.cause = evidence.cause.clone();
+            finding.shrunk.cause = evidence.cause.clone();
+            finding.shrunk.versions = evidence.affected_versions();
         }
-        cached(&self.related, finding.hit(), || {
-            related_weaknesses(&finding.shrunk.file, &finding.signature)
-        })
+        self.evidence
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(finding.hit(), evidence);
     }
 
-    /// Returns the catalogue's rule changes for a known finding, and their effect on it.
-    pub(super) fn known_fix(&self, finding: &Finding) -> Option<(Vec<RuleChange>, FixEffect)> {
-        let changes: Vec<_> =
-            finding.cause.weaknesses().iter().filter_map(|weakness| weakness.ends).collect();
-        if changes.is_empty() {
-            return None;
-        }
-        let measure = || fix_effect(&finding.shrunk.file, &finding.signature, &changes);
-        let effect = cached(&self.fixes, finding.hit(), measure);
-        Some((changes, effect))
+    pub(super) fn evidence(&self, finding: &Finding) -> Option<Evidence> {
+        self.evidence.lock().unwrap_or_else(PoisonError::into_inner).get(&finding.hit()).cloned()
+    }
+
+    /// Returns the other violations in the replay of a finding.
+    pub(super) fn other_violations(&self, finding: &Finding) -> Vec<Signature> {
+        let violations = self.aftermath(finding).violations.into_keys();
+        violations.filter(|violation| *violation != finding.signature).collect()
     }
 }
 

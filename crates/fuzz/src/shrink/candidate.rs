@@ -3,8 +3,8 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::causes::evidence::own_seed_and_others;
 use crate::trial;
+use crate::trial::change::own_seed_and_others;
 use crate::trial::promise::is_promise;
 use crate::trial::signature::Signature;
 use sim_scenario::file::{ScenarioFile, ScriptStep};

@@ -3,18 +3,15 @@
 //! A long final wait costs little, because a run ends once the cluster is quiescent. A short one
 //! would make every outage look permanent.
 
+use crate::base::longest_recovery;
 use crate::shrink::candidate::{ParsedCase, ParsedStep};
 use crate::trial;
-use crate::trial::promise::{is_fault, is_promise};
+use crate::trial::promise::{self, is_fault, is_promise};
 use crate::trial::signature::Signature;
-use sim_engine::invariants::{Harm, Invariant, settling_bound};
+use sim_engine::invariants::{Harm, Invariant};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Pattern, Step};
 use sim_store::time::Span;
-
-/// The time that a cluster gets beyond the checker's deadlines. It covers the blacklist of CLUSTER
-/// FORGET and the default `repl-timeout`, which both last a minute.
-const GRACE: Span = Span::secs(62);
 
 /// A position in a script, counting only fixed waits.
 #[derive(Default)]
@@ -122,45 +119,37 @@ fn running_workloads(case: &ParsedCase, plan: &Plan) -> Vec<String> {
 
 fn settling_time(plan: &Plan) -> Span {
     let timeout = plan.nodes.iter().map(|node| node.config.node_timeout.span()).max();
-    settling_bound(timeout.unwrap_or(Span::ZERO)) + GRACE
+    longest_recovery(timeout.unwrap_or(Span::ZERO))
 }
 
 fn rounded_up(wait: Span) -> Span {
     Span(wait.0.next_multiple_of(Span::secs(10).0))
 }
 
-/// Trims the final wait, and returns the harm of `target` in the settled cluster. Returns `None` if
+/// Trims the final wait, and returns the harm in the replay of the result. Returns `None` if
 /// `sim run` would not show the violation.
 pub(super) fn finish(case: ParsedCase, target: &Signature) -> Option<(ParsedCase, Harm)> {
     let plan = case.plan()?;
-    // A run that waits for the cluster to settle shows whether an outage is permanent.
-    let settled_plan = settling(&case)?.plan()?;
-    let settled_report = trial::judge_with_promises(&settled_plan).report;
-    let settled_harm = settled_report.harm();
-    let stays_down = settled_harm.is_down;
-
     if target.promise().is_some() {
-        // The length of a permanent outage depends on the wait, and must agree with a replay.
-        let harm =
-            if stays_down { trial::judge_with_promises(&plan).report.harm() } else { settled_harm };
-        return Some((case, harm));
+        let replay = promise::failure(&plan, target, &trial::full_run_options())?;
+        return Some((case, replay.report?.harm()));
     }
+
+    // A run that waits for the cluster to settle shows whether an outage is permanent.
+    let settled_harm = trial::judge_with_promises(&settling(&case)?.plan()?).report.harm();
+    let stays_down = settled_harm.is_down;
 
     // Take the shortest wait that shows the violation and all of the harm.
     for shorter in with_shorter_waits(&case, &plan, stays_down) {
         let report = trial::judge_to_the_end(&shorter.plan()?).report;
-        let Some(violation) = target.find_in(&report) else { continue };
-        if report.harm() == settled_harm || stays_down {
-            return Some((shorter, report.harm_of(violation)));
+        if target.find_in(&report).is_some() && (report.harm() == settled_harm || stays_down) {
+            return Some((shorter, report.harm()));
         }
     }
 
-    // Keep the ending, but do not let it make a temporary outage look permanent.
     let report = trial::judge_to_the_end(&plan).report;
-    let violation = target.find_in(&report)?;
-    let ends_before_recovery = report.harm().is_down && !stays_down;
-    let measured = if ends_before_recovery { &settled_report } else { &report };
-    Some((case, measured.harm_of(violation)))
+    target.find_in(&report)?;
+    Some((case, report.harm()))
 }
 
 /// Returns variants of the test case whose final wait ends a margin after the last fault, with the

@@ -1,17 +1,13 @@
 //! Decides whether a candidate still shows the original failure.
-//!
-//! The same signature is not enough. A rare bug could shrink to a common weakness, a known weakness
-//! to something that looks new, or a lost shard to one lost write.
 
-use crate::causes::ViolationCause;
-use crate::causes::known::{Weakness, with_fixes};
-use crate::causes::triage::FailureClass;
+use crate::causes::planted::PlantedBugs;
 use crate::faults::kind::FaultKind;
 use crate::shrink::candidate::{ParsedCase, ParsedStep};
 use crate::shrink::promise::PromiseGuard;
+use crate::trial;
 use crate::trial::signature::Signature;
-use crate::trial::{self, LoggedTrial};
 use sim_engine::invariants::Invariant;
+use sim_runner::runner::Options;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
@@ -39,98 +35,78 @@ pub(super) trait Goal: Sync {
     ) -> Option<Self::Failure>;
 }
 
-/// The way in which a test case fails.
-#[derive(Clone)]
+/// The time at which a test case fails. A promise has none.
+#[derive(Clone, Default)]
 pub(super) struct CaseFailure {
-    pub(super) class: FailureClass,
-    /// The time from the start of the script to the violation. A promise has none.
+    /// The time from the start of the script to the violation.
     pub(super) offset: Option<Span>,
     /// The time by which a similar test case shows the violation, if that is known.
     deadline: Option<Time>,
 }
 
 impl CaseFailure {
-    /// Runs `plan`, and returns `None` unless it has violated `target` by the time `until`.
-    pub(super) fn of(plan: &Plan, target: &Signature, until: Option<Time>) -> Option<CaseFailure> {
-        let LoggedTrial { result, log, began, .. } = trial::judge_and_log(plan, until);
-        if !result.broken.contains(target) {
-            return None;
-        }
+    /// Runs `plan` until it violates the invariant `target`.
+    fn of(plan: &Plan, target: &Signature, options: &Options) -> Option<CaseFailure> {
+        let finished = trial::run_until(plan, options, &|report| target.find_in(report).is_some());
+        let at = target.find_in(finished.report.as_ref()?)?.at;
 
         // Lost writes only count once the cluster has settled.
         let needs_audit =
             target.violates(Invariant::Durability) || target.violates(Invariant::SingleOwner);
-        let at = target.find_in(&result.report).map(|violation| violation.at);
         Some(CaseFailure {
-            class: FailureClass::of_run(plan, target, &result.report, &log),
-            offset: at.map(|at| at.max(began).since(began)),
-            deadline: if needs_audit { None } else { at.map(|at| at + DEADLINE_SLACK) },
+            offset: Some(at.max(finished.began).since(finished.began)),
+            deadline: if needs_audit { None } else { Some(at + DEADLINE_SLACK) },
         })
     }
 }
 
-enum RequiredCause {
-    /// Known triggers occur, but may belong to steps that the violation does not need.
-    Undecided,
-    /// No known weakness explains the violation.
-    New,
-    Known(Vec<&'static Weakness>),
+/// How long a candidate runs if it does not fail, from the cheapest to the most exact.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum RunLength {
+    UntilDeadline,
+    UntilQuiescent,
+    Whole,
+}
+
+impl RunLength {
+    fn options(self, deadline: Option<Time>) -> Options {
+        match self {
+            RunLength::UntilDeadline => Options { until: deadline, ..trial::early_exit_options() },
+            RunLength::UntilQuiescent => trial::early_exit_options(),
+            RunLength::Whole => trial::full_run_options(),
+        }
+    }
 }
 
 pub(super) struct ShrinkGoal<'a> {
     pub(super) target: &'a Signature,
-    original: FailureClass,
-    cause: RequiredCause,
+    pub(super) length: RunLength,
     /// The extra conditions that apply if the target is a promise.
     guard: Option<PromiseGuard<'a>>,
-    /// Whether the violation must also show in a run that does not stop early.
-    runs_to_the_end: bool,
+    /// The bugs without which a candidate must pass.
+    required: Option<&'a PlantedBugs>,
 }
 
 impl<'a> ShrinkGoal<'a> {
+    /// Returns `None` unless `plan` violates `target`.
     pub(super) fn new(
         plan: &Plan,
         target: &'a Signature,
-        failure: &CaseFailure,
-        runs_to_the_end: bool,
-    ) -> ShrinkGoal<'a> {
-        let is_new = is_unexplained(plan, target, failure);
-        ShrinkGoal {
-            target,
-            original: failure.class.clone(),
-            cause: if is_new { RequiredCause::New } else { RequiredCause::Undecided },
-            guard: PromiseGuard::of(plan, target),
-            runs_to_the_end,
+        length: RunLength,
+        required: Option<&'a PlantedBugs>,
+    ) -> Option<(ShrinkGoal<'a>, CaseFailure)> {
+        let options = length.options(None);
+        let goal = ShrinkGoal { target, length, guard: None, required };
+        if target.promise().is_none() {
+            return Some((goal, CaseFailure::of(plan, target, &options)?));
         }
+        let guard = Some(PromiseGuard::of(plan, target, &options)?);
+        Some((ShrinkGoal { guard, ..goal }, CaseFailure::default()))
     }
 
-    /// Requires all further candidates to have this cause.
-    pub(super) fn keep_cause(&mut self, cause: &ViolationCause) {
-        self.cause = match cause.weaknesses() {
-            [] => RequiredCause::New,
-            weaknesses => RequiredCause::Known(weaknesses.to_vec()),
-        };
-    }
-
-    /// Returns true if the `failure` of the candidate `plan` has the required cause.
-    fn has_cause(&self, plan: &Plan, failure: &CaseFailure, current: &CaseFailure) -> bool {
-        let weaknesses = match &self.cause {
-            RequiredCause::Undecided => return true,
-            RequiredCause::New => return is_unexplained(plan, self.target, failure),
-            RequiredCause::Known(weaknesses) => weaknesses,
-        };
-
-        let triggers = &failure.class.triggers;
-        let adds_trigger = !triggers.is_subset(&current.class.triggers);
-        let loses_weakness =
-            weaknesses.iter().any(|weakness| weakness.triggers.is_disjoint(triggers));
-        if adds_trigger || loses_weakness {
-            return false;
-        }
-
-        // If the weaknesses have fixes, those must still end the violation.
-        let has_fix = weaknesses.iter().any(|weakness| weakness.ends.is_some());
-        !has_fix || !trial::violates(&with_fixes(plan, weaknesses), self.target)
+    /// Returns false if `plan` also fails without the required bugs.
+    pub(super) fn needs_bugs(&self, plan: &Plan) -> bool {
+        self.required.is_none_or(|bugs| !trial::violates(&bugs.removed_from(plan), self.target))
     }
 }
 
@@ -138,38 +114,13 @@ impl Goal for ShrinkGoal<'_> {
     type Failure = CaseFailure;
 
     fn check(&self, _: &ParsedCase, plan: &Plan, current: &CaseFailure) -> Option<CaseFailure> {
-        if self.guard.as_ref().is_some_and(|guard| !guard.accepts(plan)) {
-            return None;
-        }
-
-        let until = if self.runs_to_the_end { None } else { current.deadline };
-        let failure = CaseFailure::of(plan, self.target, until)?;
-        if !self.original.admits(&failure.class) || !self.has_cause(plan, &failure, current) {
-            return None;
-        }
-
-        let must_replay = self.runs_to_the_end && self.guard.is_none();
-        if must_replay && !trial::judge_to_the_end(plan).broken.contains(self.target) {
-            return None;
-        }
-        Some(failure)
+        let options = self.length.options(current.deadline);
+        let failure = match &self.guard {
+            Some(guard) => guard.accepts(plan, &options).then(CaseFailure::default)?,
+            None => CaseFailure::of(plan, self.target, &options)?,
+        };
+        self.needs_bugs(plan).then_some(failure)
     }
-}
-
-/// Returns true if the violation survives the fixes for all weaknesses that may have caused it,
-/// and no other weakness takes their place.
-fn is_unexplained(plan: &Plan, target: &Signature, failure: &CaseFailure) -> bool {
-    let suspects = Weakness::suspects(plan, target, &failure.class.triggers);
-    if suspects.is_empty() {
-        return true;
-    }
-    if suspects.iter().any(|weakness| weakness.ends.is_none()) {
-        return false;
-    }
-
-    let fixed = with_fixes(plan, &suspects);
-    CaseFailure::of(&fixed, target, failure.deadline)
-        .is_some_and(|left| left.class.triggers.is_subset(&failure.class.triggers))
 }
 
 /// The parts of a scenario that may change under a predicate.

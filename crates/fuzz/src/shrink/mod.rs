@@ -1,11 +1,7 @@
-//! Shrinks a failing test case to a small one with the same [`Signature`] and the same cause.
+//! Shrinks a failing test case until it loses its violation if any step is removed.
 //!
 //! Shrinking is greedy: each pass (`search`) proposes simpler candidates, and accepts the first one
-//! that meets the `goal`. There are two phases:
-//!
-//! 1. Remove the clients, steps and idle time that the violation does not need. This leaves only
-//!    the relevant triggers, so the cause can then be named.
-//! 2. Simplify the cluster, the settings and the durations, for as long as that cause holds.
+//! that meets the `goal`. The goal is the [`Signature`] alone. Only the result is named.
 //!
 //! Throughout, the script has an `ending` that lets the cluster settle. It is trimmed last, and
 //! only if the harm stays the same.
@@ -30,14 +26,14 @@ mod times;
 
 pub(crate) use goal::ShrinkScope;
 
-use crate::causes::triage::HarmClass;
+use crate::causes::planted::PlantedBugs;
 use crate::causes::{self, ViolationCause, ViolationOrigin};
 use crate::shrink::candidate::ParsedCase;
-use crate::shrink::goal::{CaseFailure, PredicateGoal, ShrinkGoal};
+use crate::shrink::goal::{PredicateGoal, RunLength, ShrinkGoal};
 use crate::shrink::search::ShrinkSearch;
 use crate::trial;
 use crate::trial::server_evidence::ServerEvidence;
-use crate::trial::signature::{Signature, property};
+use crate::trial::signature::Signature;
 use sim_engine::invariants::{Harm, Invariant};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
@@ -52,26 +48,25 @@ pub struct Shrunk {
     pub cause: ViolationCause,
     /// The versions affected by the violation.
     pub versions: Vec<&'static str>,
-    /// The harm that belongs to the violation, once the cluster has settled.
+    /// The harm in the replay of `file`.
     pub harm: Harm,
     /// The run of `file` on a real server, if it was shrunk there.
     pub on_server: Option<ServerEvidence>,
 }
 
 impl Shrunk {
-    /// Adds the affected versions and, for a new finding, the rule that ends it.
+    /// Tests the cause with fresh seeds, and adds the affected versions.
     pub(crate) fn analysed(self, target: &Signature) -> Shrunk {
-        let Ok(plan) = trial::load(&self.file) else { return self };
-        let ViolationOrigin { cause, versions } =
-            ViolationOrigin::complete(&plan, target, self.cause);
+        let ViolationOrigin { cause, versions } = ViolationOrigin::of(&self.file, target);
         Shrunk { cause, versions, ..self }
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Effort {
-    /// Known weaknesses make up most of a campaign's findings, so they get only the cheap passes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Effort {
+    /// Removes steps, clients and idle time, and rounds the durations.
     Campaign,
+    /// Also minimises the cluster, the settings and each duration.
     Thorough,
 }
 
@@ -83,9 +78,29 @@ pub fn shrink(file: &ScenarioFile, target: &Signature) -> Option<Shrunk> {
     Some(named(file, target, Effort::Thorough)?.analysed(target))
 }
 
-/// Shrinks `file` while it violates `target`, and identifies the cause. It skips the work of
-/// [`Shrunk::analysed`]. Returns `None` if the violation does not reproduce.
-pub(crate) fn named(file: &ScenarioFile, target: &Signature, effort: Effort) -> Option<Shrunk> {
+/// Like [`shrink`], but runs only the experiments that decide whether the result is new.
+#[must_use]
+pub fn named(file: &ScenarioFile, target: &Signature, effort: Effort) -> Option<Shrunk> {
+    // A violation that needs a planted bug would often shrink to a more common one that does not.
+    let mut file = file.clone();
+    if let Some(bugs) = PlantedBugs::of(&trial::load(&file).ok()?)
+        && let Some(shrunk) = minimise(&file, target, effort, Some(&bugs))
+    {
+        if shrunk.cause.is_planted() {
+            return Some(shrunk);
+        }
+        file = shrunk.file;
+    }
+    minimise(&file, target, effort, None)
+}
+
+/// Shrinks `file` while it violates `target`, and does not without the `required` bugs.
+fn minimise(
+    file: &ScenarioFile,
+    target: &Signature,
+    effort: Effort,
+    required: Option<&PlantedBugs>,
+) -> Option<Shrunk> {
     let original = ParsedCase::new(file)?;
 
     // Check only the target. An invariant also needs an ending that lets the cluster settle.
@@ -95,16 +110,19 @@ pub(crate) fn named(file: &ScenarioFile, target: &Signature, effort: Effort) -> 
 
     // A user's scenario may end during a violation that later goes away. It then keeps its ending.
     for case in prepared.into_iter().chain([original]) {
-        let Some((case, failure)) = reproduce(&case, target) else { continue };
-
-        // Stopping candidates early is much cheaper, but a few violations or outages end later. If
-        // the result loses the violation or some of its harm, shrink again with complete runs.
-        for runs_to_the_end in [false, true] {
-            let goal = ShrinkGoal::new(&case.plan()?, target, &failure, runs_to_the_end);
-            let search = ShrinkSearch::new(case.clone(), failure.clone(), goal);
-            let Some(shrunk) = run_phases(search, target, effort) else { continue };
-            let harm = HarmClass::of(shrunk.harm, property(&case.plan()?, target));
-            if runs_to_the_end || harm >= failure.class.harm {
+        // Stopping candidates early is much cheaper, but a few violations go away later.
+        for length in [RunLength::UntilDeadline, RunLength::Whole] {
+            let search = case.with_few_seeds().find_map(|case| {
+                let plan = case.plan()?;
+                let (goal, failure) = ShrinkGoal::new(&plan, target, length, required)?;
+                goal.needs_bugs(&plan).then(|| ShrinkSearch::new(case, failure, goal))
+            });
+            let search = match search {
+                Some(search) => search,
+                None if required.is_some() => return None,
+                None => break,
+            };
+            if let Some(shrunk) = run_passes(search, target, effort) {
                 return Some(shrunk);
             }
         }
@@ -112,25 +130,28 @@ pub(crate) fn named(file: &ScenarioFile, target: &Signature, effort: Effort) -> 
     None
 }
 
-/// Isolates the violation, names its cause, and simplifies the test case while that cause holds.
 /// Returns `None` if `sim run` would not show the violation in the result.
-fn run_phases(
+fn run_passes(
     mut search: ShrinkSearch<ShrinkGoal<'_>>,
     target: &Signature,
     effort: Effort,
 ) -> Option<Shrunk> {
     search.isolate();
-    let cause = causes::name(&search.case.plan()?, target);
-    search.goal.keep_cause(&cause);
-
     search.simplify_at_once();
-    let is_new = cause.weaknesses().is_empty();
-    if effort == Effort::Thorough || target.promise().is_some() || is_new {
+    if effort == Effort::Thorough {
         search.simplify_thoroughly();
     }
 
-    let (mut case, harm) = ending::finish(search.case, target)?;
+    // Trimming the ending can make a step needless, and removing that step changes the ending.
+    let (mut case, mut harm) = ending::finish(search.case.clone(), target)?;
+    while let Some(shorter) = search.without_needless_steps(&case)
+        && let Some(finished) = ending::finish(shorter, target)
+    {
+        (case, harm) = finished;
+    }
     name_the_invariant(&mut case, target);
+
+    let cause = causes::name(&case.plan()?, target);
     let proposals = search.proposals;
     Some(Shrunk {
         file: case.file(),
@@ -169,14 +190,8 @@ pub(crate) fn focused_on(file: &ScenarioFile, target: &Signature) -> ScenarioFil
 
 /// Returns true if `file` triggers `target` with its own seed or one of a few others.
 pub(crate) fn reproduces(file: &ScenarioFile, target: &Signature) -> bool {
-    ParsedCase::new(file).is_some_and(|case| reproduce(&case, target).is_some())
-}
-
-fn reproduce(case: &ParsedCase, target: &Signature) -> Option<(ParsedCase, CaseFailure)> {
-    case.with_few_seeds().find_map(|case| {
-        let failure = CaseFailure::of(&case.plan()?, target, None)?;
-        Some((case, failure))
-    })
+    let Some(case) = ParsedCase::new(file) else { return false };
+    case.with_few_seeds().filter_map(|case| case.plan()).any(|plan| trial::violates(&plan, target))
 }
 
 /// Sets the title to the signature, and narrows `expect invariants hold` to the violated invariant.

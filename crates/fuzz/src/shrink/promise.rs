@@ -4,16 +4,17 @@
 //! fails if it runs during a fault, and `expect on 7000 dbsize = 100` fails if no step writes keys.
 
 use crate::shrink::ending::ScriptClock;
-use crate::trial::promise::{broken_promises, is_fault, is_promise};
+use crate::trial::promise::{self, is_fault, is_promise};
 use crate::trial::signature::Signature;
 use sim_engine::invariants::settling_bound;
+use sim_engine::network::NodeNo;
 use sim_engine::workload::Figure;
 use sim_runner::runner::interpreter::ClusterView;
-use sim_runner::runner::record::Silence;
-use sim_runner::runner::{self, Options, WorldView};
+
+use sim_runner::runner::{Options, WorldView};
 use sim_scenario::condition::Comparison;
 use sim_scenario::plan::Plan;
-use sim_scenario::step::{Step, WorkloadAssertion, WorkloadOperand};
+use sim_scenario::step::{ProcessAction, Step, WorkloadAssertion, WorkloadOperand};
 use sim_store::time::Span;
 
 /// The circumstances of the original failure, which every candidate must preserve.
@@ -32,37 +33,41 @@ struct PromiseFailure {
     observed: String,
     /// The number of nodes that are down and paths that are impaired at that time.
     open_faults: usize,
+    /// The number of running nodes that know no other node, and so are not part of the cluster.
+    lone_nodes: usize,
 }
 
 impl<'a> PromiseGuard<'a> {
-    /// Returns `None` unless `target` is a promise. `plan` must break it.
-    pub(super) fn of(plan: &Plan, target: &'a Signature) -> Option<PromiseGuard<'a>> {
-        target.promise()?;
+    /// Returns `None` unless `plan` breaks the promise `target`.
+    pub(super) fn of(
+        plan: &Plan,
+        target: &'a Signature,
+        options: &Options,
+    ) -> Option<PromiseGuard<'a>> {
+        let original = failure(plan, target, options)?;
         let timeout = plan.nodes.iter().map(|node| node.config.node_timeout.span()).max()?;
         let recovery = recovery_time(plan, target).min(settling_bound(timeout));
         if forbids_lost_writes(plan, target) {
             return Some(PromiseGuard { target, recovery, original: None, needs_faults: false });
         }
 
-        let original = Some(failure(plan, target)?);
-        let needs_faults = failure(&without_faults(plan), target).is_none();
-        Some(PromiseGuard { target, recovery, original, needs_faults })
+        let needs_faults = failure(&without_faults(plan), target, options).is_none();
+        Some(PromiseGuard { target, recovery, original: Some(original), needs_faults })
     }
 
-    /// Returns false if `plan` could only break the promise for another kind of reason than the
-    /// original.
-    pub(super) fn accepts(&self, plan: &Plan) -> bool {
+    /// Returns true if `plan` breaks the promise, and not for a trivial reason.
+    pub(super) fn accepts(&self, plan: &Plan, options: &Options) -> bool {
         if recovery_time(plan, self.target) < self.recovery {
             return false;
         }
+        let Some(found) = failure(plan, self.target, options) else { return false };
         let Some(original) = &self.original else { return true };
-        let Some(found) = failure(plan, self.target) else { return false };
-        if found.open_faults > original.open_faults {
+        if found.open_faults > original.open_faults || found.lone_nodes > original.lone_nodes {
             return false;
         }
 
         if self.needs_faults {
-            failure(&without_faults(plan), self.target).is_none()
+            failure(&without_faults(plan), self.target, options).is_none()
         } else {
             found.observed == original.observed
         }
@@ -90,36 +95,24 @@ fn forbids_lost_writes(plan: &Plan, target: &Signature) -> bool {
 }
 
 /// Runs `plan`, and describes the moment at which it first breaks the promise `target`.
-fn failure(plan: &Plan, target: &Signature) -> Option<PromiseFailure> {
-    let options = Options { without_logs: true, ..Options::default() };
-    let mut first_failure = None;
-    let broken = broken_promises(plan, |plan| {
-        let finished = runner::run(plan, &options, &mut Silence);
-        if first_failure.is_none() {
-            first_failure = failure_in_run(plan, &finished, target);
-        }
-        finished.summary
-    });
+fn failure(plan: &Plan, target: &Signature, options: &Options) -> Option<PromiseFailure> {
+    let finished = promise::failure(plan, target, options)?;
+    let view = WorldView(&finished.world);
 
-    if broken.contains(target) { first_failure } else { None }
+    let is_down = |&node: &_| !view.is_up(node) && has_run(plan, node);
+    let is_alone = |&node: &_| view.is_up(node) && view.known_nodes(node) == Some(1);
+    Some(PromiseFailure {
+        observed: finished.summary.failure.as_ref()?.label.clone(),
+        open_faults: plan.roster.all().filter(is_down).count() + view.paths().impaired().count(),
+        lone_nodes: plan.roster.members().filter(is_alone).count(),
+    })
 }
 
-/// Returns `None` unless the run stopped at the promise `target`.
-fn failure_in_run(
-    plan: &Plan,
-    finished: &runner::Finished,
-    target: &Signature,
-) -> Option<PromiseFailure> {
-    let failure = finished.summary.failure.as_ref()?;
-    let promise = target.promise()?;
-    if !plan.steps.iter().any(|step| step.span == failure.span && step.text == promise) {
-        return None;
-    }
-
-    let view = WorldView(&finished.world);
-    let nodes_down = plan.roster.all().filter(|&node| !view.is_up(node)).count();
-    let open_faults = nodes_down + view.paths().impaired().count();
-    Some(PromiseFailure { observed: failure.label.clone(), open_faults })
+/// Returns false for a spare node that no step starts.
+fn has_run(plan: &Plan, node: NodeNo) -> bool {
+    let is_spare = plan.formation.is_some_and(|formation| u64::from(node.0) >= formation.nodes());
+    let starts_it = |step: &Step| matches!(step, Step::Process(ProcessAction::Start, nodes) if nodes.contains(&node));
+    !is_spare || plan.steps.iter().any(|planned| starts_it(&planned.step))
 }
 
 /// Removes the faults, and the later waits for a condition that they may have brought about.
@@ -136,7 +129,16 @@ fn without_faults(plan: &Plan) -> Plan {
 
 /// Returns the time from the end of the last fault to the promise, counting only fixed waits.
 fn recovery_time(plan: &Plan, target: &Signature) -> Span {
-    let last = plan.steps.iter().rposition(|step| target.promise() == Some(&step.text));
+    let mut last = plan.steps.iter().rposition(|step| target.promise() == Some(&step.text));
+
+    // An outage only looks endless if the clients stop before its fault has ended.
+    if plan.workloads.iter().any(|workload| workload.endless_after.is_some()) {
+        last = plan
+            .steps
+            .iter()
+            .position(|planned| matches!(planned.step, Step::StopWorkload(_)))
+            .or(last);
+    }
     let ScriptClock { now, faults_end } = ScriptClock::after(&plan.steps[..last.unwrap_or(0)]);
     Span(now.0.saturating_sub(faults_end.0))
 }

@@ -61,6 +61,9 @@ fn renumber_step(step: &Step, renaming: &Renaming<'_>) -> Option<Step> {
             Step::WaitUntil(renumber_condition(condition, renaming)?, *limit)
         }
         Step::Expect(condition) => Step::Expect(renumber_condition(condition, renaming)?),
+        Step::ExpectAlways(condition) => {
+            Step::ExpectAlways(renumber_condition(condition, renaming)?)
+        }
         Step::Send(query) => Step::Send(renumber_query(query, renaming)?),
         Step::ExpectReply(query) => Step::ExpectReply(renumber_query(query, renaming)?),
         Step::WaitReply(query, limit) => Step::WaitReply(renumber_query(query, renaming)?, *limit),

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::shrink::candidate::ParsedCase;
-use crate::shrink::goal::{Goal, PredicateGoal, ShrinkGoal, ShrinkScope};
+use crate::shrink::goal::{Goal, PredicateGoal, RunLength, ShrinkGoal, ShrinkScope};
 use crate::shrink::{added, ending, idle, nodes, settings, times};
 use crate::trial;
 use crate::trial::find_first::find_first;
@@ -15,13 +15,17 @@ use sim_runner::runner::cancellation;
 /// A test case with more steps than this, apart from waits and the ending, probably has some that
 /// only shift the timing.
 const SHORT: usize = 3;
+/// The numbers of other seeds for such a test case, and for a thorough search that has stalled.
+const ISOLATING_SEEDS: usize = 2;
+const THOROUGH_SEEDS: usize = 6;
 
 pub(super) struct ShrinkSearch<G: Goal> {
     pub(super) case: ParsedCase,
     failure: G::Failure,
     pub(super) goal: G,
     pub(super) proposals: u64,
-    with_other_seeds: bool,
+    /// The number of seeds that a candidate gets besides its own.
+    other_seeds: usize,
     /// The texts of the candidates so far. Later passes propose many of them again.
     tried: BTreeSet<String>,
     /// The number of candidates that may still be checked.
@@ -35,13 +39,13 @@ impl ShrinkSearch<ShrinkGoal<'_>> {
         self.truncate();
         self.accept_first(settings::without_clients(&self.case));
         self.drop_steps(ending::start(&self.case).div_ceil(2));
+        self.accept_first(settings::without_background_tool(&self.case));
         self.remove_idle_time();
-        while self.drop_steps(1) {}
 
         if self.action_count() > SHORT {
-            self.with_other_seeds = true;
+            self.other_seeds = ISOLATING_SEEDS;
             self.drop_steps(1);
-            self.with_other_seeds = false;
+            self.other_seeds = 0;
             self.remove_idle_time();
         }
     }
@@ -65,13 +69,24 @@ impl ShrinkSearch<ShrinkGoal<'_>> {
                 break;
             }
 
-            self.with_other_seeds = true;
+            self.other_seeds = THOROUGH_SEEDS;
             let is_smaller = self.simplify_structure();
-            self.with_other_seeds = false;
+            self.other_seeds = 0;
             if !is_smaller {
                 break;
             }
         }
+    }
+
+    /// Removes single steps from `case` until none can be removed. Returns `None` if all are needed.
+    pub(super) fn without_needless_steps(&mut self, case: &ParsedCase) -> Option<ParsedCase> {
+        // Without a step, the violation may merely occur later.
+        self.goal.length = self.goal.length.max(RunLength::UntilQuiescent);
+        self.tried.clear();
+        self.case = case.clone();
+
+        while self.drop_steps(1) {}
+        (self.case.steps.len() < case.steps.len()).then(|| self.case.clone())
     }
 
     fn may_change_cluster(&self) -> bool {
@@ -89,8 +104,7 @@ impl ShrinkSearch<ShrinkGoal<'_>> {
         is_smaller
     }
 
-    /// Shortens the wait before a promise as far as its guard allows. These runs do not end early,
-    /// so that makes all later candidates cheaper.
+    /// Shortens the wait before a promise as far as its guard allows.
     fn shorten_recovery(&mut self) {
         if self.goal.target.promise().is_some()
             && let Some(index) = ending::final_wait(&self.case)
@@ -144,7 +158,7 @@ impl<G: Goal> ShrinkSearch<G> {
             failure,
             goal,
             proposals: 0,
-            with_other_seeds: false,
+            other_seeds: 0,
             tried,
             budget: usize::MAX,
         }
@@ -207,8 +221,11 @@ impl<G: Goal> ShrinkSearch<G> {
         }
 
         self.proposals += candidates.len() as u64;
-        if self.with_other_seeds {
-            candidates = candidates.iter().flat_map(ParsedCase::with_few_seeds).collect();
+        if self.other_seeds > 0 {
+            candidates = candidates
+                .iter()
+                .flat_map(|case| case.with_few_seeds().take(1 + self.other_seeds))
+                .collect();
         }
         candidates.retain(|candidate| self.goal.allows(candidate, &self.case));
         let texts: Vec<(usize, String)> = candidates

@@ -1,5 +1,6 @@
 //! Shrinking passes that simplify the parts of a scenario outside its script.
 
+use crate::base::script::starts_background_tool;
 use crate::generate::{OLDEST, TIMEOUT};
 use crate::shrink::candidate::ParsedCase;
 use sim_scenario::file::{Directive, ScenarioFile};
@@ -15,6 +16,16 @@ pub(super) fn without_clients(case: &ParsedCase) -> Vec<ParsedCase> {
     let mut candidate = case.clone();
     candidate.settings.workload.clear();
     candidate.steps.retain(|step| !step.step().is_some_and(Step::is_about_workload));
+    vec![candidate]
+}
+
+/// Returns a candidate without the redis-cli that runs in the background. Neither its start nor the
+/// wait for it is valid alone.
+pub(super) fn without_background_tool(case: &ParsedCase) -> Vec<ParsedCase> {
+    let is_tool =
+        |step: &Step| starts_background_tool(step) || matches!(step, Step::WaitForTool(_));
+    let mut candidate = case.clone();
+    candidate.steps.retain(|step| !step.step().is_some_and(is_tool));
     vec![candidate]
 }
 

@@ -1,9 +1,11 @@
-//! The state in which a test case leaves the cluster.
+//! The result of replaying a test case, and the state in which it leaves the cluster.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use crate::trial;
+use crate::trial::signature::Signature;
 use sim_engine::invariants::Harm;
 use sim_engine::world::{ProcessStatus, View};
 use sim_runner::runner::record::Silence;
@@ -14,10 +16,14 @@ use sim_scenario::file::ScenarioFile;
 pub(crate) struct Aftermath {
     /// The harm of the whole run.
     pub(crate) harm: Harm,
+    /// The violations, each with the part of the harm that belongs to it.
+    pub(crate) violations: BTreeMap<Signature, Harm>,
+    /// The observation of the step that failed, such as `the actual value is 7`.
+    pub(crate) observed: Option<String>,
     pub(crate) is_partitioned: bool,
     /// The names of the members that have run, but have no process.
     pub(crate) dead: Vec<String>,
-    /// True if the last outage affects only clients that do not switch to another master.
+    /// True if most of the downtime affects only clients that do not switch to another master.
     pub(crate) is_served_elsewhere: bool,
 }
 
@@ -30,6 +36,7 @@ impl Aftermath {
         let finished =
             runner::run_watched(&plan, &options, &mut Silence, Some(Box::new(Rc::clone(&view))));
 
+        trial::count_events(&finished.summary);
         let world = &finished.world;
         let view = view.take();
         // A node has a name only once it has run.
@@ -40,9 +47,21 @@ impl Aftermath {
         let report = finished.report.unwrap_or_default();
         let downtime = report.service().clients.downtime();
         let downtime_on_all_nodes = downtime.filter(|period| period.service.served_by.is_none());
+        let is_served_elsewhere = if downtime.lasts() {
+            !downtime_on_all_nodes.lasts()
+        } else {
+            downtime_on_all_nodes.total() < downtime.total().half()
+        };
+
+        let mut violations = BTreeMap::new();
+        for violation in report.violations() {
+            violations.entry(Signature::of(violation)).or_insert_with(|| report.harm_of(violation));
+        }
         Aftermath {
             harm: report.harm(),
-            is_served_elsewhere: downtime.lasts() && !downtime_on_all_nodes.lasts(),
+            violations,
+            observed: finished.summary.failure.map(|failure| failure.label),
+            is_served_elsewhere,
             is_partitioned: world.graph().impaired().any(|(_, _, path)| path.cut),
             dead: dead.map(|node| plan.roster.name(node)).collect(),
         }

@@ -82,6 +82,11 @@ impl fmt::Display for RuleChange {
     }
 }
 
+/// Yields `own` first, then the remaining seeds in `1..=others`.
+pub(crate) fn own_seed_and_others(own: u64, others: u64) -> impl Iterator<Item = u64> {
+    std::iter::once(own).chain((1..=others).filter(move |&seed| seed != own))
+}
+
 pub(crate) fn with_seed(mut plan: Plan, seed: u64) -> Plan {
     plan.header.seed = Seed(seed);
     plan
@@ -102,6 +107,19 @@ pub(crate) fn with_changes(plan: &Plan, changes: impl Iterator<Item = RuleChange
         apply_change(&mut changed, change);
     }
     changed
+}
+
+/// Returns the changes that turn the rules of `plan` into those of `changed`. Unlike the changes
+/// that were applied, they include the rules that conflict with those.
+pub(crate) fn changes_between(plan: &Plan, changed: &Plan) -> Vec<RuleChange> {
+    let mut changes: Vec<RuleChange> = RuleChange::all().collect();
+    changes.retain(|&RuleChange { rule, has }| {
+        let mut nodes = plan.nodes.iter().zip(&changed.nodes);
+        nodes.any(|(old, new)| {
+            old.config.version.has(rule) != has && new.config.version.has(rule) == has
+        })
+    });
+    changes
 }
 
 /// Applies `change` in place. Returns true if the plan was modified.

@@ -8,6 +8,7 @@ use crate::trial;
 use crate::trial::signature::Signature;
 use sim_engine::invariants::{Harm, Invariant, Report};
 use sim_scenario::file::ScenarioFile;
+use sim_store::time::Span;
 
 /// Returns the harm of running `file` on the model to the end of its script, as `sim run` does.
 #[must_use]
@@ -19,6 +20,35 @@ pub fn of_scenario(file: &ScenarioFile) -> Harm {
 /// Returns the harm that belongs to `target` in a run. A promise is about the whole run.
 pub(crate) fn of_failure(report: &Report, target: &Signature) -> Harm {
     target.find_in(report).map_or(report.harm(), |violation| report.harm_of(violation))
+}
+
+/// The one figure that stands for the harm of a run. A greater value is worse.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum HarmFigure {
+    TwoMasters(Span),
+    Downtime(Span),
+    /// The downtime of a run that ends during an outage.
+    StillDown(Span),
+    LostWrites(u64),
+}
+
+impl HarmFigure {
+    /// Returns the figure that measures the violated property, or else the worst one.
+    pub(crate) fn of(harm: Harm, violation: &Signature) -> Option<HarmFigure> {
+        let lost = (harm.lost_writes > 0).then_some(HarmFigure::LostWrites(harm.lost_writes));
+        let two_masters =
+            (harm.served_twice.0 > 0).then_some(HarmFigure::TwoMasters(harm.served_twice));
+        let outage = if harm.is_down { HarmFigure::StillDown } else { HarmFigure::Downtime };
+        let down = (harm.downtime.0 > 0).then_some(outage(harm.downtime));
+
+        if violation.violates(Invariant::Availability) && down.is_some() {
+            return down;
+        }
+        if violation.violates(Invariant::SingleOwner) && two_masters.is_some() {
+            return two_masters;
+        }
+        lost.or(down).or(two_masters)
+    }
 }
 
 /// The harm of one test case.

@@ -3,6 +3,7 @@
 pub(crate) mod aftermath;
 pub(crate) mod change;
 pub mod coverage;
+pub mod experiment;
 pub(crate) mod find_first;
 pub mod harm;
 pub(crate) mod legacy;
@@ -14,22 +15,35 @@ pub(crate) mod signature;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::trial::coverage::Reached;
 pub use crate::trial::promise::broken_promises;
-use crate::trial::promise::is_promise;
+use crate::trial::promise::{PromiseLog, failed_step, is_promise};
 use crate::trial::signature::Signature;
 use crate::trigger::EventLog;
 use sim_engine::invariants::{Invariant, Report};
 use sim_engine::world::observe::{Observer, Record, Wants};
-use sim_runner::runner::record::{Ending, Silence, Summary};
-use sim_runner::runner::{self, Options, cancellation};
+use sim_runner::runner::record::{Ending, Summary};
+use sim_runner::runner::{self, Finished, Options, cancellation};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 use sim_store::id::Ids;
-use sim_store::time::Time;
+
+/// A measure of the fuzzer's work that does not depend on the machine. It never affects a result.
+static SIMULATED_EVENTS: AtomicU64 = AtomicU64::new(0);
+
+/// Returns the number of events that the fuzzer has simulated in this process.
+#[must_use]
+pub fn simulated_events() -> u64 {
+    SIMULATED_EVENTS.load(Ordering::Relaxed)
+}
+
+pub(crate) fn count_events(summary: &Summary) {
+    SIMULATED_EVENTS.fetch_add(summary.stats.events, Ordering::Relaxed);
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TrialResult {
@@ -38,6 +52,8 @@ pub struct TrialResult {
     pub report: Report,
     /// The protocol decisions that the run exercised.
     pub reached: Reached,
+    /// The `expect` steps that were checked and held.
+    pub held: BTreeSet<String>,
 }
 
 impl TrialResult {
@@ -49,10 +65,8 @@ impl TrialResult {
 
 pub(crate) struct LoggedTrial {
     pub(crate) result: TrialResult,
-    summary: Summary,
+    pub(crate) summary: Summary,
     pub(crate) log: EventLog,
-    /// The time at which the script started.
-    pub(crate) began: Time,
 }
 
 /// Validates a scenario by serialising and reloading it, so that errors have source locations.
@@ -112,24 +126,28 @@ pub fn judge(plan: &Plan) -> TrialResult {
     run(plan, &early_exit_options()).result
 }
 
-/// Like [`judge`], but also reports each failed `expect` step as a broken promise. A test case with
-/// promises never stops early, because they must see the same state as in `sim run`.
+/// Like [`judge`], but also reports each failed `expect` step as a broken promise.
 #[must_use]
 pub fn judge_with_promises(plan: &Plan) -> TrialResult {
-    judge_and_log(plan, None).result
+    judge_and_log(plan).result
 }
 
-/// Like [`judge_with_promises`], but also returns the events of the run. A test case without
-/// promises stops at `until`.
-pub(crate) fn judge_and_log(plan: &Plan, until: Option<Time>) -> LoggedTrial {
-    if !plan.steps.iter().any(|planned| is_promise(&planned.step)) {
-        return run(plan, &Options { until, ..early_exit_options() });
+/// Like [`judge_with_promises`], but also returns the events of the run.
+pub(crate) fn judge_and_log(plan: &Plan) -> LoggedTrial {
+    if !has_promises(plan) {
+        return run(plan, &early_exit_options());
     }
 
     // The plan is rerun after each broken promise, so the last run gets furthest.
     let mut last_trial = None;
     let promises = broken_promises(plan, |plan| {
-        let trial = run(plan, &full_run_options());
+        let mut trial = run(plan, &early_exit_options());
+        // A cluster that seems to be stuck may still recover in the time that was skipped.
+        if failed_step(plan, &trial.summary)
+            .is_some_and(|failed| matches!(failed.step, Step::Expect(_)))
+        {
+            trial = run(plan, &full_run_options());
+        }
         let summary = trial.summary.clone();
         last_trial = Some(trial);
         summary
@@ -140,14 +158,17 @@ pub(crate) fn judge_and_log(plan: &Plan, until: Option<Time>) -> LoggedTrial {
     trial
 }
 
+pub(crate) fn has_promises(plan: &Plan) -> bool {
+    plan.steps.iter().any(|planned| is_promise(&planned.step))
+}
+
 /// Returns the promise at which `sim run` stops, or else the first violation of an [`expected`]
 /// invariant.
 #[must_use]
 pub fn first_failure(plan: &Plan) -> Option<Signature> {
     let LoggedTrial { result, summary, .. } = run(plan, &full_run_options());
     if summary.ending == Ending::Unexpected
-        && let Some(failure) = summary.failure
-        && let Some(failed) = plan.steps.iter().find(|step| step.span == failure.span)
+        && let Some(failed) = failed_step(plan, &summary)
         && is_promise(&failed.step)
     {
         return Some(Signature::of_promise(&failed.text));
@@ -179,22 +200,35 @@ pub(crate) fn triggered(plan: &Plan, targets: &[&Signature]) -> BTreeSet<Signatu
     }
 
     let is_enough = |report: &Report| targets.iter().all(|target| target.find_in(report).is_some());
-    let finished = runner::run_until_violation(plan, &early_exit_options(), None, &is_enough);
-    let report = finished.report.unwrap_or_default();
+    let report = run_until(plan, &early_exit_options(), &is_enough).report.unwrap_or_default();
     targets.iter().copied().filter(|target| target.find_in(&report).is_some()).cloned().collect()
 }
 
 /// Returns true if running `plan` triggers `target`.
 pub(crate) fn violates(plan: &Plan, target: &Signature) -> bool {
+    if target.promise().is_some() {
+        return promise::failure(plan, target, &early_exit_options()).is_some();
+    }
     !triggered(plan, &[target]).is_empty()
 }
 
-fn full_run_options() -> Options {
+/// Runs a test case until `is_enough` accepts the violations so far.
+pub(crate) fn run_until(
+    plan: &Plan,
+    options: &Options,
+    is_enough: &dyn Fn(&Report) -> bool,
+) -> Finished {
+    let finished = runner::run_until_violation(plan, options, None, is_enough);
+    count_events(&finished.summary);
+    finished
+}
+
+pub(crate) fn full_run_options() -> Options {
     Options { judged: true, without_logs: true, ends_at_rest: false, ..Options::default() }
 }
 
 /// Returns the options for a run that ends once the cluster is quiescent.
-fn early_exit_options() -> Options {
+pub(crate) fn early_exit_options() -> Options {
     Options { ends_at_rest: true, ..full_run_options() }
 }
 
@@ -216,17 +250,19 @@ impl Observer for TrialObserver {
     }
 }
 
-fn run(plan: &Plan, options: &Options) -> LoggedTrial {
+pub(crate) fn run(plan: &Plan, options: &Options) -> LoggedTrial {
     let observer = Rc::new(RefCell::new(TrialObserver::default()));
+    let mut promises = PromiseLog::new(plan);
     let finished =
-        runner::run_watched(plan, options, &mut Silence, Some(Box::new(Rc::clone(&observer))));
+        runner::run_watched(plan, options, &mut promises, Some(Box::new(Rc::clone(&observer))));
+    count_events(&finished.summary);
     let TrialObserver { reached, log } = observer.take();
 
     let report = finished.report.unwrap_or_default();
     let broken = report.violations().map(Signature::of).collect();
     let ending = finished.summary.ending;
-    let result = TrialResult { ending, broken, report, reached };
-    LoggedTrial { result, summary: finished.summary, log, began: finished.began }
+    let result = TrialResult { ending, broken, report, reached, held: promises.held(ending) };
+    LoggedTrial { result, summary: finished.summary, log }
 }
 
 #[cfg(test)]
@@ -234,6 +270,7 @@ mod tests {
     use super::*;
     use crate::campaign::Campaign;
     use crate::profile::Profile;
+    use sim_runner::runner::record::Silence;
     use sim_store::rng::Seed;
 
     fn compare_with_text(seeds: u64) {

@@ -1,10 +1,13 @@
 //! Promises: the `expect` steps of a scenario, which the fuzzer searches for like invariants.
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 
+use crate::trial;
 use crate::trial::signature::Signature;
-use sim_runner::runner::record::{Ending, Silence, Summary};
-use sim_runner::runner::{self, Options};
+use sim_runner::runner::record::{Ending, Record, RecordEvent, Silence, Sink, Summary};
+use sim_runner::runner::{self, Finished, Options, cancellation};
+use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{ProcessAction, Step};
 
@@ -12,7 +15,11 @@ use sim_scenario::step::{ProcessAction, Step};
 pub(crate) fn is_promise(step: &Step) -> bool {
     matches!(
         step,
-        Step::Expect(_) | Step::ExpectReply(_) | Step::ExpectHeard(_) | Step::ExpectWorkload(..)
+        Step::Expect(_)
+            | Step::ExpectAlways(_)
+            | Step::ExpectReply(_)
+            | Step::ExpectHeard(_)
+            | Step::ExpectWorkload(..)
     )
 }
 
@@ -33,7 +40,13 @@ pub(crate) fn is_fault(planned: &PlannedStep) -> bool {
     }
 }
 
-/// Returns the promises that `plan` breaks. `run` must run a plan without ending it early.
+/// Returns the step at which a run has failed.
+pub(crate) fn failed_step<'a>(plan: &'a Plan, summary: &Summary) -> Option<&'a PlannedStep> {
+    let failure = summary.failure.as_ref()?;
+    plan.steps.iter().find(|step| step.span.contains(&failure.span.start))
+}
+
+/// Returns the promises that `plan` breaks.
 ///
 /// A run stops at the first failed expectation. If other promises follow, the plan is therefore run
 /// again without the failed one. Expectations do not affect a run's random choices.
@@ -52,10 +65,31 @@ pub fn broken_promises(plan: &Plan, mut run: impl FnMut(&Plan) -> Summary) -> BT
         // A line in a `repeat` block yields several steps, which all have to go.
         plan.steps.retain(|step| !has_failed(step));
         let was_last_step = index == plan.steps.len();
-        if was_last_step {
+        let has_standing_check =
+            plan.steps.iter().any(|planned| matches!(planned.step, Step::ExpectAlways(_)));
+        if was_last_step && !has_standing_check {
             return broken;
         }
     }
+}
+
+/// Returns the run that fails at the step `target`, if there is one.
+pub(crate) fn failure(plan: &Plan, target: &Signature, options: &Options) -> Option<Finished> {
+    let mut plan = without_invariant_steps(plan);
+    while !cancellation::is_cancelled() {
+        let finished = trial::run_until(&plan, options, &|_| false);
+        let failed = failed_step(&plan, &finished.summary)?;
+        if target.promise() == Some(&failed.text) {
+            return Some(finished);
+        }
+        if !is_promise(&failed.step) {
+            return None;
+        }
+
+        let span = failed.span.clone();
+        plan.steps.retain(|step| step.span != span);
+    }
+    None
 }
 
 /// Returns the promises that `plan` breaks in the simulator.
@@ -69,4 +103,57 @@ pub(crate) fn without_invariant_steps(plan: &Plan) -> Plan {
     let mut plan = plan.clone();
     plan.steps.retain(|planned| !matches!(planned.step, Step::ExpectInvariants(_)));
     plan
+}
+
+/// A sink that records which promises a run has really checked.
+pub(crate) struct PromiseLog<'a> {
+    plan: &'a Plan,
+    met: BTreeSet<String>,
+    /// `None` if no promise reads a counter, because looking for warnings takes time.
+    warnings: Option<Vec<Diagnostic>>,
+}
+
+impl<'a> PromiseLog<'a> {
+    pub(crate) fn new(plan: &'a Plan) -> PromiseLog<'a> {
+        let warnings = plan.steps.iter().any(reads_counter).then(Vec::new);
+        PromiseLog { plan, met: BTreeSet::new(), warnings }
+    }
+
+    /// Returns the promises that held. A counter is left out if it had nothing to count, or if
+    /// writes could not be read back.
+    pub(crate) fn held(&self, ending: Ending) -> BTreeSet<String> {
+        let mut held = BTreeSet::new();
+        for planned in self.plan.steps.iter().filter(|planned| is_promise(&planned.step)) {
+            // The record of a step with placeholders has their values.
+            let is_met =
+                self.met.contains(&planned.text) || (planned.has_names && ending == Ending::Done);
+            let has_warning =
+                self.warnings.iter().flatten().any(|warning| warning.span == planned.span);
+            if is_met && !(reads_counter(planned) && has_warning) {
+                held.insert(planned.text.clone());
+            }
+        }
+        held
+    }
+}
+
+fn reads_counter(planned: &PlannedStep) -> bool {
+    matches!(planned.step, Step::ExpectWorkload(..))
+}
+
+impl Sink for PromiseLog<'_> {
+    fn record(&mut self, record: &Record) -> ControlFlow<()> {
+        if let RecordEvent::Met(text) = &record.what {
+            self.met.insert(text.clone());
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn reads(&self) -> bool {
+        false
+    }
+
+    fn warnings(&mut self) -> Option<&mut Vec<Diagnostic>> {
+        self.warnings.as_mut()
+    }
 }

@@ -10,6 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::trial::legacy;
 use sim_engine::invariants::{Invariant, Report, Violation, violation_property};
 use sim_engine::workload::Figure;
+use sim_scenario::condition::Condition;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 
@@ -152,7 +153,14 @@ pub(crate) fn property(plan: &Plan, signature: &Signature) -> Option<Invariant> 
             }
             _ => None,
         },
-        Step::Expect(_) => Some(Invariant::Availability),
+        Step::Expect(condition) | Step::ExpectAlways(condition) => match condition {
+            Condition::Cluster(_) | Condition::Healthy | Condition::State(..) => {
+                Some(Invariant::Availability)
+            }
+            Condition::NodesAgree => Some(Invariant::Convergence),
+            Condition::Key(..) => Some(Invariant::Durability),
+            _ => None,
+        },
         _ => None,
     }
 }

@@ -313,6 +313,9 @@ pub struct WorkloadTable {
     /// Places the clients next to this node, so that they are always on its side of a partition. By
     /// default, the clients are outside the cluster's network.
     pub beside: Option<Located<String>>,
+    /// An outage that has lasted this long and has not ended exceeds every limit on
+    /// `longest-outage-ms` and `slot-seconds`. Default: never.
+    pub endless_after: Option<Located<String>>,
     /// Whether the workload is already running when the script starts. Default: false.
     pub started: Option<Located<bool>>,
 }

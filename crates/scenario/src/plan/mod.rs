@@ -173,6 +173,8 @@ pub struct WorkloadPlan {
     pub settings: Settings,
     /// Whether the workload is already running when the script starts.
     pub started: bool,
+    /// The length from which an outage that has not ended counts as endless.
+    pub endless_after: Option<Span>,
     /// The location of the workload's definition.
     pub span: ByteSpan,
 }

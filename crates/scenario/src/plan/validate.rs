@@ -365,7 +365,8 @@ impl<'a> ScriptCheck<'a> {
             {
                 self.status.fill(KnownStatus::Unknown);
             }
-            Step::Expect(_) | Step::WaitUntil(..) | Step::Log(_) if step.has_names => {}
+            Step::Expect(_) | Step::ExpectAlways(_) | Step::WaitUntil(..) | Step::Log(_)
+                if step.has_names => {}
             Step::Send(inquiry)
             | Step::Listen(inquiry)
             | Step::ExpectReply(inquiry)
@@ -385,9 +386,9 @@ impl<'a> ScriptCheck<'a> {
                 self.check_process(ProcessAction::Start, *node, step)
             }
             Step::Command(Command::RedisCli(cli)) => self.check_redis_cli(cli, step),
-            Step::WaitUntil(condition, _) | Step::Expect(condition) => {
-                self.check_condition(condition, step)
-            }
+            Step::WaitUntil(condition, _)
+            | Step::Expect(condition)
+            | Step::ExpectAlways(condition) => self.check_condition(condition, step),
             Step::Send(inquiry) | Step::ExpectReply(inquiry) | Step::WaitReply(inquiry, _) => {
                 self.check_inquiry(inquiry, step);
             }

@@ -46,7 +46,12 @@ pub(super) fn read(
             check_unique(&mut prefixes, &settings.prefix, &prefix_span, message, reader);
         }
 
-        workloads.push(WorkloadPlan { settings, started: value_or(&table.started, false), span });
+        let started = value_or(&table.started, false);
+        let endless_after =
+            reader.parse_or("a duration", table.endless_after.as_ref(), None, |text| {
+                units::positive(text).map(Some)
+            });
+        workloads.push(WorkloadPlan { settings, started, endless_after, span });
     }
     workloads
 }

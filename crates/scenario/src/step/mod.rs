@@ -108,6 +108,8 @@ pub enum Step {
     WaitForTool(Option<Span>),
     /// Fails the run unless the condition holds.
     Expect(Condition),
+    /// Fails the run if the condition stops holding before the script ends. The script continues.
+    ExpectAlways(Condition),
     /// Sends a command, and fails the run if the reply is an error.
     Send(ClientQuery),
     /// Sends a command and asserts on the reply.
@@ -187,6 +189,7 @@ impl Step {
         let is_expected = matches!(
             self,
             Step::Expect(_)
+                | Step::ExpectAlways(_)
                 | Step::ExpectReply(_)
                 | Step::ExpectHeard(_)
                 | Step::ExpectWorkload(..)

@@ -57,10 +57,22 @@ fn limit(cursor: &mut Cursor<'_>) -> Result<Option<Span>, Diagnostic> {
     cursor.value_after("within", "a duration", units::positive)
 }
 
-/// Parses `expect CONDITION`, `expect workload NAME …`, `expect invariants hold` or
+/// Parses `expect [always] CONDITION`, `expect workload NAME …`, `expect invariants hold` or
 /// `expect invariant NAME holds`.
 pub(super) fn expect(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
-    conjunction::parse(cursor, expectation)
+    let always = cursor.take_if("always").map(|word| word.span.clone());
+    let step = conjunction::parse(cursor, expectation)?;
+    let Some(span) = always else { return Ok(step) };
+
+    match step {
+        Step::Expect(condition) if !condition.reads_output() => Ok(Step::ExpectAlways(condition)),
+        _ => {
+            let message = "`always` needs a condition on the nodes, such as `cluster is ok`";
+            let hint = "workload counters and invariants already cover the whole run; to watch \
+                        replies, use a workload or `expect … for DURATION`";
+            Err(Diagnostic::new(message, span, "remove this word").hint(hint))
+        }
+    }
 }
 
 /// Parses a single assertion after `expect`.

@@ -73,7 +73,7 @@ impl<'a> ComparisonOutput<'a> {
             output::check_unused(dir)?;
             fs::create_dir_all(dir).map_err(cannot_write(dir))?;
         }
-        let junit = args.comparison.junit.as_deref().map(junit_file).transpose()?;
+        let junit = args.junit.as_deref().map(junit_file).transpose()?;
 
         let [new_path, baseline_path] = programs.map(|path| path.display().to_string());
         let run_args = vec!["--server".to_owned(), new_path.clone()];

@@ -5,6 +5,7 @@
 //! simulator and on real servers.
 
 mod active_faults;
+mod always;
 mod backend;
 mod client;
 mod commands;
@@ -36,6 +37,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+pub use always::ALWAYS_PERIOD;
 pub use backend::{Backend, ScriptEvent};
 pub use client::NoReply;
 pub use commands::run_pipeline;
@@ -55,6 +57,7 @@ pub use warnings::Doubt;
 use crate::runner::record::{Ending, LogLine, RecordEvent, StepDuration};
 use crate::runner::{Halt, RunResult};
 use active_faults::ActiveFaults;
+use always::StandingChecks;
 use faults::EffectCheck;
 use listeners::Subscriber;
 use output_check::OutputSource;
@@ -94,6 +97,7 @@ pub struct ScriptState {
     /// during this time.
     pub(crate) terminal_is_taken: bool,
     pub(crate) timers: Timers,
+    pub(crate) standing: StandingChecks,
     faults: ActiveFaults,
     pub(crate) names: BTreeMap<String, BoundValue>,
     /// The random number generator for selectors such as `any master`.
@@ -130,6 +134,7 @@ impl ScriptState {
             until,
             terminal_is_taken: false,
             timers: Timers::default(),
+            standing: StandingChecks::default(),
             faults: ActiveFaults::default(),
             names: BTreeMap::new(),
             choices: seed.small_stream(Purpose::Workload, 0, 0),
@@ -290,12 +295,13 @@ impl dyn Backend<'_> + '_ {
         let begin = self.now();
         self.step(number, step)?;
         self.review_step(step, begin);
-        Ok(())
+        self.run_standing_checks()
     }
 
     /// Stops the workloads, and fails if a step with `after` is still pending.
     pub fn end_script(&mut self) -> RunResult {
         self.end_workloads()?;
+        self.end_standing_checks()?;
         self.check_no_step_is_pending()
     }
 
@@ -354,6 +360,7 @@ impl dyn Backend<'_> + '_ {
                     None => self.expect_reply(query, text),
                 };
             }
+            Step::ExpectAlways(condition) => return self.expect_always(condition, text),
             Step::ExpectHeard(message) => return self.expect_message(message, text),
             Step::ExpectWorkload(name, assertion) => {
                 return self.expect_workload(name, *assertion, text);

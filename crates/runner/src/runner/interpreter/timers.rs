@@ -146,7 +146,7 @@ impl ScriptState {
     #[must_use]
     pub fn next_timer(&self) -> Time {
         let timer = self.timers.queue.first_key_value().map_or(NEVER, |((at, _), _)| *at);
-        let due = timer.min(self.timers.patterns.due().unwrap_or(NEVER));
+        let due = timer.min(self.timers.patterns.due().unwrap_or(NEVER)).min(self.standing.due());
         if self.timers.cutoff.is_some_and(|cutoff| due >= cutoff) { NEVER } else { due }
     }
 }
@@ -249,6 +249,10 @@ impl dyn Backend<'_> + '_ {
 
     pub fn run_due_timers(&mut self) -> RunResult {
         self.run_due_patterns()?;
+        if self.script().standing.due() <= self.now() {
+            self.run_standing_checks()?;
+        }
+
         loop {
             let now = self.now();
             let script = self.script_mut();
@@ -258,6 +262,7 @@ impl dyn Backend<'_> + '_ {
             let interrupted = replace(&mut script.span, timer.step.span.clone());
             self.fire_timer(timer)?;
             self.script_mut().span = interrupted;
+            self.run_standing_checks()?;
         }
     }
 

@@ -7,7 +7,7 @@ use crate::runner::record::{self, RecordEvent};
 use sim_engine::workload::{Figure, Summary};
 use sim_scenario::condition::Comparison;
 use sim_scenario::step::{WorkloadAssertion, WorkloadOperand};
-use sim_scenario::units::plural;
+use sim_scenario::units::{human, plural};
 use sim_store::time::Span;
 
 impl dyn Backend<'_> + '_ {
@@ -75,6 +75,9 @@ impl dyn Backend<'_> + '_ {
         if comparison.holds(found, other) {
             // A lower bound needs no further evidence.
             let is_upper_bound = matches!(comparison, Comparison::Less | Comparison::AtMost);
+            if is_upper_bound && matches!(figure, Figure::LongestOutage | Figure::SlotSeconds) {
+                self.check_no_outage_is_endless(&summary)?;
+            }
             // A script with nothing but assertions is a list of promises for the fuzzer.
             let has_actions = self.plan().steps.iter().any(|planned| !planned.step.is_assertion());
             if has_actions && (is_upper_bound || found == 0) {
@@ -82,6 +85,23 @@ impl dyn Backend<'_> + '_ {
             }
             return self.emit(RecordEvent::Met(text.to_owned()));
         }
+        self.script().unexpected("this expectation is not met", label)
+    }
+
+    fn check_no_outage_is_endless(&self, summary: &Summary) -> RunResult {
+        let mut workloads = self.plan().workloads.iter();
+        let workload = workloads.find(|workload| workload.settings.name == summary.name);
+        let Some(limit) = workload.and_then(|workload| workload.endless_after) else {
+            return Ok(());
+        };
+
+        let open = summary.outages.iter().filter(|outage| !outage.recovered);
+        let longest = open.map(|outage| outage.to.since(outage.from)).max().unwrap_or_default();
+        if longest < limit {
+            return Ok(());
+        }
+        let label =
+            format!("an outage has not ended after {}, so it counts as endless", human(longest));
         self.script().unexpected("this expectation is not met", label)
     }
 }

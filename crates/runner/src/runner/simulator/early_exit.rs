@@ -1,5 +1,6 @@
 //! Ends a run early once its outcome can no longer change.
 
+use crate::runner::Options;
 use crate::runner::simulator::Runner;
 use sim_engine::invariants::InvariantChecker;
 use sim_node::clients::command::pauses_writes;
@@ -26,11 +27,16 @@ pub(crate) struct EarlyEnd {
 
 /// Returns the index from which all remaining steps are passive. A passive step only waits, or
 /// checks a condition that cannot change once the cluster is quiescent.
-pub(crate) fn quiet_from(steps: &[PlannedStep]) -> usize {
-    steps.iter().rposition(|step| !is_passive(step)).map_or(0, |last| last + 1)
+pub(crate) fn quiet_from(steps: &[PlannedStep], options: &Options) -> usize {
+    for planned in steps {
+        if matches!(&planned.step, Step::ExpectAlways(condition) if !is_stable(condition)) {
+            return steps.len();
+        }
+    }
+    steps.iter().rposition(|step| !is_passive(step, options)).map_or(0, |last| last + 1)
 }
 
-fn is_passive(step: &PlannedStep) -> bool {
+fn is_passive(step: &PlannedStep, options: &Options) -> bool {
     if step.after.is_some() || step.lasts.is_some() {
         return false;
     }
@@ -39,6 +45,8 @@ fn is_passive(step: &PlannedStep) -> bool {
             true
         }
         Step::Expect(condition) => is_stable(condition),
+        // The counters are final once the clients have stopped and the checker has compared the replicas.
+        Step::ExpectWorkload(..) => options.judged && !options.ends_despite_clients,
         _ => false,
     }
 }

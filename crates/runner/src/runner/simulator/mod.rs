@@ -98,7 +98,10 @@ impl Suspended {
     /// without a `Runner`.
     pub(super) fn is_idle(&self) -> bool {
         let Terminals { background, detached, .. } = &self.terminals;
-        background.is_none() && detached.is_empty() && self.script.timers.is_empty()
+        background.is_none()
+            && detached.is_empty()
+            && self.script.timers.is_empty()
+            && self.script.standing.is_empty()
     }
 }
 
@@ -247,7 +250,7 @@ impl<'a> Runner<'a> {
         self.stage.world.stop_at_memory_overrun(true);
         self.settle()?;
         self.began = self.stage.now();
-        self.early_end.quiet_from = early_exit::quiet_from(&self.plan.steps);
+        self.early_end.quiet_from = early_exit::quiet_from(&self.plan.steps, self.options);
         self.interpreter().run_script()
     }
 }

@@ -93,6 +93,7 @@ pub(super) fn is_read_only(step: &PlannedStep) -> bool {
         Step::Wait(_)
         | Step::WaitUntil(..)
         | Step::Expect(_)
+        | Step::ExpectAlways(_)
         | Step::Log(_)
         | Step::Note(_)
         | Step::Ask => true,

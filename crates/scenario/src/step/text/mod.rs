@@ -269,6 +269,9 @@ fn words(step: &Step, roster: &Roster) -> Result<String, UnwritableStep> {
             format!("wait until {inquiry}{}", short::within(*limit))
         }
         Step::Listen(inquiry) => format!("listen {}", assertion::inquiry(inquiry, roster)),
+        Step::ExpectAlways(condition) => {
+            format!("expect always {}", assertion::condition(condition, roster))
+        }
         Step::ExpectHeard(text) => format!("expect listeners heard {}", word::quoted(text)),
         Step::WaitHeard(text, limit) => {
             let text = word::quoted(text);

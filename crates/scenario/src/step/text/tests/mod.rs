@@ -88,6 +88,7 @@ fn kind(step: &Step) -> usize {
         Step::Upgrade(..) => 23,
         Step::Pods(_) => 24,
         Step::WaitForPods => 25,
+        Step::ExpectAlways(_) => 26,
     }
 }
 
@@ -146,6 +147,7 @@ fn kinds(roster: &Roster) -> Vec<BoxedStrategy<Step>> {
             .boxed(),
         pod_step().prop_map(Step::Pods).boxed(),
         Just(Step::WaitForPods).boxed(),
+        condition().prop_map(Step::ExpectAlways).boxed(),
     ]
 }
 

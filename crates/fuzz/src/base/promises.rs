@@ -1,0 +1,141 @@
+//! The promises of a base scenario, and the time at which test cases check each of them.
+
+use crate::base::script::LineRole;
+use crate::base::{BaseScenario, longest_recovery};
+use crate::trial::TrialResult;
+use crate::trial::signature::Signature;
+use sim_engine::invariants::{Invariant, settling_bound};
+use sim_engine::workload::Figure;
+use sim_scenario::condition::Comparison;
+use sim_scenario::step::{Step, WorkloadAssertion, WorkloadOperand};
+use sim_store::time::Span;
+
+/// An `expect` step of the base scenario.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Promise {
+    pub(crate) text: String,
+    pub(crate) check: PromiseCheck,
+}
+
+/// The part of a test case that a promise covers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum PromiseCheck {
+    BeforeFaults,
+    AfterRecovery,
+    /// A counter of a workload, which runs during the faults.
+    Counter,
+    /// An `expect always` step.
+    Sampled,
+    Invariants(Vec<Invariant>),
+    /// The step holds only after the script's own faults, so generated test cases lack it.
+    ScriptOnly,
+}
+
+impl Promise {
+    pub(crate) fn is_broken_by(&self, signature: &Signature) -> bool {
+        match &self.check {
+            PromiseCheck::Invariants(all) => {
+                all.iter().any(|&invariant| signature.violates(invariant))
+            }
+            _ => signature.promise() == Some(&self.text),
+        }
+    }
+
+    /// Returns true if a run that does not break the promise is evidence for it.
+    pub(crate) fn is_tested_by(&self, result: &TrialResult) -> bool {
+        match &self.check {
+            PromiseCheck::Invariants(all) => {
+                !result.is_cut_short()
+                    && all.iter().any(|&invariant| result.report.count(invariant) > 0)
+            }
+            _ => result.held.contains(&self.text),
+        }
+    }
+}
+
+/// How the clients continue after the last fault.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct ClientTail {
+    pub(crate) length: Span,
+    /// Set if an endless outage might not exceed a promised limit within `length`.
+    pub(crate) endless_after: Option<Span>,
+}
+
+impl BaseScenario {
+    /// Returns the distinct promises, in the order of the script.
+    pub(crate) fn promise_list(&self) -> Vec<Promise> {
+        let mut promises: Vec<Promise> = Vec::new();
+        for line in self.script.iter().flat_map(|script| &script.lines) {
+            let Some(planned) = &line.step else { continue };
+            let check = match (line.role, &planned.step) {
+                (_, Step::ExpectInvariants(which)) => PromiseCheck::Invariants(which.clone()),
+                (LineRole::Setup, Step::Expect(_)) => PromiseCheck::BeforeFaults,
+                (LineRole::Promise, Step::ExpectAlways(_)) => PromiseCheck::Sampled,
+                (LineRole::Promise, Step::ExpectWorkload(..)) => PromiseCheck::Counter,
+                (LineRole::Promise, _) => PromiseCheck::AfterRecovery,
+                (LineRole::FaultOutcome, _) => PromiseCheck::ScriptOnly,
+                _ => continue,
+            };
+            if promises.iter().all(|earlier| earlier.text != planned.text) {
+                promises.push(Promise { text: planned.text.clone(), check });
+            }
+        }
+        promises
+    }
+
+    /// Returns how long the clients must outlast the faults, so that the promised counters include
+    /// the recovery.
+    pub(crate) fn client_tail(&self) -> ClientTail {
+        let settling = settling_bound(self.timeout);
+        let endless = longest_recovery(self.timeout);
+
+        let mut tail = ClientTail::default();
+        for step in self.script.iter().flat_map(|script| script.steps(LineRole::Promise)) {
+            let Step::ExpectWorkload(_, assertion) = step else { continue };
+            if is_audited(assertion.figure) {
+                continue;
+            }
+            let tolerated = tolerated_outage(*assertion);
+            tail.length = tail.length.max(settling + tolerated.min(endless));
+            if tolerated >= endless {
+                tail.endless_after = Some(endless);
+            }
+        }
+        tail
+    }
+}
+
+/// Returns true if a counter comes from reading back the writes, which needs no running clients.
+fn is_audited(figure: Figure) -> bool {
+    use Figure::{
+        Acknowledged, Applied, Kept, Lost, LostByFailover, LostByMerge, LostUnseen, Unknown, Writes,
+    };
+    matches!(
+        figure,
+        Writes
+            | Acknowledged
+            | Kept
+            | Lost
+            | LostByFailover
+            | LostByMerge
+            | LostUnseen
+            | Applied
+            | Unknown
+    )
+}
+
+/// Returns the longest outage that an assertion may allow, or zero if it sets no such limit.
+fn tolerated_outage(WorkloadAssertion { figure, comparison, operand }: WorkloadAssertion) -> Span {
+    let (Comparison::Less | Comparison::AtMost, WorkloadOperand::Number(limit)) =
+        (comparison, operand)
+    else {
+        return Span::ZERO;
+    };
+    let unit = match figure {
+        Figure::LongestOutage => Span::millis(1),
+        // An outage may affect a single slot.
+        Figure::SlotSeconds => Span::secs(1),
+        _ => Span::ZERO,
+    };
+    Span(unit.0.saturating_mul(limit))
+}

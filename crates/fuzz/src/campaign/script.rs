@@ -1,0 +1,69 @@
+//! The first test case of a campaign: the base scenario's script, as written.
+
+use serde::{Deserialize, Serialize};
+
+use crate::campaign::{Campaign, Finding};
+use crate::causes::{self, ViolationCause};
+use crate::shrink::Shrunk;
+use crate::trial::promise::failed_step;
+use crate::trial::signature::Signature;
+use crate::trial::{self, LoggedTrial};
+use sim_engine::invariants::Report;
+use sim_runner::runner::record::Summary;
+use sim_scenario::file::ScenarioFile;
+use sim_scenario::plan::Plan;
+use sim_scenario::step::Step;
+use sim_store::rng::Seed;
+
+/// The seed that stands for the script in a [`Finding`]. The script runs with its own seed.
+pub const SCRIPT_SEED: Seed = Seed(u64::MAX);
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ScriptResult {
+    Passed,
+    Failed(Signature),
+}
+
+impl Campaign {
+    /// Returns the base scenario with its own script, unless that is only a list of promises.
+    #[must_use]
+    pub fn script(&self) -> Option<ScenarioFile> {
+        self.ground.as_ref()?.as_written(&self.profile)
+    }
+}
+
+/// Runs a script on the model, as `sim run` does, and returns its failure.
+#[must_use]
+pub fn script_failure(file: &ScenarioFile) -> Option<Finding> {
+    let plan = trial::load(file).ok()?;
+    let LoggedTrial { result, summary, .. } = trial::run(&plan, &trial::full_run_options());
+    let signature = signature_of(&plan, &summary, &result.report)?;
+    let shrunk =
+        Shrunk { cause: causes::name(&plan, &signature), ..unshrunk(file, &result.report) };
+    Some(Finding::new(&signature, SCRIPT_SEED, &shrunk))
+}
+
+/// Identifies the step at which a script has failed, or the violation that the step reports.
+pub(crate) fn signature_of(plan: &Plan, summary: &Summary, report: &Report) -> Option<Signature> {
+    summary.failure.as_ref()?;
+    let failed = failed_step(plan, summary).or(plan.steps.last())?;
+    let Step::ExpectInvariants(expected) = &failed.step else {
+        return Some(Signature::of_promise(&failed.text));
+    };
+
+    // The step also fails if the script does not test the invariant. The generated faults may.
+    let mut violations = report.violations().map(Signature::of);
+    violations.find(|signature| expected.iter().any(|&invariant| signature.violates(invariant)))
+}
+
+pub(crate) fn unshrunk(file: &ScenarioFile, report: &Report) -> Shrunk {
+    Shrunk {
+        file: file.clone(),
+        proposals: 0,
+        cause: ViolationCause::Unknown,
+        versions: Vec::new(),
+        harm: report.harm(),
+        on_server: None,
+    }
+}

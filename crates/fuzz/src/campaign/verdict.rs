@@ -1,0 +1,165 @@
+//! Decides whether a campaign has passed.
+
+use crate::base::promises::{Promise, PromiseCheck};
+use crate::campaign::script::ScriptResult;
+use crate::campaign::tally::{PromiseCount, Tally};
+use crate::campaign::{Campaign, Finding};
+use crate::trial::signature::Signature;
+use sim_engine::invariants::InvariantKind;
+use sim_store::time::Span;
+
+/// The results that make a campaign fail. Each level includes the one before it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum FailOn {
+    Promises,
+    #[default]
+    New,
+    Any,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CampaignStatus {
+    BrokenPromise,
+    /// The value is the most severe kind among the new findings.
+    NewFinding(InvariantKind),
+    /// The value is the most severe kind among all violations.
+    Violation(InvariantKind),
+    /// Nothing has failed, but test cases are missing.
+    Incomplete,
+    /// No test case has tested one of the promises.
+    UntestedPromise,
+    /// A violation that was not shrunk may be new.
+    Unexamined,
+    Passed,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PromiseResult {
+    pub(crate) promise: Promise,
+    pub count: PromiseCount,
+    pub fails_in_script: bool,
+}
+
+impl PromiseResult {
+    #[must_use]
+    pub fn step(&self) -> &str {
+        &self.promise.text
+    }
+
+    #[must_use]
+    pub fn is_broken(&self) -> bool {
+        self.count.failed > 0 || self.fails_in_script
+    }
+
+    /// Returns false if the step only applies to the script as written.
+    #[must_use]
+    pub fn is_fuzzed(&self) -> bool {
+        self.promise.check != PromiseCheck::ScriptOnly
+    }
+
+    #[must_use]
+    pub fn is_untested(&self) -> bool {
+        self.is_fuzzed() && !self.is_broken() && self.count.held == 0
+    }
+}
+
+/// The facts besides the tally and the findings on which a campaign's status depends.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct CampaignVerdict {
+    pub fail_on: FailOn,
+    /// Whether some of the planned test cases have no result.
+    pub lacks_cases: bool,
+    /// The violations that were examined, but belong to another version or do not reproduce.
+    pub(crate) dismissed: Vec<Signature>,
+    /// `None` if the scenario's script was not run as written.
+    pub script: Option<ScriptResult>,
+    pub promises: Vec<PromiseResult>,
+    /// The failures that break a promise.
+    pub broken: Vec<Signature>,
+    /// The shortest time between the end of the faults and the final checks.
+    pub(crate) recovery: Span,
+}
+
+impl CampaignVerdict {
+    pub(crate) fn of(
+        campaign: &Campaign,
+        tally: &Tally,
+        script: Option<ScriptResult>,
+    ) -> CampaignVerdict {
+        let mut verdict = CampaignVerdict { script: script.clone(), ..CampaignVerdict::default() };
+        verdict
+            .broken
+            .extend(tally.broken.keys().filter(|signature| campaign.promises(signature)).cloned());
+        if let Some(ScriptResult::Failed(failure)) = &script
+            && !verdict.broken.contains(failure)
+        {
+            verdict.broken.push(failure.clone());
+        }
+
+        let Some(base) = &campaign.ground else { return verdict };
+        verdict.recovery = base.recovery_period(&campaign.profile);
+        for promise in base.promise_list() {
+            // The first generator ignores the script, but always checks the invariants.
+            if campaign.profile.is_first_generator()
+                && !matches!(promise.check, PromiseCheck::Invariants(_))
+            {
+                continue;
+            }
+            verdict.promises.push(PromiseResult {
+                count: tally.promises.get(&promise.text).copied().unwrap_or_default(),
+                fails_in_script: matches!(&script, Some(ScriptResult::Failed(failure)) if promise.is_broken_by(failure)),
+                promise,
+            });
+        }
+        verdict
+    }
+
+    #[must_use]
+    pub fn status(&self, tally: &Tally, findings: &[Finding]) -> CampaignStatus {
+        if !self.broken.is_empty() {
+            return CampaignStatus::BrokenPromise;
+        }
+        if let Some(failure) = self.invariant_failure(tally, findings) {
+            return failure;
+        }
+
+        if self.lacks_cases {
+            return CampaignStatus::Incomplete;
+        }
+        let has_no_promise =
+            self.fail_on == FailOn::Promises && !self.promises.iter().any(PromiseResult::is_fuzzed);
+        if has_no_promise || self.promises.iter().any(PromiseResult::is_untested) {
+            return CampaignStatus::UntestedPromise;
+        }
+        if tally.plans == 0 {
+            return CampaignStatus::Incomplete;
+        }
+
+        let is_examined = |signature| {
+            self.dismissed.contains(signature)
+                || findings.iter().any(|finding| finding.covers(signature))
+        };
+        if self.fail_on == FailOn::New && !tally.broken.keys().all(is_examined) {
+            return CampaignStatus::Unexamined;
+        }
+        CampaignStatus::Passed
+    }
+
+    fn invariant_failure(&self, tally: &Tally, findings: &[Finding]) -> Option<CampaignStatus> {
+        match self.fail_on {
+            FailOn::Promises => None,
+            FailOn::New => {
+                let new = findings.iter().filter(|finding| finding.cause.is_new());
+                new.map(|finding| finding.signature.invariant.kind())
+                    .min()
+                    .map(CampaignStatus::NewFinding)
+            }
+            FailOn::Any => tally
+                .broken
+                .keys()
+                .map(|signature| signature.invariant.kind())
+                .min()
+                .map(CampaignStatus::Violation),
+        }
+    }
+}

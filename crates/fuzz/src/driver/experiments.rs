@@ -1,0 +1,67 @@
+//! Runs the experiments on the findings that a report will show.
+
+use std::time::Duration;
+
+use rayon::prelude::*;
+
+use crate::campaign::Finding;
+use crate::campaign::dedup::unless_cancelled;
+use crate::causes::{Evidence, EvidenceDepth};
+use crate::driver::error::CampaignResult;
+use crate::driver::observer::{CampaignActivity, CampaignObserver};
+use crate::driver::search::CampaignRun;
+use crate::report;
+use sim_runner::runner::cancellation;
+
+impl CampaignRun {
+    /// Gathers the evidence that `findings` lack, starting with those on the screen. Only the full
+    /// depth includes the others.
+    pub(super) fn examine(
+        &mut self,
+        findings: &mut [Finding],
+        depth: EvidenceDepth,
+        limit: Option<Duration>,
+        observer: &mut dyn CampaignObserver,
+    ) -> CampaignResult<()> {
+        let broken = self.state.verdict(&self.campaign, self.fail_on).broken;
+        let mut queue = report::worst_findings(findings, &broken);
+        if depth == EvidenceDepth::Full {
+            let others: Vec<_> =
+                findings.iter().filter(|finding| !queue.contains(finding)).collect();
+            queue.extend(others);
+        }
+        queue.retain(|finding| self.lacks_evidence(finding, depth));
+
+        let activity = observer.begin(CampaignActivity::RerunningFindings);
+        let gather = |finding: &&Finding| {
+            if cancellation::is_cancelled() {
+                return None;
+            }
+            let evidence = Evidence::gather(&finding.shrunk.file, &finding.signature, depth);
+            unless_cancelled((finding.hit(), evidence)).ok()
+        };
+        let token = self.token.with_timeout(limit);
+        let gathered: Vec<_> =
+            token.apply_in(&self.jobs, || queue.iter().par_bridge().filter_map(gather).collect());
+        drop(activity);
+
+        self.state.evidence.extend(gathered);
+        self.state.attach_evidence(findings, &self.replays);
+        self.save()
+    }
+
+    pub(super) fn evidence_depth(&self) -> EvidenceDepth {
+        if self.is_detailed { EvidenceDepth::Full } else { EvidenceDepth::Cause }
+    }
+
+    fn lacks_evidence(&self, finding: &Finding, depth: EvidenceDepth) -> bool {
+        if self.state.is_of_earlier_checker() || !finding.occurs_in_model() {
+            return false;
+        }
+        match self.state.evidence.get(&finding.hit()) {
+            Some(Some(evidence)) => evidence.depth < depth,
+            Some(None) => false,
+            None => true,
+        }
+    }
+}

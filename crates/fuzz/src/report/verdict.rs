@@ -1,0 +1,159 @@
+//! States the verdict of a campaign, the result of each promise, and the bounds of a random search.
+
+use crate::base::promises::PromiseCheck;
+use crate::campaign::Campaign;
+use crate::campaign::script::ScriptResult;
+use crate::campaign::tally::PromiseCount;
+use crate::campaign::verdict::{CampaignStatus, FailOn, PromiseResult};
+use crate::faults::kind::{FaultKind, FaultSource};
+use crate::report::{CampaignReport, entry, list};
+use crate::trial::signature::Signature;
+use sim_runner::runner::interpreter::ALWAYS_PERIOD;
+use sim_scenario::units::{human, plural};
+
+/// The most kinds of faults that are listed by name.
+const NAMED_KINDS_MAX: usize = 5;
+
+impl CampaignReport<'_> {
+    #[must_use]
+    pub fn status(&self) -> CampaignStatus {
+        self.verdict.status(self.tally, self.findings)
+    }
+
+    /// Returns the verdict, with the number of failing test cases.
+    #[must_use]
+    pub fn headline(&self) -> String {
+        let cases = plural(self.tally.plans as usize, "test case");
+        let verdict = match self.status() {
+            CampaignStatus::BrokenPromise => {
+                return format!("FAILED: {}", self.broken_promises(&cases));
+            }
+            CampaignStatus::Violation(_) => return format!("FAILED: {}", self.violations()),
+            CampaignStatus::NewFinding(_) => {
+                let new = self.findings.iter().filter(|finding| finding.cause.is_new()).count();
+                format!("FAILED: {}", plural(new, "new finding"))
+            }
+            CampaignStatus::Incomplete => "UNDECIDED: the search is incomplete".to_owned(),
+            CampaignStatus::UntestedPromise => {
+                return format!("UNDECIDED: a promise was not tested in {cases}");
+            }
+            CampaignStatus::Unexamined => "UNDECIDED: not all failures were shrunk".to_owned(),
+            CampaignStatus::Passed if self.verdict.fail_on == FailOn::Promises => {
+                return format!("PASSED: no promise is broken in {cases}");
+            }
+            CampaignStatus::Passed if self.tally.broken.is_empty() => {
+                return format!("PASSED: {}", self.violations());
+            }
+            CampaignStatus::Passed => "PASSED: no new finding".to_owned(),
+        };
+        format!("{verdict}; {}", self.violations())
+    }
+
+    /// Counts the test cases that have a violation.
+    #[must_use]
+    pub fn violations(&self) -> String {
+        let cases = plural(self.tally.plans as usize, "test case");
+        if self.tally.broken.is_empty() {
+            return format!("no violation in {cases}");
+        }
+        format!("violations in {} of {cases}", count_or_some(self.tally.failing))
+    }
+
+    fn broken_promises(&self, cases: &str) -> String {
+        let count = self.tally.breaking_promises;
+        if matches!(self.verdict.script, Some(ScriptResult::Failed(_))) {
+            return format!(
+                "the script fails as written; a promise is broken in {count} of {cases}"
+            );
+        }
+        let only_crashes = self.verdict.broken.iter().all(Signature::is_crash);
+        let failure = if only_crashes { "the server crashed" } else { "a promise is broken" };
+        format!("{failure} in {} of {cases}", count_or_some(count))
+    }
+
+    /// States when a promise was checked, and in how many test cases it held and failed.
+    #[must_use]
+    pub fn promise_summary(&self, result: &PromiseResult) -> String {
+        let when = match result.promise.check {
+            PromiseCheck::ScriptOnly => {
+                return "not fuzzed, because it needs the script's own faults".to_owned();
+            }
+            PromiseCheck::BeforeFaults => "checked only before the faults".to_owned(),
+            PromiseCheck::AfterRecovery => {
+                format!("checked only {} after all faults had healed", human(self.verdict.recovery))
+            }
+            PromiseCheck::Counter => "counted through the faults".to_owned(),
+            PromiseCheck::Sampled => {
+                format!("checked every {}, also during the faults", human(ALWAYS_PERIOD))
+            }
+            PromiseCheck::Invariants(_) => "checked throughout".to_owned(),
+        };
+
+        let PromiseCount { held, failed } = result.count;
+        let untested = self.tally.plans - held - failed;
+        let mut counts = Vec::new();
+        if result.fails_in_script {
+            counts.push("failed in the script".to_owned());
+        }
+        for (count, outcome) in
+            [(failed, "failed"), (held, "held"), (untested, "could not be checked")]
+        {
+            if count > 0 {
+                counts.push(format!("{outcome} in {count}"));
+            }
+        }
+        if counts.is_empty() {
+            return "never checked".to_owned();
+        }
+        if held + failed == 0 { list(&counts) } else { format!("{}; {when}", list(&counts)) }
+    }
+
+    /// Returns a line for each promise, and one for the script if it has passed.
+    pub(super) fn promise_lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for result in &self.verdict.promises {
+            lines.push(format!("{}: {}", result.step(), self.promise_summary(result)));
+        }
+        if !lines.is_empty() && self.verdict.script == Some(ScriptResult::Passed) {
+            lines.push("the script as written: no promise is broken".to_owned());
+        }
+        lines
+    }
+
+    /// Returns the entries of the findings that break one promise.
+    #[must_use]
+    pub fn counterexamples(&self, result: &PromiseResult) -> String {
+        let findings =
+            self.findings.iter().filter(|finding| result.promise.is_broken_by(&finding.signature));
+        findings
+            .map(|finding| entry::text(finding, true, &self.context.replay, self.replays))
+            .collect()
+    }
+}
+
+/// Older campaigns did not count their failing test cases.
+fn count_or_some(count: u64) -> String {
+    if count == 0 { "some".to_owned() } else { count.to_string() }
+}
+
+/// Describes the limits of a random search whose seeds range from `first` to `last`.
+#[must_use]
+pub fn random_bounds(campaign: &Campaign, (first, last): (u64, u64)) -> String {
+    let profile = &campaign.profile;
+    let kinds: Vec<_> = FaultKind::all().filter(|&kind| profile.weight(kind) > 0).collect();
+    let faults = if kinds.len() <= NAMED_KINDS_MAX {
+        let must_heal = campaign.ground.iter().any(|base| base.needs_all_nodes());
+        let cuts = if profile.permanent_cuts > 0 && !must_heal { ", permanent cuts" } else { "" };
+        list(&kinds) + cuts
+    } else {
+        let sources = [
+            (FaultSource::Network, "network"),
+            (FaultSource::Machine, "machine"),
+            (FaultSource::Administrator, "operator"),
+        ];
+        let used =
+            sources.iter().filter(|(source, _)| kinds.iter().any(|kind| kind.source() == *source));
+        list(&used.map(|(_, name)| name).collect::<Vec<_>>())
+    };
+    format!("Seeds {first}..{last} as {}, with random faults: {faults}", campaign.version())
+}

@@ -1,0 +1,81 @@
+//! The step `expect always CONDITION`, which is checked while the script continues.
+
+use crate::runner::interpreter::queries::PERIOD;
+use crate::runner::interpreter::{Backend, WatchedCondition};
+use crate::runner::record::{Ending, RecordEvent};
+use crate::runner::{Halt, RunResult};
+use sim_engine::stage::NEVER;
+use sim_scenario::condition::Condition;
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::source::ByteSpan;
+use sim_scenario::units::human;
+use sim_store::time::{Span, Time};
+
+/// The longest time between two checks of an `expect always` step.
+pub const ALWAYS_PERIOD: Span = PERIOD;
+
+struct StandingCheck {
+    condition: Condition,
+    text: String,
+    span: ByteSpan,
+}
+
+/// The `expect always` steps that the script has passed.
+#[derive(Default)]
+pub(crate) struct StandingChecks {
+    checks: Vec<StandingCheck>,
+    last_checked: Time,
+}
+
+impl StandingChecks {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.checks.is_empty()
+    }
+
+    pub(super) fn due(&self) -> Time {
+        if self.is_empty() { NEVER } else { self.last_checked + ALWAYS_PERIOD }
+    }
+}
+
+impl dyn Backend<'_> + '_ {
+    pub(super) fn expect_always(&mut self, condition: &Condition, text: &str) -> RunResult {
+        let script = self.script_mut();
+        let span = script.span.clone();
+        script.standing.checks.push(StandingCheck {
+            condition: condition.clone(),
+            text: text.to_owned(),
+            span,
+        });
+        self.run_standing_checks()
+    }
+
+    /// Fails at the first `expect always` step that does not hold now.
+    pub(super) fn run_standing_checks(&mut self) -> RunResult {
+        let now = self.now();
+        self.script_mut().standing.last_checked = now;
+
+        for index in 0..self.script().standing.checks.len() {
+            let condition = &self.script().standing.checks[index].condition;
+            let mut watched = WatchedCondition::new(self.plan(), condition);
+            if watched.holds(&*self.view()) {
+                continue;
+            }
+            let observed = watched.found(&*self.view());
+
+            // A live session continues after a failure, which must not recur in every later step.
+            let failed = self.script_mut().standing.checks.remove(index);
+            let message = format!("this expectation does not hold at +{}", human(Span(now.0)));
+            let failure = Diagnostic::new(message, failed.span, observed.found);
+            return Err(Halt::Failed(Ending::Unexpected, failure));
+        }
+        Ok(())
+    }
+
+    /// Reports the `expect always` steps as met, at the end of the script.
+    pub(super) fn end_standing_checks(&mut self) -> RunResult {
+        for check in std::mem::take(&mut self.script_mut().standing.checks) {
+            self.emit(RecordEvent::Met(check.text))?;
+        }
+        Ok(())
+    }
+}

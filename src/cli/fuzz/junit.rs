@@ -1,0 +1,67 @@
+//! `sim fuzz --junit`: a test case for the whole campaign, and one for each promise.
+
+use std::path::Path;
+use std::time::Duration;
+
+use crate::cli::error::CliResult;
+use crate::cli::output::OutputFile;
+use crate::cli::test::junit::{self, JunitCase, JunitOutcome};
+use crate::cli::test::junit_file;
+use sim_fuzz::campaign::verdict::{CampaignStatus, PromiseResult};
+use sim_fuzz::report::CampaignReport;
+use sim_runner::runner::stopwatch::Stopwatch;
+
+pub(super) struct JunitReport {
+    file: OutputFile,
+    watch: Stopwatch,
+}
+
+impl JunitReport {
+    /// Checks that the file can be written, so that a long search is not wasted.
+    pub(super) fn at(path: &Path) -> CliResult<JunitReport> {
+        Ok(JunitReport { file: junit_file(path)?, watch: Stopwatch::start() })
+    }
+
+    pub(super) fn write(self, report: &CampaignReport<'_>) -> CliResult<()> {
+        let elapsed = self.watch.elapsed();
+        let mut cases = vec![JunitCase { elapsed, ..case("campaign", campaign_outcome(report)?) }];
+        for result in &report.verdict.promises {
+            cases.push(case(result.step(), promise_outcome(report, result)));
+        }
+        self.file.write(|file| junit::write_suite("sim fuzz", &cases, elapsed, file))
+    }
+}
+
+fn case(name: &str, outcome: JunitOutcome) -> JunitCase {
+    JunitCase { name: name.to_owned(), elapsed: Duration::ZERO, outcome, warnings: Vec::new() }
+}
+
+fn campaign_outcome(report: &CampaignReport<'_>) -> CliResult<JunitOutcome> {
+    let mut screen = Vec::new();
+    report.write_screen(&mut screen)?;
+    let details = String::from_utf8_lossy(&screen).into_owned();
+    let summary = report.headline();
+
+    Ok(match report.status() {
+        CampaignStatus::BrokenPromise
+        | CampaignStatus::NewFinding(_)
+        | CampaignStatus::Violation(_) => JunitOutcome::Failure { summary, details },
+        CampaignStatus::UntestedPromise => JunitOutcome::Error { summary, details },
+        CampaignStatus::Incomplete | CampaignStatus::Unexamined => JunitOutcome::Skipped(summary),
+        CampaignStatus::Passed => JunitOutcome::Passed(Some(details)),
+    })
+}
+
+fn promise_outcome(report: &CampaignReport<'_>, result: &PromiseResult) -> JunitOutcome {
+    let summary = report.promise_summary(result);
+    if result.is_broken() {
+        return JunitOutcome::Failure { summary, details: report.counterexamples(result) };
+    }
+    if report.verdict.lacks_cases {
+        return JunitOutcome::Skipped(format!("the search is incomplete: {summary}"));
+    }
+    if result.count.held == 0 {
+        return JunitOutcome::Skipped(summary);
+    }
+    JunitOutcome::Passed(Some(summary))
+}

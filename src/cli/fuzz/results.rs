@@ -1,0 +1,134 @@
+//! Prints and saves the final reports of a campaign, and derives its exit code.
+
+use std::io;
+
+use crate::cli::args::ReportArgs;
+use crate::cli::error::{CliError, CliResult, ExitStatus};
+use crate::cli::fuzz::INCOMPLETE;
+use crate::cli::fuzz::junit::JunitReport;
+use crate::cli::fuzz::printer::ResultPrinter;
+use crate::cli::output::{OutputFile, OutputKind};
+use sim_fuzz::campaign::verdict::{CampaignStatus, FailOn};
+use sim_fuzz::campaign::{Campaign, Finding};
+use sim_fuzz::driver::directory::{self, CampaignDir, HTML_REPORT, TEXT_REPORT};
+use sim_fuzz::driver::{CampaignRun, CampaignState, earlier};
+use sim_fuzz::report::verdict::random_bounds;
+use sim_fuzz::report::{CampaignReport, ReplayCache, ReportContext, exhaustive, page};
+
+const REPORTS: OutputKind = OutputKind {
+    name: "a `sim fuzz` report",
+    matches: |text| {
+        // Older builds used the second title.
+        text.contains("<title>sim fuzz report") || text.contains("<title>What sim fuzz has found")
+    },
+};
+
+/// Prints the report, and saves the full one in the campaign's directory.
+pub(super) fn publish(
+    run: &CampaignRun,
+    findings: &[Finding],
+    was_interrupted: bool,
+    printer: &mut ResultPrinter<'_>,
+    junit: Option<JunitReport>,
+) -> CliResult<CampaignStatus> {
+    let CampaignRun { campaign, state, answer, replays, .. } = run;
+    let mut verdict = state.verdict(campaign, run.fail_on);
+    verdict.lacks_cases |= was_interrupted;
+    let context = ReportContext {
+        replay: printer.replay.clone(),
+        details: run.dir.as_ref().map(|dir| dir.path().join(TEXT_REPORT)),
+        ..context(campaign, state)
+    };
+    let report = CampaignReport {
+        tally: &state.tally,
+        findings,
+        verdict,
+        context: &context,
+        replays,
+        campaign: replayable(campaign, state),
+        counterexample: answer.counterexample.as_ref().filter(|_| run.reports_early),
+        remedy: answer.remedy.as_ref(),
+    };
+
+    if let Some(dir) = &run.dir {
+        dir.write(HTML_REPORT, &page::render(&report))?;
+        let mut text = Vec::new();
+        report.write_full(Some(&dir.findings()), &mut text)?;
+        dir.write(TEXT_REPORT, &String::from_utf8_lossy(&text))?;
+    }
+    printer.results(&report, run.dir.as_ref().map(CampaignDir::findings).as_deref())?;
+    if let Some(junit) = junit {
+        junit.write(&report)?;
+    }
+    Ok(report.status())
+}
+
+/// Returns the exit status. The caller decides about missing test cases, which a shard always has.
+pub(super) fn exit_status(status: CampaignStatus) -> CliResult {
+    match status {
+        CampaignStatus::BrokenPromise => Ok(ExitStatus::Failure),
+        CampaignStatus::NewFinding(kind) | CampaignStatus::Violation(kind) => Ok(kind.into()),
+        CampaignStatus::UntestedPromise => Err(CliError::Partial {
+            message: "no test case could check one of the promises".to_owned(),
+            hint: "a test case must reach the step, and its writes must be acknowledged and readable at \
+                   the end; replay one with `--show SEED | sim run -`".to_owned(),
+            exit_code: INCOMPLETE,
+        }),
+        CampaignStatus::Incomplete | CampaignStatus::Unexamined | CampaignStatus::Passed => Ok(ExitStatus::Success),
+    }
+}
+
+/// Returns the campaign if its results come from the current model.
+fn replayable<'a>(campaign: &'a Campaign, state: &CampaignState) -> Option<&'a Campaign> {
+    if state.server.is_some() || state.is_of_earlier_checker() {
+        return None;
+    }
+    Some(campaign)
+}
+
+/// Returns the context that all forms of the report share.
+fn context(campaign: &Campaign, state: &CampaignState) -> ReportContext {
+    let mut notes = Vec::new();
+    if state.is_of_earlier_checker() {
+        notes.extend(earlier::NOTE.map(str::to_owned));
+    } else if let Some(space) = &campaign.profile.exhaustive {
+        notes.extend(exhaustive::verdict(space, &state.tally));
+    } else if let Some(seeds) = state.seed_range() {
+        notes.push(random_bounds(campaign, seeds));
+    }
+    if let Some(server) = &state.server {
+        notes.extend(server.notes(&state.tally));
+    }
+    ReportContext { notes, ..ReportContext::default() }
+}
+
+/// Runs `sim fuzz report`.
+pub(super) fn write_page(args: &ReportArgs, out: &mut dyn io::Write) -> CliResult {
+    let (campaign, mut state) = directory::merged(std::slice::from_ref(&args.from))?;
+    let path = args.output.clone().unwrap_or_else(|| args.from.join(HTML_REPORT));
+    let output = OutputFile::at(&path, REPORTS)?;
+
+    let replays = ReplayCache::default();
+    let (findings, is_complete) = state.stored_findings(&replays);
+    let html = page::render(&CampaignReport {
+        tally: &state.tally,
+        findings: &findings,
+        verdict: state.verdict(&campaign, FailOn::default()),
+        context: &context(&campaign, &state),
+        replays: &replays,
+        campaign: replayable(&campaign, &state),
+        counterexample: None,
+        remedy: None,
+    });
+    output.write(|file| file.write_all(html.as_bytes()))?;
+
+    writeln!(out, "{}", path.display())?;
+    if !is_complete {
+        writeln!(
+            out,
+            "the report is incomplete because some failures have not been shrunk; rerun the \
+             campaign to finish"
+        )?;
+    }
+    Ok(ExitStatus::Success)
+}

@@ -1,0 +1,216 @@
+//! Tests `sim fuzz` as a CI gate: a promise is red if it can be broken, and green only if it was
+//! tested.
+
+use crate::support::project::{Finished, Project};
+
+const ONE_CASE: &str = "--exhaustive 1 --between zones --shapes two-way --runs 1 --durations";
+
+/// Returns a project whose `a.toml` has six nodes in two zones, and the workload `app`.
+fn project(steps: &[&str]) -> Project {
+    let text = format!(
+        "cluster = {{ masters = 3, replicas-per-master = 1, formed = true, zones = ['a', 'b'], version = 'redis-8.10' }}\n\
+         config.cluster-node-timeout = 1000\n\
+         workload = [{{ name = 'app', rate = 10, started = true }}]\n\
+         script.steps = {steps:?}"
+    );
+    Project::with(&[("a.toml", &text)])
+}
+
+/// Runs the gate, and undoes the wrapping of its report.
+fn gate(project: &Project, args: &str) -> Finished {
+    unwrapped(project.sim(&format!("fuzz a.toml --fail-on promises {args}")))
+}
+
+fn unwrapped(finished: Finished) -> Finished {
+    Finished {
+        stdout: finished.stdout.split_whitespace().collect::<Vec<_>>().join(" "),
+        ..finished
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_endless_outage_exceeds_any_limit() {
+    for limit in
+        ["longest-outage-ms < 15000", "longest-outage-ms < 86400000", "slot-seconds <= 999999999"]
+    {
+        let project = project(&[&format!("expect workload app {limit}")]);
+        gate(&project, &format!("{ONE_CASE} forever")).assert(1, &["failed in 1;"]);
+        gate(&project, &format!("{ONE_CASE} 5T")).assert(0, &["held in 1;"]);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_outage_includes_the_recovery_after_the_last_fault() {
+    // The node is down for at most 4 s, but then waits before it serves again.
+    let project = project(&["expect workload app longest-outage-ms <= 4100"]);
+    project.write("p.toml", "faults = ['kill']\nsteps = 1");
+    gate(&project, "--profile p.toml --seeds 0..19 --set cluster.replicas-per-master=0")
+        .assert(1, &["kill 700"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_script_as_written_is_the_first_test_case() {
+    for check in ["expect cluster is ok", "wait until cluster is ok within 5s"] {
+        let project = project(&["kill 7000 7003", "wait 5s", check, "expect nodes agree"]);
+        let search = format!("{ONE_CASE} 0.1T");
+        let report = gate(&project, &search);
+        report.assert(
+            1,
+            &["FAILED: the script fails as written", &format!("The script fails: {check}")],
+        );
+
+        let id = report.stdout.split(' ').find(|word| word.starts_with("script-")).unwrap();
+        project.write("b.toml", &project.sim(&format!("fuzz a.toml {search} --show {id}")).stdout);
+        assert_eq!(project.sim("run b.toml").stdout, project.sim("run a.toml").stdout);
+
+        gate(&project, &format!("{search} --out hunt")).assert(1, &[id]);
+        project.sim("fuzz merge hunt").assert(1, &[id]);
+    }
+}
+
+#[test]
+fn a_list_of_promises_is_not_run_as_written() {
+    let project = project(&["expect workload app acknowledged > 3"]);
+    project.sim("run a.toml").assert(1, &[]);
+    gate(&project, &format!("{ONE_CASE} 0.1T")).assert(0, &["PASSED"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn faults_start_while_a_background_step_runs() {
+    let reshard = "in background: redis-cli --cluster reshard 127.0.0.1:7000 --cluster-from {7000.id} \
+                   --cluster-to {7001.id} --cluster-slots 100 --cluster-yes";
+    let project =
+        project(&["wait 2s", reshard, "wait 5s", "wait for redis-cli", "expect nodes agree"]);
+    project.write("p.toml", "faults = ['isolate']\nsteps = 1");
+    for seed in 0..5 {
+        project.write(
+            "b.toml",
+            &project.sim(&format!("fuzz a.toml --profile p.toml --show {seed}")).stdout,
+        );
+        let transcript = project.sim("run b.toml").stdout;
+        let (_, after_fault) = transcript.split_once(" partition ").unwrap();
+        assert!(after_fault.contains("Moving slot 99 from 127"), "{transcript}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_verdict_says_when_each_promise_was_checked() {
+    let project = project(&[
+        "expect always cluster is ok",
+        "expect cluster is ok",
+        "expect always 7000 running",
+    ]);
+    gate(&project, &format!("{ONE_CASE} 5T --junit out.xml")).assert(
+        1,
+        &[
+            "expect always cluster is ok: failed in 1; checked every 100ms, also during the faults",
+            "expect cluster is ok: held in 1; checked only 90s after all faults had healed",
+            "expect always 7000 running: held in 1;",
+        ],
+    );
+    let xml = project.read("out.xml");
+    assert_eq!(
+        (xml.matches("<testcase").count(), xml.matches("<failure").count()),
+        (4, 2),
+        "{xml}"
+    );
+
+    gate(&project, &format!("{ONE_CASE} 0.1T --junit out.xml")).assert(0, &["PASSED"]);
+    assert!(!project.read("out.xml").contains("<failure"));
+}
+
+#[test]
+fn a_promise_without_evidence_does_not_pass() {
+    let search = format!("{ONE_CASE} 0.1T");
+    let lossless = project(&["expect workload app lost = 0"]);
+    // With one replica, `WAIT 2` never acknowledges a write.
+    gate(&lossless, &format!("{search} --set workload.app.wait=2"))
+        .assert(4, &["UNDECIDED", "could not be checked in 1"]);
+    gate(&lossless, "--for 1us").assert(4, &["never checked"]);
+    gate(&project(&["expect invariant forget-blacklist holds"]), &search).assert(4, &["UNDECIDED"]);
+    gate(&project(&["wait 1s"]), &search).assert(2, &["needs a promise"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_failed_join_breaks_no_promise() {
+    let project = project(&["expect cluster is ok"]);
+    project.write("p.toml", "faults = ['add-replica', 'reset', 'split', 'pause']");
+    gate(&project, "--profile p.toml --seeds 0..199 --as valkey-9.1").assert(0, &["held in 200;"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn each_level_fails_on_more_than_the_one_before() {
+    let project = project(&["expect 7000 running"]);
+    project.write("known.toml", "faults = ['kill']\nsteps = 1");
+    project.write("new.toml", "faults = ['kill']\nsteps = 1\ndefects = ['pfail-is-fail']");
+    for (profile, codes) in [("known", [0, 0, 1]), ("new", [0, 1, 1])] {
+        for (level, code) in ["promises", "new", "any"].into_iter().zip(codes) {
+            let search =
+                format!("fuzz a.toml --profile {profile}.toml --seeds 0..19 --fail-on {level}");
+            project.sim(&search).assert(code, &[["PASSED", "FAILED"][code as usize]]);
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_finding_that_needs_a_defect_is_new_whatever_it_resembles() {
+    let project = Project::with(&[("p.toml", "defects = ['no-ranks']")]);
+    unwrapped(project.sim("fuzz --profile p.toml --seeds 281..281"))
+        .assert(1, &["NEW: durability", "without `no-ranks`, 0 of"]);
+    project.sim("fuzz --seeds 281..281").assert(0, &["0 new"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_remedy_must_cover_every_counterexample() {
+    // In the first test case, the power fails before the fsync. In the second, an empty replica takes over.
+    let project = Project::with(&[]);
+    for seed in [433, 1415] {
+        project
+            .sim(&format!("fuzz @node_down --seeds {seed}..{seed} --fail-on promises --out {seed}"))
+            .assert(1, &[]);
+    }
+    assert!(
+        project
+            .read("433/report.txt")
+            .contains("Remedy: `appendonly yes` and `appendfsync always`")
+    );
+    unwrapped(project.sim("fuzz merge 433 1415"))
+        .assert(1, &["No remedy", "does not cover all counterexamples: 1415-202d"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_recipe_of_the_guide_is_red_until_the_remedy_is_applied() {
+    let project = Project::with(&[
+        ("a.toml", include_str!("../../../examples/shop.toml")),
+        ("p.toml", include_str!("../../../examples/faults.toml")),
+    ]);
+    gate(&project, "--profile p.toml --seeds 0..299").assert(1, &["Remedy: `WAIT 2`"]);
+    gate(&project, "--profile p.toml --seeds 0..299 --set workload.shop.wait=2")
+        .assert(0, &["held in 300"]);
+}
+
+#[test]
+fn expect_always_watches_the_rest_of_a_script() {
+    let run = |fault| {
+        project(&["expect always cluster is ok", fault, "wait 8s", "expect cluster is ok"])
+            .sim("run a.toml")
+    };
+    run("isolate 7000 for 100ms").assert(0, &[]);
+    run("isolate 7000 for 3s").assert(1, &["does not hold at +", "expect always cluster is ok"]);
+
+    let brief = ["expect always 7000 running", "after 1010ms kill 7000 for 1ms", "wait 2s"];
+    project(&brief).sim("run a.toml").assert(1, &["does not hold at +1.01s"]);
+    for invalid in ["get a = 1", "workload app lost = 0", "cluster is ok for 1s"] {
+        project(&[&format!("expect always {invalid}")]).sim("run a.toml").assert(2, &["a.toml:4"]);
+    }
+}
