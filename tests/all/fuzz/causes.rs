@@ -1,7 +1,7 @@
 //! Tests that a finding is named after a weakness only if that weakness occurs in its run.
 
 use sim_fuzz::campaign::{Campaign, ShrinkCache};
-use sim_fuzz::causes::{RuleChange, ViolationCause, ViolationOrigin};
+use sim_fuzz::causes::{Evidence, EvidenceDepth, RuleChange, ViolationCause};
 use sim_fuzz::profile::Profile;
 use sim_fuzz::trial;
 use sim_scenario::file::ScenarioFile;
@@ -19,7 +19,7 @@ pub(super) fn parse(path: &str, overrides: &[&str]) -> ScenarioFile {
 fn cause(path: &str, overrides: &[&str]) -> Option<ViolationCause> {
     let file = parse(path, overrides);
     let target = trial::first_failure(&trial::load(&file).unwrap())?;
-    Some(ViolationOrigin::of(&file, &target).cause)
+    Some(Evidence::gather(&file, &target, EvidenceDepth::Cause)?.cause)
 }
 
 /// Returns the ID of a known weakness, or else a description of the cause.

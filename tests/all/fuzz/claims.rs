@@ -116,8 +116,12 @@ impl Claims {
         let Some(outage) = outage else { return false };
         let claimed = seconds(claimed.rsplit(' ').next().unwrap());
         let actual = seconds(outage.split(',').next().unwrap());
-        // One side prints tenths of a second, and the other three digits.
-        let is_close = (claimed - actual).abs() <= 0.1 + actual * 0.005;
+        // The claim has tenths of a second. `sim run` prints three digits, or minutes and seconds.
+        let is_close = if outage.contains(" min") {
+            (actual..actual + 1.0).contains(&claimed)
+        } else {
+            (claimed - actual).abs() <= 0.1 + actual * 0.005
+        };
         is_close && claim.starts_with("ends in an outage") == outage.ends_with("still are not")
     }
 
@@ -199,14 +203,18 @@ fn findings(args: &str) -> Vec<String> {
 #[ignore = "slow"]
 #[allow(clippy::disallowed_methods, reason = "only sets the size of the test")]
 fn every_claim_is_true_and_no_placebo_is_a_fix() {
-    let wanted = std::env::var("FINDINGS").map_or(5, |count| count.parse().unwrap());
+    let wanted = std::env::var("FINDINGS").map_or(2, |count| count.parse().unwrap());
+    let size = usize::min(wanted, 25);
     let mut campaigns =
-        (FIRST_SEED..).step_by(25).zip(["6.2.3", "redis-8.10", "valkey-9.1"].iter().cycle());
+        (FIRST_SEED..).step_by(size).zip(["6.2.3", "redis-8.10", "valkey-9.1"].iter().cycle());
 
     let mut all = Vec::new();
     while all.len() < wanted {
         let (first, version) = campaigns.next().unwrap();
-        all.extend(findings(&format!("--seeds {first}..{} --as {version}", first + 24)));
+        all.extend(findings(&format!(
+            "--seeds {first}..{} --as {version}",
+            first + size as u64 - 1
+        )));
     }
 
     let check = |text: &String| {

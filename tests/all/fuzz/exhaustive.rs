@@ -146,5 +146,5 @@ fn broken_promise_is_shrunk_to_one_partition() {
     sim(&dir, &format!("run hunt1/findings/{}/scenario.toml", name.file_name().display()), 1);
 
     let confirmed = search("wait = 1", 0);
-    assert!(confirmed.contains("none among all 9 schedules"), "{confirmed}");
+    assert!(confirmed.contains("lost = 0: held in 9;"), "{confirmed}");
 }

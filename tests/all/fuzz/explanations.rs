@@ -1,6 +1,7 @@
 //! Tests that the header of a finding states only what happened in its run.
 
 use sim_fuzz::report::replay;
+use sim_fuzz::shrink::Effort;
 use sim_fuzz::{Signature, shrink, trial};
 
 use super::causes::parse;
@@ -58,11 +59,11 @@ fn undetected_loss_of_an_id_has_the_outage_of_its_slots() {
 
 #[test]
 #[ignore = "slow"]
-fn new_finding_lists_the_unconfirmed_weaknesses() {
+fn a_combination_of_weaknesses_shrinks_to_one() {
     let file = parse("tests/data/explained_findings/two_weaknesses", &[]);
     let target = trial::first_failure(&trial::load(&file).unwrap()).unwrap();
-    let text = replay::diagnosed(&shrink::shrink(&file, &target).unwrap(), &target);
-    assert!(text.contains("# New") && text.contains("node-receives-own-message"), "{text}");
+    let shrunk = shrink::named(&file, &target, Effort::Thorough).unwrap();
+    assert_eq!(shrunk.cause.weaknesses()[0].cause().id, "master-fails-before-sync");
 }
 
 #[test]
@@ -98,7 +99,8 @@ fn harm_and_name_describe_the_replay() {
     ] {
         let file = parse(&format!("tests/data/explained_findings/{name}"), &[]);
         let target = trial::first_failure(&trial::load(&file).unwrap()).unwrap();
-        let text = replay::diagnosed(&shrink::shrink(&file, &target).unwrap(), &target);
+        let text =
+            replay::diagnosed(&shrink::named(&file, &target, Effort::Campaign).unwrap(), &target);
         assert!(text.contains(expected), "{name}: {text}");
     }
 }

@@ -8,7 +8,7 @@ use sim_fuzz::profile::Profile;
 use sim_store::rng::Seed;
 
 /// The sizes of the campaign at which its findings are examined.
-const SIZES: [u64; 3] = [50, 400, 2_000];
+const SIZES: [u64; 4] = [10, 50, 400, 2_000];
 
 /// Returns the first new finding that the profile's defects or rule overrides cause, and the number
 /// of test cases that were run, starting with the seed `first`.

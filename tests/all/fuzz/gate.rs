@@ -35,7 +35,8 @@ fn an_endless_outage_exceeds_any_limit() {
         ["longest-outage-ms < 15000", "longest-outage-ms < 86400000", "slot-seconds <= 999999999"]
     {
         let project = project(&[&format!("expect workload app {limit}")]);
-        gate(&project, &format!("{ONE_CASE} forever")).assert(1, &["failed in 1;"]);
+        // A shard does not look for a remedy, which would take most of the time.
+        gate(&project, &format!("{ONE_CASE} forever --shard 0/2")).assert(1, &["failed in 1;"]);
         gate(&project, &format!("{ONE_CASE} 5T")).assert(0, &["held in 1;"]);
     }
 }
@@ -89,7 +90,9 @@ fn faults_start_while_a_background_step_runs() {
     for seed in 0..5 {
         project.write(
             "b.toml",
-            &project.sim(&format!("fuzz a.toml --profile p.toml --show {seed}")).stdout,
+            &project
+                .sim(&format!("fuzz a.toml --profile p.toml --as redis-7.2 --show {seed}"))
+                .stdout,
         );
         let transcript = project.sim("run b.toml").stdout;
         let (_, after_fault) = transcript.split_once(" partition ").unwrap();
@@ -205,7 +208,7 @@ fn expect_always_watches_the_rest_of_a_script() {
         project(&["expect always cluster is ok", fault, "wait 8s", "expect cluster is ok"])
             .sim("run a.toml")
     };
-    run("isolate 7000 for 100ms").assert(0, &[]);
+    run("pause 7000 for 100ms").assert(0, &[]);
     run("isolate 7000 for 3s").assert(1, &["does not hold at +", "expect always cluster is ok"]);
 
     let brief = ["expect always 7000 running", "after 1010ms kill 7000 for 1ms", "wait 2s"];
@@ -213,4 +216,37 @@ fn expect_always_watches_the_rest_of_a_script() {
     for invalid in ["get a = 1", "workload app lost = 0", "cluster is ok for 1s"] {
         project(&[&format!("expect always {invalid}")]).sim("run a.toml").assert(2, &["a.toml:4"]);
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_zone_can_be_lost_permanently() {
+    let project = project(&["expect workload app longest-outage-ms < 12000"]);
+    let sound = project.read("a.toml").replace("'b']", "'b', 'c']");
+    project.write("p.toml", "faults = ['kill-for-good']\nsteps = 1");
+    let search = "--profile p.toml --seeds 0..59 --shard 0/2";
+
+    project.write("a.toml", &sound);
+    gate(&project, search).assert(0, &["held in 30;"]);
+
+    // 7004 now shares a zone with its master.
+    project.write(
+        "a.toml",
+        &format!("{sound}\nnode = [{{ port = 7004, member = true, zone = 'b' }}]"),
+    );
+    gate(&project, search).assert(1, &["kill 7001 7003 7004"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_replica_that_may_not_fail_over_is_explained_and_remedied() {
+    let project = project(&["expect workload app longest-outage-ms < 12000"]);
+    let replica =
+        "node = [{ port = 7004, member = true, config.cluster-replica-no-failover = true }]";
+    project.write("a.toml", &format!("{}\n{replica}", project.read("a.toml")));
+    project.write("p.toml", "faults = ['kill-for-good']\nsteps = 1\ndomain-faults = 0");
+    gate(&project, "--profile p.toml --seeds 0..29").assert(
+        1,
+        &["ends in an outage", "5461", "Remedy: `cluster-replica-no-failover no` on every node"],
+    );
 }

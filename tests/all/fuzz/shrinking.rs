@@ -27,7 +27,7 @@ fn shrunk(name: &str, overrides: &[&str]) -> Shrunk {
 fn a_later_fault_adds_no_harm() {
     let shrunk = shrunk("harm_of_another_fault", &[]);
     assert_eq!(replay::text(&shrunk.file).matches("partition").count(), 1);
-    assert!((5..10).contains(&shrunk.harm.lost_keys), "{:?}", shrunk.harm);
+    assert!((5..10).contains(&shrunk.harm.lost_writes), "{:?}", shrunk.harm);
     assert!(shrunk.harm.downtime < Span::secs(2), "{:?}", shrunk.harm);
 }
 

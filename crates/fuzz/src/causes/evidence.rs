@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::causes::attribution::{ConfirmedCause, FailingRun, PlantedRole};
 use crate::causes::known::Weakness;
-use crate::causes::{TestedChange, ViolationCause};
+use crate::causes::{FixEffect, TestedChange, ViolationCause};
 use crate::generate::with_version;
 use crate::trial;
 use crate::trial::experiment::{Experiment, FailureCount};
@@ -29,7 +29,7 @@ pub struct Evidence {
     pub(crate) depth: EvidenceDepth,
     pub(crate) first_seed: u64,
     pub(crate) recurrence: FailureCount,
-    pub(crate) cause: ViolationCause,
+    pub cause: ViolationCause,
     /// False if the finding only resembles `cause`.
     pub(crate) is_confirmed: bool,
     /// True if the finding's own seed is the only evidence that it needs a planted bug.
@@ -44,7 +44,8 @@ pub struct Evidence {
 
 impl Evidence {
     /// Runs the experiments. Returns `None` if `file` does not violate `target` on the model.
-    pub(crate) fn gather(
+    #[must_use]
+    pub fn gather(
         file: &ScenarioFile,
         target: &Signature,
         depth: EvidenceDepth,
@@ -79,10 +80,13 @@ impl Evidence {
             confirmed = run.ending_rule();
         }
         if let Some(ConfirmedCause { cause, change }) = confirmed {
-            if !cause.is_new() {
+            // A fix may merely remove the occasion for a violation that has another cause.
+            let is_confirmed =
+                cause.weaknesses().is_empty() || change.effect != FixEffect::Untested;
+            if is_confirmed && !cause.is_new() {
                 evidence.resembled.clear();
             }
-            return Some(Evidence { cause, is_confirmed: true, change: Some(change), ..evidence });
+            return Some(Evidence { cause, is_confirmed, change: Some(change), ..evidence });
         }
 
         let is_unrefuted = |fixed: &_| experiment.compare(fixed).changed == 0;

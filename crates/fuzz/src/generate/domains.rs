@@ -11,7 +11,7 @@ use sim_store::rng::SmallStream;
 use sim_store::time::Span;
 
 impl ScheduleBuilder<'_> {
-    /// Extends `percent` of the temporary kills, power failures and partitions to a host or zone of
+    /// Extends `percent` of the kills, power failures and partitions to a host or zone of
     /// the affected node.
     pub(super) fn fail_domains(&mut self, percent: u32, mut rng: SmallStream) {
         let domains: Vec<Vec<NodeNo>> =
@@ -22,12 +22,7 @@ impl ScheduleBuilder<'_> {
             let stops_processes = matches!(extended.step, Step::Process(..));
             let Some(nodes) = affected_nodes(&mut extended) else { continue };
 
-            let enclosing: Vec<_> =
-                domains.iter().filter(|domain| domain.contains(&nodes[0])).collect();
-            if enclosing.is_empty() || !chance(&mut rng, percent) {
-                continue;
-            }
-            let domain = choose(&mut rng, &enclosing);
+            let Some(domain) = pick_domain(&domains, nodes[0], percent, &mut rng) else { continue };
 
             // A step that finds one of its nodes already down would be skipped.
             if stops_processes && self.may_be_down(domain, index) {
@@ -35,6 +30,23 @@ impl ScheduleBuilder<'_> {
             }
             nodes.clone_from(domain);
             self.steps[index] = extended;
+        }
+
+        self.lose_domain(&domains, percent, &mut rng);
+    }
+
+    /// Extends a permanent kill to a host or zone of its node, in `percent` of the schedules that
+    /// have exactly one. A further death could defeat even a well-placed cluster.
+    fn lose_domain(&mut self, domains: &[Vec<NodeNo>], percent: u32, rng: &mut SmallStream) {
+        let [death] = self.dead.as_slice() else { return };
+        let kill = self.process(Kill, death.node);
+        let is_death = |timed: &TimedStep| timed.step == kill && timed.lasts.is_none();
+        let Some(index) = self.steps.iter().position(is_death) else { return };
+
+        let node = self.nodes.number(death.node);
+        let Some(domain) = pick_domain(domains, node, percent, rng) else { return };
+        if !self.may_be_down(domain, index) {
+            self.steps[index].step = Step::Process(Kill, domain.clone());
         }
     }
 
@@ -67,6 +79,20 @@ impl ScheduleBuilder<'_> {
             _ => false,
         }
     }
+}
+
+/// Picks one of the domains that contain `node`, with a probability of `percent`.
+fn pick_domain<'a>(
+    domains: &'a [Vec<NodeNo>],
+    node: NodeNo,
+    percent: u32,
+    rng: &mut SmallStream,
+) -> Option<&'a Vec<NodeNo>> {
+    let enclosing: Vec<_> = domains.iter().filter(|domain| domain.contains(&node)).collect();
+    if enclosing.is_empty() {
+        return None;
+    }
+    chance(rng, percent).then(|| choose(rng, &enclosing))
 }
 
 /// Returns the nodes of a temporary fault that can affect a whole host or zone.

@@ -77,7 +77,7 @@ impl BaseScenario {
             (LineRole::Setup, "waited for before the faults, which do not overlap this redis-cli"),
             (
                 LineRole::Join,
-                "moved behind the faults, the first of which occurs while redis-cli runs",
+                "moved behind the faults, so that the first fault occurs while redis-cli runs",
             ),
             (LineRole::Unused, "replaced by the generated schedule"),
         ] {

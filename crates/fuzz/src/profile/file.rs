@@ -238,6 +238,7 @@ impl ProfileReader<'_> {
             profile.set_weight(kind, weight);
         }
         profile.long_cuts = 0;
+        profile.bridged_cuts = 0;
         profile.permanent_cuts = 0;
     }
 

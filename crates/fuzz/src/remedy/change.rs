@@ -16,6 +16,8 @@ const TIMEOUT_MIN: Span = Span::millis(500);
 /// The variants are ordered from the least to the most disruptive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OperatorChange {
+    /// `cluster-replica-no-failover no`.
+    AllowFailover,
     /// Every workload confirms its writes with a WAIT for at least this many replicas.
     Wait(u32),
     MinReplicas(u32),
@@ -35,6 +37,7 @@ impl OperatorChange {
     pub fn settings(self) -> Vec<(&'static str, String)> {
         let setting = |name, value: &dyn ToString| vec![(name, value.to_string())];
         match self {
+            OperatorChange::AllowFailover => setting("cluster-replica-no-failover", &"no"),
             OperatorChange::Wait(count) => setting("wait", &count),
             OperatorChange::MinReplicas(count) => setting("min-replicas-to-write", &count),
             OperatorChange::ShortLag => setting("min-replicas-max-lag", &1),
@@ -87,7 +90,7 @@ impl OperatorChange {
 }
 
 fn set_on_all_nodes(file: &mut ScenarioFile, name: &str, value: String) {
-    let old_name = name.replace("replicas", "slaves");
+    let old_name = name.replace("replica", "slave");
     let of_nodes = file.node.iter_mut().map(|node| &mut node.value.config);
     for config in of_nodes.chain([&mut file.config]) {
         config.0.retain(|directive| !directive.is(name) && !directive.is(&old_name));
@@ -152,7 +155,7 @@ impl Remedy {
 
 /// Returns the changes to try, least disruptive first. The smallest shard has `replicas` replicas.
 fn single_changes(base: &BaseScenario, replicas: u32) -> Vec<OperatorChange> {
-    let mut changes = Vec::new();
+    let mut changes = vec![OperatorChange::AllowFailover];
 
     // The counts go one beyond `replicas`, for pairs that also add a replica.
     if !base.file().workload.is_empty() {
@@ -185,15 +188,23 @@ fn single_changes(base: &BaseScenario, replicas: u32) -> Vec<OperatorChange> {
 
 impl fmt::Display for Remedy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut parts = Vec::new();
+        let (mut parts, mut directives) = (Vec::new(), Vec::new());
         for change in &self.0 {
             for (name, value) in change.settings() {
-                parts.push(match change {
-                    OperatorChange::Wait(_) => format!("`WAIT {value}` after each write"),
-                    OperatorChange::ReplicasPerMaster(_) => format!("`{name} = {value}`"),
-                    _ => format!("`{name} {value}`"),
-                });
+                match change {
+                    OperatorChange::Wait(_) => {
+                        parts.push(format!("`WAIT {value}` after each write"))
+                    }
+                    OperatorChange::ReplicasPerMaster(_) => {
+                        parts.push(format!("`{name} = {value}`"))
+                    }
+                    _ => directives.push(format!("`{name} {value}`")),
+                }
             }
+        }
+
+        if !directives.is_empty() {
+            parts.push(directives.join(" and ") + " on every node");
         }
         f.write_str(&parts.join(" and "))
     }

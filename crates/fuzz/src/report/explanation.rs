@@ -18,6 +18,7 @@ use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 use sim_store::shared_sort::SharedSort;
+use sim_store::slot::Slot;
 use sim_store::time::Time;
 
 /// The most rows about single slots and commands that are added to an explanation.
@@ -72,22 +73,44 @@ impl ViolationExplanation {
             explanation.why = answer_text(answer, broken, &story, timeline, violation.at);
             explanation.reported_instead =
                 reported_violation(plan, &story).filter(|reported| reported != broken);
-        } else if let Some(question) = question {
-            // A condition that did not hold is examined at the end of the run.
-            let at = matches!(question, Question::WhyNot(_)).then_some(story.ended);
-            if let Ok(answer) = why::answer(&story, &question, at) {
-                explanation.reason = answer
-                    .because
-                    .as_ref()
-                    .map(|because| format!("{}, because {because}.", capitalize(&answer.claim)));
-                explanation.why = answer_text(answer, broken, &story, timeline, story.ended);
-            }
+        } else if let Some(promise) = promise
+            && let Some(answer) = explain_promise(&promise.step, &story)
+        {
+            explanation.reason = reason(&promise.step, &answer);
+            explanation.why = answer_text(answer, broken, &story, timeline, story.ended);
         }
 
         let report = TimelineReport { story: &story, timeline, from: None, to: None };
         explanation.timeline = plain(|out| report.text(out));
         explanation
     }
+}
+
+/// Explains why a promise is broken. If it checks a workload, that must be the story's first.
+fn explain_promise(promise: &Step, story: &Story<'_>) -> Option<why::Answer> {
+    // The outage that affects the most slots need not be the longest.
+    if let Step::ExpectWorkload(_, assertion) = promise
+        && assertion.figure == Figure::LongestOutage
+    {
+        let outages = story.workloads.first()?.outages.iter();
+        let longest = outages.max_by_key(|outage| outage.to.since(outage.from))?;
+        return why::answer(story, &Question::Outage(Some(Slot::new(longest.first)?)), None).ok();
+    }
+
+    // A condition that did not hold is examined at the end of the run.
+    let question = question_for(promise)?;
+    let at = matches!(question, Question::WhyNot(_)).then_some(story.ended);
+    why::answer(story, &question, at).ok()
+}
+
+/// Returns the first sentence of an answer, unless the failed step already gives a reason.
+fn reason(promise: &Step, answer: &why::Answer) -> Option<String> {
+    if let Step::Expect(condition) | Step::ExpectAlways(condition) = promise
+        && matches!(condition, Condition::Cluster(_) | Condition::Healthy)
+    {
+        return None;
+    }
+    Some(format!("{}, because {}.", capitalize(&answer.claim), answer.because.as_ref()?))
 }
 
 /// Formats an answer together with the test case's steps up to `until`.

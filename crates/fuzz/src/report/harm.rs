@@ -49,7 +49,9 @@ pub(super) fn harm_sentence(finding: &Finding, replays: &ReplayCache) -> Option<
     if finding.signature.promise().is_some()
         && let Some(observed) = replays.aftermath(finding).observed
     {
-        return Some(format!("{}.", capitalize(&observed)));
+        let is_down = matches!(finding.harm(), Some(HarmFigure::StillDown(_)));
+        let ending = if is_down { " The replay ends in an outage." } else { "" };
+        return Some(format!("{}.{ending}", capitalize(&observed)));
     }
     let harm = describe_harm(finding.harm()?, || replays.aftermath(finding));
     Some(format!("The replay {harm}."))

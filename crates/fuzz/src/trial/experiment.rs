@@ -161,13 +161,13 @@ impl<'a> Experiment<'a> {
 
     fn failures(&self, seeds: u32) -> u32 {
         count(0..seeds, |index| {
-            let run = || trial::violates(&self.reseeded(&self.plan, index), self.target);
+            let run = || trial::replay_violates(&self.reseeded(&self.plan, index), self.target);
             *self.outcomes[index as usize].get_or_init(run)
         })
     }
 
     fn failures_of(&self, plan: &Plan, indices: Range<u32>) -> u32 {
-        count(indices, |index| trial::violates(&self.reseeded(plan, index), self.target))
+        count(indices, |index| trial::replay_violates(&self.reseeded(plan, index), self.target))
     }
 
     fn reseeded(&self, plan: &Plan, index: u32) -> Plan {

@@ -212,6 +212,16 @@ pub(crate) fn violates(plan: &Plan, target: &Signature) -> bool {
     !triggered(plan, &[target]).is_empty()
 }
 
+/// Like [`violates`], but exactly as `sim run` would report it. The kind of a violation can depend
+/// on when the run ends.
+pub(crate) fn replay_violates(plan: &Plan, target: &Signature) -> bool {
+    if target.promise().is_some() || cancellation::is_cancelled() {
+        return violates(plan, target);
+    }
+    let has_target = |report: &Report| target.find_in(report).is_some();
+    run_until(plan, &full_run_options(), &has_target).report.as_ref().is_some_and(has_target)
+}
+
 /// Runs a test case until `is_enough` accepts the violations so far.
 pub(crate) fn run_until(
     plan: &Plan,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use rayon::prelude::*;
 use redis_cluster_sim::catalogue::{Finding, Probe};
 use sim_fuzz::causes::known::Weakness;
-use sim_fuzz::causes::{ViolationCause, ViolationOrigin};
+use sim_fuzz::causes::{Evidence, EvidenceDepth, ViolationCause};
 use sim_fuzz::trial;
 use sim_scenario::file::ScenarioFile;
 
@@ -58,8 +58,10 @@ fn named_causes(finding: &Finding) -> BTreeSet<&'static str> {
 
     let mut causes = BTreeSet::new();
     for violation in &violations {
-        match ViolationOrigin::of(&file, violation).cause {
-            ViolationCause::Known(weakness) => causes.insert(weakness.cause().id.as_str()),
+        match Evidence::gather(&file, violation, EvidenceDepth::Cause)
+            .map(|evidence| evidence.cause)
+        {
+            Some(ViolationCause::Known(weakness)) => causes.insert(weakness.cause().id.as_str()),
             _ => causes.insert("new"),
         };
     }
