@@ -106,3 +106,8 @@ pub(crate) fn sources() -> Vec<(PathBuf, String)> {
     assert!(sources.len() > 500, "only {} source files", sources.len());
     sources
 }
+
+/// Returns false for other TOML files, such as a fuzz profile or the glossary of the lessons.
+pub fn is_scenario(text: &str) -> bool {
+    text.parse::<toml::Table>().unwrap().contains_key("script")
+}

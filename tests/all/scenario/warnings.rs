@@ -270,8 +270,7 @@ fn shipped_scenarios_have_no_warnings() {
     let mut found = Vec::new();
     for folder in ["scenarios", "teaching", "examples", "web/tour/scenarios"] {
         for (path, mut text) in common::files_below(folder, "toml") {
-            // The glossary of the lessons is not a scenario.
-            if path.ends_with("lessons/words.toml") {
+            if !common::is_scenario(&text) {
                 continue;
             }
             // A challenge is a scenario with one more table.

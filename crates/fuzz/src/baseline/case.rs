@@ -7,8 +7,8 @@ use rayon::prelude::*;
 
 use crate::baseline::build::{Build, BuildPair, Cancelled, RunMode, RunOutcome};
 use crate::baseline::symptom::Symptom;
-use crate::generate::with_version;
 use crate::trial;
+use crate::trial::change::with_version;
 use sim_runner::runner::cancellation::CancellationToken;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;

@@ -2,8 +2,10 @@
 
 use std::cell::Cell;
 
+use crate::campaign::dedup::{self, unless_cancelled};
 use crate::campaign::tally::Tally;
 use crate::campaign::{Campaign, Finding, ShrinkCache};
+use crate::trial::signature::Signature;
 
 /// Shrinks the failures in `tally` until one of the findings is wanted.
 pub fn first_finding(
@@ -21,8 +23,15 @@ pub fn first_finding(
             requested_steps.get() == 1
         });
 
-        if let Some(wanted) = findings.into_iter().find(&mut *is_wanted) {
-            return Some(wanted);
+        for candidate in findings {
+            if !is_wanted(&candidate) {
+                continue;
+            }
+            // Another failure with the same violation may yet replace the candidate.
+            let settled = findings_of(&candidate.signature, campaign, tally, cache);
+            if let Some(wanted) = settled.into_iter().find(&mut *is_wanted) {
+                return Some(wanted);
+            }
         }
 
         let has_work_left = requested_steps.get() > 1;
@@ -30,6 +39,19 @@ pub fn first_finding(
             return None;
         }
     }
+}
+
+/// Returns all findings for one violation.
+fn findings_of(
+    violation: &Signature,
+    campaign: &Campaign,
+    tally: &Tally,
+    cache: &mut ShrinkCache,
+) -> Vec<Finding> {
+    let shrink =
+        |seed, target: &Signature| unless_cancelled(campaign.shrink_and_name(seed, target));
+    cache.reset_findings();
+    dedup::findings(tally, cache, &|(signature, _)| signature == violation, &shrink, &|_| true)
 }
 
 /// Returns true if an experiment has shown that the violation needs a defect or a rule override.

@@ -6,9 +6,10 @@
 use std::collections::BTreeSet;
 
 use crate::campaign::Campaign;
-use crate::generate::{OLDEST, with_version};
+use crate::generate::OLDEST;
 use crate::shrink::{self, Effort, Shrunk};
 use crate::trial;
+use crate::trial::change::with_version;
 use crate::trial::signature::Signature;
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 use sim_scenario::plan::Plan;

@@ -9,6 +9,7 @@ use crate::base::{BaseScenario, InvalidBaseScenario, TIMEOUT_MAX};
 use crate::generate::{TIMEOUT, between, choose, default_workload, one_in};
 use crate::profile::Profile;
 use crate::trial;
+use crate::trial::change::with_version;
 use crate::trial::promise;
 use crate::trial::signature::Signature;
 use sim_runner::runner::record::{Record, RecordEvent, Sink};
@@ -237,9 +238,4 @@ fn loadable(file: &ScenarioFile) -> Option<(ScenarioFile, Plan)> {
         }
     }
     None
-}
-
-pub(crate) fn with_version(mut file: ScenarioFile, version: &str) -> ScenarioFile {
-    file.cluster.get_or_insert_default().value.version = Some(Located::new(version.to_owned()));
-    file
 }

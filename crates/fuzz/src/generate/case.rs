@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use crate::base::script::{LineRole, ScriptLine, UserScript};
 use crate::base::{BaseScenario, OLDEST};
-use crate::generate::{Stream, default_workload, with_version};
+use crate::generate::{Stream, default_workload};
 use crate::profile::Profile;
 use crate::trial;
+use crate::trial::change::with_version;
 use sim_engine::invariants::{Invariant, settling_bound};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::{ClusterTable, ScenarioFile, ScriptTable};

@@ -24,7 +24,6 @@ mod schedule;
 pub(crate) mod settings;
 
 pub(crate) use crate::base::{FIRST_PORT, OLDEST};
-pub(crate) use crate::generate::base::with_version;
 pub(crate) use crate::generate::case::TestCase;
 pub(crate) use crate::generate::commands::requests_before_a_move;
 pub(crate) use crate::generate::exhaustive::smallest_cluster;

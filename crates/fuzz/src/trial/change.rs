@@ -3,6 +3,8 @@
 use std::fmt;
 
 use crate::trial::names::serde_by_name;
+use sim_scenario::file::ScenarioFile;
+use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 use sim_store::rng::Seed;
@@ -85,6 +87,11 @@ impl fmt::Display for RuleChange {
 /// Yields `own` first, then the remaining seeds in `1..=others`.
 pub(crate) fn own_seed_and_others(own: u64, others: u64) -> impl Iterator<Item = u64> {
     std::iter::once(own).chain((1..=others).filter(move |&seed| seed != own))
+}
+
+pub(crate) fn with_version(mut file: ScenarioFile, version: &str) -> ScenarioFile {
+    file.cluster.get_or_insert_default().value.version = Some(Located::new(version.to_owned()));
+    file
 }
 
 pub(crate) fn with_seed(mut plan: Plan, seed: u64) -> Plan {

@@ -265,7 +265,13 @@ fn quoted_scenarios_match_their_files() {
     assert_eq!(blocks(README, "toml"), [include_str!("../../../../scenarios/node_down.toml")]);
 
     let guide = include_str!("../../../../docs/guides/fuzz-cluster.md");
-    assert_eq!(blocks(guide, "toml"), [include_str!("../../../../examples/shop.toml")]);
+    assert_eq!(
+        blocks(guide, "toml"),
+        [
+            include_str!("../../../../examples/shop.toml"),
+            include_str!("../../../../examples/faults.toml")
+        ]
+    );
 }
 
 #[test]

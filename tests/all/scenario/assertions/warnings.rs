@@ -147,8 +147,8 @@ fn a_sound_script_gets_no_warning() {
 fn shipped_scenarios_get_no_warning() {
     let mut found = Vec::new();
     for folder in ["scenarios", "teaching/lessons", "examples"] {
-        for (path, _) in common::files_below(folder, "toml") {
-            if path.ends_with("words.toml") {
+        for (path, text) in common::files_below(folder, "toml") {
+            if !common::is_scenario(&text) {
                 continue;
             }
             let plan = common::load(path.to_str().unwrap(), &[]);
