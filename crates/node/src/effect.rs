@@ -174,6 +174,8 @@ pub enum Effect {
     PassEnds,
     /// Fsync the append-only file before any output leaves the process (`appendfsync always`).
     SyncKeys,
+    /// Reports that a slow disk delays a background fsync. The process is not blocked.
+    SlowBackgroundSync,
     /// Block the process for the given time (`DEBUG SLEEP`).
     Sleep(Span),
     /// Block the process while it loads part of a dataset. Pending events are then served, without

@@ -3,6 +3,7 @@
 mod databases;
 mod golden_logs;
 mod notifications;
+pub mod observed;
 mod random_commands;
 mod real_redis;
 mod replies;

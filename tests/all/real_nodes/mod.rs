@@ -13,6 +13,7 @@ mod debugging;
 mod host;
 mod logs;
 mod measure;
+mod observed;
 mod pods;
 mod properties;
 mod random;

@@ -137,12 +137,14 @@ impl VirtualDisk {
     pub(crate) fn has_same_contents(&self, other: &VirtualDisk) -> bool {
         self.files.nodes_conf == other.files.nodes_conf
             && self.files.keys == other.files.keys
+            && self.files.unselected_keys == other.files.unselected_keys
             && self.files.formed.is_some() == other.files.formed.is_some()
     }
 
     /// Deletes all files. Returns false if there were none.
     pub(crate) fn lose_everything(&mut self) -> bool {
-        let had_keys = self.files.keys.take().is_some();
+        let had_keys = self.files.keys.is_some() || self.files.unselected_keys.is_some();
+        self.write_keys(None, None);
         let had_config = self.lose_config();
         had_keys || had_config
     }
@@ -166,8 +168,14 @@ impl VirtualDisk {
         true
     }
 
-    pub(crate) fn write_keys(&mut self, keys: Option<Keyspace>) {
-        self.files.keys = keys;
+    pub(crate) fn write_keys(&mut self, selected: Option<Keyspace>, unselected: Option<Keyspace>) {
+        self.files.keys = selected;
+        self.files.unselected_keys = unselected;
+    }
+
+    /// Selects the other data file, because `appendonly` has changed in the config file.
+    pub(crate) fn select_other_file(&mut self) {
+        std::mem::swap(&mut self.files.keys, &mut self.files.unselected_keys);
     }
 
     /// Discards unsynced writes after a power failure. `clock` is the machine's local time. The

@@ -158,6 +158,7 @@ impl<P: Program> World<P> {
                 self.exit(node, exit);
                 return EffectFlow::Stop;
             }
+            Effect::SlowBackgroundSync => _ = self.begin_sync(node),
 
             // Operations that block the process.
             Effect::SaveConfig { text, fsync } => return self.save_config(node, text, fsync),

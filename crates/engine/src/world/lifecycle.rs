@@ -91,7 +91,10 @@ impl<P: Program> World<P> {
 
         let now = machine.clock(self.start, self.now);
         let mut ctx = Ctx { now, ids: &mut self.ids, out: &mut self.out };
-        let program = P::start(boot, &mut ctx);
+        let mut program = P::start(boot, &mut ctx);
+        if let Some(disk) = self.slow_disks.get(&node) {
+            program.set_slow_fsync(disk.sync_latency);
+        }
         machine.running = Some(Box::new(RunningProcess::new(program, pid, incarnation, loop_rng)));
         self.activity.touch_everything();
 
@@ -186,8 +189,14 @@ impl<P: Program> World<P> {
         if let Some(config) = running.program.config_file() {
             machine.keep_config_file(config);
         }
-        machine.disk.write_keys(running.program.surviving_keys(death));
+        let switches_file = running
+            .program
+            .as_node()
+            .is_some_and(|node| node.config.appendonly != node.config_file().appendonly);
+        let unselected = running.program.unselected_keys(death);
+        machine.disk.write_keys(running.program.surviving_keys(death), unselected);
         let cause = match death {
+            _ if switches_file => DropCause::ConfigNotRewritten,
             Death::PowerFailure(_) => DropCause::PowerLoss,
             Death::Killed | Death::Shutdown => DropCause::Exit,
         };

@@ -109,7 +109,7 @@ impl<P: Program> World<P> {
         for machine in &mut self.machines {
             machine.count_memory(&mut tally);
         }
-        tally.all(self.snapshots.values().filter_map(|snapshot| snapshot.keys()));
+        tally.all(self.snapshots.values().flat_map(|snapshot| snapshot.keys()));
 
         // Count the messages in flight and in send buffers.
         for event in self.queue.items() {
@@ -133,6 +133,7 @@ impl<P: Program> Machine<P> {
             // Only count the disk if the node is stopped. The total for a running process already
             // includes its files.
             tally.all(&self.disk.files().keys);
+            tally.all(&self.disk.files().unselected_keys);
             return;
         };
 

@@ -33,6 +33,9 @@ pub trait Program: Sized {
     /// open link to each member, in the order of the member list.
     fn settle(&mut self, _links: &[Option<LinkId>], _ctx: &mut Ctx<'_>) {}
 
+    /// See [`Node::settle_inbound_link`].
+    fn settle_inbound_link(&mut self, _peer: PeerIx, _link: LinkId) {}
+
     /// Attaches an already synchronised replica to this master, and returns the dataset that the
     /// replica should load.
     fn settle_replica(
@@ -74,6 +77,14 @@ pub trait Program: Sized {
         None
     }
 
+    /// See [`Node::unselected_keys`].
+    fn unselected_keys(&self, _death: Death) -> Option<Keyspace> {
+        None
+    }
+
+    /// See [`Node::set_slow_fsync`].
+    fn set_slow_fsync(&mut self, _takes: Span) {}
+
     /// Describes the origin of the process's data, for observers.
     fn dataset_state(&self) -> Option<DatasetState> {
         None
@@ -111,6 +122,10 @@ impl Program for Node {
 
     fn settle(&mut self, links: &[Option<LinkId>], ctx: &mut Ctx<'_>) {
         Node::settle(self, ctx, links);
+    }
+
+    fn settle_inbound_link(&mut self, peer: PeerIx, link: LinkId) {
+        Node::settle_inbound_link(self, peer, link);
     }
 
     fn settle_replica(
@@ -152,6 +167,14 @@ impl Program for Node {
 
     fn keys_on_disk(&self) -> Option<Keyspace> {
         Node::keys_on_disk(self)
+    }
+
+    fn unselected_keys(&self, death: Death) -> Option<Keyspace> {
+        Node::unselected_keys(self, death)
+    }
+
+    fn set_slow_fsync(&mut self, takes: Span) {
+        Node::set_slow_fsync(self, takes);
     }
 
     fn dataset_state(&self) -> Option<DatasetState> {

@@ -107,11 +107,15 @@ impl<P: Program> World<P> {
 
     /// Opens a node's bus links to every other running member.
     fn settle(&mut self, node: NodeNo, formation: &Formation, members: &[NodeNo]) {
+        let Some(own_index) = members.iter().position(|&member| member == node) else { return };
         let mut links = vec![None; members.len()];
         for (index, &peer) in members.iter().enumerate() {
             if peer != node && formation.is_present(peer) {
                 let link = self.open_connection(node, peer, Kind::Bus(PeerIx::nth(index)));
                 links[index] = Some(link);
+                self.with_program(peer, |program, _| {
+                    program.settle_inbound_link(PeerIx::nth(own_index), link.other());
+                });
             }
         }
         self.call_and_execute(node, |program, ctx| program.settle(&links, ctx));

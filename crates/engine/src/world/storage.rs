@@ -6,6 +6,7 @@ use crate::world::disk::{DurationModel, VirtualDisk};
 use crate::world::machine::Busy;
 use crate::world::observe::Fault;
 use crate::world::{FaultError, Program, World};
+use sim_node::process::Death;
 use sim_store::id::NodeId;
 use sim_store::keys::keyspace::Keyspace;
 use sim_store::rng::{Purpose, SmallStream};
@@ -15,8 +16,8 @@ use sim_store::time::Span;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SlowDisk {
     /// The duration of each `fsync`.
-    sync_latency: Span,
-    /// Whether any process has blocked on the slow disk.
+    pub(super) sync_latency: Span,
+    /// Whether any process or background thread has blocked on the slow disk.
     has_blocked: bool,
 }
 
@@ -26,17 +27,19 @@ pub(crate) struct Snapshot {
     disk: Box<VirtualDisk>,
     /// The node ID to use if there is no nodes.conf.
     id: Option<NodeId>,
+    /// The value of `appendonly` in the config file, which is not part of the snapshot.
+    selects_aof: bool,
 }
 
 impl Snapshot {
-    pub(super) fn keys(&self) -> Option<&Keyspace> {
-        self.disk.files().keys.as_ref()
+    pub(super) fn keys(&self) -> impl Iterator<Item = &Keyspace> {
+        self.disk.files().keys.iter().chain(&self.disk.files().unselected_keys)
     }
 }
 
 impl<P: Program> World<P> {
-    /// Sets how long each `fsync` takes on a node. The node's process is blocked during an `fsync`.
-    /// Zero restores the default.
+    /// Sets how long each `fsync` takes on a node. Only that of `appendfsync everysec` does not
+    /// block the process. Zero restores the default.
     ///
     /// # Errors
     /// Returns an error if the node does not exist.
@@ -48,6 +51,9 @@ impl<P: Program> World<P> {
             self.slow_disks.remove(&node);
         } else {
             self.slow_disks.insert(node, SlowDisk { sync_latency: takes, has_blocked: false });
+        }
+        if let Some(running) = &mut self.machines[node.index()].running {
+            running.program.set_slow_fsync(takes);
         }
         Ok(())
     }
@@ -137,11 +143,15 @@ impl<P: Program> World<P> {
         self.begin_fault(&Fault::Snapshot(node));
         let machine = &self.machines[node.index()];
         let mut disk = machine.disk.clone();
+        let mut config = &machine.setup.config;
         if let Some(running) = &machine.running {
-            disk.write_keys(running.program.keys_on_disk());
+            let program = &running.program;
+            disk.write_keys(program.keys_on_disk(), program.unselected_keys(Death::Killed));
+            config = program.config_file().unwrap_or(config);
         }
         disk.sync();
-        self.snapshots.insert(node, Snapshot { disk, id: machine.setup.id });
+        self.snapshots
+            .insert(node, Snapshot { disk, id: machine.setup.id, selects_aof: config.appendonly });
         self.recount_memory_if_significant();
         Ok(())
     }
@@ -157,14 +167,18 @@ impl<P: Program> World<P> {
         if machine.running.is_some() {
             return Err(FaultError::MUST_BE_STOPPED);
         }
-        if machine.disk.has_same_contents(&snapshot.disk) {
+        let mut restored = snapshot.disk.clone();
+        if snapshot.selects_aof != machine.setup.config.appendonly {
+            restored.select_other_file();
+        }
+        if machine.disk.has_same_contents(&restored) {
             return Err(FaultError::NothingChanged);
         }
 
         // Find the keys that have no other copy before the disk is overwritten.
         let at_risk = self.keys_only_on(node);
         let machine = &mut self.machines[node.index()];
-        machine.disk = snapshot.disk.clone();
+        machine.disk = restored;
         machine.setup.id = snapshot.id;
 
         self.begin_fault(&Fault::Restore(node));

@@ -339,6 +339,7 @@ impl Bus {
         self.set_config_epoch(ctx, owner, known_epoch.max(epoch));
         self.todo.add(Todo::SAVE | Todo::FSYNC);
         self.update_slots(ctx, Claim { claimer: owner, epoch, slots });
+        self.then(ctx, Bus::stop_replicating_if_master);
 
         self.then(ctx, move |bus, ctx| {
             if reveals_collision && bus.is_master() {

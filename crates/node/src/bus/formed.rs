@@ -193,7 +193,6 @@ impl Bus {
             let pong_age = Millis(sum.as_millis() as i64 / 2);
             self.table.init_steady_state(PeerIx::nth(index), link, now - pong_age);
         }
-        self.introductions.assume_all(now);
         self.cron_iteration = cron_runs;
 
         // Backdate the start, so that a master serves clients immediately.

@@ -26,22 +26,17 @@ const SCAN_INTERVAL: Millis = Millis(1_000);
 struct Inbound {
     /// The most recent inbound link, if it is still open.
     link: Option<LinkId>,
-    /// The time at which the link was lost or MEET was last repeated.
+    /// The time at which the link was lost or MEET was last sent.
     missing_since: Millis,
 }
 
 /// The inbound link of every peer.
 ///
-/// A link is bound to its peer by the first packet on it. The links of a pre-formed cluster may not
-/// have carried one yet, so they are assumed to exist until an unbound link is lost.
+/// A link is bound to its peer by the first packet on it.
 #[derive(Debug, Clone, Default)]
 pub struct InboundLinks {
     /// Indexed by `PeerIx`.
     all: Vec<Inbound>,
-    /// While the assumption holds, the time at which the pre-formed cluster started.
-    assumed_at: Option<Millis>,
-    /// The time at which the assumption ended.
-    assumed_until: Millis,
     /// No MEET is due before this time, so the cron need not scan the peers.
     next_scan: Millis,
 }
@@ -54,9 +49,13 @@ impl InboundLinks {
         &mut self.all[ix.index()]
     }
 
-    /// Assumes that every peer known at `now` has an inbound link.
-    pub(super) fn assume_all(&mut self, now: Millis) {
-        self.assumed_at = Some(now);
+    pub(super) fn has_link(&self, ix: PeerIx) -> bool {
+        self.all.get(ix.index()).is_some_and(|inbound| inbound.link.is_some())
+    }
+
+    /// Records a MEET, which gives the peer another handshake timeout to connect back.
+    pub(super) fn note_meet(&mut self, ix: PeerIx, now: Millis) {
+        self.of(ix).missing_since = now;
     }
 
     /// Binds a link to a peer, and returns the peer's previous link.
@@ -71,10 +70,6 @@ impl InboundLinks {
 
     /// Records the loss of an inbound link.
     pub(super) fn lost(&mut self, link: LinkId, now: Millis) {
-        if self.peer_of(link).is_none() && self.assumed_at.is_some() {
-            self.assumed_at = None;
-            self.assumed_until = now;
-        }
         for inbound in self.all.iter_mut().filter(|inbound| inbound.link == Some(link)) {
             *inbound = Inbound { link: None, missing_since: now };
         }
@@ -87,16 +82,18 @@ impl InboundLinks {
         if inbound.link.is_some() {
             return None;
         }
-        if !inbound.missing_since.is_never() {
-            return Some(inbound.missing_since);
-        }
-
-        let is_assumed = self.assumed_at.is_some_and(|formed_at| added <= formed_at);
-        if is_assumed { None } else { Some(added.max(self.assumed_until)) }
+        Some(if inbound.missing_since.is_never() { added } else { inbound.missing_since })
     }
 }
 
 impl Bus {
+    /// Binds an inbound link of a settled cluster, which has already carried packets.
+    pub(crate) fn settle_inbound_link(&mut self, peer: PeerIx, link: LinkId) {
+        if later::tracks_inbound_links(self) {
+            self.introductions.bind(peer, link);
+        }
+    }
+
     /// Binds an inbound link to the known node that sent a packet on it, and closes that node's
     /// previous inbound link (`setClusterNodeToInboundClusterLink`).
     #[inline]
@@ -129,9 +126,7 @@ impl Bus {
 
     fn close_inbound_link(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         // During a handshake, a link can be bound to both the temporary and the real ID.
-        if self.introductions.peer_of(link).is_some() {
-            self.introductions.lost(link, ctx.now.millis());
-        }
+        self.introductions.lost(link, ctx.now.millis());
         ctx.out.effects.push(Effect::Close(link));
     }
 
@@ -182,7 +177,7 @@ impl Bus {
             if let Some(outbound) = self.table.link(peer)
                 && now - missing_since > timeout
             {
-                self.introductions.of(peer).missing_since = now;
+                self.introductions.note_meet(peer, now);
                 self.table.set_flags(peer, Flags::MEET);
                 self.log(ctx, BusLine::MeetingRepeated { node: self.id_of(ctx.ids, peer) });
                 self.send_heartbeat(ctx, outbound, Some(peer), MessageType::Meet);

@@ -19,11 +19,24 @@ impl Bus {
 
     /// Starts connecting to every node that has no outbound link (§3.1).
     pub(super) fn connect_missing(&mut self, ctx: &mut BusCtx<'_>) {
+        let unlinked = self.table.counts().unlinked;
+        if unlinked == 0 {
+            return;
+        }
+
+        let mut budget = later::connection_budget(self, ctx.config.node_timeout);
         let mut from = 0;
-        for _ in 0..self.table.counts().unlinked {
+        for _ in 0..unlinked {
             let Some(index) = self.table.next_unlinked(from) else { return };
-            self.connect(ctx, self.table.at(index));
+            let peer = self.table.at(index);
             from = index + 1;
+
+            // As in Valkey, an overdrawn budget throttles none of the remaining peers.
+            if budget == 0 && later::postpones_reconnection(self, ctx, peer) {
+                continue;
+            }
+            self.connect(ctx, peer);
+            budget -= 1;
         }
     }
 
@@ -68,6 +81,8 @@ impl Bus {
         // Valkey keeps the flag until the peer has answered, so a lost MEET is repeated.
         if !later::repeats_meet(self) {
             self.table.clear_flags(peer, Flags::MEET);
+        } else if meet {
+            self.introductions.note_meet(peer, ctx.now.millis());
         }
         let (node, to) = self.name_and_address(ctx, peer);
         self.log(ctx, BusLine::Connecting { node, to });

@@ -56,6 +56,7 @@ impl Bus {
             && self.table.peer(sender).replica_of() != Some(master)
         {
             self.attach_replica(ctx, sender, master);
+            self.then(ctx, Bus::stop_replicating_if_master);
         }
         true
     }

@@ -66,6 +66,17 @@ impl Bus {
         self.set_as_master(ix);
     }
 
+    /// Ends replication if a peer's message has made this node a master. Most releases change only
+    /// the flag, so two nodes can go on replicating each other.
+    pub(super) fn stop_replicating_if_master(&mut self, ctx: &mut BusCtx<'_>) {
+        if later::stops_replicating_as_master(self)
+            && self.is_master()
+            && ctx.replication().has_master
+        {
+            ctx.decide(Decision::BecomeMaster);
+        }
+    }
+
     /// Reassigns this node to `master`, as a command or replica migration does.
     pub(crate) fn set_my_master(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
         self.switch_master(ctx, master, SwitchCause::Reassigned);

@@ -40,6 +40,8 @@ pub enum DropCause {
     DiskRestored,
     /// An older release started, which does not look for a multi-part append-only file.
     FileIgnored,
+    /// The process ended after CONFIG SET had changed `appendonly`, without CONFIG REWRITE.
+    ConfigNotRewritten,
     /// A replica replaced its keys with those of its master.
     FullResync,
     /// A replica flushed its keys for a full resync, and then failed to load the RDB.

@@ -124,6 +124,7 @@ impl Lab {
                 // The harness does not model blocking.
                 Effect::Sleep(_)
                 | Effect::SyncKeys
+                | Effect::SlowBackgroundSync
                 | Effect::ReadFrom(..)
                 | Effect::PassEnds
                 | Effect::Wrote { .. }

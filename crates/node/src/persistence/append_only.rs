@@ -1,20 +1,24 @@
 //! Fsync policy for the append-only file, which determines what survives a power failure.
 //!
-//! A write reaches the file before any client or replica sees it, so it always survives a process
-//! crash. Only synced data survives a power failure:
+//! A write reaches the file before any client or replica sees it, so it survives a process crash,
+//! unless a slow background fsync has postponed it. Only synced data survives a power failure:
 //!
 //! - `always`: every write is synced.
 //! - `everysec`: the first event loop iteration in each wall-clock second syncs the file.
 //! - `no`: only what the kernel has written back by itself survives.
 
 mod size;
+mod slow_fsync;
 
 pub(crate) use size::AofSize;
 
 use crate::Node;
 use crate::config::setting::AppendFsync;
+use crate::effect::end::Death;
 use crate::effect::{Ctx, Effect};
+use crate::persistence::append_only::slow_fsync::SlowFsync;
 use sim_store::keys::dump::Dump;
+use sim_store::keys::keyspace::Keyspace;
 use sim_store::time::{Span, Wall};
 
 /// The age at which the kernel writes dirty pages back to disk (`vm.dirty_expire_centisecs` on
@@ -28,6 +32,7 @@ pub(crate) struct AofSyncState {
     last: i64,
     /// The time of the oldest write that has not reached the disk.
     dirty_since: Option<Wall>,
+    slow_fsync: Option<Box<SlowFsync>>,
 }
 
 impl Node {
@@ -42,23 +47,25 @@ impl Node {
             return;
         }
 
+        self.advance_slow_fsync(ctx.now);
         if !self.keys.has_journal() {
             // The file has just been enabled, or the keys have just been loaded.
             self.mark_synced(ctx.now);
             self.server.storage.fsynced_offset = self.replication.history.offset;
-        } else if self.keys.is_changed() {
+        } else if self.keys.is_changed() && self.server.storage.syncs.slow_fsync.is_none() {
             self.sync_if_due(ctx);
         }
     }
 
     /// Returns the replication offset up to which the append-only file is synced, for WAITAOF.
     pub(crate) fn fsynced_offset(&self) -> Option<u64> {
-        if !self.config.appendonly || !self.keys.has_journal() {
+        if !self.is_aof_open() || !self.keys.has_journal() {
             return None;
         }
 
         // Without unsynced writes, the file also covers the pings in the stream since the fsync.
-        if !self.keys.is_changed() && self.config.append_fsync != AppendFsync::No {
+        let is_synced = !self.keys.is_changed() && self.server.storage.syncs.slow_fsync.is_none();
+        if is_synced && self.config.append_fsync != AppendFsync::No {
             Some(self.replication.history.offset)
         } else {
             Some(self.server.storage.fsynced_offset)
@@ -77,6 +84,11 @@ impl Node {
             AppendFsync::EverySecond => now.secs() > sync_state.last,
             AppendFsync::No => false,
         };
+        let is_slow = self.process.disk_syncs && self.process.slow_fsync > Span::ZERO;
+        if calls_fsync && is_slow && policy == AppendFsync::EverySecond {
+            self.begin_slow_fsync(ctx);
+            return;
+        }
         if calls_fsync {
             self.server.storage.fsynced_offset = self.replication.history.offset;
             // Only `always` makes the replies wait for the fsync.
@@ -94,7 +106,8 @@ impl Node {
 
     /// Records that the whole file has reached the disk.
     fn mark_synced(&mut self, now: Wall) {
-        self.server.storage.syncs = AofSyncState { last: now.secs(), dirty_since: None };
+        self.server.storage.syncs =
+            AofSyncState { last: now.secs(), dirty_since: None, slow_fsync: None };
         self.keys.begin_journal();
     }
 
@@ -105,6 +118,7 @@ impl Node {
         storage.rewritten_at = file.keys.saved_at;
         storage.aof_base = file.keys.format;
         storage.append_only_size = AofSize::found(file);
+        self.replace_aof(None);
         notice!(self, ctx, "Reused RDB file from primary sync as AOF base file");
     }
 
@@ -117,6 +131,24 @@ impl Node {
 }
 
 impl AofSyncState {
+    /// Returns what a file retains after `death`, if `keys` includes all of its writes.
+    pub(super) fn surviving_keys(&self, keys: &Keyspace, death: Death) -> Keyspace {
+        if let Some(earlier) = self.slow_fsync.as_ref().and_then(|fsync| fsync.file_after(death)) {
+            return earlier.clone();
+        }
+        match death {
+            Death::PowerFailure(now) if !self.is_written_back(now) => keys.clone().rolled_back(),
+            _ => keys.without_journal(),
+        }
+    }
+
+    pub(super) fn end_slow_fsync(&mut self) {
+        self.slow_fsync = None;
+    }
+
+    pub(super) fn copies(&self) -> impl Iterator<Item = &Keyspace> {
+        self.slow_fsync.iter().flat_map(|fsync| [&fsync.durable, &fsync.written])
+    }
     /// Returns true if the unsynced writes are old enough for the kernel to have written them back.
     pub(crate) fn is_written_back(&self, now: Wall) -> bool {
         self.dirty_since.is_some_and(|since| now.0.saturating_sub(since.0) >= WRITE_BACK.0)
@@ -244,6 +276,8 @@ mod tests {
         lab.ask(0, "CONFIG SET appendonly no");
         lab.ask(0, "SET k v");
         lab.ask(0, "CONFIG SET appendonly yes");
+        assert!(lab.node(0).keys_on_disk().unwrap().is_empty(), "the rewrite is unfinished");
+        lab.run(300);
         assert_eq!(survivors(lab, 10, 10), ["k"]);
     }
 

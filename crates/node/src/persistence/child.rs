@@ -37,7 +37,7 @@ pub(crate) struct Child {
     /// The Unix time of the fork, in seconds.
     pub(crate) started: i64,
     dirty_at_start: u64,
-    /// The snapshot that the child is saving, or `None` for an AOF rewrite.
+    /// The snapshot that the child is saving, or `None` if it rewrites an enabled AOF.
     pub(crate) dump: Option<Arc<Dump>>,
     end: Option<ChildEnd>,
 }
@@ -122,7 +122,7 @@ impl Node {
             task,
             started: ctx.now.secs(),
             dirty_at_start: storage.dirty,
-            dump: if is_rewrite { None } else { Some(dump) },
+            dump: if is_rewrite && self.config.appendonly { None } else { Some(dump) },
             end: None,
         });
 
@@ -214,8 +214,9 @@ impl Node {
         self.rewrite_append_only_file(ctx);
     }
 
-    /// Cancels the work on an append-only file that has been disabled (`stopAppendOnly`).
+    /// Closes an enabled append-only file, and cancels its rewrite (`stopAppendOnly`).
     pub(crate) fn stop_append_only(&mut self, ctx: &mut Ctx<'_>) {
+        self.close_aof();
         self.server.storage.awaits_first_rewrite = false;
         self.server.storage.rewrite_scheduled = false;
         self.kill_rewrite(ctx);
@@ -308,7 +309,7 @@ impl Node {
     fn rewrite_ended(&mut self, ctx: &mut Ctx<'_>, child: &Child) {
         self.server.storage.last_rewrite_duration = Some(ctx.now.secs() - child.started);
         self.server.storage.append_only_size.end_rewrite();
-        self.server.storage.awaits_first_rewrite = false;
+        self.replace_aof(child.dump.as_deref());
         for line in [
             "Background AOF rewrite terminated with success",
             "Residual parent diff successfully flushed to the rewritten AOF (0.00 MB)",

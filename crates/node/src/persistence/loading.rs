@@ -131,21 +131,11 @@ impl Loading {
         )
     }
 
-    /// Returns the keys that are in the append-only file while the load is in progress. The file
-    /// does not change until the load completes.
-    pub(crate) fn keys_on_disk(&self) -> &Keyspace {
+    /// Returns the file that is loaded at startup, or the keys that a full resync replaces.
+    pub(crate) fn complete_keys(&self) -> &Keyspace {
         match self.purpose {
             LoadPurpose::Start => &self.dump.keys,
             LoadPurpose::Synchronize { .. } => &self.previous_keys,
-        }
-    }
-
-    /// Like [`keys_on_disk`](Loading::keys_on_disk), but takes ownership of the keys. Used when the
-    /// process dies.
-    pub(crate) fn into_surviving_keys(self) -> Keyspace {
-        match self.purpose {
-            LoadPurpose::Start => Arc::unwrap_or_clone(self.dump).keys,
-            LoadPurpose::Synchronize { .. } => self.previous_keys,
         }
     }
 }
@@ -221,10 +211,7 @@ impl Node {
             // The partially loaded keys of an interrupted load are discarded.
             previous_keys = interrupted.previous_keys;
         }
-        if self.process.disk_syncs {
-            // Redis syncs and closes the append-only file for the duration of the load.
-            previous_keys.end_journal();
-        }
+        previous_keys.end_journal();
 
         let is_empty_resync = purpose != LoadPurpose::Start && dump.keys.total_len() == 0;
         self.loading = Some(Loading {

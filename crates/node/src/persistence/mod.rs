@@ -5,5 +5,6 @@
 
 pub mod append_only;
 pub mod child;
+mod files;
 pub mod loading;
 pub mod storage;

@@ -1,8 +1,6 @@
-//! Dataset saves and durability across restarts (Appendix B.1, §12.4, §13.3).
+//! RDB saves, and the choice of a file at startup (Appendix B.1, §12.4, §13.3).
 //!
-//! With `appendonly yes`, every change reaches the append-only file before any client or replica
-//! sees it, so all keys survive a process crash. Otherwise only the last RDB file survives, as
-//! written by `SAVE`, `BGSAVE`, a save point, `FLUSHALL` or a shutdown.
+//! An RDB file is written by `SAVE`, `BGSAVE`, a save point, `FLUSHALL` or a shutdown.
 //!
 //! See [`append_only`] for power failures, [`loading`](crate::persistence::loading) for loading and
 //! [`child`](crate::persistence::child) for background saves.
@@ -11,15 +9,14 @@ use std::sync::Arc;
 
 use crate::Node;
 use crate::config::Config;
-use crate::effect::end::Death;
 use crate::effect::key_log::{DropCause, WriteOrigin};
 use crate::effect::{Ctx, Effect};
 use crate::persistence::append_only::{self, AofSyncState};
 use crate::persistence::child::{Child, ChildTask, LOGS_DUMP_SUMMARY};
-use crate::persistence::loading::{Loading, key_delay};
+use crate::persistence::files::ClosedAof;
+use crate::persistence::loading::key_delay;
 use sim_store::keys::dump::Dump;
 use sim_store::keys::keyspace::Keyspace;
-use sim_store::keys::position::ReplicationId;
 use sim_store::keys::rdb::{LoadError, RdbFormat};
 use sim_store::resp::args;
 use sim_store::rules::{ByRelease, Rule, Since};
@@ -27,8 +24,8 @@ use sim_store::slot::Slot;
 use sim_store::time::{Millis, Span};
 
 const LOGS_CLEANING: Since = Since::valkey(9, 0);
-const AOF_IS_MULTI_PART: Since = Since::redis(7, 0);
-const AOF_RECORDS_OFFSET: Since = Since::redis(8, 0);
+pub(super) const AOF_IS_MULTI_PART: Since = Since::redis(7, 0);
+pub(super) const AOF_RECORDS_OFFSET: Since = Since::redis(8, 0);
 const FATAL_LOAD_ERROR: ByRelease<&str> = ByRelease(
     "Fatal error loading the DB: Invalid argument. Exiting.",
     &[(Since::redis(7, 2), "Fatal error loading the DB, check server logs. Exiting.")],
@@ -48,6 +45,8 @@ pub struct Storage {
     pub last_rewrite_duration: Option<i64>,
     /// The RDB file.
     pub(crate) file: Option<Arc<Dump>>,
+    /// The append-only file, while writes are not appended to it.
+    pub(super) closed_aof: Option<Box<ClosedAof>>,
     pub(crate) child: Option<Child>,
     pub(crate) save_scheduled: bool,
     pub(crate) rewrite_scheduled: bool,
@@ -111,19 +110,9 @@ impl Node {
     fn label_snapshot(&self, ctx: &Ctx<'_>, keys: &mut Keyspace) {
         keys.saved_at = Some(ctx.now.secs());
         keys.format = Some(self.config.rdb_format());
+        keys.is_multi_part = false;
         keys.position = self.replication.position_to_save();
         keys.copied_in = Some(self.replication.history.id);
-    }
-
-    /// Records the metadata of the append-only file in `keys`.
-    fn label_append_only_file(&self, keys: &mut Keyspace, copied_in: Option<ReplicationId>) {
-        keys.saved_at = self.server.storage.rewritten_at;
-        keys.format = self.server.storage.aof_base;
-        keys.is_multi_part = AOF_IS_MULTI_PART.is_in(self.config.version.release());
-        if AOF_RECORDS_OFFSET.is_in(self.config.version.release()) {
-            keys.aof_offset = self.server.storage.append_only_size.offset;
-        }
-        keys.copied_in = copied_in;
     }
 
     /// Checks whether this server can load a file with these keys.
@@ -147,6 +136,7 @@ impl Node {
     /// Loads the keys found on disk, before the node serves any client (§13.3.11).
     pub(crate) fn load_dataset(&mut self, ctx: &mut Ctx<'_>) {
         self.server.storage.last_save = ctx.now.secs();
+        self.keep_unselected_file();
 
         // Older releases do not look into the directory that holds a multi-part append-only file.
         let uses_multi_part = AOF_IS_MULTI_PART.is_in(self.config.version.release());
@@ -366,6 +356,9 @@ impl Node {
 
     /// Reaps children, checks the save points and starts scheduled background jobs (§0.1.4).
     pub(crate) fn storage_cron(&mut self, ctx: &mut Ctx<'_>) {
+        if self.has_abandoned_aof() {
+            self.start_append_only(ctx);
+        }
         if self.server.storage.child.is_none() && self.server.storage.rewrite_scheduled {
             self.server.storage.rewrite_scheduled = false;
             self.rewrite_append_only_file(ctx);
@@ -481,79 +474,6 @@ impl Node {
         if self.config.deletes_sync_files() && self.server.storage.file.is_some() {
             self.server.storage.file = None;
             notice!(self, ctx, "Removing the RDB file {purpose}");
-        }
-    }
-
-    /// Returns the keys left on disk after the process terminates. The result depends on how it
-    /// terminated.
-    #[must_use]
-    pub fn surviving_keys(self, death: Death) -> Option<Keyspace> {
-        if self.process.disk.keys.is_some() {
-            // The process died before it loaded the keys.
-            return self.process.disk.keys;
-        }
-        if self.config.appendonly {
-            return Some(self.surviving_aof_keys(death));
-        }
-        if death == Death::Shutdown && self.server.storage.save_at_exit {
-            return Some(self.keys);
-        }
-        self.server.storage.file.map(|file| Arc::unwrap_or_clone(file).keys)
-    }
-
-    /// Returns the keys left in the append-only file after the process terminates.
-    fn surviving_aof_keys(mut self, death: Death) -> Keyspace {
-        let replication_id = self.aof_replication_id();
-        let mut keys = match self.loading.take() {
-            Some(loading) => loading.into_surviving_keys(),
-            None => std::mem::take(&mut self.keys),
-        };
-
-        // A power failure loses the writes that have not reached the disk.
-        if let Death::PowerFailure(now) = death
-            && !self.server.storage.syncs.is_written_back(now)
-        {
-            keys = keys.rolled_back();
-        }
-
-        keys.end_journal();
-        keys.position = None;
-        self.label_append_only_file(&mut keys, replication_id);
-        keys
-    }
-
-    /// Returns this process's copy of the data. During startup, that is the file on disk. During a
-    /// full resync, it is the previous dataset, which a failed load may bring back.
-    #[must_use]
-    pub fn dataset(&self) -> &Keyspace {
-        if let Some(unloaded) = &self.process.disk.keys {
-            return unloaded;
-        }
-        self.loading.as_ref().map_or(&self.keys, Loading::keys_on_disk)
-    }
-
-    /// Returns the keys that are currently on disk, as a backup would capture them.
-    #[must_use]
-    pub fn keys_on_disk(&self) -> Option<Keyspace> {
-        if let Some(unloaded) = &self.process.disk.keys {
-            return Some(unloaded.clone());
-        }
-        if !self.config.appendonly {
-            return self.server.storage.file.as_ref().map(|file| file.keys.clone());
-        }
-
-        let mut keys = self.dataset().without_journal();
-        self.label_append_only_file(&mut keys, self.aof_replication_id());
-        Some(keys)
-    }
-
-    /// Returns the replication ID associated with the append-only file. After loading, this is the
-    /// node's current replication ID.
-    fn aof_replication_id(&self) -> Option<ReplicationId> {
-        let at_start = self.loading.as_ref().filter(|loading| loading.is_at_start());
-        match at_start {
-            Some(loading) => loading.keys_on_disk().copied_in,
-            None => Some(self.replication.history.id),
         }
     }
 

@@ -15,6 +15,7 @@ use crate::persistence::storage::LUA_IS_A_MODULE;
 use crate::process::server::Server;
 use crate::process::{Boot, BootStage, Process};
 use crate::replication::Replication;
+use crate::table::PeerIx;
 use crate::wire::section::AnnouncedNames;
 use sim_store::rng::{Purpose, Stream};
 use sim_store::rules::{ByRelease, Rule, Since};
@@ -93,6 +94,11 @@ impl Node {
         self.replication.cron_loops = (loops / CRONS_PER_SECOND).into();
         self.replication.fed_at = ctx.now.secs() - self.replication.cron_loops;
         self.with_bus(ctx, |bus, ctx| bus.settle(ctx, links, loops.into()));
+    }
+
+    /// Records the connection that another member of a settled cluster has opened to this node.
+    pub fn settle_inbound_link(&mut self, peer: PeerIx, link: LinkId) {
+        self.bus.settle_inbound_link(peer, link);
     }
 
     /// Starts a process, writes its first log lines and schedules the first

@@ -29,12 +29,18 @@ impl Node {
         let former =
             history.former.map(|(id, limit)| Position { id, offset: limit.saturating_sub(1) });
 
+        let is_persisted = if self.config_file().appendonly {
+            self.is_aof_open() && !storage.has_postponed_writes()
+        } else {
+            storage.dirty == 0 || storage.save_at_exit
+        };
+
         DatasetState {
             id: history.id,
             former,
             is_master: self.replication.master.is_none(),
             is_serving: self.process.stage == BootStage::Running,
-            is_persisted: self.config.appendonly || storage.dirty == 0 || storage.save_at_exit,
+            is_persisted,
             on_disk: self.process.disk.keys.as_ref().map(|keys| match keys.position {
                 Some(position) => (Some(position.id), Some(position.offset)),
                 None => (keys.copied_in, None),

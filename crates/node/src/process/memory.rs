@@ -40,6 +40,7 @@ impl Node {
         dumps.dedup_by(|dump, previous| Arc::ptr_eq(dump, previous));
         tally.all(dumps.into_iter().map(|dump| &dump.keys));
         tally.all(replaced_keys);
+        tally.all(storage.aof_copies());
 
         self.memory = MemoryShare { bytes: tally.bytes, is_exact: true };
         tally

@@ -51,8 +51,10 @@ pub struct Disk {
     pub nodes_conf: Option<FileText>,
     /// The pre-formed cluster to join if there is no `nodes.conf`. All members share one instance.
     pub formed: Option<Arc<FormedCluster>>,
-    /// The keys in the RDB or append-only file, if either exists.
+    /// The keys in the RDB or append-only file, whichever `appendonly` selects, if it exists.
     pub keys: Option<Keyspace>,
+    /// The keys in the other of the two files, if it exists.
+    pub unselected_keys: Option<Keyspace>,
     /// True if the disk acknowledges an fsync without persisting the data.
     pub ignores_syncs: bool,
 }
@@ -114,6 +116,8 @@ pub struct Process {
     pub disk: Disk,
     /// True if the disk honours fsync.
     pub disk_syncs: bool,
+    /// The duration of an fsync if the disk is slow, or else zero.
+    pub(crate) slow_fsync: Span,
     /// The node ID from the boot parameters.
     pub given_id: Option<NodeId>,
     /// The time of the last cron run or command, equivalent to `server.mstime` (§0.3.2).
@@ -143,6 +147,7 @@ impl Process {
             stage: BootStage::ReadingConfig,
             is_restarted: boot.incarnation > 0,
             disk_syncs: !boot.disk.ignores_syncs,
+            slow_fsync: Span::ZERO,
             disk: std::mem::take(&mut boot.disk),
             given_id: boot.id,
             cached_time: now,

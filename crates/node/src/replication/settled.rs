@@ -135,8 +135,21 @@ impl Node {
         self.keys = dump.keys.loaded();
         let is_diskless = self.config.repl_diskless_load != DisklessLoad::Disabled;
         if !is_diskless && !self.config.deletes_sync_files() {
-            self.server.storage.file = Some(Arc::clone(dump));
+            self.server.storage.file = Some(file_of_first_sync(dump));
         }
         self.follow_from(link, position);
     }
+}
+
+/// Returns the RDB file that a settled replica has kept. A new cluster syncs before its first PING.
+fn file_of_first_sync(current: &Arc<Dump>) -> Arc<Dump> {
+    if current.keys.total_len() > 0 {
+        return Arc::clone(current);
+    }
+
+    let mut keys = current.keys.clone();
+    if let Some(position) = &mut keys.position {
+        position.offset = 0;
+    }
+    Arc::new(Dump::new(keys))
 }

@@ -102,7 +102,9 @@ impl Node {
         // Stopping the append-only file may log a line, which must follow the first of these.
         let log_lines = LOAD_LINES.get(release);
         notice!(self, ctx, "{}", log_lines[0]);
-        self.stop_append_only(ctx);
+        if self.config.appendonly {
+            self.stop_append_only(ctx);
+        }
         self.slot_migration.forget_slot_jobs();
         for &line in &log_lines[1..] {
             if line == HEADER_CHECK_PASSED && !is_readable {

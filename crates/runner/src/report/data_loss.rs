@@ -98,6 +98,7 @@ fn cause_name(cause: DropCause) -> &'static str {
         DropCause::PowerLoss => "power-loss",
         DropCause::DiskLost => "disk-lost",
         DropCause::DiskRestored => "disk-restored",
+        DropCause::ConfigNotRewritten => "config-not-rewritten",
         DropCause::FileIgnored => "file-ignored",
         DropCause::FullResync => "full-resync",
         DropCause::FailedResync => "failed-resync",

@@ -102,6 +102,9 @@ pub(super) fn describe(loss: &KeyLoss, event: LossEvent, names: &Names) -> Strin
         DropCause::PowerLoss => "loses power before it is on disk".to_owned(),
         DropCause::DiskLost => "loses its disk".to_owned(),
         DropCause::DiskRestored => "is restored from an older snapshot".to_owned(),
+        DropCause::ConfigNotRewritten => {
+            "exits without CONFIG REWRITE after a change of appendonly".to_owned()
+        }
         DropCause::FileIgnored => "starts a release that ignores its append-only file".to_owned(),
         DropCause::FullResync if event.leaves_empty => {
             format!("loads an empty dataset in a full resync from {master}")

@@ -126,6 +126,9 @@ rules! {
     GossipIsOneSample = "contiguous-gossip-sample" | "gossip-is-one-sample", Valkey(9, 1.., _),
         "the gossip entries of a heartbeat are neighbours in the node table instead of \
             independent random picks";
+    ReconnectionsAreThrottled = "throttle-reconnections", Valkey(9.., ..),
+        "beyond a budget that grows with the cluster, a peer without an inbound link is redialled \
+            only 20 times per node timeout, which delays the detection of a crash";
     LostPingsAreGivenUp = "reconnect-on-ping-timeout" | "lost-pings-are-given-up", NO_RELEASE,
         "a bus link is reconnected when a ping goes unanswered for the node timeout, even if \
             the peer's own pings still arrive";
@@ -436,6 +439,7 @@ impl Rule {
             Rule::ReportsInSeconds
                 | Rule::GossipSkipsReceiver
                 | Rule::GossipIsOneSample
+| Rule::ReconnectionsAreThrottled
                 | Rule::FailureActsAtOnce
                 | Rule::DelaysAreShort
                 | Rule::ShardsTakeTurns
@@ -551,6 +555,12 @@ impl Version {
     /// Returns true if this version has exactly the same rules as `release`.
     pub(super) const fn has_rules_of(self, release: Release) -> bool {
         self.rules == Version::new(release).rules
+    }
+
+    /// Returns true if a demoted master keeps its slots until its successor claims them.
+    #[must_use]
+    pub const fn keeps_slots_of_demoted_masters(self) -> bool {
+        self.has(Rule::SlotsWaitForTheirOwner) || self.has(Rule::LeftSlotsWait)
     }
 
     /// Returns this version with `rule` enabled.

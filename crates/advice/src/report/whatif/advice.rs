@@ -148,7 +148,7 @@ impl WhatifReport<'_> {
             }
             Advice::AppendOnly { lost } => {
                 let text = format!(
-                    "Set appendonly yes ({} in simulation). Without AOF, a restarted master only has its last RDB snapshot, if any.",
+                    "Set appendonly yes, and run CONFIG REWRITE ({} in simulation). Without AOF, a restarted master only has its last RDB snapshot, if any.",
                     losses(lost)
                 );
                 wrapped(out, "Later", &text)

@@ -182,9 +182,7 @@ fn check_role(
         return;
     }
 
-    // With these rules, a demoted master keeps its slots until its successor claims them.
-    let version = view.settings().version;
-    let keeps_slots = version.has(Rule::SlotsWaitForTheirOwner) || version.has(Rule::LeftSlotsWait);
+    let keeps_slots = view.settings().version.keeps_slots_of_demoted_masters();
     if change == SlotChange::BecomesReplica && keeps_slots {
         return;
     }

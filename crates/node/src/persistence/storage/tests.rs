@@ -4,7 +4,7 @@ use super::*;
 use crate::config::Config;
 use crate::effect::{Exit, Input};
 use crate::lab::{CLIENT, Lab};
-use crate::process::Disk;
+use crate::process::{Death, Disk};
 
 fn alone(settings: &[(&str, &str)], found: Option<Keyspace>) -> Lab {
     let mut config = Config::default();

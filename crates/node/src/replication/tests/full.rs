@@ -232,6 +232,7 @@ fn cut_short() -> Lab {
     lab.ask(1, "CONFIG SET key-load-delay 10000");
     lab.act(1, |node, ctx| {
         node.config.appendonly = true;
+        node.server.config_file.appendonly = true;
         node.keys.insert_string(b"old", b"v");
         node.follow(ctx, endpoint(0));
     });

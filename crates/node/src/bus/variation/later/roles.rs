@@ -15,6 +15,8 @@ questions! {
     promotes_only_replicas = Since::VALKEY;
     /// A peer's demotion is fsynced to `nodes.conf`.
     fsyncs_demotions = Since::valkey(9, 0);
+    /// A replica that a peer's message turns into a master also stops replicating.
+    stops_replicating_as_master = Since::valkey(9, 1);
     /// A node broadcasts a PONG after switching to a new master.
     broadcasts_role_changes = Rule::FollowersTellAll;
     /// A replica discards its replication history when it switches to an unrelated master.

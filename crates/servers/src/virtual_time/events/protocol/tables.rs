@@ -162,8 +162,11 @@ impl ProtocolMonitor {
         }
 
         let mut uncertain = Vec::new();
-        if self.processes[node.index()].claims.len() > 1 && table.has_replica_with_slots() {
-            // Some versions allow this if the slots came before the demotion.
+        if self.configs[node.index()].version.keeps_slots_of_demoted_masters()
+            && self.processes[node.index()].claims.len() > 1
+            && table.has_replica_with_slots()
+        {
+            // Such a version allows this if the slots came before the demotion.
             uncertain.push(Invariant::OnlyMastersOwnSlots);
         }
         self.notice(node, Notice::AllTold, &uncertain);

@@ -310,3 +310,26 @@ fn only_news_trigger_a_poll() {
     lab.ping(3, 0);
     assert!(lab.monitor.needs_poll(NodeNo(0)));
 }
+
+#[test]
+fn a_replica_with_slots_is_excused_only_where_the_version_allows_it() {
+    for (version, is_violation) in [("redis-8.10", true), ("valkey-9.1", false)] {
+        let mut lab = Lab::new();
+        lab.monitor.warmed_up(number(0), Version::named(version).unwrap());
+        lab.poll(0);
+
+        // Node 0 reads a promotion and a demotion before its table is seen again.
+        lab.tables[4][4] = Entry::Master { epoch: 7, slot: 1 };
+        lab.ping(4, 0);
+        lab.tables[1][1] = Entry::ReplicaOf(4);
+        lab.ping(1, 0);
+        let file = String::from_utf8(lab.file(0, 0)).unwrap();
+        let demoted = file.replace("17001 master -", &format!("17001 slave {}", id(4)));
+        lab.monitor.synced(number(0), demoted.as_bytes());
+
+        let report = lab.report();
+        let mut violations = report.violations();
+        let is_found = violations.any(|found| found.violates(Invariant::OnlyMastersOwnSlots));
+        assert_eq!(is_found, is_violation, "{version}");
+    }
+}

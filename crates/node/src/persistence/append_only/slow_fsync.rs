@@ -1,0 +1,96 @@
+//! The background fsync of `appendfsync everysec` on a slow disk. On other disks, it is immediate.
+
+use std::ops::Range;
+
+use crate::Node;
+use crate::config::setting::AppendFsync;
+use crate::effect::end::Death;
+use crate::effect::{Ctx, Effect};
+use crate::persistence::storage::Storage;
+use sim_store::keys::keyspace::Keyspace;
+use sim_store::rules::Since;
+use sim_store::time::{Span, Wall};
+
+/// Writing to the file could block during an fsync, so the server buffers writes for this long.
+const POSTPONEMENT_SECONDS: i64 = 2;
+/// Other releases compare whole seconds.
+const POSTPONES_IN_MILLISECONDS: Since = Since::redis(7, 4).and_valkey(8, 0);
+
+/// An fsync in progress.
+#[derive(Debug, Clone)]
+pub(super) struct SlowFsync {
+    period: Range<Wall>,
+    /// The replication offset that is durable once the fsync has ended.
+    offset: u64,
+    /// The keys as of the previous fsync.
+    pub(super) durable: Keyspace,
+    /// The keys without the buffered writes.
+    pub(super) written: Keyspace,
+    /// The time of the oldest buffered write.
+    postponed_since: Option<Wall>,
+}
+
+impl SlowFsync {
+    /// Returns the keys in the file after `death`, or `None` if the fsync makes no difference.
+    pub(super) fn file_after(&self, death: Death) -> Option<&Keyspace> {
+        match death {
+            Death::PowerFailure(now) if self.period.contains(&now) => Some(&self.durable),
+            Death::Killed => Some(&self.written),
+            Death::PowerFailure(_) | Death::Shutdown => None,
+        }
+    }
+}
+
+impl Storage {
+    pub(crate) fn has_postponed_writes(&self) -> bool {
+        self.syncs.slow_fsync.as_ref().is_some_and(|fsync| fsync.postponed_since.is_some())
+    }
+}
+
+impl Node {
+    /// Sets the duration of later background fsyncs. Zero restores a normal disk.
+    pub fn set_slow_fsync(&mut self, takes: Span) {
+        self.process.slow_fsync = takes;
+    }
+
+    #[cold]
+    pub(super) fn begin_slow_fsync(&mut self, ctx: &mut Ctx<'_>) {
+        let fsync = SlowFsync {
+            period: ctx.now..ctx.now + self.process.slow_fsync,
+            offset: self.replication.history.offset,
+            durable: self.keys.clone().rolled_back(),
+            written: self.keys.without_journal(),
+            postponed_since: None,
+        };
+        self.mark_synced(ctx.now);
+        self.server.storage.syncs.slow_fsync = Some(Box::new(fsync));
+        ctx.out.effects.push(Effect::SlowBackgroundSync);
+    }
+
+    /// Ends the fsync when it is due, or else writes a buffer that has waited long enough.
+    pub(super) fn advance_slow_fsync(&mut self, now: Wall) {
+        let storage = &mut self.server.storage;
+        let Some(fsync) = &mut storage.syncs.slow_fsync else { return };
+        if !fsync.period.contains(&now) || self.config.append_fsync != AppendFsync::EverySecond {
+            storage.fsynced_offset = fsync.offset;
+            storage.syncs.end_slow_fsync();
+            return;
+        }
+
+        let has_new_writes = self.keys.take_touched();
+        if has_new_writes {
+            fsync.postponed_since.get_or_insert(now);
+        }
+
+        let Some(since) = fsync.postponed_since else { return };
+        let waited = if POSTPONES_IN_MILLISECONDS.is_in(self.config.version.release()) {
+            (now.millis() - since.millis()).secs()
+        } else {
+            now.secs() - since.secs()
+        };
+        if waited >= POSTPONEMENT_SECONDS {
+            fsync.written = self.keys.without_journal();
+            fsync.postponed_since = None;
+        }
+    }
+}
