@@ -31,3 +31,12 @@ jobs:
           path: redis cluster sim
       - run: cargo test --locked --no-fail-fast
         working-directory: redis cluster sim
+
+  install-from-git:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+      - run: cargo install --debug --locked --root "$RUNNER_TEMP" --git "file://$PWD" --rev "$GITHUB_SHA" redis-cluster-sim
+      - run: release/smoke-test "$RUNNER_TEMP/bin/sim"

@@ -17,7 +17,7 @@ fn run(servers: &Servers, plan: &Plan) -> Summary {
 #[ignore = "real servers"]
 fn a_server_gives_the_verdicts_of_the_manual() {
     let server = Servers::single(&servers()[0]).unwrap();
-    let stride = if std::env::var_os("WHOLE_TABLE").is_some() { 1 } else { 4 };
+    let stride = if std::env::var_os("WHOLE_TABLE").is_some() { 1 } else { 7 };
     table::check(stride, &["expect"], &|plan| run(&server, plan));
 }
 

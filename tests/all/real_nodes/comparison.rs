@@ -34,8 +34,9 @@ fn invalid_options_are_refused() {
     let project = with_fake_server(COVERAGE);
     project.sim("fuzz --baseline ./fake").assert(2, &["--on-server"]);
     for (options, text) in [
-        ("--junit a.xml", "--baseline"),
-        ("--junit a.xml --shard 0/2", "--shard"),
+        ("--junit a.xml --show 0", "--show"),
+        ("--baseline ./fake --shard 0/2", "--shard"),
+        ("--baseline ./fake --fail-on any", "--fail-on"),
         ("--baseline ./missing", "missing"),
         ("--baseline ./fake --exhaustive 1", "--exhaustive"),
         ("--baseline ./fake -k nonsense", "matches no scenario"),

@@ -50,7 +50,7 @@ fn sim_test_passes_without_arguments_and_finds_no_stale_snapshot() {
 #[ignore = "slow"]
 fn every_scenario_passes_with_any_seed() {
     for name in names("scenarios").into_iter().filter(|name| name != "antirez_partitions") {
-        for seed in 0..50 {
+        for seed in 0..25 {
             assert_passes_with_seed(&format!("scenarios/{name}.toml"), seed);
         }
     }

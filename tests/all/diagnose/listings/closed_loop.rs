@@ -52,7 +52,7 @@ fn keys_on_the_disk_of_a_forgotten_node_are_recovered() {
 #[test]
 #[ignore = "slow; set ADVICE_STRIDE=1 for all states"]
 fn enumerated_states_lose_no_key_unannounced() {
-    enumeration::check_model(scaled(2_000, 100), model);
+    enumeration::check_model(scaled(2_000, 200), model);
 }
 
 #[test]

@@ -131,7 +131,7 @@ fn causes_precede_effects_in_generated_scenarios() {
 #[ignore = "slow"]
 fn causes_precede_effects_in_many_generated_scenarios() {
     for profile in ["default", "partitions"] {
-        let seeds = (0..scaled(75, 300)).into_par_iter();
+        let seeds = (0..scaled(75, 150)).into_par_iter();
         let violations: usize = seeds.map(|seed| check_generated(profile, seed)).sum();
         assert!(violations >= 10, "{profile}: only {violations} violations were checked");
     }

@@ -313,7 +313,7 @@ fn only_news_trigger_a_poll() {
 
 #[test]
 fn a_replica_with_slots_is_excused_only_where_the_version_allows_it() {
-    for (version, is_violation) in [("redis-8.10", true), ("valkey-9.1", false)] {
+    for (version, is_violation) in [("redis-8.10", true), ("valkey-8.1", false)] {
         let mut lab = Lab::new();
         lab.monitor.warmed_up(number(0), Version::named(version).unwrap());
         lab.poll(0);
