@@ -55,6 +55,11 @@ const DATA_FILES: &[(bool, &[&str])] = &[
     (true, &[SLOW_FSYNC, "wait 3s; set b new; wait 9s", POWER_CYCLE, HAS_OLD]),
     (true, &[SLOW_FSYNC, "wait 2s; set b new; wait 500ms; slow disk 7000 0ms", RESTART, HAS_OLD]),
     (true, &[SLOW_FSYNC, "wait 2s; set b new; wait 3s; slow disk 7000 0ms", RESTART, HAS_NEW]),
+    (
+        true,
+        &[SLOW_FSYNC, "wait 2s; on 7000 config set appendfsync no; wait 1s", POWER_CYCLE, IS_EMPTY],
+    ),
+    (true, &[SLOW_FSYNC, "wait 2s; on 7000 bgrewriteaof; wait 500ms", POWER_CYCLE, IS_EMPTY]),
 ];
 
 /// Builds a scenario from a script whose steps are separated by semicolons.
@@ -114,6 +119,14 @@ fn a_full_resync_reaches_the_aof_only_after_a_rewrite() {
 fn a_loss_names_the_missing_config_rewrite() {
     let text = scenario("", [1, 0], &[AOF_ON, WRITE_OLD, RESTART].join(";"));
     Project::with(&[("a.toml", &text)]).sim("timeline a.toml").assert(0, &["REWRITE"]);
+
+    // Here, neither file has the key.
+    let text =
+        scenario("config.appendonly = true", [1, 0], &[AOF_OFF, WRITE_OLD, RESTART].join(";"));
+    Project::with(&[("a.toml", &text)])
+        .sim("timeline a.toml")
+        .assert(0, &["saved"])
+        .assert_lacks("REWRITE");
 }
 
 #[test]

@@ -18,3 +18,17 @@ fn a_restart_loads_the_same_data_as_the_model() {
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
+
+#[test]
+#[ignore = "real servers"]
+fn verify_compares_durations_without_a_crash() {
+    for (step, fault) in [("pause", "pause"), ("isolate", "partition")] {
+        let (project, servers) = with_real_servers(&format!(
+            "config.cluster-node-timeout = 500
+             cluster = {{ masters = 3, replicas-per-master = 1, formed = true }}
+             script.steps = ['wait 1s..2s', '{step} 7000', 'wait 3s']"
+        ));
+        let report = project.sim(&format!("verify a.toml --runs 2 --server {}", servers[0])).stdout;
+        assert!(report.contains(&format!("{fault} -> promotion")), "{report}");
+    }
+}

@@ -14,8 +14,10 @@ use crate::world::machine::{Busy, Machine, Pending, ProcessInput, RunningProcess
 use crate::world::setup::NodeSetup;
 use crate::world::{Program, RecordPayload, World};
 use sim_node::config::{Config, Mode};
+use sim_node::effect::key_log::KeyName;
 use sim_node::effect::{Ctx, Exit, LinkId};
 use sim_node::process::{Boot, Death};
+use sim_store::keys::keyspace::Keyspace;
 use sim_store::rng::{Purpose, Seed};
 use sim_store::time::{Span, Time};
 
@@ -52,6 +54,26 @@ impl<P: Program> Machine<P> {
         if installed != config.version {
             self.setup.config.upgrade(installed);
         }
+    }
+}
+
+/// Returns the reason why the end of a process loses those keys in `at_risk` that it does lose.
+fn drop_cause(
+    program: &impl Program,
+    death: Death,
+    unselected: Option<&Keyspace>,
+    at_risk: &[KeyName],
+) -> DropCause {
+    if let Some(node) = program.as_node()
+        && node.config.appendonly != node.config_file().appendonly
+        && let Some(file) = unselected
+        && at_risk.iter().all(|name| file.get_in(name.database, name.key()).is_some())
+    {
+        return DropCause::ConfigNotRewritten;
+    }
+    match death {
+        Death::PowerFailure(_) => DropCause::PowerLoss,
+        Death::Killed | Death::Shutdown => DropCause::Exit,
     }
 }
 
@@ -189,17 +211,9 @@ impl<P: Program> World<P> {
         if let Some(config) = running.program.config_file() {
             machine.keep_config_file(config);
         }
-        let switches_file = running
-            .program
-            .as_node()
-            .is_some_and(|node| node.config.appendonly != node.config_file().appendonly);
         let unselected = running.program.unselected_keys(death);
+        let cause = drop_cause(&running.program, death, unselected.as_ref(), &at_risk);
         machine.disk.write_keys(running.program.surviving_keys(death), unselected);
-        let cause = match death {
-            _ if switches_file => DropCause::ConfigNotRewritten,
-            Death::PowerFailure(_) => DropCause::PowerLoss,
-            Death::Killed | Death::Shutdown => DropCause::Exit,
-        };
         self.record_replaced_copy(node, at_risk, cause);
 
         // The kernel closes the sockets, and resets those with unread data.

@@ -80,7 +80,8 @@ impl Node {
 
         let policy = self.config.append_fsync;
         let calls_fsync = match policy {
-            AppendFsync::Always => self.keys.take_touched(),
+            // Only a disk that ignores fsync leaves writes in the journal that need no further one.
+            AppendFsync::Always => self.keys.take_touched() || self.process.disk_syncs,
             AppendFsync::EverySecond => now.secs() > sync_state.last,
             AppendFsync::No => false,
         };
@@ -149,6 +150,7 @@ impl AofSyncState {
     pub(super) fn copies(&self) -> impl Iterator<Item = &Keyspace> {
         self.slow_fsync.iter().flat_map(|fsync| [&fsync.durable, &fsync.written])
     }
+
     /// Returns true if the unsynced writes are old enough for the kernel to have written them back.
     pub(crate) fn is_written_back(&self, now: Wall) -> bool {
         self.dirty_since.is_some_and(|since| now.0.saturating_sub(since.0) >= WRITE_BACK.0)

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crate::Node;
 use crate::effect::{Ctx, Effect};
 use crate::persistence::loading::key_delay;
-use crate::persistence::storage::dump_summary;
+use crate::persistence::storage::{AOF_IS_MULTI_PART, dump_summary};
 use sim_store::keys::dump::{self, Dump};
 use sim_store::keys::rdb::RdbFormat;
 use sim_store::rules::{ByRelease, Since};
@@ -106,8 +106,12 @@ impl Node {
         let is_rewrite = task == ChildTask::Rewrite;
         let (min_startup, max_startup) = if is_rewrite { REWRITE_BASE } else { SAVE_BASE };
         let startup_time = self.process.loop_draws.span(min_startup, max_startup);
-        let write_time = dump::handling_time(dump.bytes())
+        let mut write_time = dump::handling_time(dump.bytes())
             + key_delay(dump.keys.total_len(), self.config.rdb_key_save_delay);
+        if is_rewrite && self.process.slow_fsync > Span::ZERO {
+            write_time = write_time + self.process.slow_fsync;
+            ctx.out.effects.push(Effect::SlowBackgroundSync);
+        }
 
         self.server.stats.forks += 1;
         self.process.forks += 1;
@@ -203,6 +207,9 @@ impl Node {
             }
             None => {}
         }
+        if AOF_IS_MULTI_PART.is_in(self.config.version.release()) {
+            self.write_postponed();
+        }
         let pid = self.fork(ctx, ChildTask::Rewrite);
         notice!(self, ctx, "Background append only file rewriting started by pid {pid}");
         Started::Now
@@ -210,6 +217,8 @@ impl Node {
 
     /// Starts the rewrite that creates the append-only file (`startAppendOnly`).
     pub(crate) fn start_append_only(&mut self, ctx: &mut Ctx<'_>) {
+        // A rewrite that began while the file was disabled lacks the writes since then.
+        self.kill_rewrite(ctx);
         self.server.storage.awaits_first_rewrite = true;
         self.rewrite_append_only_file(ctx);
     }

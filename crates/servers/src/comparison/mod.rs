@@ -59,13 +59,29 @@ pub struct Experiment<'a> {
     pub reference: Sample<'a>,
 }
 
+/// Returns the named durations. Those of a failover start at a crash, so in a scenario without
+/// one, they are measured from a pause or a partition instead.
+fn durations(plan: &Plan) -> Vec<Measure> {
+    let mut measures = Measure::all_of(plan);
+    if Measure::parse("pfail", plan).is_ok() {
+        return measures;
+    }
+
+    for fault in ["pause", "partition"] {
+        for event in ["pfail", "fail", "promotion"] {
+            measures.extend(Measure::parse(&format!("{fault} -> {event}"), plan));
+        }
+    }
+    measures
+}
+
 impl Experiment<'_> {
     /// Executes all runs and compares them. `done` is called after each run on real servers.
     ///
     /// # Errors
     /// Fails if the real servers cannot be started or controlled.
     pub fn compare(&self, done: &(dyn Fn() + Sync)) -> Result<Comparison, VerifyError> {
-        let mut measures = Measure::all_of(self.plan);
+        let mut measures = durations(self.plan);
         measures.retain(|measure| self.can_observe(measure));
         let protocol = self.protocol(&measures, None);
 

@@ -439,7 +439,7 @@ impl Rule {
             Rule::ReportsInSeconds
                 | Rule::GossipSkipsReceiver
                 | Rule::GossipIsOneSample
-| Rule::ReconnectionsAreThrottled
+                | Rule::ReconnectionsAreThrottled
                 | Rule::FailureActsAtOnce
                 | Rule::DelaysAreShort
                 | Rule::ShardsTakeTurns

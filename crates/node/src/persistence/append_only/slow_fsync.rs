@@ -6,6 +6,7 @@ use crate::Node;
 use crate::config::setting::AppendFsync;
 use crate::effect::end::Death;
 use crate::effect::{Ctx, Effect};
+use crate::persistence::append_only::WRITE_BACK;
 use crate::persistence::storage::Storage;
 use sim_store::keys::keyspace::Keyspace;
 use sim_store::rules::Since;
@@ -33,8 +34,9 @@ pub(super) struct SlowFsync {
 impl SlowFsync {
     /// Returns the keys in the file after `death`, or `None` if the fsync makes no difference.
     pub(super) fn file_after(&self, death: Death) -> Option<&Keyspace> {
+        let durable_at = self.period.end.min(self.period.start + WRITE_BACK);
         match death {
-            Death::PowerFailure(now) if self.period.contains(&now) => Some(&self.durable),
+            Death::PowerFailure(now) if now < durable_at => Some(&self.durable),
             Death::Killed => Some(&self.written),
             Death::PowerFailure(_) | Death::Shutdown => None,
         }
@@ -71,7 +73,7 @@ impl Node {
     pub(super) fn advance_slow_fsync(&mut self, now: Wall) {
         let storage = &mut self.server.storage;
         let Some(fsync) = &mut storage.syncs.slow_fsync else { return };
-        if !fsync.period.contains(&now) || self.config.append_fsync != AppendFsync::EverySecond {
+        if !fsync.period.contains(&now) || self.config.append_fsync == AppendFsync::Always {
             storage.fsynced_offset = fsync.offset;
             storage.syncs.end_slow_fsync();
             return;
@@ -88,7 +90,14 @@ impl Node {
         } else {
             now.secs() - since.secs()
         };
-        if waited >= POSTPONEMENT_SECONDS {
+        if waited >= POSTPONEMENT_SECONDS || self.config.append_fsync == AppendFsync::No {
+            self.write_postponed();
+        }
+    }
+
+    /// Appends the buffered writes to the file without waiting for the fsync.
+    pub(crate) fn write_postponed(&mut self) {
+        if let Some(fsync) = &mut self.server.storage.syncs.slow_fsync {
             fsync.written = self.keys.without_journal();
             fsync.postponed_since = None;
         }
