@@ -4,22 +4,24 @@ use sim_fuzz::profile::Profile;
 use sim_store::rules::Defect;
 
 use super::first_new::first_new;
-use crate::common;
 
-/// Checks the defects that the manual lists as found in the first 50 test cases. The others take
-/// minutes, and are measured by `examples/defects.rs`.
+/// These defects can take hundreds of test cases. `examples/defects.rs` measures them.
+const RARE: [&str; 7] = [
+    "reports-never-expire",
+    "fail-is-not-told",
+    "elections-keep-the-epoch",
+    "no-ranks",
+    "two-votes-in-an-epoch",
+    "imports-keep-the-epoch",
+    "collisions-stay",
+];
+
 #[test]
 #[ignore = "slow"]
 fn common_defects_are_reported_as_new() {
-    let manual = std::fs::read_to_string(common::path("docs/tables/defects.md")).unwrap();
-    let mut checked = 0;
-    for line in manual.lines() {
-        let cells: Vec<&str> = line.split('|').map(|cell| cell.trim().trim_matches('`')).collect();
-        let [_, name, _, _, _, "50", _, _] = cells[..] else { continue };
+    for &defect in Defect::ALL.iter().filter(|defect| !RARE.contains(&defect.name())) {
         let mut profile = Profile::default();
-        profile.defects = vec![Defect::named(name).unwrap()];
-        assert!(first_new(profile, 0).is_some(), "{name}");
-        checked += 1;
+        profile.defects = vec![defect];
+        assert!(first_new(profile, 0).is_some(), "{defect:?}");
     }
-    assert!(checked > Defect::ALL.len() / 2, "{checked}");
 }

@@ -59,7 +59,15 @@ const DATA_FILES: &[(bool, &[&str])] = &[
         true,
         &[SLOW_FSYNC, "wait 2s; on 7000 config set appendfsync no; wait 1s", POWER_CYCLE, IS_EMPTY],
     ),
-    (true, &[SLOW_FSYNC, "wait 2s; on 7000 bgrewriteaof; wait 500ms", POWER_CYCLE, IS_EMPTY]),
+    (
+        true,
+        &[
+            SLOW_FSYNC,
+            "wait 2s; set b new; on 7000 bgrewriteaof; wait 500ms",
+            POWER_CYCLE,
+            "expect not on 7000 get b = new",
+        ],
+    ),
 ];
 
 /// Builds a scenario from a script whose steps are separated by semicolons.

@@ -151,9 +151,8 @@ fn is_match(report: &Value, strictness: Strictness) -> bool {
             && nodes.all(|text| text["differences"].as_array().unwrap().is_empty())
 }
 
-/// Scenarios that differ for the seeds from 0. In the first, real servers flag PFAIL about 0.1 s
-/// earlier than the model, which is at the edge of what eight runs detect. The second has a single run.
-const START_AT_SEED_100: [&str; 2] = ["down.toml", "dead_replica_is_to_migrate.toml"];
+/// Scenarios whose single real run differs with seed 0.
+const START_AT_SEED_100: [&str; 1] = ["dead_replica_is_to_migrate.toml"];
 
 /// Compares scenarios with real servers, three at a time.
 fn assert_same(scenarios: &[PathBuf], options: &[&str], strictness: Strictness) {
