@@ -41,11 +41,12 @@ async function sim(...args) {
 function stepThrough(html) {
   const source = new DOMParser().parseFromString(html, "text/html");
   const main = document.querySelector("main");
-  // Only the captions are read, so skip the picture, the layout and the updates of the address bar.
+  // Only the captions are read, so skip the picture, the time bar, the layout and the address bar.
   main.style.display = "none";
   history.replaceState = () => {};
   showRuns([JSON.parse(source.querySelector("[type='application/json']").textContent)]);
   showRuns.current.views[0].stage.draw = () => {};
+  showRuns.current.timelines[0].drawNow = () => {};
 
   const captions = [];
   const [next, link, what, why] = ["#next", "#link", ".what", ".why"].map((name) => main.querySelector(name));
