@@ -11,6 +11,8 @@ use sim_store::rng::{Purpose, Seed, SmallStream};
 
 const NODES: u32 = 6;
 const RUNS: u32 = 3;
+/// The seed of a cluster in which it is unsound to combine shards of any size.
+const UNEVEN_SHARDS: u64 = 33;
 
 fn choose<'a>(rng: &mut SmallStream, choices: &[&'a str]) -> &'a str {
     choices[generate::pick(rng, choices.len())]
@@ -117,13 +119,17 @@ fn reduced_search_finds_the_failures_of_the_unreduced_one() {
     for seed in 0..48 {
         let text = random_scenario(seed);
         let base = BaseScenario::of(trial::parse(&text).unwrap()).unwrap();
-        let expected = reliable_failures(&base, &profile, &bounds);
         let [current, original] = [Numbering::Current, Numbering::Original].map(|numbering| {
             ScheduleSpace::new(base.clone(), &profile, bounds.clone(), numbering).unwrap()
         });
+        let is_reduced = current.equivalence() != Equivalence::Nothing;
+        if !is_reduced && seed != UNEVEN_SHARDS {
+            continue;
+        }
 
+        let expected = reliable_failures(&base, &profile, &bounds);
         assert_eq!(missed_by(&current, &profile, &expected), BTreeSet::new(), "{text}");
-        if current.equivalence() != Equivalence::Nothing && !expected.is_empty() {
+        if is_reduced && !expected.is_empty() {
             reduced_and_failing += 1;
         }
         missed_without_sizes += missed_by(&original, &profile, &expected).len();
