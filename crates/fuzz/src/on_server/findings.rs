@@ -32,7 +32,7 @@ const MODEL_SEEDS: usize = 64;
 const COMMON: usize = MODEL_SEEDS / 8;
 
 impl FuzzedServer {
-    /// Like [`Self::shrink_case`], but a cancellation or a problem of the host postpones the work.
+    /// Like [`Self::shrink_case`], but postpones the case on cancellation or a host error.
     pub(crate) fn try_shrink(&self, file: &ScenarioFile, target: &Signature) -> ShrinkAttempt {
         let shrunk = if self.must_stop() { None } else { self.shrink_case(file, target) };
         if self.must_stop() { Err(Postponed) } else { Ok(shrunk) }

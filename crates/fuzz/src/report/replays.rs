@@ -32,7 +32,7 @@ impl ReplayCache {
         cached(&self.seeds, seed.0, || Aftermath::of(&campaign.plan(seed)))
     }
 
-    /// Stores the experiments on a finding, and gives the finding the cause that they support.
+    /// Caches a finding's experiment results, and updates its cause from them.
     pub(crate) fn attach(&self, finding: &mut Finding, evidence: Evidence) {
         // A finding on a real server was named by comparing it with the model.
         if finding.shrunk.on_server.is_none() {
