@@ -8,6 +8,7 @@
 //! This module defines the inputs and effects but contains no protocol logic.
 
 pub mod admission;
+mod differences;
 pub mod end;
 pub mod key_log;
 pub mod memory;
@@ -31,6 +32,7 @@ use sim_store::text::log::{Level, Role};
 use sim_store::time::{Span, Wall};
 
 pub use crate::wire::link::{LinkEnd, LinkId, LinkLoss};
+pub use differences::{KnownDifference, ReachedDifferences};
 pub use end::Exit;
 pub use notice::Notice;
 pub use unmodelled::UnmodelledRequests;
@@ -263,6 +265,7 @@ pub struct Outbox {
     pub memory: memory::MemoryLedger,
     /// The requests to any node for features that are not modelled.
     pub unmodelled: UnmodelledRequests,
+    pub differences: ReachedDifferences,
     /// The keys that the current node has removed.
     pub keys: key_log::KeyLog,
 }
@@ -279,6 +282,7 @@ impl Clone for Outbox {
             audience: self.audience,
             memory: self.memory.clone(),
             unmodelled: self.unmodelled.clone(),
+            differences: self.differences.clone(),
             ..Outbox::default()
         }
     }

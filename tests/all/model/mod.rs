@@ -2,6 +2,7 @@
 
 mod databases;
 mod golden_logs;
+mod known_differences;
 mod notifications;
 pub mod observed;
 mod random_commands;

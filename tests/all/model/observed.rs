@@ -71,7 +71,7 @@ const DATA_FILES: &[(bool, &[&str])] = &[
 ];
 
 /// Builds a scenario from a script whose steps are separated by semicolons.
-fn scenario(settings: &str, [masters, replicas]: [u32; 2], script: &str) -> String {
+pub fn scenario(settings: &str, [masters, replicas]: [u32; 2], script: &str) -> String {
     let steps: Vec<&str> = script.split(';').map(str::trim).collect();
     format!(
         "cluster = {{ masters = {masters}, replicas-per-master = {replicas}, formed = true }}\n\
@@ -96,6 +96,32 @@ pub fn restarts() -> Vec<String> {
     scenarios
 }
 
+/// Returns scenarios that pass on Valkey 9.1.
+pub fn on_valkey() -> Vec<String> {
+    let scripts = [
+// A peer's zone is saved.
+"send on 7001 config set availability-zone east; wait 2s; kill 7001; restart 7000;
+         expect on 7000 cluster shards contains east",
+// The reports about a FAIL node are not refreshed.
+"kill 7002; wait until 7002 is fail; wait 4s;
+         expect on 7000 cluster count-failure-reports {7002.id} = 0",
+// The first sync is followed by a PING.
+"start 7003; on 7003 cluster meet 127.0.0.1 7000; wait 2s; on 7003 cluster replicate {7000.id};
+         wait 3s; expect 7003 info master_repl_offset = 14",
+// A node without an address is listed without a port.
+"on 7002 cluster reset hard; wait 2s; redis-cli -p 7000 cluster shards | grep -c port;
+         expect output contains 2",
+// A child keeps the configuration that it had at the fork.
+"send 3 times on 7000 set {b}{n} v; on 7000 config set rdb-key-save-delay 900000;
+         on 7000 cluster migrateslots slotsrange 3300 3300 node {7001.id}; wait 500ms;
+         on 7000 config set rdb-key-save-delay 0; expect slot 3300 owner 7000 for 1500ms;
+         wait until slot 3300 owner 7001 within 3s",
+];
+    let settings = "config.cluster-node-timeout = 1000\nconfig.repl-ping-replica-period = 1000\n\
+                    node = [{ port = 7003 }]";
+    scripts.iter().map(|script| scenario(settings, [3, 0], script)).collect()
+}
+
 fn assert_exit_code(text: &str, version: &str, code: i32) {
     println!("{version}\n{text}");
     Project::with(&[("a.toml", text)]).sim(&format!("run a.toml --as {version}")).assert(code, &[]);
@@ -107,6 +133,35 @@ fn a_restart_loads_the_same_data_as_a_real_server() {
         for text in restarts() {
             assert_exit_code(&text, version, 0);
         }
+    }
+}
+
+#[test]
+fn valkey_behaves_as_observed() {
+    for text in on_valkey() {
+        assert_exit_code(&text, "valkey-9.1", 0);
+    }
+}
+
+#[test]
+fn valkey_8_does_not_broadcast_a_demotion_by_setslot() {
+    let script = "start 7002; on 7002 cluster meet 127.0.0.1 7000; wait 10s;
+        on 7002 cluster setslot 0 importing {7000.id}; on 7002 7000 cluster setslot 0 node {7002.id};
+        wait 1s; on 7002 cluster setslot 0 node {7000.id};
+        wait until 7000,7001 see 7002 replica within 60ms";
+    let text = scenario("node = [{ port = 7002 }]", [2, 0], script);
+    assert_exit_code(&text, "valkey-9.1", 0);
+    assert_exit_code(&text, "valkey-8.1", 3);
+}
+
+#[test]
+fn setslot_waits_only_for_replicas_that_can_execute_it() {
+    for (version, code) in [("redis-7.2", 0), ("valkey-8.1", 1)] {
+        let settings = format!("node = [{{ port = 7001, member = true, version = '{version}' }}]");
+        let text = scenario(&settings, [1, 1], "pause 7001; send on 7000 cluster setslot 5 stable");
+        Project::with(&[("a.toml", &text)])
+            .sim("run a.toml --set cluster.version=valkey-8.1")
+            .assert(code, &[]);
     }
 }
 

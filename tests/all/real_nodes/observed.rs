@@ -1,7 +1,8 @@
 //! Confirms the outcomes that `model::observed` expects.
 
-use crate::model::observed::restarts;
+use crate::model::observed::{on_valkey, restarts};
 use crate::real_nodes::run::with_real_servers;
+use crate::support::project::Project;
 
 #[test]
 #[ignore = "real servers"]
@@ -30,5 +31,16 @@ fn verify_compares_durations_without_a_crash() {
         ));
         let report = project.sim(&format!("verify a.toml --runs 2 --server {}", servers[0])).stdout;
         assert!(report.contains(&format!("{fault} -> promotion")), "{report}");
+    }
+}
+
+#[test]
+#[ignore = "real servers"]
+fn valkey_behaves_like_its_model() {
+    let valkey = std::env::var("REAL_VALKEY").unwrap();
+    for text in on_valkey() {
+        let project = Project::with(&[("a.toml", &text)]);
+        std::os::unix::fs::symlink(&valkey, project.path("valkey")).unwrap();
+        project.sim("run a.toml --server ./valkey").assert(0, &[]);
     }
 }

@@ -345,6 +345,12 @@ impl<P: Program> World<P> {
         self.fingerprint.value()
     }
 
+    /// Returns the known differences from real servers that any node has reached, oldest first.
+    #[must_use]
+    pub fn known_differences(&self) -> &[sim_node::effect::KnownDifference] {
+        self.out.differences.as_slice()
+    }
+
     /// Returns the unmodelled features that clients have requested from any node.
     #[must_use]
     pub fn unmodelled(&self) -> &sim_node::effect::UnmodelledRequests {

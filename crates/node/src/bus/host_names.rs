@@ -106,8 +106,10 @@ impl AnnouncedNames {
             let (id, rest) = line.split_once(' ')?;
             let mut fields = rest.split(' ').next()?.split(',').skip(1);
             let host = fields.next()?;
-            let human = fields.find_map(|field| field.strip_prefix("nodename="));
-            let names = AnnouncedNames::some((host, human.unwrap_or_default(), ""))?;
+            let human = fields.clone().find_map(|field| field.strip_prefix("nodename="));
+            let zone = fields.find_map(|field| field.strip_prefix("availability-zone="));
+            let names =
+                AnnouncedNames::some((host, human.unwrap_or_default(), zone.unwrap_or_default()))?;
             Some((id.parse().ok()?, Arc::new(names)))
         });
         names.collect()
@@ -119,9 +121,19 @@ impl Bus {
     /// contains no names, the stored names are cleared.
     pub(super) fn learn_names(&mut self, sender: PeerIx, packet: &Packet) {
         let names = packet.gossip.extensions.names.as_ref();
-        if (names.is_some() || self.has_names())
-            && HAS_HOST_NAMES.is_in(self.rules.version.release())
+        let release = self.rules.version.release();
+        if (names.is_none() && !self.has_names()) || !HAS_HOST_NAMES.is_in(release) {
+            return;
+        }
+
+        // An older release skips the extension that has the zone.
+        if let Some(names) = names
+            && !names.zone.is_empty()
+            && !ANNOUNCES_ZONES.is_in(release)
         {
+            let known = AnnouncedNames::some((&names.host, &names.human, "")).map(Arc::new);
+            self.set_names(sender, known.as_ref());
+        } else {
             self.set_names(sender, names);
         }
     }

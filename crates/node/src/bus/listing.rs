@@ -200,7 +200,13 @@ impl Listing {
 
         // If auxiliary fields follow, the hostname keeps its position even when it is empty.
         if let Some(shard) = self.shards.get(node.ix.index()) {
-            write!(out, ",{hostname},tls-port=0")?;
+            write!(out, ",{hostname}")?;
+            if let Some(names) = names
+                && !names.zone.is_empty()
+            {
+                write!(out, ",availability-zone={}", names.zone)?;
+            }
+            out.push_str(",tls-port=0");
             if !nodename.is_empty() {
                 write!(out, ",nodename={nodename}")?;
             }

@@ -108,7 +108,9 @@ impl Bus {
 
         // The announcement is stale if this node already knows a higher config epoch.
         let mut known_epoch = self.table.peer(sender).config_epoch;
-        if later::drops_stale_demotions(self) {
+        if later::ignores_epoch_of_demoted_master(self) {
+            known_epoch = self.shard_epoch(successor);
+        } else if later::drops_stale_demotions(self) {
             known_epoch = known_epoch.max(self.shard_epoch(successor));
         }
         let is_stale = epoch < known_epoch;

@@ -103,7 +103,7 @@ impl Bus {
         ctx.out.notice(Notice::MasterSwitched(cause));
         let was_master = self.is_master();
         self.record_my_master(master);
-        if later::broadcasts_role_changes(self) {
+        if later::broadcasts_switch(self, cause) {
             self.todo.add(Todo::TELL_ALL);
         }
 
@@ -155,6 +155,9 @@ impl Bus {
         self.set_my_master(ctx, master);
         ctx.decide(Decision::InvalidateData);
         self.todo.add(Todo::UPDATE | Todo::SAVE);
+        if later::broadcasts_role_changes(self) {
+            self.todo.add(Todo::TELL_ALL);
+        }
     }
 
     /// Replicates the top-level master directly, because this node has become a sub-replica.

@@ -147,6 +147,25 @@ fn stale_demotion_is_ignored() {
 }
 
 #[test]
+fn valkey_8_compares_a_demotion_only_with_the_epoch_of_the_successor() {
+    for (version, stays_master) in [("valkey-8.1", false), ("valkey-9.1", true)] {
+        let mut lab = converged(None);
+        lab.set_version(Version::named(version).unwrap());
+        let [sender, successor] = [1, 4].map(|node| lab.peer(0, node));
+        let bus = &mut lab.node(0).bus;
+        bus.init_shards();
+        bus.set_as_master(successor);
+        bus.table.peer_mut(successor).config_epoch = Epoch(0);
+
+        let mut ping = lab.message(1, MessageType::Ping);
+        ping.replica_of = Some(lab.ids.intern(id(4)));
+        ping.config_epoch = Epoch(0);
+        lab.deliver(0, 1, &ping);
+        assert_eq!(lab.node(0).bus.table.flags(sender).is_master(), stays_master, "{version}");
+    }
+}
+
+#[test]
 fn epoch_from_replica_invalidates_old_master_packet() {
     let is_accepted = |lab: &mut Lab| {
         let [old, mut news] = [1, 4].map(|node| lab.message(node, MessageType::Ping));

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use crate::Node;
-use crate::effect::{Ctx, Effect};
+use crate::effect::{Ctx, Effect, KnownDifference};
 use crate::persistence::loading::key_delay;
 use crate::persistence::storage::{AOF_IS_MULTI_PART, dump_summary};
 use sim_store::keys::dump::{self, Dump};
@@ -111,6 +111,11 @@ impl Node {
         if is_rewrite && self.process.slow_fsync > Span::ZERO {
             write_time = write_time + self.process.slow_fsync;
             ctx.out.effects.push(Effect::SlowBackgroundSync);
+            if AOF_IS_MULTI_PART.is_in(self.config.version.release()) {
+                ctx.out.differences.note(KnownDifference::SlowRewrite);
+            }
+        } else if task == ChildTask::Save {
+            self.note_rdb_fsync(ctx);
         }
 
         self.server.stats.forks += 1;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use crate::Node;
 use crate::config::DisklessLoad;
 use crate::effect::key_log::DropCause;
-use crate::effect::{Ctx, Effect, LinkEnd, LinkId, LinkLoss};
+use crate::effect::{Ctx, Effect, KnownDifference, LinkEnd, LinkId, LinkLoss};
 use crate::wire::replication::{Position, ReplMessage};
 use sim_store::keys::dump::{self, Dump, DumpOffset, MEMORY_WHEN_CREATED, MIN_SCHEDULED_DURATION};
 use sim_store::keys::footprint::Footprint;
@@ -20,6 +20,9 @@ use sim_store::keys::keyspace::Keyspace;
 use sim_store::rules::Since;
 use sim_store::text::number::percentage;
 use sim_store::time::{Span, Wall};
+
+const SERVES_DURING_SWAP: Since = Since::redis(7, 0);
+const FORGETS_STREAM_DATABASE: Since = Since::valkey(9, 1);
 
 const LOGS_LOADED_KEYS: Since = Since::redis(7, 0).and_redis_6_2(6);
 /// The interval at which events are handled during a host's extra load time.
@@ -168,6 +171,13 @@ impl Node {
             self.process.listens = true;
             ctx.out.effects.push(Effect::Listen);
         }
+        let may_resume = !self.is_master() && !self.config.appendonly;
+        if may_resume
+            && FORGETS_STREAM_DATABASE.is_in(self.config.version.release())
+            && dump.keys.total_len() > dump.keys.len()
+        {
+            ctx.out.differences.note(KnownDifference::ResumedDatabase);
+        }
         self.begin_loading(ctx, dump, LoadSource::File, LoadPurpose::Start);
     }
 
@@ -187,6 +197,14 @@ impl Node {
         };
         self.log_rdb_metadata(ctx, dump.keys.saved_at, dump.keys.format);
         self.begin_loading(ctx, dump, source, LoadPurpose::Synchronize { link, goal });
+
+        // Clients only notice a load that takes more than one step.
+        if self.is_loading()
+            && self.config.repl_diskless_load == DisklessLoad::SwapDb
+            && SERVES_DURING_SWAP.is_in(self.config.version.release())
+        {
+            ctx.out.differences.note(KnownDifference::ReadsDuringLoad);
+        }
     }
 
     /// Sets the current keys aside and starts loading `dump` in their place.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crate::Node;
 use crate::config::Config;
 use crate::effect::key_log::{DropCause, WriteOrigin};
-use crate::effect::{Ctx, Effect};
+use crate::effect::{Ctx, Effect, KnownDifference};
 use crate::persistence::append_only::{self, AofSyncState};
 use crate::persistence::child::{Child, ChildTask, LOGS_DUMP_SUMMARY};
 use crate::persistence::files::ClosedAof;
@@ -284,6 +284,7 @@ impl Node {
 
     /// Writes the RDB file synchronously (`SAVE`).
     pub(crate) fn save(&mut self, ctx: &mut Ctx<'_>) {
+        self.note_rdb_fsync(ctx);
         let takes = key_delay(self.keys.total_len(), self.config.rdb_key_save_delay);
         if takes > Span::ZERO {
             ctx.out.effects.push(Effect::Sleep(takes));
@@ -293,6 +294,13 @@ impl Node {
         storage.dirty = 0;
         storage.last_save = ctx.now.secs();
         notice!(self, ctx, "DB saved on disk");
+    }
+
+    /// Notes the fsync of an RDB file, which takes no time in the model.
+    pub(crate) fn note_rdb_fsync(&self, ctx: &mut Ctx<'_>) {
+        if self.process.slow_fsync > Span::ZERO {
+            ctx.out.differences.note(KnownDifference::SlowSave);
+        }
     }
 
     fn write_file(&mut self, ctx: &Ctx<'_>) {

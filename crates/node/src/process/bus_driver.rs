@@ -3,13 +3,15 @@
 
 use crate::Node;
 use crate::bus::{Bus, BusCtx, BusStep, Decision, Publication};
-use crate::effect::Notice;
 use crate::effect::key_log::DropCause;
 use crate::effect::{Ctx, Effect, LinkEnd};
+use crate::effect::{KnownDifference, Notice};
 use crate::replication::upstream::OldHistory;
 use crate::wire::packet::Packet;
-use sim_store::rules::Rule;
+use sim_store::rules::{Rule, Since};
 use sim_store::slot::{Slot, SlotSet};
+
+const ASSERTS_NO_DELETION_IN_PAUSE: Since = Since::redis_only(7, 2);
 
 impl Node {
     /// Runs `action` on the bus, then applies any `Decision`s that the bus made.
@@ -103,6 +105,11 @@ impl Node {
 
         for slot in slots.iter() {
             if self.keys.total_in_slot(slot) > 0 {
+                if self.clients.effective_pause().is_some()
+                    && ASSERTS_NO_DELETION_IN_PAUSE.is_in(self.config.version.release())
+                {
+                    ctx.out.differences.note(KnownDifference::CrashDuringPause);
+                }
                 self.with_bus(ctx, |bus, ctx| bus.log_dirty_slot(ctx, slot));
                 self.delete_lost_keys(ctx, slot);
             }

@@ -7,9 +7,13 @@ use crate::Node;
 use crate::effect::{Ctx, Effect, LinkId};
 use crate::persistence::child::ChildTask;
 use crate::replication::downstream::{DataSetTransfer, Replica, ReplicaStage};
-use crate::wire::replication::{Position, ReplMessage};
+use crate::wire::replication::{Position, ReplMessage, StreamCommand};
 use sim_store::keys::dump::{self, Dump, MIN_SCHEDULED_DURATION};
 use sim_store::keys::rdb::RdbFormat;
+use sim_store::rules::Since;
+
+/// A replica with offset 0 counts as empty, so the master does not wait for its periodic PING.
+const PINGS_AN_EMPTY_STREAM: Since = Since::valkey(9, 1);
 
 impl Node {
     /// Starts a full resync, sharing the running background save if possible (A.9).
@@ -295,5 +299,12 @@ impl Node {
         self.count_good_replicas();
         let replica = &self.replication.replicas[index];
         notice!(self, ctx, "Synchronization with replica {replica} succeeded");
+
+        if self.replication.history.offset == 0
+            && self.replication.master.is_none()
+            && PINGS_AN_EMPTY_STREAM.is_in(self.config.version.release())
+        {
+            self.feed(ctx, StreamCommand::Ping);
+        }
     }
 }

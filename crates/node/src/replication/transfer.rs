@@ -140,6 +140,7 @@ impl Node {
         let is_diskless = parts_received.is_some();
         if !is_diskless {
             self.kill_save_before_load(ctx);
+            self.note_rdb_fsync(ctx);
             self.server.storage.file = Some(Arc::clone(&dump));
         }
 

@@ -92,10 +92,14 @@ impl Node {
         1
     }
 
+    pub(crate) fn has_import_job(&self) -> bool {
+        self.slot_migration.unfinished_jobs(JobSide::Import).next().is_some()
+    }
+
     /// Returns the error for `CLUSTER SETSLOT` while a Valkey job is running. A job blocks the
     /// command for every slot, not only for its own.
     pub(crate) fn setslot_job_conflict(&self) -> Option<&'static str> {
-        if self.slot_migration.unfinished_jobs(JobSide::Import).next().is_some() {
+        if self.has_import_job() {
             return Some("Slot import in progress.");
         }
         if self.slot_migration.unfinished_jobs(JobSide::Export).next().is_some() {

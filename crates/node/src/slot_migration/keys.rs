@@ -28,6 +28,10 @@ pub(super) struct SnapshotTransfer {
     to: LinkId,
     /// The batch that is being written.
     batch: KeyBatch,
+    /// True if the batch was flushed before its delay.
+    is_flushed: bool,
+    /// The value of `rdb-key-save-delay` at the fork.
+    delay: i64,
     pub(super) transfer: u32,
 }
 
@@ -55,7 +59,7 @@ impl Node {
     pub(super) fn send_keys(&mut self, ctx: &mut Ctx<'_>, to: LinkId, slots: &SlotSet) -> u32 {
         let dump = Arc::new(Dump::new(self.keys.only(slots)));
         let (pid, starts_in) = self.fork_for_slots(ctx, Arc::clone(&dump));
-        self.write_keys(ctx, to, dump, 0, starts_in);
+        self.write_keys(ctx, to, dump, 0, self.config.rdb_key_save_delay, starts_in);
         pid
     }
 
@@ -66,27 +70,41 @@ impl Node {
         to: LinkId,
         dump: Arc<Dump>,
         first: usize,
+        delay: i64,
         starts_in: Span,
     ) {
-        let delay = self.config.rdb_key_save_delay;
         let batch = next_batch(dump, first, key_delay(1, delay));
         let takes = starts_in + key_delay(batch.count, delay) + dump::handling_time(batch.bytes);
+
+        // Redis flushes each key before it sleeps. A batch of several keys is too coarse for that.
+        let is_flushed = batch.count == 1
+            && key_delay(1, delay) > BATCH_TIME
+            && !MIGRATES_WITH_JOBS.is_in(self.config.version.release());
+        if is_flushed {
+            self.send_slot_message(ctx, to, SlotMessage::Keys(batch.clone()));
+        }
+
         let transfer = self.replication.next_transfer();
-        self.slot_migration.sending = Some(SnapshotTransfer { to, batch, transfer });
+        self.slot_migration.sending =
+            Some(SnapshotTransfer { to, batch, is_flushed, delay, transfer });
         ctx.out.effects.push(Effect::Transfer { number: transfer, takes });
     }
 
     /// Delivers the finished batch, then starts the next one or ends the snapshot.
     pub(super) fn send_more_keys(&mut self, ctx: &mut Ctx<'_>) {
-        let Some(SnapshotTransfer { to, batch, .. }) = self.slot_migration.sending.take() else {
+        let Some(SnapshotTransfer { to, batch, is_flushed, delay, .. }) =
+            self.slot_migration.sending.take()
+        else {
             return;
         };
         let dump = Arc::clone(&batch.dump);
         let next_key = batch.first + batch.count;
-        self.send_slot_message(ctx, to, SlotMessage::Keys(batch));
+        if !is_flushed {
+            self.send_slot_message(ctx, to, SlotMessage::Keys(batch));
+        }
 
         if next_key < dump.keys.total_len() {
-            self.write_keys(ctx, to, dump, next_key, Span::ZERO);
+            self.write_keys(ctx, to, dump, next_key, delay, Span::ZERO);
         } else {
             self.signal_slots(ctx, to, SlotSignal::SnapshotEnds);
             self.release_slots_child(ctx);

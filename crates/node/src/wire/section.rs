@@ -56,7 +56,7 @@ pub struct AnnouncedNames {
     pub host: String,
     /// The value of `cluster-announce-human-nodename`.
     pub human: String,
-    /// The value of `availability-zone`. It is not saved, and not sent to real servers.
+    /// The value of `availability-zone`. It is not sent to real servers.
     pub zone: String,
 }
 

@@ -19,8 +19,8 @@ pub struct TestTable {
     pub stable: Option<Located<bool>>,
     /// Fails the test if the scenario has a warning, like `--deny-warnings`. The default is false.
     pub deny_warnings: Option<Located<bool>>,
-    /// The directives that are set for real servers, although the model ignores them. They cause
-    /// no warning. For example: `["tcp-keepalive"]`.
+    /// The directives that the model ignores, and its known differences from real servers, that
+    /// cause no warning. For example: `["tcp-keepalive"]`.
     pub unmodelled: Option<Located<Vec<Located<String>>>>,
     /// The expected exit code of the run: 0 (the default), 1 for a failed assertion, or 3 for a
     /// timeout.

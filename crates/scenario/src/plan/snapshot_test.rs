@@ -18,7 +18,7 @@ pub struct TestSettings {
     /// The warnings from parsing, which cannot be derived from the steps. They are kept here because
     /// `Plan` cannot gain a field.
     pub warnings: Vec<Diagnostic>,
-    /// The directives that the model may ignore without a warning.
+    /// The ignored directives and the known differences that cause no warning.
     pub unmodelled: Vec<Located<String>>,
     /// The expected exit code of the run.
     pub exit_code: u8,

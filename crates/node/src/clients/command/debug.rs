@@ -2,8 +2,9 @@
 
 use crate::clients::command::error::{CommandResult, keyword, text};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult, state};
+use crate::config::setting::AppendFsync;
 use crate::effect::end::Bug;
-use crate::effect::{Effect, Notice};
+use crate::effect::{Effect, KnownDifference, Notice};
 use sim_store::commands::key;
 use sim_store::keys::digest;
 use sim_store::keys::footprint::ELEMENT_BYTES;
@@ -183,6 +184,9 @@ fn reload(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 
     let CommandCall { node, ctx, .. } = call;
+    if node.config.appendonly && node.config.append_fsync != AppendFsync::Always {
+        ctx.out.differences.note(KnownDifference::ReloadSyncsAof);
+    }
     if saves {
         node.save(ctx);
     }

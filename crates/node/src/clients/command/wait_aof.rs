@@ -3,8 +3,13 @@
 use crate::Node;
 use crate::clients::client::{Acknowledgements, Block};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult};
+use crate::config::setting::AppendFsync;
+use crate::effect::KnownDifference;
 use sim_store::commands::blocking::deadline_in_millis;
 use sim_store::resp3::Reply;
+use sim_store::rules::Since;
+
+const REPLIES_BEFORE_FSYNC: Since = Since::valkey(9, 1);
 
 const NO_AOF: CommandError = CommandError::fixed(
     "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.",
@@ -32,6 +37,11 @@ pub(super) fn wait_aof(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let awaited = Acknowledgements { until, offset, replicas };
     if call.node.ends_aof_wait(&awaited, needs_local_fsync) || call.in_exec {
         return Ok(CommandOutcome::Reply(call.node.aof_wait_reply(&awaited, needs_local_fsync)));
+    }
+    let syncs_in_background =
+        call.node.config.appendonly && call.node.config.append_fsync == AppendFsync::EverySecond;
+    if syncs_in_background && REPLIES_BEFORE_FSYNC.is_in(call.release()) {
+        call.ctx.out.differences.note(KnownDifference::EarlyWaitAof);
     }
     call.node.replication.acks_wanted = true;
     Ok(CommandOutcome::Blocked(Block::WaitAof(awaited, needs_local_fsync)))

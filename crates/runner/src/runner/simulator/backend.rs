@@ -57,7 +57,10 @@ impl<'a> Backend<'a> for Runner<'a> {
             ScriptEvent::Starting => self.terminal_host().show_background()?,
             ScriptEvent::RedisCli(cli) => self.note_before(cli)?,
             ScriptEvent::Completed(step) => self.track(step),
-            ScriptEvent::Left => self.check_limits()?,
+            ScriptEvent::Left => {
+                self.script.review_differences(self.plan, self.stage.world.known_differences());
+                self.check_limits()?;
+            }
             ScriptEvent::Undone(held) => self.stop_holding(held)?,
         }
         Ok(())

@@ -117,7 +117,7 @@ pub(crate) fn append_forgotten_nodes(
 
     let now = ctx.now.secs();
     for (&node, &expiry) in &bus.blacklist {
-        if expiry > now {
+        if expiry >= now {
             packet.gossip.extensions.forgotten.push((node, expiry - now));
         }
     }

@@ -1,6 +1,7 @@
 //! Later changes to demotions and to switching masters (§5.6.4, §5.12).
 
 use crate::bus::Bus;
+use crate::effect::notice::SwitchCause;
 use crate::table::PeerIx;
 use sim_store::rules::{Rule, Since};
 
@@ -21,6 +22,22 @@ questions! {
     broadcasts_role_changes = Rule::FollowersTellAll;
     /// A replica discards its replication history when it switches to an unrelated master.
     discards_unrelated_history = Rule::OtherShardsStartEmpty;
+}
+
+/// Returns true if only the successor's config epoch can make a demotion stale, as in Valkey 8.
+pub(crate) fn ignores_epoch_of_demoted_master(bus: &Bus) -> bool {
+    drops_stale_demotions(bus) && is_valkey_8(bus)
+}
+
+/// Returns true if a switch of master is broadcast. Valkey 8 does so only after a claim, and in
+/// CLUSTER REPLICATE.
+pub(crate) fn broadcasts_switch(bus: &Bus, cause: SwitchCause) -> bool {
+    broadcasts_role_changes(bus) && (cause == SwitchCause::Claim || !is_valkey_8(bus))
+}
+
+fn is_valkey_8(bus: &Bus) -> bool {
+    let release = bus.rules.version.release();
+    Since::VALKEY.is_in(release) && !Since::valkey(9, 0).is_in(release)
 }
 
 /// Returns true if nodes track shard IDs.

@@ -8,6 +8,7 @@ use crate::bus::manual_failover::FailoverMode;
 use crate::clients::command::cluster::{find, find_or_error};
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError};
+use crate::effect::KnownDifference;
 use crate::wire::packet::Epoch;
 use sim_store::id::{Endpoint, NodeId};
 use sim_store::resp3::Reply;
@@ -189,6 +190,10 @@ pub(super) fn failover(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 fn start_failover(call: &mut CommandCall<'_, '_>, mode: FailoverMode) -> CommandResult {
+    if mode == FailoverMode::Takeover && !call.node.is_master() && call.node.has_import_job() {
+        call.ctx.out.differences.note(KnownDifference::CrashDuringImport);
+    }
+
     let client = call.node.requester();
     Ok(call.node.with_bus(call.ctx, |bus, ctx| bus.start_manual_failover(ctx, mode, &client)))
 }

@@ -18,6 +18,8 @@ use sim_store::rules::{ByRelease, Rule, Since};
 use sim_store::slot::Slot;
 use sim_store::time::Millis;
 
+/// Replicas that announce no version are older than replicated SETSLOT.
+const SKIPS_OLD_REPLICAS: Since = Since::VALKEY;
 const TAKES_TIMEOUT: Since = Since::VALKEY;
 const REFUSES_ITSELF_AS_PEER: Since = Since::valkey(9, 0);
 
@@ -61,9 +63,19 @@ pub(in crate::clients::command) fn replicate_setslot_first(
     call.node.replication.acks_wanted = true;
 
     let offset = call.node.replication.history.offset;
-    let replicas = call.node.replication.online().count() as i64;
+    let replicas = eligible_replicas(call) as i64;
     let awaited = Acknowledgements { until, offset, replicas };
     Some(CommandOutcome::Blocked(Block::SetSlot(awaited, command.into())))
+}
+
+/// Counts the online replicas that can execute SETSLOT.
+fn eligible_replicas(call: &CommandCall<'_, '_>) -> usize {
+    let needs_version = SKIPS_OLD_REPLICAS.is_in(call.release());
+    call.node
+        .replication
+        .online()
+        .filter(|replica| !needs_version || replica.release.is_some())
+        .count()
 }
 
 /// Returns true for a SETSLOT that online replicas have yet to acknowledge.
@@ -79,7 +91,7 @@ fn must_wait_for_replicas(call: &CommandCall<'_, '_>) -> bool {
 
     let has_online_replica = bus.is_master()
         && !bus.table.replicas(bus.myself).is_empty()
-        && call.node.replication.online().next().is_some();
+        && eligible_replicas(call) > 0;
     has_online_replica
         && call.node.clients.get(call.client).is_some_and(|client| !client.is_acknowledged)
 }

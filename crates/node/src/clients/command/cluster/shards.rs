@@ -1,11 +1,14 @@
 //! CLUSTER SHARDS, added in Redis 7.0.
 
+use std::collections::BTreeSet;
+
 use crate::clients::command::CommandCall;
 use crate::clients::command::cluster::report::id;
 use crate::clients::command::error::CommandResult;
 use crate::clients::endpoint::EndpointKind;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
+use sim_store::id::NodeIx;
 use sim_store::resp3::Reply;
 use sim_store::rules::Since;
 
@@ -14,8 +17,15 @@ const SLOTS_OF_FIRST_OWNER: Since = Since::valkey(8, 0);
 const SKIPS_FAILED_MEMBERS: Since = Since::redis_only(8, 0);
 
 pub(super) fn shards(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let shards = members(call);
-    Ok(Reply::Array(shards.iter().map(|nodes| shard(call, nodes)).collect()))
+    let mut replies = Vec::new();
+    let mut listed = BTreeSet::new();
+    for nodes in members(call) {
+        // Redis frees a node's ranges once it is listed, so a later shard cannot show them again.
+        let holder = slot_holder(call, &nodes).filter(|holder| !listed.contains(holder));
+        replies.push(shard(call, &nodes, holder));
+        listed.extend(nodes);
+    }
+    Ok(Reply::Array(replies))
 }
 
 pub(super) fn shard_id(call: &CommandCall<'_, '_>, node: PeerIx) -> String {
@@ -36,15 +46,25 @@ fn members(call: &CommandCall<'_, '_>) -> Vec<Vec<PeerIx>> {
             continue;
         }
 
-        let founder = bus.shard_founder(node);
-        let is_founder = founder == bus.table.node(node);
-        match shards.iter_mut().find(|shard| bus.shard_founder(shard[0]) == founder) {
+        // A node that is only known from gossip has a random shard ID, and so is listed alone.
+        let founder = announced_shard(call, node);
+        let is_founder = founder == Some(bus.table.node(node));
+        match shards
+            .iter_mut()
+            .find(|shard| founder.is_some() && announced_shard(call, shard[0]) == founder)
+        {
             Some(shard) if is_founder => shard.insert(0, node),
             Some(shard) => shard.push(node),
             None => shards.push(vec![node]),
         }
     }
     shards
+}
+
+fn announced_shard(call: &CommandCall<'_, '_>, node: PeerIx) -> Option<NodeIx> {
+    let bus = &call.node.bus;
+    let is_in_use = node == bus.myself || !bus.table.replicas(node).is_empty();
+    if is_in_use { Some(bus.shard_founder(node)) } else { bus.shard(node) }
 }
 
 /// Groups each master with its replicas, for versions without shard IDs.
@@ -67,8 +87,7 @@ fn slot_holder(call: &CommandCall<'_, '_>, nodes: &[PeerIx]) -> Option<PeerIx> {
     first.map(|node| bus.top_master(node))
 }
 
-fn shard(call: &CommandCall<'_, '_>, nodes: &[PeerIx]) -> Reply {
-    let holder = slot_holder(call, nodes);
+fn shard(call: &CommandCall<'_, '_>, nodes: &[PeerIx], holder: Option<PeerIx>) -> Reply {
     let runs = call.node.bus.slots.runs().filter(|(.., owner)| Some(*owner) == holder);
     let bounds = runs.flat_map(|(first, last, _)| [first, last]);
     let slots = bounds.map(|slot| Reply::Int(slot.number().into())).collect();
@@ -96,12 +115,12 @@ fn member(call: &CommandCall<'_, '_>, node: PeerIx) -> Reply {
     };
     let preferred = EndpointKind::preferred(&call.node.config).name(call.node, call.ctx, node);
 
-    let mut fields = vec![
-        ("id", Reply::bulk(id(call, node))),
-        ("port", Reply::Int(endpoint.port.into())),
-        ("ip", Reply::bulk(endpoint.ip_text())),
-        ("endpoint", Reply::bulk(preferred)),
-    ];
+    let mut fields = vec![("id", Reply::bulk(id(call, node)))];
+    if endpoint.port != 0 {
+        fields.push(("port", Reply::Int(endpoint.port.into())));
+    }
+    fields.push(("ip", Reply::bulk(endpoint.ip_text())));
+    fields.push(("endpoint", Reply::bulk(preferred)));
     if let Some(name) = call.node.bus.host_name(node) {
         fields.push(("hostname", Reply::bulk(name)));
     }

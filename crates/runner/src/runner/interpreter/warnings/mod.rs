@@ -2,6 +2,7 @@
 
 mod failed_commands;
 mod fragments;
+mod known_differences;
 mod negations;
 mod stale_roles;
 mod undetected;
@@ -94,6 +95,7 @@ pub(super) struct Warnings {
     failed_commands: Vec<FailedCommand>,
     stale_roles: Vec<StaleRole>,
     last_action: LastAction,
+    reviewed_differences: usize,
 }
 
 impl Warnings {
