@@ -151,19 +151,14 @@ fn is_match(report: &Value, strictness: Strictness) -> bool {
             && nodes.all(|text| text["differences"].as_array().unwrap().is_empty())
 }
 
-/// Scenarios whose single real run differs with seed 0.
-const START_AT_SEED_100: [&str; 1] = ["dead_replica_is_to_migrate.toml"];
-
 /// Compares scenarios with real servers, three at a time.
 fn assert_same(scenarios: &[PathBuf], options: &[&str], strictness: Strictness) {
     let server = Binaries::find().path("redis-server");
     let refused = AtomicUsize::new(0);
     let compare = |scenario: &Path| {
-        let is_shifted = START_AT_SEED_100.iter().any(|name| scenario.ends_with(name));
-        let seed = if is_shifted { "--seed=100" } else { "--seed=0" };
         let (scenario, server) = (scenario.to_str().unwrap(), server.to_str().unwrap());
         let output =
-            sim(&[&[scenario, "--server", server, "--format=json", seed], options].concat());
+            sim(&[&[scenario, "--server", server, "--format=json", "--seed=0"], options].concat());
         // Skip scenarios with steps that real servers do not support.
         let errors = String::from_utf8_lossy(&output.stderr).into_owned();
         let is_refused = errors.contains("is not supported on real servers");

@@ -83,7 +83,10 @@ impl Comparison {
         simulated: &[Evidence],
         took: Duration,
     ) -> Comparison {
-        let compared = ComparedRuns { real: usable_runs(real), simulated: usable_runs(simulated) };
+        let compared = ComparedRuns {
+            real: usable_runs(real, simulated),
+            simulated: usable_runs(simulated, real),
+        };
         Comparison {
             backend: experiment.real.backend.kind(),
             reference: experiment.reference.backend.kind(),
@@ -135,11 +138,17 @@ fn completed_runs(runs: &[Evidence]) -> impl Iterator<Item = &Evidence> {
     runs.iter().filter(|run| run.ending == Ending::Done)
 }
 
-/// Selects the runs to compare. Failed runs have incomplete output, so they are only used if no run
-/// completed.
-fn usable_runs(runs: &[Evidence]) -> Vec<&Evidence> {
-    let completed: Vec<&Evidence> = completed_runs(runs).collect();
-    if completed.is_empty() { runs.iter().collect() } else { completed }
+/// Selects the runs to compare. Failed runs have incomplete output, so they are only used if one of
+/// the samples has no others.
+fn usable_runs<'e>(runs: &'e [Evidence], other_sample: &[Evidence]) -> Vec<&'e Evidence> {
+    let (completed, failed): (Vec<_>, Vec<_>) =
+        runs.iter().partition(|run| run.ending == Ending::Done);
+    let has_only_failed_peers = completed_runs(other_sample).next().is_none();
+    if completed.is_empty() || (has_only_failed_peers && !failed.is_empty()) {
+        failed
+    } else {
+        completed
+    }
 }
 
 /// The runs whose timings and output are compared.
