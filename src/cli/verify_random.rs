@@ -9,7 +9,7 @@ use crate::cli::error::{CliError, CliResult, ExitStatus, cannot_write};
 use crate::cli::progress::{Progress, note_slow_build};
 use crate::cli::servers::program_error;
 use crate::cli::{jobs, output};
-use sim_fuzz::model_check::{Campaign, CampaignError, CaseResult, Reference};
+use sim_fuzz::model_check::{Breadth, Campaign, CampaignError, CaseResult, Reference};
 use sim_fuzz::report::differential::{DifferentialReport, file_path};
 use sim_servers::virtual_time::Servers;
 
@@ -57,7 +57,8 @@ pub(super) fn run(args: &VerifyArgs, count: u32, out: &mut dyn io::Write) -> Cli
         }
     };
     let pool = jobs::pool(&JobsArgs { jobs: args.jobs })?;
-    let results = pool.install(|| campaign.run(first_seed..end_seed, &on_result))?;
+    let breadth = if args.random.wide { Breadth::Wide } else { Breadth::Basic };
+    let results = pool.install(|| campaign.run_with(breadth, first_seed..end_seed, &on_result))?;
     drop(progress);
 
     let report =

@@ -27,7 +27,6 @@ pub mod driver;
 pub mod exhaustive;
 pub mod faults;
 mod generate;
-#[cfg(all(feature = "servers", unix))]
 pub mod model_check;
 pub mod on_server;
 pub mod profile;

@@ -20,6 +20,11 @@ pub(in crate::cli) struct RandomArgs {
     )]
     pub(in crate::cli) count: Option<u32>,
 
+    /// Also generate node timeouts of up to 60 s, up to 30 nodes, zones, passwords, and slot
+    /// migrations that overlap other faults.
+    #[arg(long, requires = "random", conflicts_with = "file")]
+    pub(in crate::cli) wide: bool,
+
     /// Report the scenarios as they were generated, without shrinking them.
     #[arg(long, requires = "random", conflicts_with = "file")]
     pub(in crate::cli) no_shrink: bool,

@@ -224,6 +224,10 @@ pub(in crate::cli) struct ComparisonArgs {
     #[arg(long, value_enum, value_name = "STAGE", requires = "baseline")]
     pub(in crate::cli) only: Option<ComparisonStage>,
 
+    /// Do not compare the outcomes of random scenarios, because the patch is meant to change them.
+    #[arg(long, requires = "baseline")]
+    pub(in crate::cli) failures_only: bool,
+
     /// Compare on this scenario file or directory instead of the conformance suite. Can be repeated.
     #[arg(long, value_name = "PATH", requires = "baseline")]
     pub(in crate::cli) suite: Vec<PathBuf>,
@@ -237,8 +241,10 @@ pub(in crate::cli) struct ComparisonArgs {
 pub(in crate::cli) enum ComparisonStage {
     /// The scenarios of the suite.
     Suite,
-    /// Generated test cases.
+    /// Generated test cases and random scenarios.
     Search,
+    /// The random scenarios, whose replies, final state and failover times are compared.
+    Outcomes,
 }
 
 #[derive(Debug, clap::Args)]

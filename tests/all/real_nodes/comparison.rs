@@ -41,6 +41,8 @@ fn invalid_options_are_refused() {
         ("--baseline ./fake --exhaustive 1", "--exhaustive"),
         ("--baseline ./fake -k nonsense", "matches no scenario"),
         ("--baseline ./fake --only search -k a", "cannot be used with"),
+        ("--baseline model --only outcomes", "same release series"),
+        ("--baseline ./fake --only outcomes --failures-only", "cannot be used with"),
         ("--baseline ./fake --only suite --seeds 1..2", "cannot be used with"),
         ("--baseline ./fake --only suite @node_down", "cannot be used with"),
         ("--baseline ./fake --suite a.toml --junit a.toml", "is an input"),
@@ -120,6 +122,7 @@ fn a_build_does_not_differ_from_itself() {
 
     assert_eq!(verdict["verdict"], "none-found");
     assert!(verdict["suite"]["passed"].as_u64() > Some(0), "{verdict}");
+    assert_eq!(verdict["outcomes"]["passed"], 1);
     assert!(verdict["checked"]["durability"].as_u64() > Some(0), "{verdict}");
 }
 
@@ -187,4 +190,20 @@ fn the_bisect_script_of_the_guide_finds_the_bad_commit() {
         git bisect log
         git log -1 --format='culprit: %s' refs/bisect/bad";
     shell(&project, session).assert(0, &["git bisect skip", "culprit: change-6"]);
+}
+
+#[test]
+#[ignore = "real servers"]
+fn a_changed_reply_is_found_although_no_check_fails() {
+    let project = Project::with(&[]);
+    write_mutant(&project, "old", "");
+    write_mutant(&project, "new", "--min-replicas-to-write 9");
+    let compare =
+        "fuzz --on-server ./new --baseline ./old --only outcomes --seeds 154..154 --out found";
+
+    project
+        .sim(compare)
+        .assert(1, &["CHANGED BEHAVIOUR in random scenario 154, shrunk", "NOREPLICAS"]);
+    project.sim("run found/regression.toml --server ./new").assert(1, &[]);
+    project.sim("run found/regression.toml --server ./old").assert(0, &[]);
 }

@@ -1,7 +1,7 @@
 //! Tests of `sim verify --random` that use the unmodified model in place of a server.
 #![cfg(unix)]
 
-use sim_fuzz::model_check::{Campaign, CaseResult, Fact, Reference, Verdict};
+use sim_fuzz::model_check::{Breadth, Campaign, CaseResult, Fact, Reference, Verdict};
 use sim_fuzz::report::differential::DifferentialReport;
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
@@ -42,6 +42,45 @@ fn generated_scenarios_are_valid_and_varied() {
     for text in expected.split(',') {
         assert!(all.contains(text), "no scenario contains `{text}`");
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn wide_scenarios_are_valid_and_varied() {
+    let mut all = String::new();
+    for (seed, (version, _)) in (0..600).zip(Version::ALL.into_iter().cycle()) {
+        let campaign = campaign(version, &[]);
+        let valid = campaign.validate_with(Breadth::Wide, seed..seed + 1);
+        valid.unwrap_or_else(|error| panic!("{seed}: {}", error.render()));
+        all += &campaign.scenario_with(Breadth::Wide, Seed(seed)).unwrap().to_toml().unwrap();
+    }
+
+    let expected = "timeout = 60000,masters = 10,delay zone,kill zone,requirepass,masterauth wrong,\
+        set appendonly,config rewrite,migrateslots,migration import,blpop,after ";
+    for text in expected.split(',') {
+        assert!(all.contains(text), "no scenario contains `{text}`");
+    }
+    let count = |seconds| all.matches(&format!("cluster-node-timeout = {seconds}000\n")).count();
+    assert!([1, 2, 3, 5, 30, 60].into_iter().all(|seconds| count(seconds) < count(15)));
+}
+
+#[test]
+fn a_released_seed_keeps_its_scenario() {
+    let scripts = [1, 2, 3, 4]
+        .map(|seed| campaign("valkey-9.1", &[]).scenario(Seed(seed)).unwrap().to_toml().unwrap());
+    assert_eq!(scripts.join("\n"), include_str!("../../data/random_scenarios.txt"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_slower_failover_is_detected() {
+    let text = "cluster = { masters = 3, replicas-per-master = 1, formed = true, \
+        version = 'valkey-9.1', rules = ['-throttle-reconnections'] }\n\
+        config.cluster-node-timeout = 60000\nscript.steps = ['kill 7000', 'wait 3m']";
+    let case = sim_scenario::parse("case", text.as_bytes(), &[]).unwrap();
+    let verdict = campaign("valkey-9.1", &[]).test(Seed(1), case).unwrap().verdict;
+    assert!(verdict.is_failure(), "{verdict:?}");
+    assert!(verdict.differences().iter().all(|found| found.aspect.fact.kind() == "time"));
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Runs a scenario on one side of a comparison.
 
 use crate::baseline::symptom::Symptom;
+use crate::model_check::outcome::Outcome;
 use crate::on_server::{CaseEnd, FuzzedServer, IncompleteRun};
 use crate::trial;
 use crate::trial::signature::Signature;
@@ -29,6 +30,12 @@ pub struct BuildPair {
 }
 
 impl BuildPair {
+    /// Returns true if both builds are programs of one release series, whose outcomes should match.
+    #[must_use]
+    pub fn are_of_one_series(&self) -> bool {
+        self.baseline.server().is_some() && self.new.version() == self.baseline.version()
+    }
+
     #[must_use]
     pub fn host_problem(&self) -> Option<&str> {
         [&self.new, &self.baseline].into_iter().find_map(|build| build.server()?.host_problem())
@@ -41,6 +48,8 @@ pub(super) enum RunMode {
     AsWritten,
     /// The run ends once the cluster has settled, and continues after a failed `expect` step.
     Search,
+    /// The run records its outcome, and checks no invariants.
+    Outcome,
 }
 
 #[derive(Debug, Default)]
@@ -50,6 +59,8 @@ pub(super) struct RunOutcome {
     pub(super) checked: Vec<Invariant>,
     /// The error that `sim run` prints. A search does not record it.
     pub(super) failure: Option<Diagnostic>,
+    /// The outcome of a random scenario that ran to its end.
+    pub(super) observed: Option<Outcome>,
 }
 
 impl RunOutcome {
@@ -58,10 +69,16 @@ impl RunOutcome {
     }
 
     pub(super) fn shows(&self, symptom: &Symptom) -> bool {
+        if let Symptom::Outcome(observation) = symptom {
+            return self.observed.as_ref().is_some_and(|outcome| observation.holds_in(outcome));
+        }
         self.symptoms.iter().any(|other| symptom.recurs_as(other))
     }
 
     pub(super) fn shares(&self, symptom: &Symptom) -> bool {
+        if symptom.is_outcome() {
+            return self.shows(symptom);
+        }
         self.symptoms.iter().any(|other| symptom.is_shared_by(other))
     }
 
@@ -86,7 +103,7 @@ impl RunOutcome {
         } else {
             report.violations().map(Signature::of).map(Symptom::Violation).collect()
         };
-        RunOutcome { symptoms, checked: checked(report), failure: summary.failure }
+        RunOutcome { symptoms, checked: checked(report), failure: summary.failure, observed: None }
     }
 }
 
@@ -124,6 +141,7 @@ impl Build {
         let result = token.apply(|| match mode {
             RunMode::AsWritten => self.run_as_written(plan),
             RunMode::Search => self.search(plan),
+            RunMode::Outcome => self.observe(plan),
         });
         // Only a real server's run reports its cancellation as an error.
         if self.server().is_none() && token.is_cancelled() {
@@ -163,6 +181,21 @@ impl Build {
         Ok(RunOutcome::of_script(plan, run.summary, &report, run.crash_site.as_deref()))
     }
 
+    fn observe(&self, plan: &Plan) -> Result<RunOutcome, IncompleteRun> {
+        let Some(server) = self.server() else {
+            let observed = Some(Outcome::of_model(plan, &Options::default()));
+            return Ok(RunOutcome { observed, ..RunOutcome::default() });
+        };
+
+        let (outcome, run) = server.outcome(plan)?;
+        let mut result =
+            RunOutcome::of_script(plan, run.summary, &Report::default(), run.crash_site.as_deref());
+        if result.symptoms.is_empty() {
+            result.observed = Some(outcome);
+        }
+        Ok(result)
+    }
+
     fn search(&self, plan: &Plan) -> Result<RunOutcome, IncompleteRun> {
         let result = match self.server() {
             Some(server) => server.judge_case(plan, CaseEnd::AtRest)?,
@@ -173,6 +206,6 @@ impl Build {
         }
 
         let symptoms = result.broken.into_iter().map(Symptom::of).collect();
-        Ok(RunOutcome { symptoms, checked: checked(&result.report), failure: None })
+        Ok(RunOutcome { symptoms, checked: checked(&result.report), ..RunOutcome::default() })
     }
 }

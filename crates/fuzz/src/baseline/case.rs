@@ -7,22 +7,29 @@ use rayon::prelude::*;
 
 use crate::baseline::build::{Build, BuildPair, Cancelled, RunMode, RunOutcome};
 use crate::baseline::symptom::Symptom;
+use crate::model_check::probes;
 use crate::trial;
 use crate::trial::change::with_version;
 use sim_runner::runner::cancellation::CancellationToken;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
+use sim_scenario::step::Step;
 use sim_store::rng::Seed;
+use sim_store::time::Span;
 
 /// The most seeds of one scenario to run at once. A test rarely needs more.
 const PARALLEL_SEEDS: usize = 8;
+/// Starting a server costs about as much as running it for this long.
+const STARTUP_COST: Span = Span::secs(30);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CaseId {
     /// A scenario of the suite, by the name that `sim run` accepts.
     Suite(String),
     Generated(Seed),
+    /// A wide scenario of `sim verify --random`, whose outcomes are compared.
+    Random(Seed),
 }
 
 impl CaseId {
@@ -37,6 +44,7 @@ impl fmt::Display for CaseId {
         match self {
             CaseId::Suite(name) => f.write_str(name),
             CaseId::Generated(seed) => write!(f, "test case {}", seed.0),
+            CaseId::Random(seed) => write!(f, "random scenario {}", seed.0),
         }
     }
 }
@@ -76,6 +84,41 @@ impl ComparedCase {
             baseline: SeedRuns::new(baseline, RunMode::Search),
         })
     }
+
+    /// Loads a random scenario, with the commands that observe it.
+    pub(super) fn random(file: ScenarioFile) -> Result<ComparedCase, Box<Rejected>> {
+        let plan = trial::load(&probes::instrument(&file)?)?;
+        Ok(ComparedCase {
+            file: Some(file),
+            new: SeedRuns::new(Some(plan.clone()), RunMode::Outcome),
+            baseline: SeedRuns::new(Some(plan), RunMode::Outcome),
+        })
+    }
+
+    pub(super) fn compares_outcomes(&self) -> bool {
+        self.new.mode == RunMode::Outcome
+    }
+
+    /// Loads a variant of this case. Returns `None` if it is invalid.
+    pub(super) fn with_file(&self, file: ScenarioFile, builds: &BuildPair) -> Option<ComparedCase> {
+        if self.compares_outcomes() {
+            ComparedCase::random(file).ok()
+        } else {
+            ComparedCase::generated(file, builds).ok()
+        }
+    }
+
+    /// Estimates the cost of each generated step, in milliseconds of one server's virtual time.
+    pub(super) fn cost_per_step(&self) -> u64 {
+        let (Some(file), Some(plan)) = (&self.file, &self.new.plan) else { return 0 };
+        let mut time = STARTUP_COST;
+        for planned in &plan.steps {
+            if let Step::Wait(range) = planned.step {
+                time = time + range.high;
+            }
+        }
+        time.as_millis() * plan.nodes.len() as u64 / file.script.value.steps.len().max(1) as u64
+    }
 }
 
 /// The runs of a scenario on one build. A run is identified by the offset of its seed from the
@@ -111,6 +154,20 @@ impl SeedRuns {
             return Ok(RunOutcome::failing(Symptom::Untestable(reason)));
         };
         build.run(&plan, self.mode, token)
+    }
+
+    /// Returns the outcome of a seed, and runs no other.
+    pub(super) fn get_alone(
+        &mut self,
+        build: &Build,
+        offset: usize,
+        token: &CancellationToken,
+    ) -> Result<&RunOutcome, Cancelled> {
+        if !self.outcomes.contains_key(&offset) {
+            let outcome = self.run(build, offset, token)?;
+            self.outcomes.insert(offset, outcome);
+        }
+        Ok(&self.outcomes[&offset])
     }
 
     /// Returns the outcome of a seed. If a fresh seed has to run, other threads run the next ones.

@@ -35,10 +35,10 @@ pub struct SeedCounts {
 impl SeedCounts {
     /// The first run does not count, because the case was selected for failing it.
     fn evidence(self) -> f64 {
-        sequential::evidence(self.new_failures - 1, self.new_runs - 1)
+        sequential::evidence(self.new_failures - 1, self.baseline_failures, self.new_runs - 1)
     }
 
-    /// The evidence assumes that the baseline has passed every seed that the new build has run.
+    /// The evidence assumes that the baseline has run every seed that the new build has run.
     fn is_decisive(self, required_evidence: f64) -> bool {
         self.baseline_runs >= self.new_runs && self.evidence() >= required_evidence
     }
@@ -95,23 +95,28 @@ impl SymptomTest {
         token: &CancellationToken,
     ) -> Result<(), Cancelled> {
         while self.is_open() && !self.counts.is_decisive(self.required_evidence) {
-            let SeedCounts { new_failures, new_runs, .. } = self.counts;
+            let SeedCounts { new_failures, new_runs, baseline_failures, .. } = self.counts;
             if patience.is_exhausted(new_failures - 1, new_runs - 1) {
                 if !self.is_novel_crash {
-                    self.standing = Standing::Rare;
+                    self.standing =
+                        if baseline_failures > 0 { Standing::Shared } else { Standing::Rare };
                     return Ok(());
                 }
                 self.run_baseline(1 + SEEDS_FOR_RARE_CRASH, case, builds, token)?;
+                if !self.is_novel_crash {
+                    self.standing = Standing::Shared;
+                }
                 break;
             }
 
             // A pass adds little or no evidence, so the baseline catches up only after a failure.
             let outcome = case.new.get(&builds.new, self.offset(new_runs), token)?;
-            if outcome.shows(&self.symptom) {
-                self.run_baseline(new_runs + 1, case, builds, token)?;
-                self.counts.new_failures += 1;
-            }
+            let has_failed = outcome.shows(&self.symptom);
             self.counts.new_runs += 1;
+            if has_failed {
+                self.counts.new_failures += 1;
+                self.run_baseline(new_runs + 1, case, builds, token)?;
+            }
         }
 
         if self.is_open() {
@@ -120,7 +125,7 @@ impl SymptomTest {
         Ok(())
     }
 
-    /// Runs the baseline until it has had `total` runs, or until its failure ends the test.
+    /// Runs the baseline until it has had `total` runs, or until its failures end the test.
     pub(super) fn run_baseline(
         &mut self,
         total: usize,
@@ -135,10 +140,15 @@ impl SymptomTest {
 
             if outcome.shares(&self.symptom) {
                 self.counts.baseline_failures += 1;
-                self.standing = Standing::Shared;
+                self.is_novel_crash = false;
             } else if let Some(obstacle) = outcome.obstacle() {
                 self.baseline_obstacle = Some(obstacle.clone());
                 self.standing = Standing::Incomparable;
+            }
+
+            let SeedCounts { new_failures, new_runs, baseline_failures, .. } = self.counts;
+            if sequential::is_shared(new_failures, baseline_failures, new_runs) {
+                self.standing = Standing::Shared;
             }
         }
         Ok(())
@@ -244,8 +254,10 @@ mod tests {
         for (new, baseline, expected) in [
             ("xxxxxxxxx", ".........", Standing::Confirmed),
             ("xxxxxxxxx", "........", Standing::Pending),
-            ("xxxxxxxxx", "........x", Standing::Shared),
-            ("x.x", ".x", Standing::Shared),
+            ("xxxxxxxxx", "........x", Standing::Pending),
+            ("xxxxxxxxxxxxxxxxxx", "...x....x....x....", Standing::Confirmed),
+            ("x.x", ".xx", Standing::Shared),
+            ("x.x....", ".x.", Standing::Shared),
             ("xx", ".h", Standing::Incomparable),
             ("x...", ".", Standing::Rare),
         ] {

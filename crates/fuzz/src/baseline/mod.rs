@@ -4,10 +4,16 @@
 //! little: unmodified servers have races, and any patch can shift their random numbers. A
 //! [`FailedCase`] is therefore rerun with fresh seeds until a sequential test decides it. Only a
 //! confirmed one is shrunk, and becomes a [`Regression`].
+//!
+//! Random scenarios have no assertions. They run on both builds, and `outcomes` turns a difference
+//! between the runs into a failure of the new build.
 
 mod build;
 mod case;
 mod failed_case;
+mod observation;
+mod outcomes;
+mod queue;
 mod regression;
 mod results;
 mod schedule;
@@ -17,6 +23,7 @@ mod symptom;
 pub use build::{Build, BuildPair, Cancelled};
 pub use case::{CaseId, ComparedCase};
 pub use failed_case::{FailedCase, SeedCounts, Standing};
+pub use queue::SearchStages;
 pub use regression::Regression;
 pub use results::{
     CaseClass, CaseRecord, CaseStatus, ComparisonResults, ComparisonVerdict, EvidenceGap,

@@ -3,8 +3,11 @@
 use crate::baseline::build::{BuildPair, Cancelled, RunMode};
 use crate::baseline::case::ComparedCase;
 use crate::baseline::failed_case::{FailedCase, SeedCounts, Standing, SymptomTest};
+use crate::baseline::observation::Observation;
+use crate::baseline::outcomes;
 use crate::baseline::sequential::{self, Patience};
 use crate::baseline::symptom::Symptom;
+use crate::model_check::probes;
 use crate::shrink::{ShrinkScope, focused_on, shrink_while};
 use crate::trial;
 use sim_runner::runner::cancellation::CancellationToken;
@@ -14,7 +17,7 @@ use sim_scenario::plan::Plan;
 
 const CANDIDATES_MAX: usize = 40;
 
-/// A scenario that fails on the new build, and does not fail that way on the baseline.
+/// A scenario that fails on the new build, and less often or never on the baseline.
 #[derive(Debug)]
 pub struct Regression {
     pub(crate) plan: Plan,
@@ -47,21 +50,36 @@ impl FailedCase {
     ) -> Option<Regression> {
         let original = self.case.file.as_ref()?;
         let confirmed = self.leading_test();
-        let scope = confirmed.symptom.signature().map_or(ShrinkScope::Schedule, ShrinkScope::of);
-        let (file, _) = shrink_while(original, scope, CANDIDATES_MAX, &|candidate| {
-            still_differs(candidate, confirmed, builds, shrink_token).unwrap_or(false)
+        let scope = if self.case.compares_outcomes() {
+            ShrinkScope::Script
+        } else {
+            confirmed.symptom.signature().map_or(ShrinkScope::Schedule, ShrinkScope::of)
+        };
+        let start = match &confirmed.symptom {
+Symptom::Outcome(observation) => outcomes::up_to(original, observation),
+_ => original.clone(),
+};
+let (file, _) = shrink_while(&start, scope, CANDIDATES_MAX, &|candidate| {
+            let Some(case) = self.case.with_file(candidate.clone(), builds) else { return false };
+            still_differs(case, confirmed, builds, shrink_token).unwrap_or(false)
         });
         if file == *original {
             return None;
         }
 
         // Shrinking selects for a difference with its own seeds, so it can end at a shared race.
-        let mut case = ComparedCase::generated(file, builds).ok()?;
+        let mut case = self.case.with_file(file, builds)?;
+        let test = match &confirmed.symptom {
+            Symptom::Outcome(observation) => {
+                case.select_observation(Some(observation.kind()), builds, token).ok()??
+            }
+            symptom => SymptomTest::new(symptom.clone()),
+        };
         let mut recheck = SymptomTest {
             required_evidence: sequential::SUGGESTIVE,
             is_novel_crash: confirmed.is_novel_crash,
             skipped_seeds: confirmed.counts.new_runs.max(confirmed.counts.baseline_runs),
-            ..SymptomTest::new(confirmed.symptom.clone())
+            ..test
         };
         recheck.resume(&mut case, builds, Patience::Thorough, token).ok()?;
         if recheck.standing != Standing::Confirmed {
@@ -72,12 +90,14 @@ impl FailedCase {
 }
 
 fn still_differs(
-    candidate: &ScenarioFile,
+    mut case: ComparedCase,
     test: &SymptomTest,
     builds: &BuildPair,
     token: &CancellationToken,
 ) -> Result<bool, Cancelled> {
-    let Ok(case) = ComparedCase::generated(candidate.clone(), builds) else { return Ok(false) };
+    if let Symptom::Outcome(observation) = &test.symptom {
+        return Ok(case.select_observation(Some(observation.kind()), builds, token)?.is_some());
+    }
 
     // A second seed keeps a reliable failure from shrinking to a race.
     let seeds = if test.counts.new_failures == test.counts.new_runs { 2 } else { 1 };
@@ -98,9 +118,15 @@ fn replay(
     builds: &BuildPair,
     token: &CancellationToken,
 ) -> Option<Regression> {
+    if let Symptom::Outcome(observation) = &test.symptom {
+        return with_outcome(case.file.as_ref()?, observation, test, builds, token);
+    }
+
     let mut file = case.file.clone();
     let mut plan = case.new.plan_at(0)?;
-    if let Some(file) = &mut file
+    if case.compares_outcomes() {
+        file = probes::instrument(&file?).ok();
+    } else if let Some(file) = &mut file
         && let Some(target) = test.symptom.signature()
     {
         *file = focused_on(file, target);
@@ -119,5 +145,27 @@ fn replay(
         symptom: test.symptom.clone(),
         counts: test.counts,
         failure: outcome.failure,
+    })
+}
+
+/// Returns a scenario that asserts the baseline's outcome if possible, or else prints the outcome.
+fn with_outcome(
+    case: &ScenarioFile,
+    observation: &Observation,
+    test: &SymptomTest,
+    builds: &BuildPair,
+    token: &CancellationToken,
+) -> Option<Regression> {
+    let (file, failure) = match outcomes::with_expectation(case, observation, builds, token) {
+        Some((file, failure)) => (file, Some(failure)),
+        None => (outcomes::with_probe(case, observation), None),
+    };
+    Some(Regression {
+        plan: trial::load(&file).ok()?,
+        file: Some(file),
+        is_shrunk: false,
+        symptom: test.symptom.clone(),
+        counts: test.counts,
+        failure,
     })
 }

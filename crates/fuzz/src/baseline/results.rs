@@ -58,15 +58,28 @@ impl CaseRecord {
         new_token: &CancellationToken,
         baseline_token: &CancellationToken,
     ) -> CaseRecord {
-        let Ok(RunOutcome { symptoms, checked, .. }) = case.new.run(&builds.new, 0, new_token)
-        else {
+        let Ok(first_run) = case.new.get(&builds.new, 0, new_token) else {
             return CaseRecord::new(id, CaseStatus::NotRun);
         };
-        if symptoms.is_empty() {
+        let checked = first_run.checked.clone();
+        let mut tests: Vec<_> = first_run.symptoms.iter().cloned().map(SymptomTest::new).collect();
+
+        if tests.is_empty() && case.compares_outcomes() {
+            let Ok(selected) = case.select_observation(None, builds, baseline_token) else {
+                return CaseRecord::new(id, CaseStatus::NotRun);
+            };
+            if let Some(obstacle) = case.baseline.outcomes[&0].obstacle() {
+                return CaseRecord::new(
+                    id,
+                    CaseStatus::Skipped(format!("on the baseline, {obstacle}")),
+                );
+            }
+            tests.extend(selected);
+        }
+        if tests.is_empty() {
             return CaseRecord { checked, ..CaseRecord::new(id, CaseStatus::Passed) };
         }
 
-        let mut tests: Vec<SymptomTest> = symptoms.into_iter().map(SymptomTest::new).collect();
         for test in &mut tests {
             // A cancelled test stays pending.
             let _ = test.run_baseline(1, &mut case, builds, baseline_token);
@@ -100,6 +113,8 @@ impl CaseRecord {
             Standing::Shared if self.id.is_of_suite() && !test.symptom.ends_run() => {
                 CaseClass::Passed
             }
+            // Both builds can have this outcome, which is not a failure.
+            Standing::Shared if test.symptom.is_outcome() => CaseClass::Passed,
             Standing::Shared => CaseClass::Shared,
             Standing::Incomparable => CaseClass::Incomparable,
             // A confirmed case remains here only if its replay did not fail.

@@ -7,15 +7,14 @@ use std::time::Duration;
 
 use rayon::prelude::*;
 
+use crate::baseline::queue::{SearchQueue, SearchStages};
 use crate::baseline::{
     BuildPair, CaseClass, CaseId, CaseRecord, CaseStatus, ComparedCase, ComparisonResults,
     FailedCase, Patience, Regression, Standing,
 };
-use crate::campaign::Campaign;
 use sim_runner::runner::cancellation::CancellationToken;
 use sim_runner::runner::stopwatch::Stopwatch;
 use sim_scenario::diagnostic::Rejected;
-use sim_store::rng::Seed;
 
 /// The number of cases per thread that run before their failures are examined.
 const BATCH_PER_THREAD: usize = 4;
@@ -132,24 +131,26 @@ impl<'a> ComparisonRun<'a> {
         Ok(())
     }
 
-    /// Runs generated test cases until the first regression, the last seed or the time limit.
+    /// Runs generated cases until the first regression, the last seed or the time limit.
     pub fn search<O: ComparisonObserver>(
         &mut self,
-        campaign: &Campaign,
-        mut seeds: RangeInclusive<u64>,
+        stages: SearchStages<'_>,
+        seeds: RangeInclusive<u64>,
         observer: &mut O,
     ) -> Result<(), O::Error> {
         let brief_phase = self.clock.token_for(SEARCH_SHARE);
-        while !seeds.is_empty() && !self.has_regression() && !self.clock.end.is_cancelled() {
-            let mut batch = Vec::new();
-            for seed in seeds.by_ref().take(self.batch_size()).map(Seed) {
-                let case = ComparedCase::generated(campaign.plan(seed), self.builds);
-                batch.push((CaseId::Generated(seed), case.map_err(ComparisonError::Rejected)?));
+        let mut queue = SearchQueue::new(stages, seeds);
+        while !self.has_regression() && !self.clock.end.is_cancelled() {
+            let batch = queue
+                .next_batch(self.batch_size(), self.builds)
+                .map_err(ComparisonError::Rejected)?;
+            if batch.is_empty() {
+                return self.examine_until_regression(Patience::Thorough, observer);
             }
             self.run_batch(batch, observer.finished_cases())?;
 
             self.examine_until_regression(Patience::Brief, observer)?;
-            if seeds.is_empty() || brief_phase.is_cancelled() {
+            if brief_phase.is_cancelled() {
                 self.examine_until_regression(Patience::Thorough, observer)?;
             }
         }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::baseline::observation::Observation;
 use crate::trial::signature::Signature;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -9,6 +10,8 @@ pub(crate) enum Symptom {
     Crash(Signature),
     /// A violated invariant or a broken promise. The run continues after it.
     Violation(Signature),
+    /// A reply, a final state or a time that may differ between the builds.
+    Outcome(Observation),
     /// The script stopped at the step with this text.
     Step(String),
     /// The script stopped with this message, for example because a server did not start.
@@ -53,6 +56,10 @@ impl Symptom {
         }
     }
 
+    pub(crate) fn is_outcome(&self) -> bool {
+        matches!(self, Symptom::Outcome(_))
+    }
+
     /// Returns true if a server crashed, or may have failed to start.
     pub(crate) fn is_process_failure(&self) -> bool {
         matches!(self, Symptom::Crash(_) | Symptom::Aborted(_))
@@ -60,7 +67,7 @@ impl Symptom {
 
     /// Returns true if the run was cut short, and so may hide other failures.
     pub(crate) fn ends_run(&self) -> bool {
-        !matches!(self, Symptom::Violation(_))
+        !matches!(self, Symptom::Violation(_) | Symptom::Outcome(_))
     }
 }
 
@@ -77,6 +84,7 @@ impl fmt::Display for Symptom {
                 Some(step) => write!(f, "`{step}` fails"),
                 None => signature.fmt(f),
             },
+            Symptom::Outcome(observation) => observation.fmt(f),
             Symptom::Step(step) => write!(f, "`{step}` fails"),
             Symptom::Aborted(message)
             | Symptom::Unresponsive(message)

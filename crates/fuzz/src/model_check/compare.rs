@@ -3,14 +3,18 @@
 //! An outcome depends on the seed, and a seed means different things to the two sides. So the
 //! frequency of each value of each aspect is compared, with Fisher's exact test. Both samples grow
 //! in stages for as long as a value is suspicious: the model has never produced it, or its
-//! frequencies are far apart.
+//! frequencies are far apart. Times are compared as the frequency of "by this limit", at the limit
+//! that separates the samples best.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::model_check::outcome::{Aspect, Fact, Outcome};
+use crate::model_check::outcome::{Aspect, Fact, Moment, Outcome};
 use crate::model_check::sides::{Abort, Sides};
+use crate::model_check::timing::TimedEvent;
+use sim_scenario::units::human;
 use sim_store::rng::Seed;
 use sim_store::shared_sort::SharedSort;
+use sim_store::time::Span;
 
 /// The sample sizes and the significance level of a comparison.
 pub(super) struct SequentialTest {
@@ -89,10 +93,22 @@ impl Tally {
     fn of(aspect: &Aspect, outcomes: &[Outcome]) -> Tally {
         let mut counts: BTreeMap<Option<&String>, usize> = BTreeMap::new();
         for outcome in outcomes {
-            *counts.entry(outcome.get(aspect)).or_default() += 1;
+            *counts.entry(outcome.values.get(aspect)).or_default() += 1;
         }
         let mut counts: Vec<_> =
             counts.into_iter().map(|(value, runs)| (value.cloned(), runs)).collect();
+        counts.shared_sort_by_key(|(_, runs)| std::cmp::Reverse(*runs));
+        Tally(counts)
+    }
+
+    fn of_times(event: TimedEvent, limit: Span, outcomes: &[Outcome]) -> Tally {
+        let (early, runs) = count_by(event, limit, outcomes);
+        let limit = human(limit);
+        let mut counts = vec![
+            (Some(format!("within {limit}")), early),
+            (Some(format!("not within {limit}")), runs - early),
+        ];
+        counts.retain(|&(_, runs)| runs > 0);
         counts.shared_sort_by_key(|(_, runs)| std::cmp::Reverse(*runs));
         Tally(counts)
     }
@@ -146,12 +162,51 @@ impl Difference {
         Difference { aspect: aspect.clone(), reference, model, p_value }
     }
 
+    /// Compares two distributions of times. Returns `None` if neither is earlier by more than
+    /// `tolerance` anywhere.
+    fn of_times(
+        event: TimedEvent,
+        tolerance: Span,
+        reference: &[Outcome],
+        model: &[Outcome],
+    ) -> Option<Difference> {
+        let mut best: Option<(f64, Span)> = None;
+        for (earlier, later) in [(reference, model), (model, reference)] {
+            for time in earlier.iter().filter_map(|outcome| outcome.times.get(&event)) {
+                let limit = Span::millis(time.as_millis() + 1);
+                let (hits, runs) = count_by(event, limit, earlier);
+                let (other_hits, other_runs) = count_by(event, limit + tolerance, later);
+                if hits * other_runs <= other_hits * runs {
+                    continue;
+                }
+
+                let p_value = fisher((hits, runs), (other_hits, other_runs));
+                if best.is_none_or(|(lowest, _)| p_value < lowest) {
+                    best = Some((p_value, limit));
+                }
+            }
+        }
+
+        // Each run of the reference offers a limit, so the best one needs a Bonferroni correction.
+        let (p_value, limit) = best?;
+        Some(Difference {
+            aspect: Aspect { moment: Moment::End, fact: Fact::Time(event) },
+            reference: Tally::of_times(event, limit, reference),
+            model: Tally::of_times(event, limit, model),
+            p_value: (p_value * reference.len() as f64).min(1.0),
+        })
+    }
+
     /// Returns true if the difference is worth more runs.
     fn is_suspicious(&self) -> bool {
         self.p_value < SUSPICIOUS || self.has_unmatched_value()
     }
 
     fn has_unmatched_value(&self) -> bool {
+        // The tallies of times do not allow for the tolerance.
+        if matches!(self.aspect.fact, Fact::Time(_)) {
+            return false;
+        }
         self.reference.0.iter().any(|(value, _)| self.model.count(value.as_ref()) == 0)
     }
 
@@ -180,7 +235,8 @@ pub(super) fn compare(
             return (verdict, samples.counts());
         }
 
-        suspects = samples.suspicious_differences(is_relevant);
+        suspects = samples.differences(sides.tolerance());
+        suspects.retain(|suspect| is_relevant(&suspect.aspect.fact) && suspect.is_suspicious());
         if suspects.is_empty() {
             break;
         }
@@ -227,20 +283,28 @@ impl OutcomeSamples {
         Ok(())
     }
 
-    fn suspicious_differences(&self, is_relevant: &dyn Fn(&Fact) -> bool) -> Vec<Difference> {
-        let aspects: BTreeSet<&Aspect> =
-            self.reference.iter().chain(&self.model).flat_map(Outcome::keys).collect();
-        aspects
-            .into_iter()
-            .filter(|aspect| is_relevant(&aspect.fact))
-            .map(|aspect| Difference::of(aspect, &self.reference, &self.model))
-            .filter(Difference::is_suspicious)
-            .collect()
+    fn differences(&self, tolerance: Span) -> Vec<Difference> {
+        let OutcomeSamples { reference, model } = self;
+        let all = reference.iter().chain(model);
+        let aspects: BTreeSet<_> = all.clone().flat_map(|outcome| outcome.values.keys()).collect();
+        let events: BTreeSet<_> = all.flat_map(|outcome| outcome.times.keys()).collect();
+
+        let mut differences: Vec<_> =
+            aspects.into_iter().map(|aspect| Difference::of(aspect, reference, model)).collect();
+        for &event in events {
+            differences.extend(Difference::of_times(event, tolerance, reference, model));
+        }
+        differences
     }
 
     fn counts(&self) -> RunCounts {
         RunCounts { reference: self.reference.len(), model: self.model.len() }
     }
+}
+
+/// Returns the number of runs in which `event` occurred by `limit`, and the number of all runs.
+fn count_by(event: TimedEvent, limit: Span, outcomes: &[Outcome]) -> (usize, usize) {
+    (outcomes.iter().filter(|outcome| outcome.occurs_by(event, limit)).count(), outcomes.len())
 }
 
 /// Returns the p-value of Fisher's exact test, in the direction of the observed difference. Each
@@ -269,6 +333,28 @@ mod tests {
         assert!(is_close(fisher((3, 4), (1, 4)), 17.0 / 70.0));
         assert!(is_close(fisher((1, 4), (3, 4)), 17.0 / 70.0));
         assert!(is_close(fisher((2, 2), (8, 8)), 1.0));
+    }
+
+    #[test]
+    fn times_differ_only_beyond_the_tolerance() {
+        let sample = |runs: u64, first: u64| -> Vec<Outcome> {
+            let times = (0..runs)
+                .map(|run| [(TimedEvent::FirstFail, Span::millis(first + run * 1_000 / runs))]);
+            times.map(|times| Outcome { times: times.into(), ..Outcome::default() }).collect()
+        };
+        for (first, differs) in [(18_000, true), (19_400, false), (20_600, false), (22_000, true)] {
+            let difference = Difference::of_times(
+                TimedEvent::FirstFail,
+                Span::millis(750),
+                &sample(8, first),
+                &sample(96, 20_000),
+            );
+            assert_eq!(
+                difference.is_some_and(|found| found.p_value < FULL_TEST.alpha),
+                differs,
+                "{first}"
+            );
+        }
     }
 
     #[test]

@@ -1,29 +1,39 @@
 //! Turns an observed value into scenario steps that assert it.
 
-use crate::model_check::compare::Difference;
-use crate::model_check::outcome::{Fact, MASK};
+use crate::model_check::outcome::{Aspect, Fact, MASK, Moment};
 use crate::model_check::probes::{self, cli};
+use sim_scenario::file::ScenarioFile;
 
-/// Returns alternative endings for a script, each of which asserts the value on the reference. For
-/// a reply, they follow the step itself. For other facts, they replace the step that observed it.
+/// Returns variants of `case` that end by asserting the `right` value of `aspect`, or the absence
+/// of the `wrong` one.
 ///
-/// An ending is only a candidate. For example, it names a node ID by the node's current port, which
+/// A variant is only a candidate. For example, it names a node ID by the node's current port, which
 /// is wrong after CLUSTER RESET HARD. The caller must run it on both sides.
-pub(super) fn candidates(difference: &Difference) -> Vec<Vec<String>> {
-    let fact = &difference.aspect.fact;
-    let reference_value = difference.typical_value();
-    let mut model_values = difference.model.0.iter().filter_map(|(value, _)| value.as_deref());
-    let model_value = model_values.find(|&value| Some(value) != reference_value);
-
-    // Assert a line that the reference has, or else the absence of a line that the model has.
-    let mut endings = Vec::new();
-    for line in reference_value.unwrap_or_default().lines() {
-        endings.extend(assertion(fact, line, ""));
+pub(crate) fn scenarios(
+    case: &ScenarioFile,
+    aspect: &Aspect,
+    right: Option<&str>,
+    wrong: Option<&str>,
+) -> Vec<ScenarioFile> {
+    let mut steps = probes::lines(case);
+    if let Moment::Step(index) = aspect.moment {
+        // An expectation of a reply follows the step. Any other expectation replaces it.
+        let is_reply = aspect.fact == Fact::Reply;
+        steps.truncate(if is_reply { probes::step_end(&steps, index) } else { index });
     }
-    for line in model_value.unwrap_or_default().lines() {
-        endings.extend(assertion(fact, line, "not "));
+
+    let mut endings = Vec::new();
+    for (value, other, negation) in [(right, wrong, ""), (wrong, right, "not ")] {
+        for line in value.unwrap_or_default().lines() {
+            if other.unwrap_or_default().lines().all(|other| other != line) {
+                endings.extend(assertion(&aspect.fact, line, negation));
+            }
+        }
     }
     endings
+        .into_iter()
+        .map(|ending| probes::runnable(case, [steps.clone(), ending].concat()))
+        .collect()
 }
 
 /// Returns the script steps that assert that `line` is a line of the value of `fact`. `negation` is
@@ -67,6 +77,8 @@ fn assertion(fact: &Fact, line: &str, negation: &str) -> Option<Vec<String>> {
             vec![filtered, expect_output(&format!("{name}:{line}"))]
         }
         Fact::Key(node, ref key) => vec![cli(node, probes::KEYS), expect_output(key)],
+        Fact::Digest(node) => vec![cli(node, probes::DIGEST), expect_output(line)],
+        Fact::SlotMap(_) | Fact::Shards(_) | Fact::Time(_) => return None,
         Fact::EpochOrder(a, b) => vec![
             format!("let epoch = cluster_my_epoch of {b}"),
             format!("expect {negation}{a} cluster_my_epoch {line} {{epoch}}"),

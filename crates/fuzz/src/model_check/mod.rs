@@ -6,7 +6,8 @@
 //! 1. `generate` builds the scenario from its seed.
 //! 2. `probes` appends commands that read the final state of every node. Both sides run the same
 //!    script, so neither is observed in a privileged way.
-//! 3. `outcome` reduces the replies of one run to a value for each [`Aspect`].
+//! 3. `outcome` reduces the replies of one run to a value for each [`Aspect`], and `timing` adds
+//!    the times of its failovers.
 //! 4. `compare` adds seeds on both sides until the values agree or differ significantly.
 //! 5. `reproducer` shrinks a disagreement, and adds an expectation that holds on the binary.
 //!
@@ -14,21 +15,26 @@
 //! of threads.
 
 mod compare;
-mod expectation;
-mod generate;
-mod outcome;
-mod probes;
+mod compat;
+pub(crate) mod expectation;
+pub(crate) mod generate;
+pub(crate) mod outcome;
+pub(crate) mod probes;
 mod reproducer;
 mod sides;
+mod slot_maps;
+pub(crate) mod timing;
 
 use std::ops::Range;
 
 use rayon::prelude::*;
 
 pub use compare::{Difference, RunCounts, Tally, Verdict};
+pub use generate::Breadth;
 pub use outcome::{Aspect, Fact, Moment};
 pub use reproducer::Reproducer;
 pub use sides::Reference;
+pub use timing::TimedEvent;
 
 use crate::model_check::compare::{FULL_TEST, compare};
 use crate::model_check::sides::Sides;
@@ -82,17 +88,18 @@ impl Campaign<'_> {
     ///
     /// # Errors
     /// Fails if an override is invalid, or if the server cannot run an idle cluster.
-    pub fn run(
+    pub fn run_with(
         &self,
+        breadth: Breadth,
         seeds: Range<u64>,
         done: &(dyn Fn(&CaseResult) + Sync),
     ) -> Result<Vec<CaseResult>, CampaignError> {
-        self.validate(seeds.clone())?;
+        self.validate_with(breadth, seeds.clone())?;
         // Without this check, an unusable program would be reported once for every scenario.
         self.idle_cluster()?.check_reference()?;
         let seeds: Vec<u64> = seeds.collect();
         let seeds = seeds.into_par_iter().with_max_len(1).map(Seed);
-        let results = seeds.map(|seed| self.test(seed, self.scenario(seed)?));
+        let results = seeds.map(|seed| self.test(seed, self.scenario_with(breadth, seed)?));
         results.inspect(|result| result.iter().for_each(done)).collect()
     }
 
@@ -100,8 +107,10 @@ impl Campaign<'_> {
     ///
     /// # Errors
     /// Fails with the errors of the first invalid scenario.
-    pub fn validate(&self, seeds: Range<u64>) -> Result<(), Box<Rejected>> {
-        let check = |seed| Sides::of(&self.scenario(Seed(seed))?, self.reference)?.preflight();
+    pub fn validate_with(&self, breadth: Breadth, seeds: Range<u64>) -> Result<(), Box<Rejected>> {
+        let check = |seed| {
+            Sides::of(&self.scenario_with(breadth, Seed(seed))?, self.reference)?.preflight()
+        };
         seeds.into_par_iter().find_map_first(|seed| check(seed).err()).map_or(Ok(()), Err)
     }
 
@@ -118,8 +127,15 @@ impl Campaign<'_> {
     ///
     /// # Errors
     /// Fails if an override is invalid.
-    pub fn scenario(&self, seed: Seed) -> Result<ScenarioFile, Box<Rejected>> {
-        generate::with_overrides(&generate::case(seed, self.reference.version()), self.overrides)
+    pub fn scenario_with(
+        &self,
+        breadth: Breadth,
+        seed: Seed,
+    ) -> Result<ScenarioFile, Box<Rejected>> {
+        generate::with_overrides(
+            &generate::case(seed, self.reference.version(), breadth),
+            self.overrides,
+        )
     }
 
     fn idle_cluster(&self) -> Result<Sides<'_>, Box<Rejected>> {

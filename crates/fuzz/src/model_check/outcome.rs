@@ -3,18 +3,25 @@
 //! Node IDs and the numeric values of epochs depend on the seed. Nodes are therefore named by their
 //! port, and only the order of epochs is kept.
 
+use std::cell::RefCell;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::ControlFlow;
+use std::rc::Rc;
 
-use crate::model_check::probes;
+use crate::model_check::timing::{EventClock, TimedEvent};
+use crate::model_check::{probes, slot_maps};
 use sim_node::wire::flags::Flags;
 use sim_runner::report::masking::{is_reply_time, replace_ids};
 use sim_runner::runner::interpreter::info_field;
 use sim_runner::runner::record::{Ending, Job, Record, RecordEvent, Sink};
+use sim_runner::runner::{self, Options};
 use sim_scenario::listing::NodeLine;
+use sim_scenario::plan::Plan;
+use sim_servers::virtual_time::{self, RealFinished, RunError, Servers};
 use sim_store::shared_sort::SharedSort;
+use sim_store::time::{Span, Time};
 
 /// Replaces a node ID or an epoch in a reply.
 pub(super) const MASK: &str = "<*>";
@@ -56,6 +63,14 @@ pub enum Fact {
     Key(u16, String),
     /// The order of the config epochs of two masters.
     EpochOrder(u16, u16),
+    /// The digest of a node's keys and values.
+    Digest(u16),
+    /// A node's reply to CLUSTER SLOTS.
+    SlotMap(u16),
+    /// A node's reply to CLUSTER SHARDS.
+    Shards(u16),
+    /// The time from the first step to an event.
+    Time(TimedEvent),
 }
 
 impl Fact {
@@ -73,6 +88,10 @@ impl Fact {
             Fact::Field(..) => "info",
             Fact::Key(..) => "key",
             Fact::EpochOrder(..) => "epoch-order",
+            Fact::Digest(_) => "digest",
+            Fact::SlotMap(_) => "slot-map",
+            Fact::Shards(_) => "shards",
+            Fact::Time(_) => "time",
         }
     }
 }
@@ -91,6 +110,10 @@ impl fmt::Display for Fact {
             Fact::Field(node, name) => write!(f, "{name} of {node}"),
             Fact::Key(node, key) => write!(f, "the key {key} on {node}"),
             Fact::EpochOrder(a, b) => write!(f, "the config epoch of {a} compared with {b}"),
+            Fact::Digest(node) => write!(f, "the digest of the data on {node}"),
+            Fact::SlotMap(node) => write!(f, "CLUSTER SLOTS on {node}"),
+            Fact::Shards(node) => write!(f, "CLUSTER SHARDS on {node}"),
+            Fact::Time(event) => write!(f, "the time from the initial random wait to {event}"),
         }
     }
 }
@@ -102,13 +125,60 @@ pub struct Aspect {
     pub fact: Fact,
 }
 
-/// The values that one run produced. An aspect is missing if it does not apply, for example because
-/// the node is down, the key does not exist or no slot is open.
-pub(super) type Outcome = BTreeMap<Aspect, String>;
+impl Aspect {
+    /// Describes the aspect of a script, as in `the role of 7003 at the end`.
+    pub(crate) fn describe(&self, steps: &[String]) -> String {
+        let fact = &self.fact;
+        let index = match self.moment {
+            Moment::Step(index) => index,
+            Moment::End if matches!(fact, Fact::Time(_)) => return fact.to_string(),
+            Moment::End => return format!("{fact} at the end"),
+        };
+        let step = steps[index..probes::step_end(steps, index)].join(" ");
+        format!("{fact} {} `{step}`", if *fact == Fact::Reply { "to" } else { "in" })
+    }
+}
+
+/// The results of one run of an [instrumented](probes::instrument) scenario.
+#[derive(Debug, Default)]
+pub(crate) struct Outcome {
+    /// An aspect is missing if it does not apply, for example because the node is down, the key
+    /// does not exist or no slot is open.
+    pub(crate) values: BTreeMap<Aspect, String>,
+    /// The time from the first step to each event that occurred.
+    pub(crate) times: BTreeMap<TimedEvent, Span>,
+}
+
+impl Outcome {
+    pub(crate) fn of_model(plan: &Plan, options: &Options) -> Outcome {
+        let mut recorder = Recorder::default();
+        let clock = Rc::new(RefCell::new(EventClock::default()));
+        let finished =
+            runner::run_watched(plan, options, &mut recorder, Some(Box::new(Rc::clone(&clock))));
+        recorder.into_outcome(finished.summary.ending, &clock.borrow())
+    }
+
+    pub(crate) fn of_servers(
+        plan: &Plan,
+        servers: &Servers,
+        options: &Options,
+    ) -> Result<(Outcome, RealFinished), RunError> {
+        let mut recorder = Recorder::default();
+        let finished = virtual_time::run_unchecked(plan, servers, options, &mut recorder)?;
+        let mut clock = EventClock::default();
+        finished.trace.replay(plan, &mut clock);
+        Ok((recorder.into_outcome(finished.summary.ending, &clock), finished))
+    }
+
+    pub(crate) fn occurs_by(&self, event: TimedEvent, limit: Span) -> bool {
+        self.times.get(&event).is_some_and(|&time| time <= limit)
+    }
+}
 
 /// A sink that collects the output of the script's commands.
 #[derive(Debug, Default)]
-pub(super) struct Recorder {
+struct Recorder {
+    first_step: Option<Time>,
     moment: Moment,
     /// The moment, command line and output of each command.
     commands: Vec<(Moment, String, String)>,
@@ -119,11 +189,19 @@ impl Sink for Recorder {
         match (&record.what, self.commands.last_mut()) {
             (RecordEvent::Note(note), _) if note == "end" || note.parse::<usize>().is_ok() => {
                 self.moment = probes::moment(note);
+                self.first_step.get_or_insert(record.at);
             }
             (RecordEvent::Command(line), _) => {
                 self.commands.push((self.moment, line.clone(), String::new()));
             }
             (RecordEvent::Output(Job::Foreground, _, text), Some((.., output))) => *output += text,
+            (RecordEvent::Output(Job::Background, _, text), _) => {
+                let blocked =
+                    self.commands.iter_mut().rfind(|(_, line, _)| line.contains(probes::BLOCKING));
+                if let Some((.., output)) = blocked {
+                    *output += text;
+                }
+            }
             _ => {}
         }
         ControlFlow::Continue(())
@@ -132,8 +210,8 @@ impl Sink for Recorder {
 
 impl Recorder {
     /// Parses the recorded command outputs into the facts on which two runs are compared.
-    pub(super) fn into_outcome(self, ending: Ending) -> Outcome {
-        let mut outcome = Outcome::new();
+    fn into_outcome(self, ending: Ending, clock: &EventClock) -> Outcome {
+        let mut values = BTreeMap::new();
         let mut final_epochs = Vec::new();
         for (moment, line, output) in self.commands {
             let facts = match port_and_command(&line) {
@@ -146,19 +224,26 @@ impl Recorder {
                 }
                 Some((node, probes::STATE | probes::REPLICATION)) => fields(node, &output),
                 Some((node, probes::KEYS)) => keys(node, &output),
+                Some((node, probes::DIGEST)) => vec![(Fact::Digest(node), digest(&output))],
+                Some((node, probes::SLOTS)) => {
+                    vec![(Fact::SlotMap(node), slot_maps::slots(&output))]
+                }
+                Some((node, probes::SHARDS)) => {
+                    vec![(Fact::Shards(node), slot_maps::shards(&output))]
+                }
                 _ => vec![(Fact::Reply, reply(&output))],
             };
             for (fact, value) in facts {
-                outcome.insert(Aspect { moment, fact }, value);
+                values.insert(Aspect { moment, fact }, value);
             }
         }
 
         let mut final_facts = epoch_orders(&final_epochs);
         final_facts.push((Fact::Ending, ending.word().to_owned()));
         for (fact, value) in final_facts {
-            outcome.insert(Aspect { moment: Moment::End, fact }, value);
+            values.insert(Aspect { moment: Moment::End, fact }, value);
         }
-        outcome
+        Outcome { values, times: clock.since(self.first_step.unwrap_or(Time::ZERO)) }
     }
 }
 
@@ -221,6 +306,11 @@ fn mask(word: &str, numbers_are_epochs: bool) -> String {
 fn fields(node: u16, info: &str) -> Vec<(Fact, String)> {
     let field = |name| Some((Fact::Field(node, name), info_field(info, name)?.to_owned()));
     FIELDS.into_iter().filter_map(field).collect()
+}
+
+/// Returns a digest, which must not be masked although it looks like a node ID, or else the error.
+fn digest(output: &str) -> String {
+    if output.contains(' ') { reply(output) } else { output.trim().to_owned() }
 }
 
 fn keys(node: u16, output: &str) -> Vec<(Fact, String)> {

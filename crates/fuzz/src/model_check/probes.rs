@@ -1,14 +1,22 @@
 //! Adds the settings and steps that a generated scenario needs in order to be compared.
 
-use crate::model_check::outcome::Moment;
+use crate::model_check::outcome::{Fact, Moment};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::{DiskTable, ScenarioFile, ScriptStep, ScriptTable, SessionTable};
 use sim_scenario::located::Located;
+use sim_store::rules::Since;
 
 pub(super) const NODES: &str = "cluster nodes";
 pub(super) const STATE: &str = "cluster info";
 pub(super) const REPLICATION: &str = "info replication";
 pub(super) const KEYS: &str = "keys *";
+pub(super) const DIGEST: &str = "debug digest";
+pub(super) const SLOTS: &str = "--raw cluster slots";
+pub(super) const SHARDS: &str = "--raw cluster shards";
+/// The only command whose reply is compared although it runs in the background.
+pub(crate) const BLOCKING: &str = "blpop";
+
+const HAS_SHARDS: Since = Since::redis(7, 0);
 
 /// Starts each run at a random phase of the servers' timers. Otherwise, the outcome of a race could
 /// depend on how long each side takes to form the cluster.
@@ -19,8 +27,27 @@ pub(super) fn cli(port: u16, command: &str) -> String {
     format!("redis-cli -p {port} {command}")
 }
 
+/// Returns the step that prints a fact of the final state.
+pub(crate) fn showing(fact: &Fact) -> Option<String> {
+    Some(match *fact {
+        Fact::Running(node)
+        | Fact::Role(node)
+        | Fact::OpenSlots(node)
+        | Fact::Slots(node, _)
+        | Fact::Peer(node, _)
+        | Fact::EpochOrder(node, _) => cli(node, NODES),
+        Fact::Field(node, name) if name.starts_with("cluster_") => cli(node, STATE),
+        Fact::Field(node, _) => cli(node, REPLICATION),
+        Fact::Key(node, _) => cli(node, KEYS),
+        Fact::Digest(node) => cli(node, DIGEST),
+        Fact::SlotMap(node) => cli(node, SLOTS),
+        Fact::Shards(node) => cli(node, SHARDS),
+        Fact::Reply | Fact::Ending | Fact::Time(_) => return None,
+    })
+}
+
 /// Returns the lines of a generated script.
-pub(super) fn lines(case: &ScenarioFile) -> Vec<String> {
+pub(crate) fn lines(case: &ScenarioFile) -> Vec<String> {
     let line = |step: &Located<ScriptStep>| match &step.value {
         ScriptStep::Line(line) => Some(line.clone()),
         ScriptStep::Repeat(_) => None,
@@ -31,7 +58,7 @@ pub(super) fn lines(case: &ScenarioFile) -> Vec<String> {
 /// Returns a runnable scenario with the settings of `case` and the given steps.
 ///
 /// Disk access takes no time in the model, as for real servers on virtual time.
-pub(super) fn runnable(case: &ScenarioFile, steps: Vec<String>) -> ScenarioFile {
+pub(crate) fn runnable(case: &ScenarioFile, steps: Vec<String>) -> ScenarioFile {
     let text = |text: &str| Some(Located::new(text.to_owned()));
     let mut file = case.clone();
     let instant =
@@ -45,7 +72,7 @@ pub(super) fn runnable(case: &ScenarioFile, steps: Vec<String>) -> ScenarioFile 
 
 /// Returns `case` with a note before each step, which attributes the output that follows to that
 /// step, and with the commands that read the final state of every node.
-pub(super) fn instrument(case: &ScenarioFile) -> Result<ScenarioFile, Box<Rejected>> {
+pub(crate) fn instrument(case: &ScenarioFile) -> Result<ScenarioFile, Box<Rejected>> {
     let mut steps = Vec::new();
     for (index, line) in lines(case).into_iter().enumerate() {
         if !is_input(&line) {
@@ -55,7 +82,11 @@ pub(super) fn instrument(case: &ScenarioFile) -> Result<ScenarioFile, Box<Reject
     }
     steps.push("note end".to_owned());
     let nodes = sim_scenario::load_settings(case.clone())?.nodes;
-    for command in [NODES, STATE, REPLICATION, KEYS] {
+    let mut commands = vec![NODES, STATE, REPLICATION, KEYS, DIGEST, SLOTS];
+    if nodes.iter().all(|node| HAS_SHARDS.is_in(node.config.version.release())) {
+        commands.push(SHARDS);
+    }
+    for command in commands {
         steps.extend(nodes.iter().map(|node| cli(node.address.port(), command)));
     }
     Ok(runnable(case, steps))
@@ -67,6 +98,11 @@ pub(super) fn moment(note: &str) -> Moment {
 }
 
 /// Returns true for a line that is typed into the redis-cli of the previous step.
-pub(super) fn is_input(line: &str) -> bool {
+fn is_input(line: &str) -> bool {
     line.starts_with('>')
+}
+
+/// Returns the index after a step and the lines that are typed into it.
+pub(crate) fn step_end(steps: &[String], index: usize) -> usize {
+    index + 1 + steps[index + 1..].iter().take_while(|line| is_input(line)).count()
 }

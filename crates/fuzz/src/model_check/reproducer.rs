@@ -6,7 +6,7 @@ use crate::model_check::Campaign;
 use crate::model_check::compare::{
     Difference, FULL_TEST, QUICK_TEST, SequentialTest, Verdict, compare,
 };
-use crate::model_check::outcome::{Fact, Moment};
+use crate::model_check::outcome::Fact;
 use crate::model_check::sides::{Abort, Reference, Sides};
 use crate::model_check::{expectation, probes};
 use crate::shrink::{ShrinkScope, shrink_while};
@@ -25,7 +25,7 @@ const SEEDS_MAX: u64 = 16;
 pub struct Reproducer {
     /// The verdict for this scenario, whose nodes and steps may differ from the generated one.
     pub verdict: Verdict,
-    /// The steps that [`Moment::Step`] refers to.
+    /// The steps that [`Moment::Step`](super::Moment::Step) refers to.
     pub steps: Vec<String>,
     /// The contents of the scenario file.
     pub text: String,
@@ -45,7 +45,7 @@ impl Reproducer {
         let reference = campaign.reference;
         let shrunk = if campaign.shrinks { shrink(&case, verdict, reference) } else { None };
         let (mut case, verdict) = shrunk.unwrap_or((case, verdict.clone()));
-        case.title = Some(Located::new(format!("Random scenario {}", origin.0)));
+        case.title.get_or_insert_with(|| Located::new(format!("Random scenario {}", origin.0)));
         let steps = probes::lines(&case);
 
         // Prefer a file that fails when it is run, through an expectation or an abort.
@@ -76,12 +76,7 @@ impl Reproducer {
     /// Describes what a difference is about, such as `the role of 7003 at the end`.
     #[must_use]
     pub fn subject(&self, difference: &Difference) -> String {
-        let fact = &difference.aspect.fact;
-        let Moment::Step(index) = difference.aspect.moment else {
-            return format!("{fact} at the end");
-        };
-        let step = self.steps[index..step_end(&self.steps, index)].join(" ");
-        format!("{fact} {} `{step}`", if *fact == Fact::Reply { "to" } else { "in" })
+        difference.aspect.describe(&self.steps)
     }
 
     /// Returns the TOML comment that describes the finding and how to replay it.
@@ -107,11 +102,6 @@ impl Reproducer {
         };
         text.lines().flat_map(|line| ["# ", line, "\n"]).collect()
     }
-}
-
-/// Returns the index after a step and the lines that are typed into it.
-fn step_end(steps: &[String], index: usize) -> usize {
-    index + 1 + steps[index + 1..].iter().take_while(|line| probes::is_input(line)).count()
 }
 
 fn with_seed(file: ScenarioFile, seed: Seed) -> ScenarioFile {
@@ -212,15 +202,11 @@ fn with_expectation(
     difference: &Difference,
     reference: Reference<'_>,
 ) -> Option<ScenarioFile> {
-    let mut steps = probes::lines(case);
-    if let Moment::Step(index) = difference.aspect.moment {
-        // An expectation of a reply follows the step. Any other expectation replaces it.
-        let is_reply = difference.aspect.fact == Fact::Reply;
-        steps.truncate(if is_reply { step_end(&steps, index) } else { index });
-    }
+    let right = difference.typical_value();
+    let mut model_values = difference.model.0.iter().filter_map(|(value, _)| value.as_deref());
+    let wrong = model_values.find(|&value| Some(value) != right);
 
-    for last_steps in expectation::candidates(difference) {
-        let file = probes::runnable(case, [steps.clone(), last_steps].concat());
+    for file in expectation::scenarios(case, &difference.aspect, right, wrong) {
         let Ok(sides) = Sides::as_written(&file, reference) else { continue };
         for seed in (1..=SEEDS_MAX).map(Seed) {
             let model_fails = sides.run_model(seed, &mut Silence) != Ending::Done;

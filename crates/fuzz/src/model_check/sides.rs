@@ -1,7 +1,7 @@
 //! Runs one scenario on the model and on the reference.
 
-use crate::model_check::outcome::{Outcome, Recorder};
-use crate::model_check::probes;
+use crate::model_check::outcome::Outcome;
+use crate::model_check::{probes, timing};
 use crate::trial;
 use sim_runner::runner::record::{Ending, Silence, Sink};
 use sim_runner::runner::{self, Options};
@@ -12,6 +12,7 @@ use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::{self, RealFinished, RunError, Servers, TraceEvent};
 use sim_store::rng::Seed;
+use sim_store::time::Span;
 
 /// The implementation that the model is compared with.
 #[derive(Debug, Clone, Copy)]
@@ -101,16 +102,25 @@ impl<'a> Sides<'a> {
         }
     }
 
+    pub(super) fn tolerance(&self) -> Span {
+        timing::tolerance(&self.model_plan)
+    }
+
     pub(super) fn model_outcome(&self, seed: Seed) -> Outcome {
-        let mut recorder = Recorder::default();
-        let ending = self.run_model(seed, &mut recorder);
-        recorder.into_outcome(ending)
+        Outcome::of_model(&self.model_plan, &options(seed))
     }
 
     pub(super) fn reference_outcome(&self, seed: Seed) -> Result<Outcome, Abort> {
-        let mut recorder = Recorder::default();
-        let ending = self.run_reference(seed, &mut recorder)?;
-        Ok(recorder.into_outcome(ending))
+        let plan = &self.reference_plan;
+        let Reference::Binary(servers) = self.reference else {
+            return Ok(Outcome::of_model(plan, &options(Seed(!seed.0))));
+        };
+        let (outcome, finished) =
+            Outcome::of_servers(plan, servers, &options(seed)).map_err(Abort::Error)?;
+        match crash(plan, &finished) {
+            Some(crash) => Err(Abort::Crash(crash)),
+            None => Ok(outcome),
+        }
     }
 
     pub(super) fn run_model(&self, seed: Seed, sink: &mut dyn Sink) -> Ending {
@@ -122,7 +132,7 @@ impl<'a> Sides<'a> {
         let Reference::Binary(servers) = self.reference else {
             return Ok(runner::run(plan, &options(Seed(!seed.0)), sink).summary.ending);
         };
-        let run = if self.is_replayable { virtual_time::run } else { virtual_time::run_coarse };
+        let run = if self.is_replayable { virtual_time::run } else { virtual_time::run_unchecked };
         let finished = run(plan, servers, &options(seed), sink).map_err(Abort::Error)?;
         match crash(plan, &finished) {
             Some(crash) => Err(Abort::Crash(crash)),

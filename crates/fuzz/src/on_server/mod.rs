@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::campaign::Campaign;
 use crate::campaign::tally::Tally;
 use crate::faults::kind::{FaultKind, Kinds};
+use crate::model_check::outcome::Outcome;
 use crate::profile::Profile;
 use crate::trial::coverage::Reached;
 use crate::trial::promise::PromiseLog;
@@ -129,6 +130,16 @@ impl FuzzedServer {
             return Err(IncompleteRun::Cancelled);
         }
         Ok(run)
+    }
+
+    /// Runs a random scenario for its outcome.
+    pub(crate) fn outcome(&self, plan: &Plan) -> Result<(Outcome, RealFinished), IncompleteRun> {
+        let (outcome, run) = Outcome::of_servers(plan, &self.servers, &Options::default())
+            .inspect_err(|error| self.note_error(error))?;
+        if run.summary.ending == Ending::CANCELLED {
+            return Err(IncompleteRun::Cancelled);
+        }
+        Ok((outcome, run))
     }
 
     /// Selects the server's version and disables the unsupported faults.

@@ -16,6 +16,7 @@ use crate::report::{ReplayCommand, list, replay};
 use sim_engine::invariants::Invariant;
 use sim_runner::report::shell;
 use sim_scenario::units::plural;
+use sim_store::rng::Seed;
 
 /// The number of cases that a list names, unless the report is full.
 const LISTED_MAX: usize = 5;
@@ -65,8 +66,10 @@ impl ComparisonReport<'_> {
     /// Describes a regression with its scenario and its replay command, followed by a blank line.
     #[must_use]
     pub fn regression(&self, id: &CaseId, regression: &Regression) -> String {
+        let heading =
+            if regression.symptom.is_outcome() { "CHANGED BEHAVIOUR" } else { "REGRESSION" };
         let mut lines = wrapped(&format!(
-            "REGRESSION in {id}{}",
+            "{heading} in {id}{}",
             if regression.is_shrunk { ", shrunk" } else { "" }
         ));
         let title = &regression.plan.header.title;
@@ -95,7 +98,11 @@ impl ComparisonReport<'_> {
     }
 
     fn regression_command(&self, id: &CaseId, regression: &Regression) -> String {
-        let check = if regression.failure.is_none() { " --check" } else { "" };
+        let check = if regression.failure.is_none() && !regression.symptom.is_outcome() {
+            " --check"
+        } else {
+            ""
+        };
         match (&regression.file, &self.scenario_path) {
             (None, _) => self.run_command(&id.to_string()) + check,
             (Some(_), Some(path)) => self.run_command(&path.to_string_lossy()) + check,
@@ -110,6 +117,11 @@ impl ComparisonReport<'_> {
     fn case_command(&self, id: &CaseId) -> String {
         match id {
             CaseId::Suite(name) => self.run_command(name) + " --check",
+            CaseId::Random(Seed(seed)) => format!(
+                "sim fuzz --on-server {} --baseline {} --only outcomes --seeds {seed}..{seed}",
+                shell::quote(&self.new_path),
+                shell::quote(&self.baseline_path)
+            ),
             CaseId::Generated(seed) => {
                 self.replay.lines(&seed.0.to_string(), usize::MAX).concat().trim_start().to_owned()
             }
@@ -138,9 +150,10 @@ impl ComparisonReport<'_> {
             }
         }
 
-        let (suite, generated) = split(results);
+        let [suite, generated, random] = split(results);
         lines.extend(wrapped(&format!("Suite: {}", totals(&suite, "scenario"))));
         lines.extend(wrapped(&format!("Search: {}", totals(&generated, "test case"))));
+        lines.extend(wrapped(&format!("Outcomes: {}", totals(&random, "random scenario"))));
         if results.verdict() != ComparisonVerdict::Regression {
             if !generated.is_empty() {
                 lines.extend(wrapped(&format!(
@@ -204,7 +217,7 @@ impl ComparisonReport<'_> {
             "v": VERSION,
             "type": "case",
             "name": record.id.to_string(),
-            "stage": if record.id.is_of_suite() { "suite" } else { "search" },
+            "stage": stage(&record.id),
             "status": status,
             "text": describe_case(record),
             "replay": self.case_command(&record.id),
@@ -236,7 +249,7 @@ impl ComparisonReport<'_> {
         let counts = |records: &[&CaseRecord]| -> Value {
             CLASSES.iter().map(|&(class, name, _)| (name, count(records, class))).collect()
         };
-        let (suite, generated) = split(results);
+        let [suite, generated, random] = split(results);
         let checked = results
             .checked()
             .into_iter()
@@ -255,6 +268,7 @@ impl ComparisonReport<'_> {
             "baseline": build(&self.builds.baseline, &self.baseline_path),
             "suite": counts(&suite),
             "search": counts(&generated),
+            "outcomes": counts(&random),
             "checked": checked.collect::<Value>(),
             "not_checked": unchecked(results),
         })
@@ -289,7 +303,11 @@ fn describe_failure(failed: &FailedCase) -> String {
 
 #[must_use]
 pub fn describe_verdict(results: &ComparisonResults) -> String {
+    let is_change = results.records.iter().any(|record| matches!(&record.status, CaseStatus::Regressed(regression) if regression.symptom.is_outcome()));
     match results.verdict() {
+        ComparisonVerdict::Regression if is_change => {
+            "CHANGED BEHAVIOUR; if that is intended, add `--failures-only`".to_owned()
+        }
         ComparisonVerdict::Regression => format!(
             "REGRESSION, confirmed in {}",
             plural(results.count(CaseClass::Regression), "scenario")
@@ -334,6 +352,10 @@ fn explanation(regression: &Regression) -> String {
 /// Describes the symptom and the error of the replay, but only the error if it includes the symptom.
 fn failure_lines(regression: &Regression) -> Vec<String> {
     let Regression { symptom, .. } = regression;
+    if symptom.is_outcome() {
+        return wrapped(&format!("Difference: {symptom}"));
+    }
+
     let explanation = explanation(regression);
     let headline = explanation.lines().next().unwrap_or_default();
     let message = symptom
@@ -355,9 +377,18 @@ fn steps(regression: &Regression) -> Vec<String> {
     regression.plan.steps.iter().flat_map(|step| step.lines()).collect()
 }
 
-/// Returns the scenarios of the suite, and the generated test cases.
-fn split(results: &ComparisonResults) -> (Vec<&CaseRecord>, Vec<&CaseRecord>) {
-    results.records.iter().partition(|record| record.id.is_of_suite())
+fn stage(id: &CaseId) -> &'static str {
+    match id {
+        CaseId::Suite(_) => "suite",
+        CaseId::Generated(_) => "search",
+        CaseId::Random(_) => "outcomes",
+    }
+}
+
+/// Returns the scenarios of the suite, the generated test cases and the random scenarios.
+fn split(results: &ComparisonResults) -> [Vec<&CaseRecord>; 3] {
+    ["suite", "search", "outcomes"]
+        .map(|name| results.records.iter().filter(|record| stage(&record.id) == name).collect())
 }
 
 fn count(records: &[&CaseRecord], class: CaseClass) -> usize {

@@ -127,7 +127,6 @@ impl Goal for ShrinkGoal<'_> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ShrinkScope {
     /// The steps before the ending, the nodes and the settings.
-    #[cfg_attr(not(all(feature = "servers", unix)), allow(dead_code))]
     Script,
     /// The same for a generated schedule of delayed faults, and also its idle time. Its waits stay,
     /// because the clients and the checks depend on them.

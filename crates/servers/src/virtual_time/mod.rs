@@ -37,14 +37,14 @@ pub use debugging::{DebuggerStop, Repetition};
 pub use extra_clients::{ClientNetwork, ExtraClients};
 pub use finished::{RealFinished, RunError};
 #[cfg(all(feature = "servers", target_os = "linux"))]
-pub use run::{run_coarse, run_with_clients};
+pub use run::{run_coarse, run_unchecked, run_with_clients};
 pub use snapshot::NodeSnapshot;
 pub use sweep::{SweepError, sweep, unobservable};
 pub use trace::{ObservedService, Trace, TraceEvent};
 #[cfg(not(all(feature = "servers", target_os = "linux")))]
-pub use unavailable::run_coarse;
-#[cfg(not(all(feature = "servers", target_os = "linux")))]
 pub use unavailable::{Servers, TurnRecording, preflight, run, run_variant, run_with_stop};
+#[cfg(not(all(feature = "servers", target_os = "linux")))]
+pub use unavailable::{run_coarse, run_unchecked};
 #[cfg(all(feature = "servers", target_os = "linux"))]
 pub use {
     preflight::preflight,

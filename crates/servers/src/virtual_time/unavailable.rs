@@ -69,6 +69,7 @@ pub fn run(
 }
 
 pub use run as run_coarse;
+pub use run as run_unchecked;
 
 pub fn run_variant(
     _: &Plan,

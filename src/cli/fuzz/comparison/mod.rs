@@ -14,7 +14,10 @@ use crate::cli::fuzz::{INCOMPLETE, on_server, parse_time_limit, show};
 use crate::cli::jobs;
 use crate::cli::progress::Progress;
 use crate::cli::signal::Signals;
-use sim_fuzz::baseline::{Build, BuildPair, ComparisonRun, ComparisonVerdict, EvidenceGap};
+use sim_fuzz::baseline::{
+    Build, BuildPair, ComparisonRun, ComparisonVerdict, EvidenceGap, SearchStages,
+};
+use sim_fuzz::campaign::Campaign;
 use sim_scenario::units::plural;
 
 /// The number of generated test cases if neither `--seeds` nor `--for` is given.
@@ -31,6 +34,7 @@ pub(super) fn run(
     let limit = args.time.as_deref().map(parse_time_limit).transpose()?;
     let builds = probe(new_path, baseline_path)?;
     let campaign = super::campaign(args, builds.new.server())?;
+    let stages = search_stages(args, &builds, &campaign)?;
     let suite = suite::load(args, &builds)?;
     show::note_unsaved_input(args);
 
@@ -43,7 +47,7 @@ pub(super) fn run(
     run.run_suite(suite, &mut StagePrinter { output: &mut output, progress })?;
     if args.comparison.only != Some(ComparisonStage::Suite) {
         let progress = Progress::start_logged(|done| plural(done as usize, "test case"));
-        run.search(&campaign, seeds(args), &mut StagePrinter { output: &mut output, progress })?;
+        run.search(stages, seeds(args), &mut StagePrinter { output: &mut output, progress })?;
     }
 
     let signal = signals.caught();
@@ -68,6 +72,32 @@ fn probe(new_path: &Path, baseline_path: &Path) -> CliResult<BuildPair> {
         Build::Server(on_server::probe_program(baseline_path)?)
     };
     Ok(BuildPair { new, baseline })
+}
+
+fn search_stages<'a>(
+    args: &SearchArgs,
+    builds: &BuildPair,
+    campaign: &'a Campaign,
+) -> CliResult<SearchStages<'a>> {
+    // Random scenarios have their own clusters and faults.
+    let is_customised = args.scenario.is_some() || args.profile != "default";
+    let outcomes = builds.are_of_one_series() && !is_customised && !args.comparison.failures_only;
+    if args.comparison.only != Some(ComparisonStage::Outcomes) {
+        return Ok(SearchStages { faults: Some(campaign), outcomes });
+    }
+
+    if !builds.are_of_one_series() {
+        let message = "`--only outcomes` needs two programs of the same release series";
+        return Err(CliError::usage(
+            message,
+            "to compare with the model, use `sim verify --random`",
+        ));
+    }
+    if !outcomes {
+        let message = "`--only outcomes` cannot be used with a base scenario, `--profile` or `--failures-only`";
+        return Err(CliError::usage(message, "remove one of the options"));
+    }
+    Ok(SearchStages { faults: None, outcomes })
 }
 
 fn seeds(args: &SearchArgs) -> RangeInclusive<u64> {

@@ -41,7 +41,7 @@ impl ComparisonObserver for StagePrinter<'_, '_> {
         // The message is only informational, so ignore write errors.
         let _ = writeln!(
             self.progress.above(&mut io::stderr()),
-            "confirmed a regression in {id}; shrinking it"
+            "confirmed a difference in {id}; shrinking it"
         );
     }
 

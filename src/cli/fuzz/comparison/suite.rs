@@ -17,8 +17,8 @@ pub(super) fn load(args: &SearchArgs, builds: &BuildPair) -> CliResult<Suite> {
     let options = &args.comparison;
     let has_selection = !options.suite.is_empty() || !options.filter.is_empty();
     let is_wanted = match options.only {
-        Some(ComparisonStage::Search) if has_selection => {
-            let message = "`--only search` cannot be used with `--suite` or `--filter`";
+        Some(ComparisonStage::Search | ComparisonStage::Outcomes) if has_selection => {
+            let message = "this stage of `--only` cannot be used with `--suite` or `--filter`";
             return Err(CliError::usage(message, "remove one of the options"));
         }
         Some(ComparisonStage::Suite) if args.seeds.is_some() || args.scenario.is_some() => {

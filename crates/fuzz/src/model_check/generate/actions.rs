@@ -7,7 +7,7 @@ use sim_node::config::Config;
 use sim_store::rules::Version;
 use sim_store::time::Span;
 
-type Action = fn(&mut Script);
+pub(super) type Action = fn(&mut Script);
 
 /// Each kind of action with its relative frequency.
 pub(super) const ACTIONS: [(Action, usize); 19] = [
@@ -33,7 +33,7 @@ pub(super) const ACTIONS: [(Action, usize); 19] = [
 ];
 
 impl Script {
-    fn interrupt_process(&mut self) {
+    pub(super) fn interrupt_process(&mut self) {
         let node = self.member();
         let verb = self.one_of(&["kill", "kill", "stop", "pause", "pause", "power-off"]);
         if self.killed.contains(&node) {
@@ -51,14 +51,14 @@ impl Script {
         self.await_failover(node);
     }
 
-    fn kill(&mut self, node: u16) {
+    pub(super) fn kill(&mut self, node: u16) {
         if self.killed.insert(node) {
             self.steps.push(format!("kill {node}"));
         }
     }
 
     /// Adds a `start` or `restart` step.
-    fn start(&mut self, verb: &str, node: u16) {
+    pub(super) fn start(&mut self, verb: &str, node: u16) {
         self.killed.remove(&node);
         self.steps.push(format!("{verb} {node}"));
     }
@@ -72,7 +72,7 @@ impl Script {
         }
     }
 
-    fn restart(&mut self) {
+    pub(super) fn restart(&mut self) {
         let node = self.member();
         self.start("restart", node);
     }
@@ -86,7 +86,7 @@ impl Script {
         self.start("start", node);
     }
 
-    fn partition(&mut self) {
+    pub(super) fn partition(&mut self) {
         let node = self.member();
         let is_alone = self.one_in(2);
         let all_nodes = self.nodes();
@@ -119,14 +119,14 @@ impl Script {
         self.fault(&fault);
     }
 
-    fn failover(&mut self) {
+    pub(super) fn failover(&mut self) {
         let node = if self.one_in(10) { self.master() } else { self.replica() };
         let option = self.one_of(&["", "", " force", " takeover"]);
         self.send(node, &format!("cluster failover{option}"));
         self.promote(node);
     }
 
-    fn replicate(&mut self) {
+    pub(super) fn replicate(&mut self) {
         let node = if self.one_in(5) { self.master() } else { self.replica() };
         let shard = if self.one_in(5) { self.shard } else { self.other_shard() };
         let master = if self.one_in(8) { self.any_node() } else { self.shards[shard][0] };
@@ -137,7 +137,7 @@ impl Script {
         }
     }
 
-    fn forget(&mut self) {
+    pub(super) fn forget(&mut self) {
         let node = self.member();
         if self.one_in(3) {
             self.kill(node);
@@ -182,12 +182,12 @@ impl Script {
         }
     }
 
-    fn bump_epoch(&mut self) {
+    pub(super) fn bump_epoch(&mut self) {
         let node = self.member();
         self.send(node, "cluster bumpepoch");
     }
 
-    fn config_set(&mut self) {
+    pub(super) fn config_set(&mut self) {
         let node = self.member();
         let (name, values) = self.one_of(&SETTINGS);
         let mut values = values.to_vec();
@@ -202,7 +202,7 @@ impl Script {
         }
     }
 
-    fn save_or_flush(&mut self) {
+    pub(super) fn save_or_flush(&mut self) {
         let node = self.member();
         let command = self.one_of(&["save", "bgsave", "flushall"]);
         self.send(node, command);

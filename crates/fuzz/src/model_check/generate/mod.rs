@@ -1,13 +1,15 @@
 //! Generates a scenario from a seed.
 //!
-//! Three in four scenarios are sequential scripts of faults, admin commands, writes and reads. They
+//! Most scenarios are sequential scripts of faults, admin commands, writes and reads. They
 //! include invalid and half-finished operations, because the replies to those must match too. The
 //! others come from the fuzzer, whose schedules add concurrent `redis-cli --cluster` operations,
 //! atomic slot migrations, rolling restarts and reused addresses.
 
 mod actions;
+mod overlap;
 mod script;
 mod slots;
+mod wide;
 
 use crate::faults::kind::FaultKind;
 use crate::generate::{self as fuzzer, TIMEOUT, pick};
@@ -23,6 +25,12 @@ use sim_scenario::step::Step;
 use sim_store::rng::{Purpose, Seed, SmallStream};
 use sim_store::rules::Version;
 use sim_store::time::Span;
+
+/// The numbers of masters, and of replicas for each.
+const SHAPES: [(u32, u32); 10] =
+    [(3, 1), (3, 1), (3, 1), (3, 2), (3, 2), (3, 0), (4, 1), (2, 1), (2, 2), (1, 2)];
+/// Node timeouts in milliseconds.
+const TIMEOUTS: [u64; 4] = [1_000, 1_500, 2_000, 3_000];
 
 /// The directives that vary, with their values. Repeating a value makes it more likely. Directives
 /// that a version lacks are skipped.
@@ -56,14 +64,30 @@ const EXCLUDED: [FaultKind; 6] = [
     FaultKind::Upgrade,
 ];
 
+/// The range of clusters and actions. With each, a seed must keep its scenario in later releases.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Breadth {
+    /// Small clusters with node timeouts of 1 to 3 s, which are the cheapest to run.
+    Basic,
+    /// Adds production timeouts, large clusters, zones, passwords and overlapping operations.
+    Wide,
+}
+
 /// Generates the scenario for `seed`, with the commands and settings that `version` supports.
-pub(super) fn case(seed: Seed, version: &'static str) -> ScenarioFile {
+pub(crate) fn case(seed: Seed, version: &'static str, breadth: Breadth) -> ScenarioFile {
     // The fuzzer uses the subjects below 10.
-    let mut rng = seed.small_stream(Purpose::Plan, 10, 0);
-    let mut file = match rng.below(4) {
-        0 => from_fuzzer(seed, version, rng),
-        _ => sequential(version, rng),
+    let mut rng = seed.small_stream(Purpose::Plan, 10, breadth as u64);
+    let mut file = match rng.below(if breadth == Breadth::Wide { 12 } else { 4 }) {
+        0 => from_fuzzer(seed, version, breadth, rng),
+        _ => sequential(version, breadth, rng),
     };
+    if breadth == Breadth::Wide {
+        file.title = Some(Located::new(format!("Wide random scenario {}", seed.0)));
+        file.limit = Some(Located::new("3h".to_owned()));
+        // The nodes share an address, but stand for separate hosts.
+        file.network.get_or_insert_default().nagle = Some(Located::new(false));
+    }
+
     let varied = |(name, values): (&str, &[&str])| VariedSetting {
         name: name.to_owned(),
         values: values.iter().map(|&value| value.to_owned()).collect(),
@@ -114,10 +138,12 @@ fn one_of<T: Copy>(rng: &mut SmallStream, values: &[T]) -> T {
     values[pick(rng, values.len())]
 }
 
-fn sequential(version: &'static str, mut rng: SmallStream) -> ScenarioFile {
-    let shapes = [(3, 1), (3, 1), (3, 1), (3, 2), (3, 2), (3, 0), (4, 1), (2, 1), (2, 2), (1, 2)];
-    let (masters, replicas) = one_of(&mut rng, &shapes);
-    let timeout = one_of(&mut rng, &[1_000, 1_500, 2_000, 3_000]);
+fn sequential(version: &'static str, breadth: Breadth, mut rng: SmallStream) -> ScenarioFile {
+    let is_wide = breadth == Breadth::Wide;
+    let is_large = is_wide && rng.below(12) == 0;
+    let (masters, replicas) =
+        one_of(&mut rng, if is_large { &wide::LARGE_SHAPES } else { &SHAPES });
+    let timeout = one_of(&mut rng, if is_wide { &wide::TIMEOUTS } else { &TIMEOUTS });
     let latency = one_of(&mut rng, &[None, None, Some("1ms..5ms"), Some("10ms..30ms")]);
     let mut file = formed(masters, replicas, version);
     file.config.0.push(Directive::new(TIMEOUT, timeout.to_string()));
@@ -125,23 +151,43 @@ fn sequential(version: &'static str, mut rng: SmallStream) -> ScenarioFile {
         latency: Some(Located::new(latency.to_owned())),
         ..NetworkTable::default()
     });
+
     let mut script = Script::new(masters, replicas, Span::millis(timeout), version, rng);
-    let added = script.add_nodes();
+    let mut actions = actions::ACTIONS.to_vec();
+    if is_wide {
+        script.add_password(&mut file);
+        script.add_zones(&mut file);
+        // Real servers have just started, and keep a link that is younger than the node timeout.
+        script.wait(script.timeout);
+        actions.extend(wide::ACTIONS);
+    }
+
+    let added = if is_large { Vec::new() } else { script.add_nodes() };
     let table = |port| Located::new(NodeTable { port: Located::new(port), ..NodeTable::default() });
     file.node = added.into_iter().map(table).collect();
     script.write_to_every_shard();
-    script.add_actions();
+    script.add_actions(&actions);
     with_steps(file, script.finish())
 }
 
 /// Returns a scenario that writes to every shard, and then runs a fault schedule of the fuzzer.
-fn from_fuzzer(seed: Seed, version: &'static str, rng: SmallStream) -> ScenarioFile {
+fn from_fuzzer(
+    seed: Seed,
+    version: &'static str,
+    breadth: Breadth,
+    mut rng: SmallStream,
+) -> ScenarioFile {
     let mut profile = Profile::default();
     profile.node_timeouts = vec![Span::secs(1), Span::secs(2)];
     profile.clients = 0;
     profile.rest = Span::secs(12);
     profile.version = Some(version);
     profile.settings.clear();
+    if breadth == Breadth::Wide {
+        let timeout = Span::secs(one_of(&mut rng, &[2, 5, 15]));
+        profile.node_timeouts = vec![timeout];
+        profile.rest = profile.rest + timeout.times(3);
+    }
     for kind in EXCLUDED {
         profile.set_weight(kind, 0);
     }

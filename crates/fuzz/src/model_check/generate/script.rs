@@ -6,11 +6,12 @@
 use std::collections::BTreeSet;
 
 use crate::generate::{FIRST_PORT, pick};
-use crate::model_check::generate::actions::ACTIONS;
+use crate::model_check::generate::actions::Action;
 use crate::model_check::generate::one_of;
 use crate::model_check::generate::slots::Migration;
 use crate::model_check::probes::cli;
 use sim_store::rng::SmallStream;
+use sim_store::rules::{Since, Version};
 use sim_store::shared_sort::SharedSort;
 use sim_store::slot::{Slot, split_evenly};
 use sim_store::time::Span;
@@ -53,6 +54,8 @@ pub(super) struct Script {
     pub(super) killed: BTreeSet<u16>,
     /// The time until the last fault ends.
     pub(super) unsettled: Span,
+    pub(super) has_password: bool,
+    pub(super) has_zones: bool,
     writes: u32,
 }
 
@@ -80,6 +83,8 @@ impl Script {
             shard: 0,
             killed: BTreeSet::new(),
             unsettled: Span::ZERO,
+            has_password: false,
+            has_zones: false,
             writes: 0,
             rng,
             version,
@@ -126,10 +131,10 @@ impl Script {
     }
 
     /// Adds actions from a random subset of their kinds, so that some scripts repeat one kind.
-    pub(super) fn add_actions(&mut self) {
+    pub(super) fn add_actions(&mut self, kinds: &[(Action, usize)]) {
         let mut enabled = Vec::new();
         while enabled.is_empty() {
-            for (action, weight) in ACTIONS {
+            for &(action, weight) in kinds {
                 if self.one_in(2) {
                     enabled.extend(std::iter::repeat_n(action, weight));
                 }
@@ -198,6 +203,10 @@ impl Script {
         let key = format!("{}:{:02}", self.slots[slot].tag, self.writes);
         self.send(self.shards[self.slots[slot].shard][0], &format!("set {key} {}", self.writes));
         self.slots[slot].keys.push(key);
+    }
+
+    pub(super) fn supports(&self, feature: Since) -> bool {
+        feature.is_in(Version::named(self.version).unwrap_or_default().release())
     }
 
     /// Returns true once in `times` calls, on average.

@@ -2,6 +2,7 @@
 
 use crate::generate::pick;
 use crate::model_check::generate::script::Script;
+use crate::model_check::generate::wide::PASSWORD;
 
 /// How a generated slot migration is carried out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,15 +32,14 @@ impl Script {
         migration: Migration,
     ) {
         let number = self.slots[slot_index].number;
-        let keys = self.slots[slot_index].keys.join(" ");
         let source = self.master_of(self.slots[slot_index].shard);
         let target = self.master_of(target_shard);
 
         let setslot = |state, node| format!("cluster setslot {number} {state} {{{node}.id}}");
         let mut commands =
             vec![(target, setslot("importing", source)), (source, setslot("migrating", target))];
-        if !keys.is_empty() {
-            commands.push((source, format!("migrate 127.0.0.1 {target} '' 0 1000 keys {keys}")));
+        if !self.slots[slot_index].keys.is_empty() {
+            commands.push((source, self.migrate_command(slot_index, target)));
         }
         let assignment = (target, setslot("node", target));
         commands.extend([assignment.clone(), (source, setslot("node", target))]);
@@ -59,6 +59,13 @@ impl Script {
         for (node, command) in commands {
             self.send(node, &command);
         }
+    }
+
+    /// Returns the MIGRATE command for all keys of a slot.
+    pub(super) fn migrate_command(&self, slot: usize, target: u16) -> String {
+        let keys = self.slots[slot].keys.join(" ");
+        let auth = if self.has_password { format!(" auth {PASSWORD}") } else { String::new() };
+        format!("migrate 127.0.0.1 {target} '' 0 1000{auth} keys {keys}")
     }
 
     /// Sends a SETSLOT that is not part of a migration.

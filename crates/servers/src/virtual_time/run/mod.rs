@@ -34,6 +34,7 @@ use nodes::RealNodes;
 use properties::PropertyChecks;
 use sim_engine::admin::tools::Tools;
 use sim_engine::stage::machines::MachineActions;
+use sim_engine::world::data::DataRecord;
 use sim_engine::world::{ClientOwner, Stats};
 use sim_runner::runner::interpreter::{Backend, ScriptState, TerminalHost, Terminals};
 use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink, Summary};
@@ -93,6 +94,20 @@ pub fn run_coarse(
     sink: &mut dyn Sink,
 ) -> Result<RealFinished, RunError> {
     run_adjusted(plan, servers, options, sink, None, RealNodes::poll_rarely)
+}
+
+/// Like [`run_coarse()`], but only for a script's output, the crashes and the logged changes. It
+/// collects no evidence for invariants, conditions or the records of service and data.
+///
+/// # Errors
+/// See [`run()`].
+pub fn run_unchecked(
+    plan: &Plan,
+    servers: &Servers,
+    options: &Options,
+    sink: &mut dyn Sink,
+) -> Result<RealFinished, RunError> {
+    run_adjusted(plan, servers, options, sink, None, RealNodes::skip_evidence)
 }
 
 /// Like [`run()`] for a copy of `original` from which expectations have been removed. The nodes are
@@ -260,7 +275,11 @@ impl<'a> VirtualRun<'a> {
         let recording = TurnRecording::of(&self.net.nodes);
 
         let mut report = self.property_report();
-        let data = read_back::data_record(&self.net.nodes, &self.net.written);
+        let data = if self.net.nodes.needs_evidence {
+            read_back::data_record(&self.net.nodes, &self.net.written)
+        } else {
+            DataRecord::default()
+        };
         if let Some(report) = &mut report {
             report.data = data.clone();
         }

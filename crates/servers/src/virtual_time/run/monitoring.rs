@@ -18,6 +18,9 @@ impl RealNodes {
 
     /// Starts to collect evidence. The warm-up is not part of the scenario, and is left out.
     pub(super) fn start_monitoring(&mut self) {
+        if !self.needs_evidence {
+            return;
+        }
         self.cluster().start_tapping();
         self.is_monitored = true;
         for node in self.all() {

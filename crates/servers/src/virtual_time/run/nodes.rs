@@ -40,6 +40,8 @@ pub(super) struct RealNodes {
     pub(super) protocol: ProtocolMonitor,
     /// False during the warm-up.
     pub(super) is_monitored: bool,
+    /// False if the caller only uses the output, the crashes and the logged changes.
+    pub(super) needs_evidence: bool,
     pub(super) crashes: Vec<Crash>,
     exits_seen: usize,
     /// The promotions, restarts and flushes that the workloads have not examined yet.
@@ -125,6 +127,7 @@ impl RealNodes {
         RealNodes {
             protocol: ProtocolMonitor::new(cluster.paths().clone(), configs),
             is_monitored: false,
+            needs_evidence: true,
             cluster: RefCell::new(cluster),
             error: RefCell::new(None),
             warm_up,

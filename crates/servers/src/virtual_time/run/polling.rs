@@ -107,6 +107,12 @@ impl RealNodes {
         self.polling.aftermath = Span::ZERO;
     }
 
+    /// Queries a node only after a log line or a command, and otherwise at the longest interval.
+    pub(super) fn skip_evidence(&mut self) {
+        self.needs_evidence = false;
+        self.polling.is_relaxed = true;
+    }
+
     /// Queries only as often as the property checks need, if the plan has a step for them. Nodes
     /// that do not log their resyncs still have to be polled closely.
     pub(super) fn poll_as_needed_by(&mut self, plan: &Plan) {
@@ -187,8 +193,11 @@ impl RealNodes {
         }
     }
 
-    /// Brings all snapshots up to date.
+    /// Brings all snapshots up to date, if the run needs evidence.
     pub(super) fn refresh(&mut self) {
+        if !self.needs_evidence {
+            return;
+        }
         for node in self.all() {
             self.refresh_node(node);
         }

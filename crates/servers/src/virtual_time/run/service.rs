@@ -165,6 +165,9 @@ impl RealNodes {
 
     /// Records the changes in a node's treatment of clients.
     pub(super) fn observe_service(&mut self, node: NodeNo) {
+        if !self.needs_evidence {
+            return;
+        }
         let Some(event_loop) = self.with(|cluster| cluster.event_loop(node)) else { return };
         if matches!(self.status(node), ProcessStatus::Paused | ProcessStatus::Crashing) {
             return;

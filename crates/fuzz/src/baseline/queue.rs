@@ -1,0 +1,84 @@
+//! Generates the cases of a search, and alternates between their two kinds.
+
+use std::ops::RangeInclusive;
+
+use crate::baseline::{BuildPair, CaseId, ComparedCase};
+use crate::campaign::Campaign;
+use crate::model_check::{Breadth, generate};
+use sim_scenario::diagnostic::Rejected;
+use sim_store::rng::Seed;
+use sim_store::shared_sort::SharedSort;
+
+/// The batches of random scenarios for each batch of test cases, which cost several times as much.
+const RANDOM_BATCHES: usize = 12;
+/// The number of random scenarios that are generated at once, and then run cheapest first.
+const RANDOM_WINDOW: usize = 500;
+
+type Batch = Vec<(CaseId, ComparedCase)>;
+
+/// The kinds of cases that a search runs for each seed.
+#[derive(Debug, Clone, Copy)]
+pub struct SearchStages<'a> {
+    /// The source of test cases, which are checked for violations.
+    pub faults: Option<&'a Campaign>,
+    /// Whether the outcomes of random scenarios are compared.
+    pub outcomes: bool,
+}
+
+pub(super) struct SearchQueue<'a> {
+    stages: SearchStages<'a>,
+    fault_seeds: RangeInclusive<u64>,
+    random_seeds: RangeInclusive<u64>,
+    window: Batch,
+    batches: usize,
+}
+
+impl<'a> SearchQueue<'a> {
+    pub(super) fn new(stages: SearchStages<'a>, seeds: RangeInclusive<u64>) -> SearchQueue<'a> {
+        SearchQueue {
+            stages,
+            fault_seeds: seeds.clone(),
+            random_seeds: seeds,
+            window: Vec::new(),
+            batches: 0,
+        }
+    }
+
+    /// Returns up to `size` cases, or none once all seeds are used.
+    pub(super) fn next_batch(
+        &mut self,
+        size: usize,
+        builds: &BuildPair,
+    ) -> Result<Batch, Box<Rejected>> {
+        if self.stages.outcomes && self.window.is_empty() {
+            self.fill_window(builds)?;
+        }
+
+        let is_turn_of_faults =
+            self.window.is_empty() || self.batches.is_multiple_of(RANDOM_BATCHES + 1);
+        self.batches += 1;
+        if is_turn_of_faults
+            && !self.fault_seeds.is_empty()
+            && let Some(campaign) = self.stages.faults
+        {
+            let mut batch = Vec::new();
+            for seed in self.fault_seeds.by_ref().take(size).map(Seed) {
+                batch.push((
+                    CaseId::Generated(seed),
+                    ComparedCase::generated(campaign.plan(seed), builds)?,
+                ));
+            }
+            return Ok(batch);
+        }
+        Ok(self.window.drain(..size.min(self.window.len())).collect())
+    }
+
+    fn fill_window(&mut self, builds: &BuildPair) -> Result<(), Box<Rejected>> {
+        for seed in self.random_seeds.by_ref().take(RANDOM_WINDOW).map(Seed) {
+            let file = generate::case(seed, builds.new.version(), Breadth::Wide);
+            self.window.push((CaseId::Random(seed), ComparedCase::random(file)?));
+        }
+        self.window.shared_sort_by_key(|(_, case)| case.cost_per_step());
+        Ok(())
+    }
+}

@@ -1,0 +1,75 @@
+//! Reduces the raw replies to CLUSTER SLOTS and CLUSTER SHARDS to lines that no seed affects.
+
+use sim_store::shared_sort::SharedSort;
+
+/// Returns a line such as `0-5460 7000 7003` for each range, with the master's port first.
+pub(super) fn slots(reply: &str) -> String {
+    // Each node is an address, a port and an ID. The other numbers are the ends of ranges.
+    let words: Vec<&str> = reply.lines().collect();
+    let mut ranges: Vec<Vec<String>> = Vec::new();
+    let mut rest = &words[..];
+    while let [first, second, tail @ ..] = rest {
+        if is_number(first) && is_number(second) {
+            ranges.push(vec![format!("{first}-{second}")]);
+            rest = tail;
+            continue;
+        }
+        if is_number(first)
+            && let Some(range) = ranges.last_mut()
+        {
+            range.push((*first).to_owned());
+        }
+        rest = &rest[1..];
+    }
+
+    for range in &mut ranges {
+        range.get_mut(2..).unwrap_or_default().shared_sort();
+    }
+    sorted_lines(&ranges, " ")
+}
+
+/// Returns a line such as `slots 0 5460, 7000 master online, 7003 replica loading` for each shard.
+pub(super) fn shards(reply: &str) -> String {
+    let mut shards = Vec::new();
+    for shard in reply.split("slots\n").skip(1) {
+        let Some((slots, nodes)) = shard.split_once("nodes\n") else { continue };
+        let mut parts: Vec<String> = nodes.split("id\n").filter_map(shard_member).collect();
+        parts.shared_sort();
+        parts.insert(0, format!("slots {}", slots.trim().replace('\n', " ")));
+        shards.push(parts);
+    }
+    sorted_lines(&shards, ", ")
+}
+
+fn shard_member(fields: &str) -> Option<String> {
+    let value = |name| fields.lines().skip_while(|&line| line != name).nth(1);
+    Some(format!("{} {} {}", value("port").unwrap_or("?"), value("role")?, value("health")?))
+}
+
+fn is_number(word: &str) -> bool {
+    word.parse::<u16>().is_ok()
+}
+
+fn sorted_lines(rows: &[Vec<String>], separator: &str) -> String {
+    let mut lines: Vec<String> = rows.iter().map(|row| row.join(separator)).collect();
+    lines.shared_sort();
+    lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_order_of_replicas_and_the_ids_are_dropped() {
+        let reply = "0 9 ::1 7002 aa  ::1 7001 bb  ::1 7000 cc  10 10 ::1 7003 dd ";
+        assert_eq!(slots(&reply.replace(' ', "\n")), "0-9 7002 7000 7001\n10-10 7003");
+
+        let reply = "slots 0 9 nodes id aa port 7001 role master replication-offset 5 health fail \
+                     id bb port 7000 role replica health online id cc ";
+        assert_eq!(
+            shards(&reply.replace(' ', "\n")),
+            "slots 0 9, 7000 replica online, 7001 master fail"
+        );
+    }
+}
