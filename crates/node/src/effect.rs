@@ -125,6 +125,8 @@ pub enum Effect {
     },
     /// Queue a packet on a bus link.
     Send(LinkId, Box<Packet>),
+    /// Queue the same packet on several bus links. It is stored only once.
+    Broadcast(Box<[LinkId]>, Arc<Packet>),
     Close(LinkId),
     /// Close a bus link and discard any undelivered data.
     Abandon(LinkId),
@@ -219,7 +221,11 @@ impl Effect {
     pub fn is_output(&self) -> bool {
         matches!(
             self,
-            Effect::Send(..) | Effect::ReplSend(..) | Effect::Frame(..) | Effect::Reply(..)
+            Effect::Send(..)
+                | Effect::Broadcast(..)
+                | Effect::ReplSend(..)
+                | Effect::Frame(..)
+                | Effect::Reply(..)
         )
     }
 }

@@ -18,6 +18,8 @@ pub enum Message {
     /// accepting process.
     Established,
     Packet(Box<Packet>),
+    /// A bus packet that other connections carry too.
+    SharedPacket(Arc<Packet>),
     Replication(Box<ReplMessage>),
     Request(Arc<Args>),
     Reply(Box<Reply>),
@@ -30,6 +32,17 @@ pub enum Message {
     Close,
     /// A reset (RST), sent when a socket is closed with unread data.
     Reset,
+}
+
+impl Message {
+    #[inline]
+    pub(crate) fn packet(&self) -> Option<&Packet> {
+        match self {
+            Message::Packet(packet) => Some(packet),
+            Message::SharedPacket(packet) => Some(packet),
+            _ => None,
+        }
+    }
 }
 
 /// The type of a connection. Some variants carry the connecting side's handle for it.

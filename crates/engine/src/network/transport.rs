@@ -36,6 +36,8 @@ pub struct Network {
     wheel: TimerWheel,
     paths: Paths,
     connections: Vec<TcpConnection>,
+    /// The [`site_tag`] of each connection end. A search reads these instead of the connections.
+    site_tags: Vec<[u16; 2]>,
     addresses: AddressBook,
     /// The address of each node, indexed by node number.
     node_addresses: Vec<AddressIx>,
@@ -74,6 +76,7 @@ impl Network {
             wheel: TimerWheel { phase },
             paths: Paths::new(node_addresses.len() as u32),
             connections: Vec::new(),
+            site_tags: Vec::new(),
             addresses,
             node_addresses,
             clients_address,
@@ -117,13 +120,23 @@ impl Network {
 
     /// Returns the connection ends at a site that are open or still connecting, in ascending order.
     pub(crate) fn ends_at(&self, site: Site) -> Vec<LinkId> {
-        (0..self.connections.len() as u32 * 2)
-            .map(LinkId)
-            .filter(|&link| {
+        const GROUP: usize = 128;
+
+        let tag = site_tag(site);
+        let mut links = Vec::new();
+        for (group, tags) in self.site_tags.as_flattened().chunks(GROUP).enumerate() {
+            if !tags.contains(&tag) {
+                continue;
+            }
+            for (index, _) in tags.iter().enumerate().filter(|&(_, &other)| other == tag) {
+                let link = LinkId((group * GROUP + index) as u32);
                 let end = self.connection(link).end(link);
-                end.site() == Some(site) && end.state.is_in_use()
-            })
-            .collect()
+                if end.site() == Some(site) && end.state.is_in_use() {
+                    links.push(link);
+                }
+            }
+        }
+        links
     }
 
     /// Returns the local and remote addresses of a connection end.
@@ -274,6 +287,7 @@ impl Network {
         debug_assert!(!end.state.is_in_use(), "the connection was already accepted");
         end.set_site(Some(at));
         end.state = EndState::Open;
+        self.site_tags[acceptor.connection()][acceptor.side()] = site_tag(at);
         self.refresh_both_ends(opener);
     }
 
@@ -511,6 +525,12 @@ impl Network {
         }
         assert_eq!(self.held.in_use(), buffered, "a buffered message belongs to no connection");
     }
+}
+
+/// Returns a number that is the same for equal sites, and rarely for others.
+#[inline]
+fn site_tag(site: Site) -> u16 {
+    site.node().map_or(u16::MAX, |node| node.0 as u16)
 }
 
 /// Returns the retransmission schedule for one end of a connection.

@@ -8,6 +8,8 @@ pub struct Activity {
     /// The number of inputs to processes, and of changes to their status.
     turns: u64,
     last_node: NodeNo,
+    /// The value of `turns` after the last turn of another node than `last_node`.
+    last_switch: u64,
     disruptions: u64,
 }
 
@@ -23,10 +25,14 @@ pub enum Touched {
 }
 
 impl Activity {
-    pub(super) const START: Activity = Activity { turns: 0, last_node: NodeNo(0), disruptions: 0 };
+    pub(super) const START: Activity =
+        Activity { turns: 0, last_node: NodeNo(0), last_switch: 0, disruptions: 0 };
 
     #[inline]
     pub(super) fn touch(&mut self, node: NodeNo) {
+        if node != self.last_node {
+            self.last_switch = self.turns;
+        }
         self.turns = self.turns.wrapping_add(1);
         self.last_node = node;
     }
@@ -43,7 +49,7 @@ impl Activity {
         }
         match self.turns - earlier.turns {
             0 => Touched::Nothing,
-            1 => Touched::Node(self.last_node),
+            _ if self.last_switch <= earlier.turns => Touched::Node(self.last_node),
             _ => Touched::AnyNode,
         }
     }

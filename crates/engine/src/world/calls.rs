@@ -111,7 +111,7 @@ impl<P: Program> World<P> {
         let replies = std::mem::take(&mut call.replies);
         running.busy = Busy::No;
 
-        let input = ProcessInput::CallDone(CallResult { replies, error });
+        let input = ProcessInput::CallDone(Box::new(CallResult { replies, error }));
         running.inbox.push_front(Pending { id: self.current, cause: self.cause, input });
         self.report_stall_end(node);
         self.wake(node);

@@ -397,7 +397,10 @@ impl<P: Program> World<P> {
                 self.forget_end(link);
                 self.client_event(client, ClientEvent::Closed);
             }
-            Message::Established | Message::Packet(_) | Message::Request(_) => {}
+            Message::Established
+            | Message::Packet(_)
+            | Message::SharedPacket(_)
+            | Message::Request(_) => {}
         }
     }
 }

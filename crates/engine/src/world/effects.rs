@@ -1,5 +1,7 @@
 //! Executes the effects that processes emit.
 
+use std::sync::Arc;
+
 use crate::network::NodeNo;
 use crate::network::message::{Kind, Message};
 use crate::world::event::{ProcessTimer, WorldEvent};
@@ -122,6 +124,7 @@ impl<P: Program> World<P> {
         match effect {
             // The cluster bus.
             Effect::Send(link, packet) => self.send_packet(node, link, packet),
+            Effect::Broadcast(links, packet) => self.broadcast(node, &links, &packet),
             Effect::Connect { link, peer, to } => self.connect(node, link, peer, to),
             Effect::Close(link) => self.close_bus_link(node, link),
             Effect::Abandon(link) => {
@@ -236,15 +239,28 @@ impl<P: Program> World<P> {
 
     #[inline]
     pub(super) fn send_packet(&mut self, node: NodeNo, link: LinkId, packet: Box<Packet>) {
+        self.record_send(node, link, &packet);
+        let messages = MessageMatch::Bus(packet.kind);
+        self.transmit_unless_intercepted(node, link, messages, Message::Packet(packet));
+    }
+
+    fn broadcast(&mut self, node: NodeNo, links: &[LinkId], packet: &Arc<Packet>) {
+        for &link in links {
+            self.record_send(node, link, packet);
+            let message = Message::SharedPacket(Arc::clone(packet));
+            self.transmit_unless_intercepted(node, link, MessageMatch::Bus(packet.kind), message);
+        }
+    }
+
+    #[inline(always)]
+    fn record_send(&mut self, node: NodeNo, link: LinkId, packet: &Packet) {
         self.stats.sent[packet.kind as usize] += 1;
         self.stats.bytes += u64::from(packet.wire_bytes());
         self.stats.gossip_entries += packet.gossip.len() as u64;
         if self.observers.wants.packets {
             let to = self.network.peer_site(link);
-            self.record(RecordPayload::Sent { link, from: node, to, packet: &packet });
+            self.record(RecordPayload::Sent { link, from: node, to, packet });
         }
-        let messages = MessageMatch::Bus(packet.kind);
-        self.transmit_unless_intercepted(node, link, messages, Message::Packet(packet));
     }
 
     #[inline]

@@ -22,7 +22,8 @@ const TICK_EXTRA_HIGH: Span = Span::micros(800);
 
 /// Returns true if the input is a FAIL packet.
 fn is_fail(input: &ProcessInput) -> bool {
-    matches!(input, ProcessInput::Message(_, Message::Packet(packet)) if packet.kind == MessageType::Fail)
+    let ProcessInput::Message(_, message) = input else { return false };
+    message.packet().is_some_and(|packet| packet.kind == MessageType::Fail)
 }
 
 impl<P: Program> World<P> {
@@ -166,7 +167,7 @@ impl<P: Program> World<P> {
             }
             ProcessInput::CallDone(result) => {
                 self.fingerprint.absorb_event(EventTag::CallDone, node.0);
-                self.handle(node, Input::CallDone(result));
+                self.handle(node, Input::CallDone(*result));
             }
             ProcessInput::ChildExit(pid) => {
                 self.fingerprint.absorb_event(EventTag::ChildExit, node.0);
@@ -239,6 +240,10 @@ impl<P: Program> World<P> {
         match message {
             Message::Established => self.accepted(node, link),
             Message::Packet(packet) => self.read_packet(node, link, packet),
+            Message::SharedPacket(packet) => {
+                self.record_delivery(node, link, &packet);
+                self.handle(node, Input::Packet(self.network.link_end(link), &packet));
+            }
             Message::Replication(message) => self.read_replication(node, link, message),
             Message::Request(args) => self.read_command(node, link, args),
             Message::Close => {

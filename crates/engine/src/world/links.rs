@@ -312,11 +312,12 @@ impl<P: Program> World<P> {
 
     /// Discards a message, counting it as lost if it is a bus packet.
     pub(super) fn lose(&mut self, from: LinkId, message: Message) {
+        let Some(packet) = message.packet() else { return };
+        self.stats.lost += 1;
+        if self.observers.wants.packets {
+            self.record(RecordPayload::Lost { link: from, packet });
+        }
         if let Message::Packet(packet) = message {
-            self.stats.lost += 1;
-            if self.observers.wants.packets {
-                self.record(RecordPayload::Lost { link: from, packet: &packet });
-            }
             self.out.packets.give(packet);
         }
     }

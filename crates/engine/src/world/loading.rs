@@ -16,6 +16,10 @@ impl<P: Program> RunningProcess<P> {
             return None;
         }
         if self.is_blocked() {
+            // The inbox can hold thousands of packets, so avoid searching it after each of them.
+            if !self.load_step_due && !matches!(self.busy, Busy::Reading { .. }) {
+                return None;
+            }
             return self
                 .inbox
                 .iter()

@@ -120,7 +120,7 @@ pub(crate) enum ProcessInput {
     Connected(LinkId),
     Lost(LinkId, LinkLoss),
     Message(LinkId, Message),
-    CallDone(CallResult),
+    CallDone(Box<CallResult>),
     ChildExit(u32),
     TransferDone(u32),
     ReadTimeout(u32),

@@ -154,6 +154,7 @@ impl Footprint for Message {
     fn tally(&self, tally: &mut MemoryTally) {
         match self {
             Message::Packet(packet) => packet.tally(tally),
+            Message::SharedPacket(packet) => packet.tally(tally),
             Message::Replication(message) => message.tally(tally),
             Message::Request(args) => args.tally(tally),
             Message::Reply(reply) => reply.tally(tally),

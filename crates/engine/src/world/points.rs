@@ -61,6 +61,9 @@ impl Point {
             (Point::BeforeSave | Point::AfterSave, Effect::SaveConfig { .. }) => true,
             (Point::BeforeFsync, Effect::SaveConfig { fsync, .. }) => *fsync,
             (Point::At(state), Effect::Milestone(reached)) => state == *reached,
+            (Point::BeforeSend(kind), Effect::Broadcast(_, packet)) => {
+                kind.is_none_or(|kind| packet.kind == kind)
+            }
             (Point::BeforeSend(kind), Effect::Send(_, packet)) => {
                 kind.is_none_or(|kind| packet.kind == kind)
             }

@@ -76,6 +76,8 @@ struct Wheels<T> {
     entries: Vec<QueueEntry<T>>,
     /// The head of the slab's free list.
     free: u32,
+    /// Scratch space for the [`sort_key`] of each event in a tick.
+    due: Vec<u128>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -115,6 +117,7 @@ impl<T> Default for Queue<T> {
                 earliest: EventKey::NEVER,
                 entries: Vec::new(),
                 free: NIL,
+                due: Vec::new(),
             },
         }
     }
@@ -321,14 +324,20 @@ impl<T> Wheels<T> {
         while let Some(&QueueEntry { key, next, .. }) = self.entries.get(index as usize) {
             if tick_of(key) > self.tick {
                 self.put_into_slot(key, index);
-            } else if let Some(item) = self.take(index) {
-                soon.push((key, item));
+            } else {
+                self.due.push(sort_key(key, index));
             }
             index = next;
         }
 
         // Sort latest first, so that the next event can be popped from the back.
-        soon.sort_unstable_by(|(a, _), (b, _)| order(*b, *a));
+        self.due.sort_unstable();
+        while let Some(sort_key) = self.due.pop() {
+            let index = sort_key as u32;
+            let key = self.entries[index as usize].key;
+            assert!(soon.last().is_none_or(|(later, _)| is_earlier(key, *later)));
+            soon.extend(self.take(index).map(|item| (key, item)));
+        }
     }
 
     /// Empties the first occupied slot of the finest occupied wheel, and returns its contents.
@@ -357,6 +366,14 @@ impl<T> Wheels<T> {
 #[inline]
 const fn tick_of(key: EventKey) -> u64 {
     key.at.0 >> TICK_BITS
+}
+
+/// Packs the order of an event within its tick and its slab index. Integers sort several times
+/// faster than events.
+#[inline]
+fn sort_key(key: EventKey, index: u32) -> u128 {
+    let offset = key.at.0 % (1 << TICK_BITS);
+    u128::from(offset) << 96 | u128::from(key.id.0) << 32 | u128::from(index)
 }
 
 /// Compares two keys.

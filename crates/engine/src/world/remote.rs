@@ -240,6 +240,10 @@ impl<P: Program> World<P> {
                 self.forget_end(link);
                 self.end_remote(link);
             }
+            ProcessInput::Message(link, Message::SharedPacket(packet)) => {
+                let copy = Message::Packet(Box::new((*packet).clone()));
+                self.forward_to_remote(node, ProcessInput::Message(link, copy));
+            }
             ProcessInput::Message(link, Message::Packet(packet)) => {
                 self.record_delivery(node, link, &packet);
                 let supports_extensions = self.remote.extended.contains(&node);

@@ -76,12 +76,15 @@ impl ComparedCase {
 
 /// Returns `case` without the steps after an observation, which cannot affect it.
 pub(super) fn up_to(case: &ScenarioFile, observation: &Observation) -> ScenarioFile {
-let mut shorter = case.clone();
-let steps = probes::lines(case);
-if let Observation::Value { aspect, .. } = observation && let Moment::Step(index) = aspect.moment && !steps[index].contains(probes::BLOCKING) {
-shorter.script.value.steps.truncate(probes::step_end(&steps, index));
-}
-shorter
+    let mut shorter = case.clone();
+    let steps = probes::lines(case);
+    if let Observation::Value { aspect, .. } = observation
+        && let Moment::Step(index) = aspect.moment
+        && !steps[index].contains(probes::BLOCKING)
+    {
+        shorter.script.value.steps.truncate(probes::step_end(&steps, index));
+    }
+    shorter
 }
 
 /// Returns `case` with an expectation that passes on the baseline, and its error on the new build.

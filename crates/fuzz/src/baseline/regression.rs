@@ -56,10 +56,10 @@ impl FailedCase {
             confirmed.symptom.signature().map_or(ShrinkScope::Schedule, ShrinkScope::of)
         };
         let start = match &confirmed.symptom {
-Symptom::Outcome(observation) => outcomes::up_to(original, observation),
-_ => original.clone(),
-};
-let (file, _) = shrink_while(&start, scope, CANDIDATES_MAX, &|candidate| {
+            Symptom::Outcome(observation) => outcomes::up_to(original, observation),
+            _ => original.clone(),
+        };
+        let (file, _) = shrink_while(&start, scope, CANDIDATES_MAX, &|candidate| {
             let Some(case) = self.case.with_file(candidate.clone(), builds) else { return false };
             still_differs(case, confirmed, builds, shrink_token).unwrap_or(false)
         });

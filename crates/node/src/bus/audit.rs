@@ -9,7 +9,6 @@ impl Bus {
         self.table.audit(ids);
         assert!(self.table.flags(self.myself).any(Flags::MYSELF), "`myself` is another node");
         self.audit_slots();
-        self.audit_master_counts();
         self.audit_replica_counts();
         self.audit_published_view();
 

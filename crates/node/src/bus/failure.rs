@@ -29,7 +29,7 @@ use crate::effect::notice::FailEvidence;
 use crate::effect::{Ctx, Notice};
 use crate::table::{FailReport, PeerIx};
 use crate::wire::flags::Flags;
-use crate::wire::packet::{Body, MessageType, Packet};
+use crate::wire::packet::{Body, Packet};
 use sim_store::rules::majority;
 use sim_store::time::Millis;
 
@@ -99,15 +99,7 @@ impl Bus {
         let now = ctx.now.millis();
         let time = later::rounded_report_time(self, now).unwrap_or(now);
 
-        let is_new = self.table.change_reports(suspect, |reports| {
-            if let Some(report) = reports.iter_mut().find(|report| report.reporter == reporter) {
-                report.time = time;
-                return false;
-            }
-            reports.push(FailReport { reporter, time });
-            true
-        });
-
+        let is_new = self.table.put_report(suspect, FailReport { reporter, time });
         if is_new {
             observe::report_added(self, ctx, suspect, reporter);
             let by = self.id_of(ctx.ids, reporter);
@@ -166,7 +158,7 @@ impl Bus {
         observe::fail_by_quorum(self, ctx, peer);
 
         if !defect::skips_fail_broadcast(self) {
-            self.broadcast(ctx, MessageType::Fail, &Body::Fail(self.table.node(peer)));
+            self.broadcast_fail(ctx, peer);
         }
     }
 
@@ -252,12 +244,12 @@ impl Bus {
     /// Returns the number of valid failure reports about a node, after removing expired ones
     /// (§6.4).
     pub(crate) fn failure_report_count(&mut self, ctx: &mut BusCtx<'_>, suspect: PeerIx) -> u32 {
-        if !self.table.is_reported(suspect) {
+        if self.table.reporters(suspect).is_empty() {
             return 0;
         }
         self.expire_reports(ctx, suspect);
         later::drop_reports_of_former_owners(self, ctx, suspect);
-        self.table.fail_reports(suspect).len() as u32
+        self.table.reporters(suspect).len() as u32
     }
 
     /// Removes the failure reports that are older than twice the node timeout (§6.4).
@@ -265,9 +257,10 @@ impl Bus {
         if defect::keeps_expired_reports(self) {
             return;
         }
-        let max_age = ctx.config.timing().report_validity();
-        let now = ctx.now.millis();
-        self.drop_reports(ctx, suspect, |report| now - report.time > max_age);
+        let cutoff = ctx.now.millis() - ctx.config.timing().report_validity();
+        for reporter in self.table.expire_reports(suspect, cutoff) {
+            observe::report_dropped(self, ctx, suspect, reporter);
+        }
     }
 
     /// Removes the failure report that `reporter` made about a node. Returns true if there was one
@@ -278,26 +271,11 @@ impl Bus {
         suspect: PeerIx,
         reporter: PeerIx,
     ) -> bool {
-        if !self.table.is_reported(suspect) {
-            return false;
+        let was_stored = self.table.remove_report(suspect, reporter);
+        if was_stored {
+            observe::report_dropped(self, ctx, suspect, reporter);
         }
-        self.drop_reports(ctx, suspect, |report| report.reporter == reporter)
-    }
-
-    /// Removes a node's failure reports if they match `should_drop`. Returns true if any were
-    /// removed.
-    pub(super) fn drop_reports(
-        &mut self,
-        ctx: &mut Ctx<'_>,
-        suspect: PeerIx,
-        should_drop: impl Fn(&FailReport) -> bool,
-    ) -> bool {
-        observe::reports_dropped(self, ctx, suspect, &should_drop);
-        self.table.change_reports(suspect, |reports| {
-            let old_len = reports.len();
-            reports.retain(|report| !should_drop(report));
-            reports.len() < old_len
-        })
+        was_stored
     }
 }
 

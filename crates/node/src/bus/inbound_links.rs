@@ -162,7 +162,7 @@ impl Bus {
         for position in 0..self.table.len() {
             let peer = self.table.at(position);
             let flags = self.table.flags(peer);
-            if flags.any(ignored_flags) || flags.is_failing() {
+            if flags.any(ignored_flags) || flags.is_failing() || self.introductions.has_link(peer) {
                 continue;
             }
 

@@ -33,7 +33,8 @@ pub(crate) struct Listing {
     states: Vec<LineState>,
     slots: SlotMap,
     myself: PeerIx,
-    /// Shard IDs indexed by `PeerIx`. Empty if the output does not show them.
+    /// The ID of the founder of each node's shard, indexed by `PeerIx`. Empty if the output does
+    /// not show shards.
     shards: Vec<NodeId>,
     /// Announced names indexed by `PeerIx`. Empty if no node has a name.
     names: Vec<Option<Arc<AnnouncedNames>>>,
@@ -108,7 +109,7 @@ impl Bus {
 impl Listing {
     /// Adds each node's shard ID to the listing.
     pub(super) fn with_shards(mut self, bus: &Bus, ids: &Ids) -> Listing {
-        let shard = |at| bus.shard_id(ids, PeerIx::nth(at)).id();
+        let shard = |at| ids.id(bus.shard_founder(PeerIx::nth(at)));
         self.shards = (0..self.states.len()).map(shard).collect();
         self
     }
@@ -211,7 +212,7 @@ impl Listing {
                 write!(out, ",nodename={nodename}")?;
             }
             out.push_str(",shard-id=");
-            shard.write_to(out)?;
+            shard.to_shard_id().write_to(out)?;
         } else if !hostname.is_empty() {
             write!(out, ",{hostname}")?;
         }

@@ -93,7 +93,7 @@ mod vote;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use crate::bus::bytes::BusBytes;
@@ -106,7 +106,7 @@ use crate::wire::packet::{COUNTERS, Epoch};
 use sim_store::id::NodeIx;
 use sim_store::rng::Stream;
 use sim_store::rules::Rules;
-use sim_store::slot::{Slot, SlotSet};
+use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
 
 pub use crate::table::GossipScratch;
@@ -199,7 +199,7 @@ pub struct Bus {
     /// Targets of `CLUSTER MEET` that have not yet sent a packet under their real ID.
     meet_targets: Vec<PeerIx>,
     /// Slots that their owner no longer claims (`owner_not_claiming_slot` in Redis).
-    unclaimed: BTreeSet<Slot>,
+    unclaimed: Option<Box<SlotSet>>,
     /// Slots that this node has granted to the target of an atomic migration, if there are any.
     granted: Option<Box<SlotSet>>,
     /// Announced hostnames and human-readable node names.
@@ -263,7 +263,7 @@ impl Bus {
             meet_targets: Vec::new(),
             host_names: HostNames::default(),
             bytes: BusBytes::default(),
-            unclaimed: BTreeSet::new(),
+            unclaimed: None,
             granted: None,
             told: None,
             #[cfg(test)]

@@ -9,7 +9,7 @@ use crate::effect::notice::{
     FailEvidence, ManualFailoverKind, ManualFailoverStage, PromotionBasis, Suspicion,
 };
 use crate::effect::{Ctx, Notice};
-use crate::table::{FailReport, PeerIx};
+use crate::table::PeerIx;
 use crate::wire::packet::Epoch;
 use sim_store::time::Millis;
 
@@ -25,24 +25,12 @@ pub(super) fn report_added(bus: &Bus, ctx: &mut Ctx<'_>, suspect: PeerIx, report
     ctx.out.view_notice(|| Notice::Reported { about, by });
 }
 
-/// Reports the failure reports that are about to be removed.
 #[inline]
-pub(super) fn reports_dropped(
-    bus: &Bus,
-    ctx: &mut Ctx<'_>,
-    suspect: PeerIx,
-    is_dropped: impl Fn(&FailReport) -> bool,
-) {
-    if !ctx.out.beliefs {
-        return;
-    }
-    for report in bus.table.fail_reports(suspect) {
-        if is_dropped(report) {
-            let about = bus.table.node(suspect);
-            let by = bus.table.node(report.reporter);
-            ctx.out.view_notice(|| Notice::ReportOver { about, by });
-        }
-    }
+pub(super) fn report_dropped(bus: &Bus, ctx: &mut Ctx<'_>, suspect: PeerIx, reporter: PeerIx) {
+    ctx.out.view_notice(|| Notice::ReportOver {
+        about: bus.table.node(suspect),
+        by: bus.table.node(reporter),
+    });
 }
 
 /// Reports that a peer was marked as FAIL, and lists the masters that formed the quorum.
@@ -52,9 +40,9 @@ pub(super) fn fail_by_quorum(bus: &Bus, ctx: &mut Ctx<'_>, peer: PeerIx) {
     }
 
     let table = &bus.table;
-    let reports = table.fail_reports(peer);
+    let reports = table.reporters(peer);
     let mut reporters = Vec::with_capacity(reports.len() + 1);
-    reporters.extend(reports.iter().map(|report| table.node(report.reporter)));
+    reporters.extend(reports.iter().map(|&reporter| table.node(reporter)));
     if bus.counts_own_suspicion() {
         reporters.push(table.node(bus.myself));
     }

@@ -58,12 +58,17 @@ impl Bus {
 
     /// Queues a message on a link (§4.3).
     pub(super) fn queue(&mut self, ctx: &mut BusCtx<'_>, link: LinkId, packet: Box<Packet>) {
+        self.count_sent(ctx, &packet);
+        ctx.out.effects.push(Effect::Send(link, packet));
+    }
+
+    #[inline(always)]
+    fn count_sent(&mut self, ctx: &BusCtx<'_>, packet: &Packet) {
         self.sent[packet.number()] += 1;
         if COUNTS_BYTES.is_in(ctx.config.version.release()) {
-            self.bytes.sent.add(&packet);
+            self.bytes.sent.add(packet);
         }
         self.queued += 1;
-        ctx.out.effects.push(Effect::Send(link, packet));
     }
 
     /// Sends a PING, PONG or MEET with a gossip section (`clusterSendPing`, §4.4). `to` is the peer
@@ -133,6 +138,24 @@ impl Bus {
     /// Sends the same message to all nodes (§4.6).
     pub(super) fn broadcast(&mut self, ctx: &mut BusCtx<'_>, kind: MessageType, body: &Body) {
         self.multicast(ctx, kind, body, |_, _| true);
+    }
+
+    /// Broadcasts FAIL (§6.3). When a zone fails, many nodes do this at once for each of its nodes,
+    /// so the receivers share one packet.
+    pub(super) fn broadcast_fail(&mut self, ctx: &mut BusCtx<'_>, failed: PeerIx) {
+        let links: Box<[LinkId]> =
+            self.table.order().iter().filter_map(|&ix| self.broadcast_link(ix)).collect();
+        if links.is_empty() {
+            return;
+        }
+
+        let mut packet = self.message(ctx, MessageType::Fail);
+        packet.body = Body::Fail(self.table.node(failed));
+        for _ in &links {
+            self.count_sent(ctx, &packet);
+        }
+        ctx.out.effects.push(Effect::Broadcast(links, Arc::new(Packet::clone(&packet))));
+        ctx.out.packets.give(packet);
     }
 
     /// Sends the same message to every node that matches `is_receiver`.

@@ -11,7 +11,7 @@ use crate::table::PeerIx;
 use crate::wire::packet::Packet;
 use sim_store::id::{Ids, NodeId, NodeIx};
 use sim_store::rules::Since;
-use sim_store::slot::Slot;
+use sim_store::slot::SlotSet;
 
 /// The releases that reject a replica's shard ID if it differs from its master's.
 const REPLICAS_CANNOT_DIVERGE: Since = Since::redis(8, 0).and_valkey(8, 1);
@@ -137,10 +137,12 @@ impl Bus {
         }
     }
 
-    /// Removes the slots that match `is_claimed` from the unclaimed set.
-    pub(super) fn remove_from_unclaimed(&mut self, is_claimed: impl Fn(Slot) -> bool) {
-        if !self.unclaimed.is_empty() {
-            self.unclaimed.retain(|&slot| !is_claimed(slot));
+    /// Lets `remove` take slots out of the unclaimed set, which is `None` whenever it is empty.
+    pub(super) fn remove_from_unclaimed(&mut self, remove: impl FnOnce(&mut SlotSet)) {
+        let Some(unclaimed) = &mut self.unclaimed else { return };
+        remove(unclaimed);
+        if unclaimed.is_empty() {
+            self.unclaimed = None;
         }
     }
 

@@ -233,7 +233,7 @@ impl Bus {
             self.table.set_flags(to, Flags::MIGRATE_TO);
         }
         self.slots.assign(slot, Some(to));
-        self.remove_from_unclaimed(|other| other == slot);
+        self.remove_from_unclaimed(|unclaimed| unclaimed.remove(slot));
         true
     }
 
@@ -246,14 +246,14 @@ impl Bus {
         let count = peer.slot_count - 1;
         self.table.set_slot_count(owner, count);
         self.slots.assign(slot, None);
-        self.remove_from_unclaimed(|other| other == slot);
+        self.remove_from_unclaimed(|unclaimed| unclaimed.remove(slot));
         true
     }
 
     /// Reassigns many slots at once. This is equivalent to calling `del_slot` and `add_slot` for
     /// each of them (§2.7).
     pub(crate) fn take_slots(&mut self, taken: &SlotSet, to: PeerIx) {
-        self.remove_from_unclaimed(|slot| taken.contains(slot));
+        self.remove_from_unclaimed(|unclaimed| unclaimed.subtract(taken));
 
         // Update the owner map, and collect the nodes that lose slots.
         let mut old_owners: SmallVec<[PeerIx; 4]> = SmallVec::new();
@@ -309,7 +309,7 @@ impl Bus {
             for run in slots.runs() {
                 self.slots.assign_run(run, None);
             }
-            self.remove_from_unclaimed(|slot| slots.contains(slot));
+            self.remove_from_unclaimed(|unclaimed| unclaimed.subtract(&slots));
         }
         count
     }

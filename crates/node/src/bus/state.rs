@@ -9,6 +9,7 @@ use crate::bus::{Bus, BusCtx, BusLine, Todo, defect, observe};
 use crate::config::Config;
 use crate::effect::admission::DownReason;
 use crate::effect::notice::Coverage;
+use crate::table::OwnerCounts;
 use crate::wire::flags::Flags;
 use sim_store::rules::{Since, majority};
 use sim_store::slot::SLOTS;
@@ -16,58 +17,16 @@ use sim_store::time::Millis;
 
 const LOGS_WHY_DOWN: Since = Since::VALKEY;
 
-/// Counts of the masters that own slots (§6.6).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-struct MasterCounts {
-    all: u32,
-    reachable: u32,
-    /// True if any slot owner is marked FAIL, even if it is flagged as a replica.
-    slots_failing: bool,
-}
-
-/// Cached master counts, keyed by the table's topology counter.
+/// The counts of slot owners at the last state update, if there has been one.
 #[derive(Debug, Clone, Default)]
-pub struct MasterCountCache {
-    topology: Option<u64>,
-    masters: MasterCounts,
-}
+pub struct MasterCountCache(Option<OwnerCounts>);
 
 impl Bus {
-    /// Returns the master counts, recomputing them only after a topology change.
-    fn masters(&mut self) -> MasterCounts {
-        let topology = Some(self.table.topology());
-        if self.masters.topology != topology {
-            self.masters = MasterCountCache { topology, masters: self.count_masters() };
-        }
-        #[cfg(test)]
-        self.audit_master_counts();
-        self.masters.masters
-    }
-
     /// Returns true if this node does not have a complete view of the masters yet.
     pub(super) fn has_incomplete_view(&self) -> bool {
-        self.masters.topology.is_none()
+        self.masters.0.is_none()
             || self.slots.assigned() < SLOTS
-            || self.size < self.count_masters().all
-    }
-
-    pub(super) fn audit_master_counts(&self) {
-        if self.masters.topology == Some(self.table.topology()) {
-            assert_eq!(self.masters.masters, self.count_masters(), "stale master counts");
-        }
-    }
-
-    fn count_masters(&self) -> MasterCounts {
-        let mut masters = MasterCounts::default();
-        for &ix in self.table.order() {
-            let flags = self.table.flags(ix);
-            if self.table.peer(ix).slot_count > 0 {
-                masters.all += u32::from(flags.is_master());
-                masters.reachable += u32::from(flags.is_master() && !flags.is_failing());
-                masters.slots_failing |= flags.any(Flags::FAIL);
-            }
-        }
-        masters
+            || self.size < self.table.owners().masters
     }
 
     /// Returns true if a majority of the masters with slots has responded recently
@@ -92,14 +51,14 @@ impl Bus {
 
     /// Returns why the cluster was up or down at the last state update.
     pub(super) fn coverage(&self) -> Coverage {
-        let MasterCounts { all, reachable, .. } = self.masters.masters;
+        let OwnerCounts { masters, reachable, .. } = self.masters.0.unwrap_or_default();
         let table = &self.table;
         let mut owners = table.order().iter().filter(|&&ix| table.peer(ix).slot_count > 0);
         let unassigned = SLOTS - self.slots.assigned();
         if reachable < self.quorum() {
-            Coverage::Minority { reachable, masters: all }
+            Coverage::Minority { reachable, masters }
         } else if self.state_ok {
-            Coverage::Served { reachable, masters: all }
+            Coverage::Served { reachable, masters }
         } else if let Some(&failed) = owners.find(|&&ix| table.flags(ix).any(Flags::FAIL)) {
             Coverage::OwnerFailed(table.node(failed))
         } else {
@@ -110,10 +69,11 @@ impl Bus {
     /// Returns true if the cluster state should be `ok` (§6.6). Also updates `size`, `down_reason`
     /// and, if this node is in a minority partition, `among_minority`.
     fn evaluate_state(&mut self, config: &Config, now: Millis) -> bool {
-        let masters = self.masters();
-        self.size = masters.all;
+        let owners = self.table.owners();
+        self.masters = MasterCountCache(Some(owners));
+        self.size = owners.masters;
 
-        if masters.reachable < self.quorum() {
+        if owners.reachable < self.quorum() {
             self.among_minority = now;
             if !defect::serves_in_minority(self) {
                 self.down_reason = DownReason::Minority;
@@ -121,7 +81,7 @@ impl Bus {
             }
         }
 
-        let is_covered = self.slots.assigned() == SLOTS && !masters.slots_failing;
+        let is_covered = self.slots.assigned() == SLOTS && owners.failed == 0;
         if config.require_full_coverage && !is_covered {
             self.down_reason = DownReason::Coverage;
             return false;

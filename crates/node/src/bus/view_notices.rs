@@ -6,8 +6,6 @@
 //!
 //! Every event loop iteration that emits a notice ends with [`Notice::AllTold`].
 
-use std::collections::BTreeMap;
-
 use crate::bus::Bus;
 use crate::config::Config;
 use crate::effect::notice::{NodeRole, Settings};
@@ -32,7 +30,8 @@ pub struct PublishedView {
     /// The change counters of the node table and the slot map when the view was last published.
     topology: Option<u64>,
     changes: Option<u64>,
-    roles: BTreeMap<NodeIx, NodeRole>,
+    /// Indexed by `PeerIx`.
+    roles: Vec<Option<(NodeIx, NodeRole)>>,
     slots: Owners<NodeIx>,
     master_link: bool,
     settings: Option<Settings>,
@@ -138,20 +137,29 @@ impl Bus {
             let of = table.node(ix);
             let epoch = table.peer(ix).config_epoch;
             ctx.out.view_notice(|| Notice::ConfigEpoch { of, epoch });
-            for report in table.fail_reports(ix) {
-                let by = table.node(report.reporter);
+            for &reporter in table.reporters(ix) {
+                let by = table.node(reporter);
                 ctx.out.view_notice(|| Notice::Reported { about: of, by });
             }
         }
     }
 
-    fn publish_roles(&self, ctx: &mut Ctx<'_>, published: &mut BTreeMap<NodeIx, NodeRole>) {
-        let now = self.table.order().iter().map(|&ix| (self.table.node(ix), self.role(ix)));
-        let now: BTreeMap<NodeIx, NodeRole> = now.collect();
-        for (&of, &role) in now.iter().filter(|(of, role)| published.get(of) != Some(role)) {
+    fn publish_roles(&self, ctx: &mut Ctx<'_>, published: &mut Vec<Option<(NodeIx, NodeRole)>>) {
+        published.resize(self.table.capacity(), None);
+        let mut changes = Vec::new();
+        for (index, entry) in published.iter_mut().enumerate() {
+            let ix = PeerIx::nth(index);
+            let current = self.table.contains(ix).then(|| (self.table.node(ix), self.role(ix)));
+            if *entry != current {
+                *entry = current;
+                changes.extend(current);
+            }
+        }
+
+        changes.sort_unstable_by_key(|&(of, _)| of);
+        for (of, role) in changes {
             ctx.out.view_notice(|| Notice::Role { of, role });
         }
-        *published = now;
     }
 
     fn publish_slots(&self, ctx: &mut Ctx<'_>, published: &mut Owners<NodeIx>) {
@@ -192,8 +200,12 @@ impl Bus {
         let Some(published) = &self.told else { return };
         if published.topology == Some(self.table.topology()) {
             for &ix in self.table.order() {
-                let role = published.roles.get(&self.table.node(ix));
-                assert_eq!(role, Some(&self.role(ix)), "observers have a stale role");
+                let current = (self.table.node(ix), self.role(ix));
+                assert_eq!(
+                    published.roles[ix.index()],
+                    Some(current),
+                    "observers have a stale role"
+                );
             }
         }
         if published.changes == Some(self.slots.changes()) {

@@ -141,6 +141,11 @@ impl Lab {
                     self.running.push((self.now + takes, node, LabJob::Transfer(number)));
                 }
                 Effect::Send(link, packet) => self.post(node, link, packet),
+                Effect::Broadcast(links, packet) => {
+                    for link in links {
+                        self.post(node, link, Box::new(Packet::clone(&packet)));
+                    }
+                }
                 Effect::Close(link) | Effect::Abandon(link) => self.close(node, link),
                 Effect::Log { level, role, text } => {
                     let at = self.now.millis();

@@ -1,6 +1,6 @@
 //! Checks the table's counters, cached bits and indexes against its records.
 
-use crate::table::{PeerCounts, PeerIx, Table};
+use crate::table::{OwnerCounts, PeerCounts, PeerIx, Table};
 use sim_store::id::Ids;
 
 impl Table {
@@ -18,6 +18,7 @@ impl Table {
         // Recompute the counters from the records.
         let mut counts = PeerCounts::default();
         let mut replicas = 0;
+        let mut owners = OwnerCounts::default();
         for &ix in self.order() {
             self.audit_peer(ix);
             counts.replace(
@@ -25,8 +26,12 @@ impl Table {
                 PeerCounts::of(self.flags(ix), self.link(ix).is_some()),
             );
             replicas += self.replicas(ix).len();
+            if self.peer(ix).slot_count > 0 {
+                owners.add(self.flags(ix));
+            }
         }
         assert_eq!(self.counts, counts, "wrong peer counts");
+        assert_eq!(self.owners, owners, "wrong counts of slot owners");
         assert_eq!(self.replicas as usize, replicas, "wrong replica count");
 
         // Check the cached node list, if it has been built.
@@ -41,7 +46,9 @@ impl Table {
     fn audit_peer(&self, ix: PeerIx) {
         assert!(self.contains(ix), "a node cannot be found by its ID");
 
-        let reports = self.fail_reports(ix);
+        let unlinked = PeerCounts::of(self.flags(ix), self.link(ix).is_some()).unlinked;
+        assert_eq!(self.needs_link[ix.index()], unlinked == 1, "stale need of a link");
+        let reports = self.reporters(ix);
         assert_eq!(self.is_reported(ix), !reports.is_empty(), "stale REPORTED bit");
         assert_eq!(self.is_healthy(ix), self.compute_healthy(ix), "stale HEALTHY bit");
         assert_eq!(self.is_eligible(ix), self.compute_eligible(ix), "stale ELIGIBLE bit");
@@ -49,8 +56,8 @@ impl Table {
         let bucket_len = usize::from(bits[ix.index()].bucket_len());
         assert_eq!(bucket_len, self.order.bucket(ix).count(), "stale bucket length");
 
-        for report in reports {
-            assert!(self.contains(report.reporter), "failure report from a removed node");
+        for &reporter in reports {
+            assert!(self.contains(reporter), "failure report from a removed node");
         }
         // The converse does not hold: as in Redis, a nodes.conf can put a node in two lists.
         if let Some(master) = self.peer(ix).replica_of() {

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use crate::table::peer::FailReport;
+use crate::table::reports::FailReport;
 use crate::table::{PeerIx, Table, whole_seconds};
 use crate::wire::flags::Flags;
 use crate::wire::link::LinkId;
@@ -19,6 +19,29 @@ pub struct PeerCounts {
     pub handshakes: u32,
     /// The number of PFAIL nodes with a known address (§7.2).
     pub pfail: u32,
+}
+
+/// Counts of the nodes that own slots (§6.6).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct OwnerCounts {
+    pub(crate) masters: u32,
+    pub(crate) reachable: u32,
+    /// The owners that are marked as FAIL, even if they are flagged as replicas.
+    pub(crate) failed: u32,
+}
+
+impl OwnerCounts {
+    pub(super) fn add(&mut self, flags: Flags) {
+        self.masters += u32::from(flags.is_master());
+        self.reachable += u32::from(flags.is_master() && !flags.is_failing());
+        self.failed += u32::from(flags.any(Flags::FAIL));
+    }
+
+    pub(super) fn remove(&mut self, flags: Flags) {
+        self.masters -= u32::from(flags.is_master());
+        self.reachable -= u32::from(flags.is_master() && !flags.is_failing());
+        self.failed -= u32::from(flags.any(Flags::FAIL));
+    }
 }
 
 /// The cron never connects to nodes with any of these flags (§3.1).
@@ -49,6 +72,10 @@ impl Table {
         self.counts
     }
 
+    pub(crate) fn owners(&self) -> OwnerCounts {
+        self.owners
+    }
+
     pub fn set_flags(&mut self, ix: PeerIx, flags: Flags) {
         self.change_flags(ix, self.flags(ix) | flags);
     }
@@ -64,6 +91,7 @@ impl Table {
         if !self.flags(ix).any(HIDDEN) {
             let unlinked = &mut self.counts.unlinked;
             *unlinked = *unlinked - u32::from(before.is_none()) + u32::from(link.is_none());
+            self.needs_link[ix.index()] = link.is_none();
         }
         self.hot_state.set_eligible(ix, self.compute_eligible(ix));
     }
@@ -80,13 +108,13 @@ impl Table {
     #[must_use]
     #[inline(always)]
     pub fn next_unlinked(&self, from: usize) -> Option<usize> {
-        let unlinked = |&ix: &PeerIx| self.link(ix).is_none() && !self.flags(ix).any(HIDDEN);
-        self.order()[from..].iter().position(unlinked).map(|at| from + at)
+        self.order()[from..].iter().position(|ix| self.needs_link[ix.index()]).map(|at| from + at)
     }
 
     pub(super) fn put_flags(&mut self, ix: PeerIx, flags: Flags) {
         let usual = !self.shares_names || self.names.first_flags(ix) == Some(flags);
         self.hot_state.set_flags(ix, flags, usual);
+        self.needs_link[ix.index()] = self.link(ix).is_none() && !flags.any(HIDDEN);
     }
 
     fn change_flags(&mut self, ix: PeerIx, flags: Flags) {
@@ -94,6 +122,10 @@ impl Table {
         let linked = self.link(ix).is_some();
         self.put_flags(ix, flags);
         self.counts.replace(PeerCounts::of(before, linked), PeerCounts::of(flags, linked));
+        if self.peer(ix).slot_count > 0 {
+            self.owners.remove(before);
+            self.owners.add(flags);
+        }
         self.topology += u64::from(before != flags);
         self.hot_state.set_status(ix, self.compute_eligible(ix), self.compute_healthy(ix));
     }
@@ -154,28 +186,59 @@ impl Table {
     /// Returns the failure reports about a node in order of arrival, including expired ones that
     /// have not been purged yet (§6.4).
     #[must_use]
-    pub fn fail_reports(&self, ix: PeerIx) -> &[FailReport] {
-        &self.history(ix).fail_reports
+    pub fn fail_reports(&self, ix: PeerIx) -> Vec<FailReport> {
+        let reporters = self.reporters(ix).iter();
+        reporters
+            .filter_map(|&reporter| {
+                Some(FailReport { reporter, time: self.reports.time(ix, reporter)? })
+            })
+            .collect()
     }
 
-    /// Modifies the failure reports about a node.
-    pub fn change_reports<T>(
-        &mut self,
-        ix: PeerIx,
-        change: impl FnOnce(&mut Vec<FailReport>) -> T,
-    ) -> T {
-        // `history_mut` allocates an entry, so it is only called for a node that has reports.
-        let mut reports = match self.fail_reports(ix) {
-            [] => Vec::new(),
-            _ => std::mem::take(&mut self.history_mut(ix).fail_reports),
-        };
-        let result = change(&mut reports);
-        self.peer_mut(ix).set_reported(!reports.is_empty());
-        if !reports.is_empty() {
-            self.history_mut(ix).fail_reports = reports;
+    /// Returns the senders of the [reports](Self::fail_reports) about a node.
+    #[inline]
+    pub(crate) fn reporters(&self, ix: PeerIx) -> &[PeerIx] {
+        self.reports.reporters(ix)
+    }
+
+    /// Adds or refreshes a failure report. Returns true if it is new.
+    #[inline]
+    pub(crate) fn put_report(&mut self, ix: PeerIx, report: FailReport) -> bool {
+        let is_new = self.reports.put(ix, report);
+        if is_new && self.reporters(ix).len() == 1 {
+            self.refresh_reported(ix);
         }
+        is_new
+    }
+
+    /// Removes a failure report. Returns true if there was one.
+    #[inline]
+    pub(crate) fn remove_report(&mut self, ix: PeerIx, reporter: PeerIx) -> bool {
+        if !self.is_reported(ix) {
+            return false;
+        }
+        let was_stored = self.reports.remove(ix, reporter);
+        if was_stored {
+            self.refresh_reported(ix);
+        }
+        was_stored
+    }
+
+    /// Removes the reports about a node that are older than `cutoff`, and returns their senders.
+    #[inline]
+    pub(crate) fn expire_reports(&mut self, ix: PeerIx, cutoff: Millis) -> Vec<PeerIx> {
+        if !self.reports.may_have_older(ix, cutoff) {
+            return Vec::new();
+        }
+        let expired = self.reports.remove_older(ix, cutoff);
+        self.refresh_reported(ix);
+        expired
+    }
+
+    fn refresh_reported(&mut self, ix: PeerIx) {
+        let is_reported = !self.reporters(ix).is_empty();
+        self.peer_mut(ix).set_reported(is_reported);
         self.refresh_healthy(ix);
-        result
     }
 
     /// Sets a node's slots and their count.
@@ -188,6 +251,12 @@ impl Table {
     pub fn set_slot_count(&mut self, ix: PeerIx, count: u16) {
         let old = std::mem::replace(&mut self.peer_mut(ix).slot_count, count);
         if (old == 0) != (count == 0) {
+            let flags = self.flags(ix);
+            if count == 0 {
+                self.owners.remove(flags);
+            } else {
+                self.owners.add(flags);
+            }
             self.topology += 1;
             self.hot_state.set_eligible(ix, self.compute_eligible(ix));
         }

@@ -12,11 +12,12 @@ impl Table {
     #[inline]
     pub fn silent_since(&mut self, moment: Millis, silent: &mut Vec<PeerIx>) {
         let cutoff_secs = whole_seconds(moment);
-        if self.hot_state.none_before(cutoff_secs) {
+        let has_many_slow = self.hot_state.slow().len() > (self.len() / 16).max(16);
+        if self.hot_state.none_before(cutoff_secs) && !has_many_slow {
             // Every fast-path peer has replied, which leaves only the slow-path peers.
             silent.clear();
             silent.extend_from_slice(self.hot_state.slow());
-        } else if self.len() <= SMALL_TABLE {
+        } else if self.len() <= SMALL_TABLE || has_many_slow {
             // Scan in iteration order, so that the result needs no sorting.
             let max_offset = self.hot_state.max_offset(cutoff_secs);
             let peers = self.order.sequence().iter().copied();

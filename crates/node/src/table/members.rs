@@ -77,6 +77,7 @@ impl Table {
         self.histories.begin(ix, now);
         if at == self.peers.len() {
             self.peers.push(peer);
+            self.needs_link.push(false);
         } else {
             self.peers[at] = peer;
         }
@@ -118,6 +119,10 @@ impl Table {
         debug_assert!(self.contains(ix), "the node was already removed");
         let counts = PeerCounts::of(self.flags(ix), self.link(ix).is_some());
         self.counts.replace(counts, PeerCounts::default());
+        if self.peer(ix).slot_count > 0 {
+            self.owners.remove(self.flags(ix));
+        }
+        self.reports.remove_older(ix, Millis(i64::MAX));
         self.topology += 1;
         self.names_mut().forget(ix);
         self.take_out_of_order(ix);

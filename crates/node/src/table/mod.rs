@@ -35,8 +35,10 @@ mod members;
 mod order;
 mod peer;
 mod peer_bits;
+mod peer_map;
 mod peer_set;
 mod probabilities;
+mod reports;
 mod sampler;
 mod scratch;
 mod small_sample;
@@ -44,6 +46,7 @@ mod small_sample;
 use std::cell::OnceCell;
 use std::sync::Arc;
 
+use crate::table::reports::FailureReports;
 use crate::wire::flags::Flags;
 use crate::wire::link::LinkId;
 use crate::wire::packet::Epoch;
@@ -54,13 +57,15 @@ use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
 
 pub use crate::wire::names::{Names, PeerIx};
+pub(crate) use counts::OwnerCounts;
 pub use counts::PeerCounts;
 use hot_state::HotState;
 pub(crate) use members::Listed;
 use order::BucketOrder;
 use peer::Histories;
-pub use peer::{FailReport, Peer, PeerHistory};
+pub use peer::{Peer, PeerHistory};
 pub use peer_set::PeerSet;
+pub use reports::FailReport;
 pub use sampler::{Quota, Sampler};
 pub use scratch::GossipScratch;
 pub(crate) use small_sample::SmallSample;
@@ -74,6 +79,10 @@ pub struct Table {
     listed: OnceCell<Arc<[Listed]>>,
     peers: Vec<Peer>,
     histories: Histories,
+    reports: FailureReports,
+    /// True for each node that needs an outbound link. The cron scans this instead of the records.
+    needs_link: Vec<bool>,
+    owners: OwnerCounts,
     free: Vec<PeerIx>,
     order: BucketOrder,
     counts: PeerCounts,
@@ -106,6 +115,9 @@ impl Table {
             listed: OnceCell::new(),
             peers: Vec::new(),
             histories: Histories::new(Millis::NEVER),
+            reports: FailureReports::default(),
+            needs_link: Vec::new(),
+            owners: OwnerCounts::default(),
             free: Vec::new(),
             order: BucketOrder::new(seed),
             counts: PeerCounts::default(),

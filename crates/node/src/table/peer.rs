@@ -1,9 +1,9 @@
 //! The per-node record, equivalent to `clusterNode` in Redis (§2.1).
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::table::PeerIx;
+use crate::table::peer_map::PeerMap;
 use crate::wire::link::LinkId;
 use crate::wire::packet::Epoch;
 use sim_store::slot::SlotSet;
@@ -27,7 +27,7 @@ pub struct Peer {
     /// The slots that the node owns in the local view.
     pub slots: Arc<SlotSet>,
     /// The connection number of the outbound link, or `NO_LINK`. The top bit (`REPORTED`) is set if
-    /// [`PeerHistory::fail_reports`] is not empty.
+    /// there are failure reports about the node.
     link: u32,
     /// The index of the node's master, or `NO_MASTER` if it has none or the master is unknown.
     replica_of: u16,
@@ -49,16 +49,6 @@ pub struct PeerHistory {
     pub orphaned_time: Millis,
     /// The node's replicas, in insertion order (§2.4).
     pub(super) replicas: Vec<PeerIx>,
-    /// The failure reports about the node, in order of arrival (§6.4).
-    pub(super) fail_reports: Vec<FailReport>,
-}
-
-/// A master's report that a node is failing (§6.4).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FailReport {
-    pub reporter: PeerIx,
-    /// The time at which the report was last refreshed.
-    pub time: Millis,
 }
 
 /// Sparse storage for [`PeerHistory`], with entries only for nodes that differ from the default.
@@ -66,7 +56,7 @@ pub struct FailReport {
 pub(super) struct Histories {
     /// The default for nodes that have no entry.
     default: PeerHistory,
-    entries: BTreeMap<PeerIx, PeerHistory>,
+    entries: PeerMap<PeerHistory>,
 }
 
 const REPORTED: u32 = 1 << 31;
@@ -130,7 +120,6 @@ impl PeerHistory {
             voted_time: Millis::NEVER,
             orphaned_time: Millis::NEVER,
             replicas: Vec::new(),
-            fail_reports: Vec::new(),
         }
     }
 }
@@ -138,24 +127,23 @@ impl PeerHistory {
 impl Histories {
     /// Creates an empty store. `now` is the default creation time.
     pub(super) fn new(now: Millis) -> Histories {
-        Histories { default: PeerHistory::new(now), entries: BTreeMap::new() }
+        Histories { default: PeerHistory::new(now), entries: PeerMap::default() }
     }
 
     /// Resets the entry for a new node.
     pub(super) fn begin(&mut self, ix: PeerIx, now: Millis) {
-        self.entries.remove(&ix);
-        if now != self.default.ctime {
-            self.entries.insert(ix, PeerHistory::new(now));
+        if now != self.default.ctime || self.entries.get(ix).is_some() {
+            *self.get_mut(ix) = PeerHistory::new(now);
         }
     }
 
     pub(super) fn get(&self, ix: PeerIx) -> &PeerHistory {
-        self.entries.get(&ix).unwrap_or(&self.default)
+        self.entries.get(ix).unwrap_or(&self.default)
     }
 
     /// Returns a mutable reference to a node's entry, inserting the default if there is none.
     pub(super) fn get_mut(&mut self, ix: PeerIx) -> &mut PeerHistory {
-        self.entries.entry(ix).or_insert_with(|| self.default.clone())
+        self.entries.entry(ix, || self.default.clone()).1
     }
 }
 

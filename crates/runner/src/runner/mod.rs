@@ -20,6 +20,7 @@ mod tests;
 
 use std::ops::ControlFlow;
 
+pub(crate) use crate::runner::simulator::changes::ChangeDetector;
 pub(crate) use crate::runner::simulator::describe_violation;
 pub use crate::runner::simulator::failure::{FailedAssertion, Outlook};
 pub use crate::runner::simulator::invariants::invariant_failure;

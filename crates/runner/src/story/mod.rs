@@ -196,6 +196,10 @@ impl<'a> Story<'a> {
             sink,
             plan,
             recording,
+            detector: recording
+                .condition
+                .as_ref()
+                .and_then(|condition| runner::ChangeDetector::exact(plan, condition)),
             last_queried: None,
             changes: Vec::new(),
             keys: deliveries.is_some().then(KeyWatch::default),

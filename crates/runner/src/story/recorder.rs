@@ -296,6 +296,7 @@ pub(super) struct ScriptRecorder<'s> {
     pub(super) plan: &'s Plan,
     /// The condition or query to watch.
     pub(super) recording: &'s RecordingOptions,
+    pub(super) detector: Option<runner::ChangeDetector<'s>>,
     /// The time at which the query was last polled.
     pub(super) last_queried: Option<Time>,
     /// The changes in the result of the watched condition or query.
@@ -356,8 +357,13 @@ impl Sink for ScriptRecorder<'_> {
             self.recorder.borrow_mut().record_external_event(now, act);
         }
 
-        // A condition is evaluated every time, but a query only once per period.
+        // A condition is evaluated whenever it may have changed, but a query only once per period.
         let holds = if let Some(condition) = &self.recording.condition {
+            let may_have_changed =
+                self.detector.as_mut().is_none_or(|detector| detector.poll(world));
+            if !may_have_changed {
+                return;
+            }
             runner::holds(self.plan, condition, output, world)
         } else if let Some(query) = &self.recording.reply
             && self.last_queried.is_none_or(|last| now >= last + PERIOD)

@@ -44,6 +44,7 @@ impl Network {
         }
 
         self.insert_connection(dial.link.connection(), connection);
+        self.site_tags[dial.link.connection()][dial.link.side()] = super::site_tag(dial.from);
         self.refresh_both_ends(dial.link);
     }
 
@@ -53,7 +54,10 @@ impl Network {
             self.connections.resize_with(index, TcpConnection::placeholder);
         }
         match self.connections.get_mut(index) {
-            None => self.connections.push(connection),
+            None => {
+                self.connections.push(connection);
+                self.site_tags.resize(self.connections.len(), [u16::MAX; 2]);
+            }
             Some(existing) => {
                 assert!(existing.retired, "connection ID reused while still in use");
                 *existing = connection;

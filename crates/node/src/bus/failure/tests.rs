@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::lab::{Lab, id};
-use crate::wire::packet::Packet;
+use crate::wire::packet::{MessageType, Packet};
 use sim_store::rules::{Defect, Rule, Version};
 use sim_store::text::log::Level;
 

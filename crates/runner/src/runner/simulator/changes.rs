@@ -16,7 +16,7 @@ use sim_store::time::{Span, Time};
 /// A large cluster has too many events to scan after each.
 const STALL_SCAN_INTERVAL: Span = Span::millis(1);
 
-pub(super) struct ChangeDetector<'a> {
+pub(crate) struct ChangeDetector<'a> {
     plan: &'a Plan,
     /// The activity at the last poll, or `None` before the first one.
     activity: Option<Activity>,
@@ -59,7 +59,7 @@ impl Stamp {
 }
 
 impl<'a> ChangeDetector<'a> {
-    pub(super) fn new(plan: &'a Plan, condition: &'a Condition) -> ChangeDetector<'a> {
+    pub(crate) fn new(plan: &'a Plan, condition: &'a Condition) -> ChangeDetector<'a> {
         let mut nodes: Vec<_> = plan.nodes.iter().map(|_| WatchedNode::default()).collect();
         for part in condition.elementary_parts() {
             if let Some(node) = reads_uncounted_state(part) {
@@ -75,8 +75,16 @@ impl<'a> ChangeDetector<'a> {
         }
     }
 
+    /// Returns a detector if it notices every change of `condition` in the event that causes it.
+    pub(crate) fn exact(plan: &'a Plan, condition: &'a Condition) -> Option<ChangeDetector<'a>> {
+        if condition.contains(&|part| matches!(part, Condition::Healthy | Condition::Output(_))) {
+            return None;
+        }
+        Some(ChangeDetector::new(plan, condition))
+    }
+
     /// Returns true if the condition's value may have changed since the last call.
-    pub(super) fn poll(&mut self, world: &World) -> bool {
+    pub(crate) fn poll(&mut self, world: &World) -> bool {
         let mut has_changed = self.poll_activity(world);
         if self.next_stall_scan.is_some_and(|due| due <= world.now()) {
             self.next_stall_scan = Some(world.now() + STALL_SCAN_INTERVAL);

@@ -1,7 +1,7 @@
 //! The simulator as a [`Backend`] of the interpreter.
 
 mod backend;
-mod changes;
+pub(super) mod changes;
 mod early_exit;
 pub(super) mod failure;
 mod faults;

@@ -41,25 +41,24 @@ pub(crate) fn broadcast_new_epoch(bus: &mut Bus) {
 pub(crate) fn note_unclaimed_slots(bus: &mut Bus, claim: Claim<'_>) {
     if bus.rules.version.has(Rule::UnclaimedSlotsAreFree) {
         let owned = Arc::clone(&bus.table.peer(claim.claimer).slots);
-        bus.remove_from_unclaimed(|slot| owned.contains(slot));
-        bus.unclaimed.extend(owned.without(claim.slots).iter());
+        bus.remove_from_unclaimed(|unclaimed| unclaimed.subtract(&owned));
+        let released = owned.without(claim.slots);
+        if !released.is_empty() {
+            bus.unclaimed.get_or_insert_default().union_with(&released);
+        }
     }
 }
 
 /// Returns true if the owner of `slot` no longer claims it.
 #[inline]
 pub(crate) fn is_unclaimed(bus: &Bus, slot: Slot) -> bool {
-    bus.unclaimed.contains(&slot)
+    bus.unclaimed.as_ref().is_some_and(|unclaimed| unclaimed.contains(slot))
 }
 
 /// Removes the slots that their owner no longer claims from an outgoing UPDATE.
 pub(crate) fn omit_unclaimed_slots(bus: &Bus, slots: &mut Arc<SlotSet>) {
-    if bus.unclaimed.is_empty() {
-        return;
-    }
-    let slots = Arc::make_mut(slots);
-    for &slot in &bus.unclaimed {
-        slots.remove(slot);
+    if let Some(unclaimed) = &bus.unclaimed {
+        Arc::make_mut(slots).subtract(unclaimed);
     }
 }
 
@@ -72,7 +71,7 @@ pub(crate) fn is_released(bus: &Bus, slot: Slot) -> bool {
 /// Returns true if [`is_released`] holds for any slot.
 #[inline]
 pub(crate) fn has_released_slots(bus: &Bus) -> bool {
-    !bus.unclaimed.is_empty() || bus.granted.is_some()
+    bus.unclaimed.is_some() || bus.granted.is_some()
 }
 
 /// Returns true if the claimer has been promoted in this node's shard, which has no slots.

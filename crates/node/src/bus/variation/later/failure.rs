@@ -66,9 +66,11 @@ pub(crate) fn drop_reports_of_former_owners(bus: &mut Bus, ctx: &mut BusCtx<'_>,
         return;
     }
 
-    let reporters = bus.table.fail_reports(suspect).iter().map(|report| report.reporter);
+    let reporters = bus.table.reporters(suspect).iter().copied();
     let former_owners: Vec<PeerIx> = reporters.filter(|&peer| !bus.owns_slots(peer)).collect();
-    bus.drop_reports(ctx, suspect, |report| former_owners.contains(&report.reporter));
+    for reporter in former_owners {
+        bus.remove_report(ctx, suspect, reporter);
+    }
 }
 
 /// If `failed` is this replica's master, announces the failure to the sibling replicas and runs the
