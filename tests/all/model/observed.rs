@@ -111,7 +111,12 @@ pub fn on_valkey() -> Vec<String> {
 // A node without an address is listed without a port.
 "on 7002 cluster reset hard; wait 2s; redis-cli -p 7000 cluster shards | grep -c port;
          expect output contains 2",
-// A child keeps the configuration that it had at the fork.
+// A write pause on the target holds an atomic import.
+        "set b v; on 7000 config set rdb-key-save-delay 500000;
+         on 7000 cluster migrateslots slotsrange 3300 3300 node {7001.id}; wait 200ms;
+         on 7001 client pause 2000 write; expect slot 3300 owner 7000 for 1500ms;
+         wait until slot 3300 owner 7001 within 2s; expect on 7001 get b = v",
+        // A child keeps the configuration that it had at the fork.
 "send 3 times on 7000 set {b}{n} v; on 7000 config set rdb-key-save-delay 900000;
          on 7000 cluster migrateslots slotsrange 3300 3300 node {7001.id}; wait 500ms;
          on 7000 config set rdb-key-save-delay 0; expect slot 3300 owner 7000 for 1500ms;

@@ -78,7 +78,7 @@ fn assertion(fact: &Fact, line: &str, negation: &str) -> Option<Vec<String>> {
         }
         Fact::Key(node, ref key) => vec![cli(node, probes::KEYS), expect_output(key)],
         Fact::Digest(node) => vec![cli(node, probes::DIGEST), expect_output(line)],
-        Fact::SlotMap(_) | Fact::Shards(_) | Fact::Time(_) => return None,
+        Fact::SlotMap(..) | Fact::Shards(..) | Fact::Time(_) => return None,
         Fact::EpochOrder(a, b) => vec![
             format!("let epoch = cluster_my_epoch of {b}"),
             format!("expect {negation}{a} cluster_my_epoch {line} {{epoch}}"),

@@ -65,10 +65,10 @@ pub enum Fact {
     EpochOrder(u16, u16),
     /// The digest of a node's keys and values.
     Digest(u16),
-    /// A node's reply to CLUSTER SLOTS.
-    SlotMap(u16),
-    /// A node's reply to CLUSTER SHARDS.
-    Shards(u16),
+    /// A range in a node's reply to CLUSTER SLOTS.
+    SlotMap(u16, String),
+    /// The shard with this lowest port in a node's reply to CLUSTER SHARDS.
+    Shards(u16, String),
     /// The time from the first step to an event.
     Time(TimedEvent),
 }
@@ -89,8 +89,8 @@ impl Fact {
             Fact::Key(..) => "key",
             Fact::EpochOrder(..) => "epoch-order",
             Fact::Digest(_) => "digest",
-            Fact::SlotMap(_) => "slot-map",
-            Fact::Shards(_) => "shards",
+            Fact::SlotMap(..) => "slot-map",
+            Fact::Shards(..) => "shards",
             Fact::Time(_) => "time",
         }
     }
@@ -111,8 +111,12 @@ impl fmt::Display for Fact {
             Fact::Key(node, key) => write!(f, "the key {key} on {node}"),
             Fact::EpochOrder(a, b) => write!(f, "the config epoch of {a} compared with {b}"),
             Fact::Digest(node) => write!(f, "the digest of the data on {node}"),
-            Fact::SlotMap(node) => write!(f, "CLUSTER SLOTS on {node}"),
-            Fact::Shards(node) => write!(f, "CLUSTER SHARDS on {node}"),
+            Fact::SlotMap(node, range) => {
+                write!(f, "the nodes of {range} in CLUSTER SLOTS on {node}")
+            }
+            Fact::Shards(node, port) => {
+                write!(f, "the shard that starts with {port} in CLUSTER SHARDS on {node}")
+            }
             Fact::Time(event) => write!(f, "the time from the initial random wait to {event}"),
         }
     }
@@ -225,12 +229,14 @@ impl Recorder {
                 Some((node, probes::STATE | probes::REPLICATION)) => fields(node, &output),
                 Some((node, probes::KEYS)) => keys(node, &output),
                 Some((node, probes::DIGEST)) => vec![(Fact::Digest(node), digest(&output))],
-                Some((node, probes::SLOTS)) => {
-                    vec![(Fact::SlotMap(node), slot_maps::slots(&output))]
-                }
-                Some((node, probes::SHARDS)) => {
-                    vec![(Fact::Shards(node), slot_maps::shards(&output))]
-                }
+                Some((node, probes::SLOTS)) => slot_maps::slots(&output)
+                    .into_iter()
+                    .map(|(range, ports)| (Fact::SlotMap(node, range), ports))
+                    .collect(),
+                Some((node, probes::SHARDS)) => slot_maps::shards(&output)
+                    .into_iter()
+                    .map(|(port, shard)| (Fact::Shards(node, port), shard))
+                    .collect(),
                 _ => vec![(Fact::Reply, reply(&output))],
             };
             for (fact, value) in facts {

@@ -40,8 +40,8 @@ pub(crate) fn showing(fact: &Fact) -> Option<String> {
         Fact::Field(node, _) => cli(node, REPLICATION),
         Fact::Key(node, _) => cli(node, KEYS),
         Fact::Digest(node) => cli(node, DIGEST),
-        Fact::SlotMap(node) => cli(node, SLOTS),
-        Fact::Shards(node) => cli(node, SHARDS),
+        Fact::SlotMap(node, _) => cli(node, SLOTS),
+        Fact::Shards(node, _) => cli(node, SHARDS),
         Fact::Reply | Fact::Ending | Fact::Time(_) => return None,
     })
 }

@@ -111,6 +111,8 @@ pub(crate) struct SlotMigrations {
     checked_ownership: OwnershipVersion,
     /// True if the node has already logged that an operation is delayed by a pause or a trim.
     logged_wait: bool,
+    /// The messages of an import that wait for the end of a write pause, with their links.
+    postponed: Vec<(LinkId, SlotMessage)>,
 }
 
 /// A value that changes whenever a slot changes its owner or this node changes its role.
@@ -203,6 +205,7 @@ impl SlotMigrations {
     /// Drops all jobs, because the dataset is being replaced.
     pub(crate) fn forget_slot_jobs(&mut self) {
         self.jobs.clear();
+        self.postponed.clear();
         self.master_task = None;
     }
 }
@@ -305,6 +308,7 @@ impl Node {
     }
 
     fn migration_link_lost(&mut self, ctx: &mut Ctx<'_>, link: LinkId, loss: LinkLoss) {
+        self.slot_migration.postponed.retain(|&(waiting, _)| waiting != link);
         match self.slot_migration.job_of(link) {
             Some(index) if link.is_opener() => self.target_lost(ctx, index, loss),
             Some(index) => self.exporter_lost(ctx, index),
@@ -316,10 +320,39 @@ impl Node {
     fn close_migration_link(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         ctx.out.effects.push(Effect::ReplClose(link));
         self.replication.callers.remove(&link);
+        self.slot_migration.postponed.retain(|&(waiting, _)| waiting != link);
+    }
+
+    /// Returns true if a write pause holds a message. The source is a client like any other.
+    fn must_postpone(&mut self, link: LinkId, message: &SlotMessage) -> bool {
+        let migrations = &self.slot_migration;
+        if migrations.postponed.iter().any(|&(waiting, _)| waiting == link) {
+            return true;
+        }
+        let is_of_import_job = !link.is_opener() && migrations.job_of(link).is_some();
+        let is_write = is_of_import_job || matches!(message, SlotMessage::Keys(_));
+        is_write && migrations.has_link(link) && self.clients_paused()
+    }
+
+    fn resume_postponed(&mut self, ctx: &mut Ctx<'_>) {
+        if self.slot_migration.postponed.is_empty() || self.clients_paused() {
+            return;
+        }
+        for (link, message) in std::mem::take(&mut self.slot_migration.postponed) {
+            // An earlier message may have ended the import.
+            if self.slot_migration.has_link(link) {
+                self.slot_message(ctx, link, message);
+            }
+        }
     }
 
     /// Dispatches a message from the other side of a migration.
     fn slot_message(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: SlotMessage) {
+        if self.must_postpone(link, &message) {
+            self.slot_migration.postponed.push((link, message));
+            return;
+        }
+
         // The link of a Valkey job is opened by the source, which starts with ESTABLISH.
         if let Some(index) = self.slot_migration.job_of(link) {
             if link.is_opener() {
@@ -350,6 +383,7 @@ impl Node {
         }
 
         self.jobs_step(ctx);
+        self.resume_postponed(ctx);
         self.trim_pending(ctx);
 
         let Some(task) = &self.slot_migration.task else { return };

@@ -4,6 +4,7 @@ use crate::process::allowlist::is_set_by_the_run;
 use sim_engine::world::{Setup, World};
 use sim_scenario::plan::{NodePlan, Plan};
 use sim_store::id::NodeId;
+use sim_store::rules::Version;
 
 /// The initial files of one node.
 #[derive(Debug)]
@@ -22,11 +23,16 @@ impl InitialFiles {
     /// nodes.conf of a pre-formed cluster.
     pub(crate) fn of(plan: &Plan, setup: Setup) -> Vec<InitialFiles> {
         let world: World = World::new(setup);
-        let nodes = plan.roster.all().zip(&plan.nodes);
-        nodes.map(|(node, planned)| InitialFiles::new(planned, world.nodes_conf(node))).collect()
+        let mut files = Vec::new();
+        for (node, planned) in plan.roster.all().zip(&plan.nodes) {
+            let version =
+                world.node_setup(node).map_or(planned.config.version, |setup| setup.config.version);
+            files.push(InitialFiles::new(planned, version, world.nodes_conf(node)));
+        }
+        files
     }
 
-    fn new(node: &NodePlan, nodes_conf: Option<String>) -> InitialFiles {
+    fn new(node: &NodePlan, version: Version, nodes_conf: Option<String>) -> InitialFiles {
         let mut config = String::new();
         let mut scenario_config = String::new();
         for line in node.config.lines.iter() {
@@ -41,7 +47,7 @@ impl InitialFiles {
             config,
             scenario_config,
             has_id_only: nodes_conf.is_none(),
-            nodes_conf: nodes_conf.or_else(|| node.id.map(stub_nodes_conf)),
+            nodes_conf: nodes_conf.or_else(|| node.id.map(|id| stub_nodes_conf(id, version))),
         }
     }
 
@@ -52,6 +58,14 @@ impl InitialFiles {
 }
 
 /// Returns a nodes.conf that only sets the node's ID.
-fn stub_nodes_conf(id: NodeId) -> String {
-    format!("{id} :0@0 myself,master - 0 0 0 connected\nvars currentEpoch 0 lastVoteEpoch 0\n")
+fn stub_nodes_conf(id: NodeId, version: Version) -> String {
+    // A node that is loaded without a shard ID is missing from its own CLUSTER SHARDS.
+    let shard = if version.has_shards() {
+        format!(",,tls-port=0,shard-id={}", id.to_shard_id())
+    } else {
+        String::new()
+    };
+    format!(
+        "{id} :0@0{shard} myself,master - 0 0 0 connected\nvars currentEpoch 0 lastVoteEpoch 0\n"
+    )
 }

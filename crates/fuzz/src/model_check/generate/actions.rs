@@ -74,6 +74,11 @@ impl Script {
 
     pub(super) fn restart(&mut self) {
         let node = self.member();
+        // On virtual time, a real server would be back before any peer has been refused.
+        if self.is_wide && !self.killed.contains(&node) {
+            self.steps.push(format!("stop {node}"));
+            self.wait(Span::millis(130));
+        }
         self.start("restart", node);
     }
 

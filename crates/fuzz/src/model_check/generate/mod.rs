@@ -155,6 +155,7 @@ fn sequential(version: &'static str, breadth: Breadth, mut rng: SmallStream) -> 
     let mut script = Script::new(masters, replicas, Span::millis(timeout), version, rng);
     let mut actions = actions::ACTIONS.to_vec();
     if is_wide {
+        script.is_wide = true;
         script.add_password(&mut file);
         script.add_zones(&mut file);
         // Real servers have just started, and keep a link that is younger than the node timeout.

@@ -54,6 +54,7 @@ pub(super) struct Script {
     pub(super) killed: BTreeSet<u16>,
     /// The time until the last fault ends.
     pub(super) unsettled: Span,
+    pub(super) is_wide: bool,
     pub(super) has_password: bool,
     pub(super) has_zones: bool,
     writes: u32,
@@ -83,6 +84,7 @@ impl Script {
             shard: 0,
             killed: BTreeSet::new(),
             unsettled: Span::ZERO,
+            is_wide: false,
             has_password: false,
             has_zones: false,
             writes: 0,
