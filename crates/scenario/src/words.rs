@@ -9,6 +9,8 @@ pub use counted::ArgTemplate;
 pub use line::{Line, Word};
 pub use ranges::expand;
 
+pub(crate) use groups::port_range;
+
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::roster::{NodeLookupError, Roster};
 use crate::source::ByteSpan;
@@ -286,10 +288,10 @@ pub fn node(word: &Word, roster: &Roster) -> Result<NodeNo, Diagnostic> {
 /// Returns the hint for a word that does not identify a node.
 fn unresolved_node_hint(word: &str, roster: &Roster) -> String {
     let hint = if word.starts_with('{') && word.contains("..") {
-        "ranges only work in commands; list the nodes individually"
+        "write a range of nodes as `7000-7002`"
     } else if word.starts_with('{') {
         "define the name in an earlier step, such as `let victim = any master`"
-    } else if word.trim_matches(',').contains(',') {
+    } else if word.trim_matches(',').contains(',') || port_range(word).is_some() {
         "only a single node is allowed here"
     } else if matches!(word, "then" | "wait" | "start" | "restart" | "resume") {
         "separate steps with a comma, as in `kill 7002, restart`"

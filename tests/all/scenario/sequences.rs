@@ -40,6 +40,32 @@ fn with_session(config: &str, test: impl FnOnce(&mut LiveSession<'_>)) {
 }
 
 #[test]
+fn a_range_of_ports_is_the_same_as_their_list() {
+    for line in [
+        "kill NODES, wait 1s, restart",
+        "partition NODES,7005 | rest",
+        "cut 7000 -> NODES",
+        "NODES ping",
+        "dbsize on NODES",
+        "expect NODES are master",
+        "wait until NODES see 7000 ok",
+    ] {
+        let steps = |nodes| {
+            plan(&[&line.replace("NODES", nodes)])
+                .steps
+                .into_iter()
+                .map(|planned| planned.step)
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(steps("7001-7003"), steps("7001,7002,7003"), "{line}");
+    }
+
+    assert_eq!(error("kill 7002-7000").message, "empty range `7002-7000`");
+    assert_eq!(error("kill 7000-7009").message, "unknown node `7006`");
+    assert_eq!(error("kill 7000-7002 7001").message, "node 7001 is listed twice");
+}
+
+#[test]
 fn a_sequence_is_the_same_as_its_steps() {
     for (line, expected) in [
         ("segfault 7002, restart", "segfault 7002; restart 7002"),

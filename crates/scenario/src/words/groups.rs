@@ -1,4 +1,6 @@
-//! Parses node lists, including `zone NAME` and `host NAME`.
+//! Parses node lists, including ranges of ports, `zone NAME` and `host NAME`.
+
+use std::ops::RangeInclusive;
 
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::roster::{GroupKind, Roster};
@@ -23,8 +25,8 @@ impl Cursor<'_> {
         Ok(nodes.into_iter().map(|(node, _)| node).collect())
     }
 
-    /// Consumes `7000`, `7000,7001`, `zone NAME` or `host NAME`, and returns each node with its
-    /// source span.
+    /// Consumes `7000`, `7000,7001`, `7000-7009`, `zone NAME` or `host NAME`, and returns each node
+    /// with its source span.
     ///
     /// # Errors
     /// Fails if a node, zone or host is unknown.
@@ -55,9 +57,12 @@ impl Cursor<'_> {
         let word = self.take("a node, such as `7000`")?;
         let mut nodes = Vec::new();
         for name in split_at_commas(word) {
-            let named = (node(&name, self.roster)?, name.span);
-            self.reject_duplicates(&nodes, std::slice::from_ref(&named))?;
-            nodes.push(named);
+            let named: Vec<_> = node_or_range(&name, self.roster)?
+                .into_iter()
+                .map(|node| (node, name.span.clone()))
+                .collect();
+            self.reject_duplicates(&nodes, &named)?;
+            nodes.extend(named);
         }
         self.take_if(",");
         Ok(nodes)
@@ -82,11 +87,17 @@ impl Cursor<'_> {
         }
     }
 
-    /// Returns true if `word` is a node, or a comma-separated list that starts with one.
+    /// Returns true if `word` is a node or a range, or a comma-separated list that starts with one.
     #[must_use]
     pub fn begins_with_node(&self, word: &Word) -> bool {
         let first = word.text.split(',').find(|name| !name.is_empty());
-        first.is_some_and(|name| self.roster.find(name).is_ok())
+        let Some(name) = first else { return false };
+        match port_range(name) {
+            Some(ports) => [ports.start(), ports.end()]
+                .iter()
+                .all(|port| self.roster.find(&port.to_string()).is_ok()),
+            None => self.roster.find(name).is_ok(),
+        }
     }
 
     /// Checks that `now` and `before` have no nodes in common. The check is skipped for lines with
@@ -112,6 +123,22 @@ impl Cursor<'_> {
         }
         Ok(())
     }
+}
+
+/// Parses `7000-7009`.
+pub(crate) fn port_range(text: &str) -> Option<RangeInclusive<u16>> {
+    let (first, last) = text.split_once('-')?;
+    Some(first.parse().ok()?..=last.parse().ok()?)
+}
+
+/// Resolves a node, or a range in which every port belongs to one node.
+fn node_or_range(word: &Word, roster: &Roster) -> Result<Vec<NodeNo>, Diagnostic> {
+    let Some(ports) = port_range(&word.text) else { return Ok(vec![node(word, roster)?]) };
+    if ports.is_empty() {
+        let message = format!("empty range `{}`", word.text);
+        return Err(Diagnostic::new(message, word.span.clone(), "the lower port comes first"));
+    }
+    ports.map(|port| node(&Word { text: port.to_string(), ..word.clone() }, roster)).collect()
 }
 
 /// Splits a comma-separated list such as `7000,7001,` into names. If the word contains no names, it

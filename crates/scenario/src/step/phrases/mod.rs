@@ -42,7 +42,7 @@ use crate::step;
 use crate::step::phrases::pattern::PatternToken;
 use crate::step::phrases::table::{ParsedSynonym, SynonymTable};
 use crate::units;
-use crate::words::{Cursor, Line, Word};
+use crate::words::{Cursor, Line, Word, port_range};
 use sim_node::clients::command;
 use sim_store::resp::args;
 
@@ -455,7 +455,11 @@ fn node_list(words: &[Word]) -> Option<usize> {
 
 /// Returns true if the word consists of nodes and commas.
 fn lists_nodes(word: &Word) -> bool {
-    !word.quoted && word.text.split(',').all(|name| name.is_empty() || looks_like_node(name))
+    !word.quoted
+        && word
+            .text
+            .split(',')
+            .all(|name| name.is_empty() || looks_like_node(name) || port_range(name).is_some())
 }
 
 #[cfg(test)]
