@@ -99,29 +99,33 @@ pub fn restarts() -> Vec<String> {
 /// Returns scenarios that pass on Valkey 9.1.
 pub fn on_valkey() -> Vec<String> {
     let scripts = [
-// A peer's zone is saved.
-"send on 7001 config set availability-zone east; wait 2s; kill 7001; restart 7000;
+        // A peer's zone is saved.
+        "send on 7001 config set availability-zone east; wait 2s; kill 7001; restart 7000;
          expect on 7000 cluster shards contains east",
-// The reports about a FAIL node are not refreshed.
-"kill 7002; wait until 7002 is fail; wait 4s;
+        // The reports about a FAIL node are not refreshed.
+        "kill 7002; wait until 7002 is fail; wait 4s;
          expect on 7000 cluster count-failure-reports {7002.id} = 0",
-// The first sync is followed by a PING.
-"start 7003; on 7003 cluster meet 127.0.0.1 7000; wait 2s; on 7003 cluster replicate {7000.id};
+        // The first sync is followed by a PING.
+        "start 7003; on 7003 cluster meet 127.0.0.1 7000; wait 2s; on 7003 cluster replicate {7000.id};
          wait 3s; expect 7003 info master_repl_offset = 14",
-// A node without an address is listed without a port.
-"on 7002 cluster reset hard; wait 2s; redis-cli -p 7000 cluster shards | grep -c port;
+        // A node without an address is listed without a port.
+        "on 7002 cluster reset hard; wait 2s; redis-cli -p 7000 cluster shards | grep -c port;
          expect output contains 2",
-// A write pause on the target holds an atomic import.
+        // A write pause on a replica holds a replicated SETSLOT.
+        "start 7003; on 7003 cluster meet 127.0.0.1 7000; wait 2s; on 7003 cluster replicate {7000.id};
+         wait 7s; on 7003 client pause 5000 write;
+         expect on 7000 cluster setslot 5 stable contains NOREPLICAS",
+        // A write pause on the target holds an atomic import.
         "set b v; on 7000 config set rdb-key-save-delay 500000;
          on 7000 cluster migrateslots slotsrange 3300 3300 node {7001.id}; wait 200ms;
          on 7001 client pause 2000 write; expect slot 3300 owner 7000 for 1500ms;
          wait until slot 3300 owner 7001 within 2s; expect on 7001 get b = v",
         // A child keeps the configuration that it had at the fork.
-"send 3 times on 7000 set {b}{n} v; on 7000 config set rdb-key-save-delay 900000;
+        "send 3 times on 7000 set {b}{n} v; on 7000 config set rdb-key-save-delay 900000;
          on 7000 cluster migrateslots slotsrange 3300 3300 node {7001.id}; wait 500ms;
          on 7000 config set rdb-key-save-delay 0; expect slot 3300 owner 7000 for 1500ms;
          wait until slot 3300 owner 7001 within 3s",
-];
+    ];
     let settings = "config.cluster-node-timeout = 1000\nconfig.repl-ping-replica-period = 1000\n\
                     node = [{ port = 7003 }]";
     scripts.iter().map(|script| scenario(settings, [3, 0], script)).collect()

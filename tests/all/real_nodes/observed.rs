@@ -37,7 +37,7 @@ fn verify_compares_durations_without_a_crash() {
 #[test]
 #[ignore = "real servers"]
 fn valkey_behaves_like_its_model() {
-    let valkey = std::env::var("REAL_VALKEY").unwrap();
+    let valkey = std::env::var_os("REAL_VALKEY").expect("set REAL_VALKEY to Valkey 9.1");
     for text in on_valkey() {
         let project = Project::with(&[("a.toml", &text)]);
         std::os::unix::fs::symlink(&valkey, project.path("valkey")).unwrap();

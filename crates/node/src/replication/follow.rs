@@ -56,6 +56,15 @@ impl ReceivedCommand {
     fn flags(&self) -> CommandFlags {
         self.spec.map_or(CommandFlags(0), |spec| spec.flags)
     }
+
+    fn pause_flags(&self, node: &Node) -> CommandFlags {
+        match (&self.command, self.spec) {
+            (StreamCommand::Write(write), Some(spec)) => {
+                command::pause_flags(node, spec, write.args())
+            }
+            _ => self.flags(),
+        }
+    }
 }
 
 impl StreamBuffer {
@@ -75,13 +84,6 @@ impl StreamBuffer {
     /// Returns the number of commands queued in an open transaction, or `None` outside one.
     pub(crate) fn queued(&self) -> Option<usize> {
         self.transaction.len().checked_sub(1)
-    }
-
-    /// Returns the flags of a command. For `EXEC`, the result includes the flags of all queued
-    /// commands.
-    fn flags(&self, received: &ReceivedCommand) -> CommandFlags {
-        let queued = if received.is("exec") { self.transaction.as_slice() } else { &[] };
-        queued.iter().fold(received.flags(), |flags, queued| flags | queued.flags())
     }
 }
 
@@ -124,9 +126,7 @@ impl Node {
             self.replication.master_client.last_command = spec.name;
         }
 
-        let is_blocked = self.clients.effective_pause().is_some()
-            && self.is_paused_for(link, self.replication.incoming.flags(&received));
-        if is_blocked {
+        if self.is_stream_paused_at(link, &received) {
             self.hold_back_replicated(ctx, link, received);
             return false;
         }
@@ -145,6 +145,17 @@ impl Node {
             }
         }
         true
+    }
+
+    /// Returns true if a client pause applies to a command, or to any command that an `EXEC` runs.
+    fn is_stream_paused_at(&self, link: LinkId, received: &ReceivedCommand) -> bool {
+        if self.clients.effective_pause().is_none() {
+            return false;
+        }
+
+        let transaction = self.replication.incoming.transaction.as_slice();
+        let queued = if received.is("exec") { transaction } else { &[] };
+        queued.iter().chain([received]).any(|each| self.is_paused_for(link, each.pause_flags(self)))
     }
 
     /// Puts a command that is blocked by a client pause at the front of the queue.

@@ -45,7 +45,7 @@ pub(super) fn is_paused(node: &Node, client: LinkId, spec: &Spec, args: &[Vec<u8
 
 /// Returns the flags that decide whether a write pause applies. Since Redis 7.0, subcommands and
 /// scripts have their own.
-fn pause_flags(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> CommandFlags {
+pub(crate) fn pause_flags(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> CommandFlags {
     let release = node.config.version.release();
     let writes = match spec.subcommand(args, release) {
         // With `replicas-know-open-slots`, SETSLOT is replicated (§8.5.3).
