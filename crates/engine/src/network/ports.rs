@@ -84,7 +84,7 @@ impl Ports {
     }
 
     /// The slow path of `index`.
-    #[cold]
+    #[inline(never)]
     fn find(&mut self, ip: IpAddr, port: u16) -> PortIx {
         let (index, is_new) = self.numbers.insert_full((bits(ip), port));
         if is_new {

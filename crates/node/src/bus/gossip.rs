@@ -220,7 +220,7 @@ impl Bus {
 
     /// Merges a gossip entry for a node that the sender or the receiver considers to be failing.
     /// This is the slow path (§5.9.2).
-    #[cold]
+    #[inline(never)]
     fn merge_suspect_entry(
         &mut self,
         ctx: &mut BusCtx<'_>,

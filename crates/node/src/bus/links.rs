@@ -6,6 +6,7 @@ use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::MessageType;
 use sim_store::id::{Endpoint, NodeId};
+use sim_store::text::log::Level;
 use sim_store::time::Millis;
 
 impl Bus {
@@ -91,6 +92,8 @@ impl Bus {
     /// Handles a connection that failed or was closed by the peer (§3.2, §3.6).
     pub(crate) fn link_lost(&mut self, ctx: &mut BusCtx<'_>, end: &LinkEnd, loss: LinkLoss) {
         match (loss, end.peer) {
+            // Each dead peer refuses a connection in every cron run, so avoid looking up its name.
+            (LinkLoss::Refused, Some(_)) if !ctx.logs(Level::Verbose) => {}
             (LinkLoss::Refused, Some(peer)) => {
                 let (node, to) = self.name_and_address(ctx, peer);
                 self.log(ctx, BusLine::Refused { node, to });

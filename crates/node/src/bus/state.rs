@@ -320,13 +320,4 @@ mod tests {
         lab.run(3_000);
         assert!(lab.message(0, MessageType::Ping).state_ok);
     }
-
-    #[test]
-    fn audit_detects_stale_master_counts() {
-        let mut lab = Lab::converged();
-        lab.assert_audit_detects(0, "stale master counts", |node| {
-            node.bus.masters();
-            node.bus.masters.masters.all += 1;
-        });
-    }
 }

@@ -266,6 +266,7 @@ impl Table {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::lab::Lab;
     use crate::table::tests::filled;
 
     #[test]
@@ -311,10 +312,17 @@ mod tests {
         table.set_flags(ix, Flags::FAIL);
         assert!(!table.is_healthy(ix));
         table.clear_flags(ix, Flags::FAIL);
-        table.change_reports(ix, |all| all.push(FailReport { reporter: ix, time: Millis(1) }));
+        table.put_report(ix, FailReport { reporter: ix, time: Millis(1) });
         assert!(!table.is_healthy(ix));
-        table.change_reports(ix, Vec::clear);
+        table.remove_report(ix, ix);
         assert!(table.is_healthy(ix));
+    }
+
+    #[test]
+    fn audit_detects_stale_master_counts() {
+        Lab::converged().assert_audit_detects(0, "wrong counts of slot owners", |node| {
+            node.bus.table.owners.masters += 1;
+        });
     }
 
     #[test]

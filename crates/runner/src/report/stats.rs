@@ -43,7 +43,7 @@ impl fmt::Display for StatsTable<'_> {
                 ("wall time", seconds(wall_us as u64)),
                 ("events/s", count(u128::from(stats.events) * 1_000_000 / wall_us)),
                 ("packets/s", count(u128::from(stats.packets()) * 1_000_000 / wall_us)),
-                ("speed-up", format!("{} x", count(virtual_us / wall_us))),
+                ("speed-up", speed_up(virtual_us, wall_us)),
                 ("fingerprint", fingerprint(self.summary.fingerprint)),
             ],
         )
@@ -66,7 +66,7 @@ impl fmt::Display for RealStatsTable<'_> {
                 ("client commands", count(stats.commands)),
                 ("virtual time", seconds(stats.time.0)),
                 ("wall time", seconds(wall_us as u64)),
-                ("speed-up", format!("{} x", count(virtual_us / wall_us))),
+                ("speed-up", speed_up(virtual_us, wall_us)),
                 ("fingerprint", fingerprint(*hash)),
             ],
         )
@@ -80,4 +80,13 @@ fn write_rows(f: &mut fmt::Formatter<'_>, rows: &[(&str, String)]) -> fmt::Resul
 
 fn seconds(micros: u64) -> String {
     format!("{} s", durations::seconds(Span(micros), 3))
+}
+
+/// Formats the ratio of virtual to wall-clock time. A large cluster can be slower than real time.
+fn speed_up(virtual_us: u128, wall_us: u128) -> String {
+    let hundredths = virtual_us * 100 / wall_us;
+    if hundredths < 1_000 {
+        return format!("{}.{:02} x", hundredths / 100, hundredths % 100);
+    }
+    format!("{} x", count(hundredths / 100))
 }
