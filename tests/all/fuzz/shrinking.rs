@@ -101,7 +101,8 @@ fn harm_has_only_the_outage_of_the_affected_slots() {
     for (name, id, seconds) in [
         // The shard had recovered before it accepted the writes.
         ("outage_of_another_shard", "new-master-lacks-writes", 0),
-        ("outage_ends_before_the_loss", "dropped-by-winner", 9),
+        ("outage_ends_at_the_loss", "dropped-by-winner", 8),
+        ("outage_ends_before_the_loss", "winner-lacked-write", 2),
     ] {
         let plan = trial::load(&parse(&format!("tests/data/shrink/{name}"), &[])).unwrap();
         let report = trial::judge_to_the_end(&plan).report;
@@ -113,7 +114,7 @@ fn harm_has_only_the_outage_of_the_affected_slots() {
 
 #[test]
 fn the_header_says_if_the_replay_reports_another_violation() {
-    let file = parse("tests/data/shrink/outage_ends_before_the_loss", &[]);
+    let file = parse("tests/data/shrink/outage_ends_at_the_loss", &[]);
     let broken = trial::judge(&trial::load(&file).unwrap()).broken;
     let header = |id| {
         replay::annotated(&file, broken.iter().find(|signature| signature.id() == id).unwrap())

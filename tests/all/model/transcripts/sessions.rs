@@ -63,7 +63,7 @@ struct Session {
 type Ports = BTreeMap<String, u16>;
 
 impl Session {
-    fn new(version: Version, ports: &Ports, cli_seed: u64) -> Session {
+    fn new(version: Version, ports: &Ports, seed: Seed, cli_seed: u64) -> Session {
         let first_port = *ports.values().min().unwrap();
         let setup = |port: u16| {
             let mut config = Config { port, ..Config::of(version) };
@@ -75,7 +75,7 @@ impl Session {
         };
         let nodes = (first_port..first_port + 7).map(setup).collect();
         let start = Wall(1_797_786_920_000_000);
-        let mut world: World = World::new(Setup { start, ..Setup::new(Seed(1), nodes) });
+        let mut world: World = World::new(Setup { start, ..Setup::new(seed, nodes) });
         for node in 0..6 {
             world.start(NodeNo(node)).unwrap();
         }
@@ -348,7 +348,17 @@ fn replica_assignment(text: &str) -> Vec<&str> {
 }
 
 /// Replays a session and reports the sections whose output differs.
+///
+/// A recording is one outcome of several races, such as whether a replica's first offset is known
+/// before CLUSTER SHARDS. The report is empty if any of a few seeds reproduces all of it.
 fn differences(name: &str, version: Version) -> String {
+    let report = differences_with_seed(name, version, Seed(1));
+    let is_reproduced = report.is_empty()
+        || (2..=8).any(|seed| differences_with_seed(name, version, Seed(seed)).is_empty());
+    if is_reproduced { String::new() } else { report }
+}
+
+fn differences_with_seed(name: &str, version: Version, seed: Seed) -> String {
     let sections = sections(name);
     let ports = servers(&sections);
     // redis-cli assigns replicas randomly, so search for a seed that reproduces the recorded
@@ -356,12 +366,12 @@ fn differences(name: &str, version: Version) -> String {
     let create = sections.iter().find(|section| section.title.contains("-cli --cluster create"));
     let create = create.unwrap();
     let matches_recording = |cli_seed: &u64| {
-        let printed = Session::new(version, &ports, *cli_seed).replay(create).unwrap();
+        let printed = Session::new(version, &ports, seed, *cli_seed).replay(create).unwrap();
         replica_assignment(&printed) == replica_assignment(&create.text)
     };
     let cli_seed =
         (1..200).find(matches_recording).expect("no seed reproduces the recorded assignment");
-    let mut session = Session::new(version, &ports, cli_seed);
+    let mut session = Session::new(version, &ports, seed, cli_seed);
     let mut report = String::new();
     for section in &sections {
         let Some(printed) = session.replay(section) else { continue };
