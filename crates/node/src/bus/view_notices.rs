@@ -202,7 +202,7 @@ impl Bus {
             for &ix in self.table.order() {
                 let current = (self.table.node(ix), self.role(ix));
                 assert_eq!(
-                    published.roles[ix.index()],
+                    published.roles.get(ix.index()).copied().flatten(),
                     Some(current),
                     "observers have a stale role"
                 );
