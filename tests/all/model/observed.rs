@@ -111,9 +111,9 @@ pub fn on_valkey() -> Vec<String> {
         // A node without an address is listed without a port.
         "on 7002 cluster reset hard; wait 2s; redis-cli -p 7000 cluster shards | grep -c port;
          expect output contains 2",
-        // A write pause on a replica holds a replicated SETSLOT.
+        // A write pause on a replica holds a replicated SETSLOT, but not the initial SELECT.
         "start 7003; on 7003 cluster meet 127.0.0.1 7000; wait 2s; on 7003 cluster replicate {7000.id};
-         wait 7s; on 7003 client pause 5000 write;
+         wait 7s; on 7003 client pause 5000 write; expect on 7000 cluster setslot 5 stable = OK;
          expect on 7000 cluster setslot 5 stable contains NOREPLICAS",
         // A write pause on the target holds an atomic import.
         "set b v; on 7000 config set rdb-key-save-delay 500000;

@@ -58,11 +58,12 @@ pub(in crate::clients::command) fn replicate_setslot_first(
         return Some(crash_in_transaction(call));
     }
 
+    // Valkey accepts any later offset, even that of a SELECT which precedes the command.
+    let offset = call.node.replication.history.offset + 1;
     let command = args(call.args);
     call.node.propagate_to_replicas(call.ctx, command.clone());
     call.node.replication.acks_wanted = true;
 
-    let offset = call.node.replication.history.offset;
     let replicas = eligible_replicas(call) as i64;
     let awaited = Acknowledgements { until, offset, replicas };
     Some(CommandOutcome::Blocked(Block::SetSlot(awaited, command.into())))
