@@ -60,6 +60,12 @@ const NOWHERE: u32 = u32::MAX - 1;
 /// The offset added to a node number to encode `Site::Beside`.
 const BESIDE: u32 = 1 << 31;
 
+/// Returns the number that identifies a site in [`Latencies`].
+#[inline]
+pub(super) fn site_number(site: Site) -> u64 {
+    ConnectionEnd::new(Some(site), EndState::Absent).number()
+}
+
 impl ConnectionEnd {
     fn new(site: Option<Site>, state: EndState) -> ConnectionEnd {
         let mut end = ConnectionEnd {

@@ -22,6 +22,12 @@ impl Latencies {
         Latencies { all, recent: Box::new([(EMPTY_KEY, all.for_subject(EMPTY_KEY)); CACHE_SIZE]) }
     }
 
+    /// Like `between`, for pairs that are unlikely to be cached.
+    #[inline]
+    pub(crate) fn compute(&self, from: u64, to: u64) -> SmoothNoise {
+        self.all.for_subject((from << 32) | to)
+    }
+
     /// Returns the latency between two sites, which are identified by their numbers.
     #[inline]
     pub(crate) fn between(&mut self, from: u64, to: u64) -> SmoothNoise {

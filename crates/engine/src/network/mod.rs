@@ -224,3 +224,14 @@ pub struct Dial {
     pub to_ip: IpAddr,
     pub to_port: u16,
 }
+
+/// The course of a connection attempt to a closed port.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RefusedDial {
+    pub(crate) port: ports::PortIx,
+    pub(crate) dialled: Time,
+    /// The time at which the SYN reaches the port.
+    pub(crate) arrived: Time,
+    /// The time at which the RST reaches the connecting side.
+    pub(crate) refused: Time,
+}

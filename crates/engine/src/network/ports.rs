@@ -53,6 +53,12 @@ pub(crate) struct PortListener {
 }
 
 impl Port {
+    /// Returns the port's owner if it answers connection attempts with RST.
+    #[inline]
+    pub(crate) fn refusing_node(&self) -> Option<NodeNo> {
+        if self.listener.is_some() || self.is_silent { None } else { self.owner }
+    }
+
     /// Returns the port's listener if it accepts this kind of connection.
     #[inline]
     pub(crate) fn listener(&self, kind: Kind) -> Option<PortListener> {
@@ -67,30 +73,43 @@ pub(crate) struct Ports {
     /// The lookup index for `all`. Addresses are stored as integers because they are faster to
     /// compare.
     numbers: IndexSet<(u128, u16), BuildHasherDefault<SiteHasher>>,
-    /// The most recent lookup. This is worth caching because nodes retry a dead peer's port
-    /// repeatedly.
-    last: PortIx,
+    /// A direct-mapped cache of lookups, because nodes retry the ports of dead peers repeatedly. Its
+    /// length is zero or a power of two.
+    recent: Vec<PortIx>,
 }
 
 impl Ports {
     /// Interns an address and port and returns the index.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn index(&mut self, ip: IpAddr, port: u16) -> PortIx {
-        match self.all.get(self.last.0 as usize) {
-            Some(last) if last.number == port && last.ip == ip => {}
-            _ => self.last = self.find(ip, port),
+        if let Some(&cached) = self.recent.get(self.cache_slot(ip, port))
+            && self.get(cached).number == port
+            && self.get(cached).ip == ip
+        {
+            return cached;
         }
-        self.last
+        self.find(ip, port)
+    }
+
+    /// Nodes usually have consecutive addresses or ports, whose sums do not collide.
+    #[inline(always)]
+    fn cache_slot(&self, ip: IpAddr, port: u16) -> usize {
+        (bits(ip) as usize).wrapping_add(port.into()) & self.recent.len().wrapping_sub(1)
     }
 
     /// The slow path of `index`.
     #[inline(never)]
     fn find(&mut self, ip: IpAddr, port: u16) -> PortIx {
-        let (index, is_new) = self.numbers.insert_full((bits(ip), port));
+        let (position, is_new) = self.numbers.insert_full((bits(ip), port));
+        let index = PortIx(position as u32);
         if is_new {
             self.all.push(Port { ip, number: port, owner: None, listener: None, is_silent: false });
+            self.recent.resize(self.all.len().next_power_of_two(), index);
         }
-        PortIx(index as u32)
+
+        let slot = self.cache_slot(ip, port);
+        self.recent[slot] = index;
+        index
     }
 
     #[inline]

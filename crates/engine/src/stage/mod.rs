@@ -117,6 +117,14 @@ impl Stage {
         nexts.into_iter().flatten().min()
     }
 
+    /// Runs the events before `end` for as long as they are refused bus connections that change
+    /// nothing but the state of their link.
+    #[doc(hidden)]
+    pub fn run_quiet_refusals(&mut self, end: Time) {
+        let others = [self.actors_wake_at(), self.next_fault(), self.external.next()];
+        self.world.run_quiet_refusals(others.into_iter().flatten().fold(end, Time::min));
+    }
+
     /// Adds faults to the schedule and immediately applies any that are already due.
     pub fn schedule(&mut self, faults: Schedule) {
         self.actions.schedule.extend(faults);

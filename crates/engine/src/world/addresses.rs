@@ -31,6 +31,7 @@ impl<P: Program> World<P> {
     /// Routes traffic for a node's address to that node. Another node may have taken over the
     /// address while this node was down.
     pub(super) fn claim_address(&mut self, node: NodeNo) {
+        self.materialise_all();
         let setup = &self.machines[node.index()].setup;
         self.network.set_address(node, setup.ip);
         if !self.network.ports_mut().belongs_to(setup.ip, setup.config.port, node) {

@@ -81,7 +81,8 @@ impl<P: Program> World<P> {
         let weight = |link: LinkId| link.connection() as u64 + 1;
 
         // References are held by real servers, queued events and unread inputs.
-        let mut actual_sum: u64 = self.remote.links().map(weight).sum();
+        let mut actual_sum: u64 =
+            self.remote.links().chain(self.refusals.references()).map(weight).sum();
         for event in self.queue.items() {
             if let WorldEvent::Link(link, _) = event.kind {
                 actual_sum += weight(link);
@@ -121,6 +122,9 @@ impl<P: Program> World<P> {
 
         for &peer in node.bus.table.order() {
             let Some(link) = node.bus.table.link(peer) else { continue };
+            if self.network.connection(link).retired && self.refusals.find(link).is_some() {
+                continue;
+            }
             self.audit_socket(number, link);
             assert_eq!(self.network.connection(link).kind, Kind::Bus(peer), "wrong peer of a link");
         }

@@ -128,6 +128,7 @@ impl<P: Program> World<P> {
             Effect::Connect { link, peer, to } => self.connect(node, link, peer, to),
             Effect::Close(link) => self.close_bus_link(node, link),
             Effect::Abandon(link) => {
+                self.materialise(link);
                 self.drop_held(link);
                 self.close_bus_link(node, link);
             }
@@ -239,6 +240,7 @@ impl<P: Program> World<P> {
 
     #[inline]
     pub(super) fn send_packet(&mut self, node: NodeNo, link: LinkId, packet: Box<Packet>) {
+        self.materialise(link);
         self.record_send(node, link, &packet);
         let messages = MessageMatch::Bus(packet.kind);
         self.transmit_unless_intercepted(node, link, messages, Message::Packet(packet));
@@ -246,6 +248,7 @@ impl<P: Program> World<P> {
 
     fn broadcast(&mut self, node: NodeNo, links: &[LinkId], packet: &Arc<Packet>) {
         for &link in links {
+            self.materialise(link);
             self.record_send(node, link, packet);
             let message = Message::SharedPacket(Arc::clone(packet));
             self.transmit_unless_intercepted(node, link, MessageMatch::Bus(packet.kind), message);
@@ -281,6 +284,11 @@ impl<P: Program> World<P> {
     }
 
     fn connect(&mut self, node: NodeNo, link: LinkId, peer: PeerIx, to: Endpoint) {
+        let is_refused = self.try_schedule_refusal(node, link, peer, &to);
+        if is_refused {
+            return;
+        }
+
         self.dial_from(node, link, Kind::Bus(peer), to);
         if self.observers.wants.links {
             let to = self.network.peer_site(link);
@@ -289,6 +297,7 @@ impl<P: Program> World<P> {
     }
 
     fn close_bus_link(&mut self, node: NodeNo, link: LinkId) {
+        self.materialise(link);
         if self.observers.wants.links {
             self.record(RecordPayload::LinkDown { link, node, loss: None });
         }

@@ -137,7 +137,7 @@ impl<P: Program> World<P> {
 
     /// Drops all of a machine's connections and unsent data without notifying its peers.
     fn go_silent(&mut self, node: NodeNo) {
-        for link in self.network.ends_at(Site::Node(node)) {
+        for link in self.sockets_of(node) {
             self.vanish(link);
         }
         self.network.power_off(node);

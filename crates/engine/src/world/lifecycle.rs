@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use crate::network::message::Message;
 use crate::network::ports::PortService;
-use crate::network::{NodeNo, Retransmission, Site};
+use crate::network::{NodeNo, Retransmission};
 use crate::world::LinkEvent;
 use crate::world::data::DropCause;
 use crate::world::disk::{DiskConfig, DurationModel, VirtualDisk};
@@ -218,7 +218,7 @@ impl<P: Program> World<P> {
 
         // The kernel closes the sockets, and resets those with unread data.
         let unread = self.discard_inbox(running.inbox);
-        let sockets = self.network.ends_at(Site::Node(node));
+        let sockets = self.sockets_of(node);
         if death == Death::Killed {
             self.close_ports_later(node, running.incarnation, sockets.len());
         } else {
@@ -271,7 +271,7 @@ impl<P: Program> World<P> {
         machine.ports_linger = false;
 
         self.network.ports_mut().stop_listening(node);
-        for link in self.network.ends_at(Site::Node(node)) {
+        for link in self.sockets_of(node) {
             self.close_with(link, Message::Reset);
         }
     }

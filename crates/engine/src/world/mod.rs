@@ -12,6 +12,7 @@ pub mod activity;
 mod addresses;
 mod audit;
 mod box_pool;
+mod calendar;
 mod calls;
 pub mod claims;
 pub mod clients;
@@ -24,6 +25,7 @@ pub mod fault;
 mod faults;
 pub mod fingerprint;
 pub mod formation;
+pub mod id_map;
 mod inputs;
 pub mod interception;
 mod keepalive;
@@ -39,6 +41,7 @@ pub mod program;
 pub mod queue;
 mod read_order;
 pub mod record_log;
+mod refusals;
 pub mod remote;
 pub mod schedule;
 pub mod served;
@@ -85,6 +88,7 @@ use crate::world::memory::OverrunPolicy;
 use crate::world::observe::Observers;
 use crate::world::points::Armed;
 use crate::world::queue::{EventId, EventKey, Queue};
+use crate::world::refusals::Refusals;
 use crate::world::remote::RemoteServers;
 use crate::world::storage::{SlowDisk, Snapshot};
 use sim_node::Node;
@@ -113,6 +117,7 @@ pub struct World<P: Program = Node> {
     cause: EventId,
     queue: Queue<QueuedEvent>,
     ticks: Lane<NextTick>,
+    refusals: Refusals,
     network: Network,
     machines: Vec<Machine<P>>,
     clients: OpenClients,
@@ -188,6 +193,7 @@ impl<P: Program> World<P> {
             cause: EventId(0),
             queue: Queue::default(),
             ticks: Lane::default(),
+            refusals: Refusals::default(),
             network,
             machines,
             clients: OpenClients::default(),
@@ -372,7 +378,7 @@ impl<P: Program> World<P> {
     #[must_use]
     #[inline]
     pub fn next_event(&self) -> Option<Time> {
-        let next = self.queue.peek().min(self.ticks.peek());
+        let next = self.queue.peek().min(self.ticks.peek()).min(self.refusals.peek());
         (next != EventKey::NEVER).then_some(next.at)
     }
 
@@ -383,11 +389,13 @@ impl<P: Program> World<P> {
     /// Returns an error if the event budget is exhausted.
     #[inline]
     pub fn step_until(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
-        // Cron ticks have a queue of their own, so take the earlier of the two heads.
+        // Cron ticks and refusals have queues of their own, so take the earliest of the heads.
         let next_event = self.queue.peek();
         let next_tick = self.ticks.peek();
         let tick_is_first = next_tick < next_event;
         let next = if tick_is_first { next_tick } else { next_event };
+        let refusal_is_first = self.has_refusals() && self.refusals.peek() < next;
+        let next = if refusal_is_first { self.refusals.peek() } else { next };
 
         if next.at > limit || next == EventKey::NEVER {
             return Ok(false);
@@ -396,7 +404,9 @@ impl<P: Program> World<P> {
             return Err(BudgetSpent { budget: self.event_budget });
         }
 
-        if tick_is_first {
+        if refusal_is_first {
+            self.run_refusal();
+        } else if tick_is_first {
             if let Some((key, tick)) = self.ticks.pop() {
                 debug_assert!(key.id.0 == next.id.0, "the lane cached the wrong first tick");
                 self.begin(key, tick.cause);

@@ -29,6 +29,11 @@ pub trait Program: Sized {
         false
     }
 
+    /// See [`Node::try_drop_refused_link`].
+    fn try_drop_refused_link(&mut self, _peer: PeerIx, _ctx: &mut Ctx<'_>) -> bool {
+        false
+    }
+
     /// Initialises the process as a member of a converged cluster. `links` contains the process's
     /// open link to each member, in the order of the member list.
     fn settle(&mut self, _links: &[Option<LinkId>], _ctx: &mut Ctx<'_>) {}
@@ -118,6 +123,11 @@ impl Program for Node {
     #[inline]
     fn passes_quietly(&mut self, now: Wall) -> bool {
         Node::try_skip_cron(self, now.millis())
+    }
+
+    #[inline]
+    fn try_drop_refused_link(&mut self, peer: PeerIx, ctx: &mut Ctx<'_>) -> bool {
+        Node::try_drop_refused_link(self, peer, ctx)
     }
 
     fn settle(&mut self, links: &[Option<LinkId>], ctx: &mut Ctx<'_>) {

@@ -35,11 +35,13 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use fixedbitset::FixedBitSet;
 use smallvec::SmallVec;
 
 use crate::network::NodeNo;
+use crate::world::id_map::IdMap;
 use crate::world::observe::ServiceUpdate;
 use crate::world::observe::{Fault, Observer, Record, RecordPayload, Wants};
 use sim_node::config::Mode;
@@ -71,11 +73,12 @@ pub struct NodeView {
     state_ok: bool,
     suspected: BTreeSet<NodeIx>,
     failed: BTreeSet<NodeIx>,
-    known: BTreeSet<NodeIx>,
+    known: IdMap<()>,
     handshakes: BTreeSet<NodeIx>,
-    reports: BTreeSet<(NodeIx, NodeIx)>,
-    roles: BTreeMap<NodeIx, NodeRole>,
-    config_epochs: BTreeMap<NodeIx, Epoch>,
+    /// The reporters of each peer, as a set of `NodeIx`.
+    reports: IdMap<FixedBitSet>,
+    roles: IdMap<NodeRole>,
+    config_epochs: IdMap<Epoch>,
     current_epoch: Epoch,
     slots: Owners<NodeIx>,
     master_link: bool,
@@ -233,11 +236,11 @@ impl NodeView {
             state_ok: false,
             suspected: BTreeSet::new(),
             failed: BTreeSet::new(),
-            known: BTreeSet::new(),
+            known: IdMap::new(),
             handshakes: BTreeSet::new(),
-            reports: BTreeSet::new(),
-            roles: BTreeMap::new(),
-            config_epochs: BTreeMap::new(),
+            reports: IdMap::new(),
+            roles: IdMap::new(),
+            config_epochs: IdMap::new(),
             current_epoch: Epoch(0),
             slots: Owners::new(),
             master_link: false,
@@ -262,10 +265,13 @@ impl NodeView {
                 self.failed.remove(&about);
             }
             Notice::Reported { about, by } => {
-                self.reports.insert((about, by));
+                self.reports.entry(about).grow_and_insert(by.0 as usize);
             }
             Notice::ReportOver { about, by } => {
-                self.reports.remove(&(about, by));
+                let reporters = self.reports.entry(about);
+                if reporters.contains(by.0 as usize) {
+                    reporters.remove(by.0 as usize);
+                }
             }
 
             // Membership.
@@ -283,17 +289,17 @@ impl NodeView {
                 self.handshakes.insert(about);
             }
             Notice::Known(about) => {
-                self.known.insert(about);
+                self.known.entry(about);
             }
             Notice::Forgotten(about) => self.forget(about),
 
             // Roles, slots and epochs.
             Notice::Role { of, role } => {
-                self.roles.insert(of, role);
+                *self.roles.entry(of) = role;
             }
             Notice::Slots { first, last, to, .. } => self.slots.assign(first, last, to),
             Notice::ConfigEpoch { of, epoch } => {
-                self.config_epochs.insert(of, epoch);
+                *self.config_epochs.entry(of) = epoch;
             }
             Notice::CurrentEpoch(epoch) => self.current_epoch = epoch,
 
@@ -334,12 +340,13 @@ impl NodeView {
     }
 
     fn forget(&mut self, node: NodeIx) {
-        for set in [&mut self.suspected, &mut self.failed, &mut self.known, &mut self.handshakes] {
+        for set in [&mut self.suspected, &mut self.failed, &mut self.handshakes] {
             set.remove(&node);
         }
-        self.reports.retain(|&(about, _)| about != node);
-        self.roles.remove(&node);
-        self.config_epochs.remove(&node);
+        self.known.remove(node);
+        self.reports.remove(node);
+        self.roles.remove(node);
+        self.config_epochs.remove(node);
     }
 
     /// Returns true if the node is running in cluster mode.
@@ -380,25 +387,24 @@ impl NodeView {
 
     /// Returns the masters that have reported the peer as failing to this node.
     pub fn reporters(&self, about: NodeIx) -> impl Iterator<Item = NodeIx> {
-        let reports = self.reports.range((about, NodeIx(0))..=(about, NodeIx(u32::MAX)));
-        reports.map(|&(_, by)| by)
+        self.reports.get(about).into_iter().flat_map(FixedBitSet::ones).map(|by| NodeIx(by as u32))
     }
 
     /// Returns true if this node has completed a handshake with the peer.
     #[must_use]
     pub fn knows(&self, node: NodeIx) -> bool {
-        self.known.contains(&node)
+        self.known.get(node).is_some()
     }
 
     /// Returns the peers with which this node has completed a handshake.
     pub fn known(&self) -> impl ExactSizeIterator<Item = NodeIx> {
-        self.known.iter().copied()
+        self.known.ids().iter().copied()
     }
 
     /// Returns the role of `node` as seen by this node. `node` may be this node's own ID.
     #[must_use]
     pub fn role_of(&self, node: NodeIx) -> NodeRole {
-        self.roles.get(&node).copied().unwrap_or_default()
+        self.roles.get(node).copied().unwrap_or_default()
     }
 
     #[must_use]
@@ -417,8 +423,10 @@ impl NodeView {
     #[must_use]
     pub fn voters(&self) -> SmallVec<[NodeIx; 8]> {
         let mut voters = SmallVec::new();
+        let mut seen = FixedBitSet::new();
         for owner in self.slots.runs().iter().map(|run| run.owner) {
-            if self.role_of(owner) == NodeRole::Master && !voters.contains(&owner) {
+            if self.role_of(owner) == NodeRole::Master && !seen.contains(owner.0 as usize) {
+                seen.grow_and_insert(owner.0 as usize);
                 voters.push(owner);
             }
         }
@@ -428,7 +436,7 @@ impl NodeView {
     /// Returns the config epoch of `node` as seen by this node. `node` may be this node's own ID.
     #[must_use]
     pub fn config_epoch_of(&self, node: NodeIx) -> Epoch {
-        self.config_epochs.get(&node).copied().unwrap_or_default()
+        self.config_epochs.get(node).copied().unwrap_or_default()
     }
 
     #[must_use]

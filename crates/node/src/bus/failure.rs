@@ -257,7 +257,7 @@ impl Bus {
         if defect::keeps_expired_reports(self) {
             return;
         }
-        let cutoff = ctx.now.millis() - ctx.config.timing().report_validity();
+        let cutoff = ctx.now.millis() - ctx.config.report_validity();
         for reporter in self.table.expire_reports(suspect, cutoff) {
             observe::report_dropped(self, ctx, suspect, reporter);
         }

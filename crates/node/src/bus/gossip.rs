@@ -41,11 +41,10 @@ impl Bus {
         }
 
         // PFAIL nodes are always included, so that failure reports reach a quorum quickly.
+        // Their number is capped at the count of the last cron run.
         if self.pfail_nodes > 0 {
-            self.collect_pfail(&mut scratch.failing);
-            for &peer in &scratch.failing {
-                section.push(self.table.gossip_entry(peer));
-            }
+            let suspects = self.table.suspects().iter().take(self.pfail_nodes as usize);
+            section.extend(suspects.map(|&peer| self.table.gossip_entry(peer)));
         }
         proposed::gossip_failed_owners(self, section);
     }
@@ -116,18 +115,6 @@ impl Bus {
                 Suitability::Usable | Suitability::Skipped => {}
             }
         }
-    }
-
-    /// Collects the PFAIL nodes for the gossip section. The number is capped at the last cron run's
-    /// PFAIL count (§4.4).
-    fn collect_pfail(&self, chosen: &mut Vec<PeerIx>) {
-        let hidden = Flags::HANDSHAKE | Flags::NOADDR;
-        let failing = self.table.order().iter().copied().filter(|&ix| {
-            let flags = self.table.flags(ix);
-            flags.any(Flags::PFAIL) && !flags.any(hidden)
-        });
-        chosen.clear();
-        chosen.extend(failing.take(self.pfail_nodes as usize));
     }
 }
 
@@ -237,8 +224,7 @@ impl Bus {
         }
 
         // Adopt the sender's pong time, which saves a ping, unless there is doubt about the peer.
-        let is_ping_pending = !self.table.ping_sent(peer).is_never();
-        if !is_ping_pending && !later::freezes_pong_time(self, peer) {
+        if !self.table.is_ping_pending(peer) && !later::freezes_pong_time(self, peer) {
             let reports = self.failure_report_count(ctx, peer);
             if reports == 0 && gossip.pong_received <= max_pong_secs {
                 self.table.advance_pong(peer, gossip.pong_received);

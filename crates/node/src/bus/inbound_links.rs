@@ -21,68 +21,78 @@ use sim_store::time::Millis;
 /// so a link that is lost after one scan is noticed in time by the next.
 const SCAN_INTERVAL: Millis = Millis(1_000);
 
-/// The state of one peer's inbound link.
-#[derive(Debug, Clone, Copy, Default)]
-struct Inbound {
-    /// The most recent inbound link, if it is still open.
-    link: Option<LinkId>,
-    /// The time at which the link was lost or MEET was last sent.
-    missing_since: Millis,
-}
+const NO_LINK: u32 = u32::MAX;
 
 /// The inbound link of every peer.
 ///
 /// A link is bound to its peer by the first packet on it.
 #[derive(Debug, Clone, Default)]
 pub struct InboundLinks {
-    /// Indexed by `PeerIx`.
-    all: Vec<Inbound>,
+    /// The ID of each peer's most recent inbound link if it is still open, and otherwise `NO_LINK`.
+    links: Vec<u32>,
+    /// The time at which each peer's link was lost or MEET was last sent to it.
+    missing_since: Vec<Millis>,
     /// No MEET is due before this time, so the cron need not scan the peers.
     next_scan: Millis,
 }
 
 impl InboundLinks {
-    fn of(&mut self, ix: PeerIx) -> &mut Inbound {
-        if self.all.len() <= ix.index() {
-            self.all.resize(ix.index() + 1, Inbound::default());
+    fn make_room(&mut self, ix: PeerIx) {
+        if self.links.len() <= ix.index() {
+            self.links.resize(ix.index() + 1, NO_LINK);
+            self.missing_since.resize(ix.index() + 1, Millis::NEVER);
         }
-        &mut self.all[ix.index()]
     }
 
+    #[inline]
+    fn link(&self, ix: PeerIx) -> Option<LinkId> {
+        self.links.get(ix.index()).copied().filter(|&link| link != NO_LINK).map(LinkId)
+    }
+
+    #[inline]
     pub(super) fn has_link(&self, ix: PeerIx) -> bool {
-        self.all.get(ix.index()).is_some_and(|inbound| inbound.link.is_some())
+        self.link(ix).is_some()
     }
 
     /// Records a MEET, which gives the peer another handshake timeout to connect back.
     pub(super) fn note_meet(&mut self, ix: PeerIx, now: Millis) {
-        self.of(ix).missing_since = now;
+        self.make_room(ix);
+        self.missing_since[ix.index()] = now;
     }
 
     /// Binds a link to a peer, and returns the peer's previous link.
     pub(super) fn bind(&mut self, ix: PeerIx, link: LinkId) -> Option<LinkId> {
-        self.of(ix).link.replace(link)
+        self.make_room(ix);
+        let previous = self.link(ix);
+        self.links[ix.index()] = link.0;
+        previous
+    }
+
+    /// Resets a peer's entry, and returns its link.
+    fn remove(&mut self, ix: PeerIx) -> Option<LinkId> {
+        let link = self.bind(ix, LinkId(NO_LINK));
+        self.missing_since[ix.index()] = Millis::NEVER;
+        link
     }
 
     /// Returns the peer that a link is bound to.
     pub(super) fn peer_of(&self, link: LinkId) -> Option<PeerIx> {
-        self.all.iter().position(|inbound| inbound.link == Some(link)).map(PeerIx::nth)
+        self.links.iter().position(|&other| other == link.0).map(PeerIx::nth)
     }
 
     /// Records the loss of an inbound link.
     pub(super) fn lost(&mut self, link: LinkId, now: Millis) {
-        for inbound in self.all.iter_mut().filter(|inbound| inbound.link == Some(link)) {
-            *inbound = Inbound { link: None, missing_since: now };
+        for (bound, since) in self.links.iter_mut().zip(&mut self.missing_since) {
+            if *bound == link.0 {
+                *bound = NO_LINK;
+                *since = now;
+            }
         }
     }
 
-    /// Returns the time since which a peer has had no inbound link, or `None` if it has one.
-    /// `added` is the time at which the peer was added to the node table.
-    fn missing_since(&self, ix: PeerIx, added: Millis) -> Option<Millis> {
-        let inbound = self.all.get(ix.index()).copied().unwrap_or_default();
-        if inbound.link.is_some() {
-            return None;
-        }
-        Some(if inbound.missing_since.is_never() { added } else { inbound.missing_since })
+    /// Returns the time at which a peer's link was lost or MEET was last sent, if either happened.
+    fn missing_since(&self, ix: PeerIx) -> Option<Millis> {
+        self.missing_since.get(ix.index()).copied().filter(|since| !since.is_never())
     }
 }
 
@@ -115,9 +125,8 @@ impl Bus {
     /// Resets the entry of a removed node, because its index may be reused. Since Redis 7.0, the
     /// node's inbound link is closed as well.
     pub(super) fn forget_inbound_link(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx) {
-        let Some(entry) = self.introductions.all.get_mut(ix.index()) else { return };
-        let removed = std::mem::take(entry);
-        if let Some(link) = removed.link
+        let removed = self.introductions.remove(ix);
+        if let Some(link) = removed
             && later::closes_old_inbound_links(self)
         {
             self.close_inbound_link(ctx, link);
@@ -159,23 +168,23 @@ impl Bus {
         let ignored_flags = Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE | Flags::MEET;
         self.introductions.next_scan = now + SCAN_INTERVAL;
 
-        for position in 0..self.table.len() {
-            let peer = self.table.at(position);
-            let flags = self.table.flags(peer);
-            if flags.any(ignored_flags) || flags.is_failing() || self.introductions.has_link(peer) {
-                continue;
-            }
+        let mut peers = std::mem::take(&mut ctx.out.silent);
+        self.table.collect(&mut peers, |peer| {
+            !self.table.flags(peer).any(ignored_flags | Flags::PFAIL | Flags::FAIL)
+                & !self.introductions.has_link(peer)
+        });
 
-            // If the inbound link is missing, scan again no later than when it times out.
-            let added_at = self.table.history(peer).ctime;
-            let Some(missing_since) = self.introductions.missing_since(peer, added_at) else {
-                continue;
-            };
+        for &peer in &peers {
+            // Scan again no later than when the missing link times out.
+            let missing_since = self
+                .introductions
+                .missing_since(peer)
+                .unwrap_or_else(|| self.table.history(peer).ctime);
             self.introductions.next_scan =
                 self.introductions.next_scan.min(missing_since + timeout);
 
-            if let Some(outbound) = self.table.link(peer)
-                && now - missing_since > timeout
+            if now - missing_since > timeout
+                && let Some(outbound) = self.table.link(peer)
             {
                 self.introductions.note_meet(peer, now);
                 self.table.set_flags(peer, Flags::MEET);
@@ -183,6 +192,7 @@ impl Bus {
                 self.send_heartbeat(ctx, outbound, Some(peer), MessageType::Meet);
             }
         }
+        ctx.out.silent = peers;
     }
 }
 

@@ -20,18 +20,16 @@ impl Bus {
 
     /// Starts connecting to every node that has no outbound link (§3.1).
     pub(super) fn connect_missing(&mut self, ctx: &mut BusCtx<'_>) {
-        let unlinked = self.table.counts().unlinked;
-        if unlinked == 0 {
+        if self.table.counts().unlinked == 0 {
             return;
         }
 
-        let mut budget = later::connection_budget(self, ctx.config.node_timeout);
-        let mut from = 0;
-        for _ in 0..unlinked {
-            let Some(index) = self.table.next_unlinked(from) else { return };
-            let peer = self.table.at(index);
-            from = index + 1;
+        // The list is borrowed from the outbox, so that the cron does not allocate.
+        let mut unlinked = std::mem::take(&mut ctx.out.silent);
+        self.table.collect_unlinked(&mut unlinked);
 
+        let mut budget = later::connection_budget(self, ctx.config.node_timeout);
+        for &peer in &unlinked {
             // As in Valkey, an overdrawn budget throttles none of the remaining peers.
             if budget == 0 && later::postpones_reconnection(self, ctx, peer) {
                 continue;
@@ -39,6 +37,7 @@ impl Bus {
             self.connect(ctx, peer);
             budget -= 1;
         }
+        ctx.out.silent = unlinked;
     }
 
     /// Starts a non-blocking connect. As in Redis, the link exists before the connection is

@@ -33,9 +33,9 @@ pub(crate) struct Listing {
     states: Vec<LineState>,
     slots: SlotMap,
     myself: PeerIx,
-    /// The ID of the founder of each node's shard, indexed by `PeerIx`. Empty if the output does
+    /// The ID of the founder of each node's shard, indexed by `PeerIx`. `None` if the output does
     /// not show shards.
-    shards: Vec<NodeId>,
+    shards: Option<Arc<[NodeId]>>,
     /// Announced names indexed by `PeerIx`. Empty if no node has a name.
     names: Vec<Option<Arc<AnnouncedNames>>>,
 }
@@ -86,7 +86,7 @@ impl Bus {
             states: peers.map(|ix| self.line_state(ix)).collect(),
             slots: self.slots.clone(),
             myself: self.myself,
-            shards: Vec::new(),
+            shards: None,
             names,
         }
     }
@@ -109,8 +109,7 @@ impl Bus {
 impl Listing {
     /// Adds each node's shard ID to the listing.
     pub(super) fn with_shards(mut self, bus: &Bus, ids: &Ids) -> Listing {
-        let shard = |at| ids.id(bus.shard_founder(PeerIx::nth(at)));
-        self.shards = (0..self.states.len()).map(shard).collect();
+        self.shards = Some(bus.founder_ids(ids));
         self
     }
 
@@ -200,7 +199,7 @@ impl Listing {
         let nodename = names.map_or("", |names| &names.human);
 
         // If auxiliary fields follow, the hostname keeps its position even when it is empty.
-        if let Some(shard) = self.shards.get(node.ix.index()) {
+        if let Some(shards) = &self.shards {
             write!(out, ",{hostname}")?;
             if let Some(names) = names
                 && !names.zone.is_empty()
@@ -212,7 +211,7 @@ impl Listing {
                 write!(out, ",nodename={nodename}")?;
             }
             out.push_str(",shard-id=");
-            shard.to_shard_id().write_to(out)?;
+            shards[node.ix.index()].to_shard_id().write_to(out)?;
         } else if !hostname.is_empty() {
             write!(out, ",{hostname}")?;
         }

@@ -3,11 +3,13 @@
 //! Internally, a shard is identified by the node that created it. Each node announces its shard in
 //! its packets, and a replica adopts its master's. Versions before 7.2 store nothing here.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use crate::bus::nodes_conf::NodesConf;
 use crate::bus::{Bus, ShardId, Todo, later};
-use crate::table::PeerIx;
+use crate::table::{Listed, PeerIx};
 use crate::wire::packet::Packet;
 use sim_store::id::{Ids, NodeId, NodeIx};
 use sim_store::rules::Since;
@@ -30,6 +32,14 @@ pub struct Shards {
     founders: Vec<Option<NodeIx>>,
     /// The nodes that CLUSTER SHARDS omits.
     unlisted: BTreeSet<PeerIx>,
+    /// The last result of `founder_ids`, and the names that it was computed from.
+    founder_ids: RefCell<Option<FounderIds>>,
+}
+
+#[derive(Debug, Clone)]
+struct FounderIds {
+    listed: Arc<[Listed]>,
+    ids: Arc<[NodeId]>,
 }
 
 impl Bus {
@@ -45,6 +55,21 @@ impl Bus {
         self.shard(ix).unwrap_or(self.table.node(ix))
     }
 
+    /// Returns the ID of the founder of each node's shard, indexed by `PeerIx`.
+    pub(super) fn founder_ids(&self, ids: &Ids) -> Arc<[NodeId]> {
+        let listed = self.table.listed(ids);
+        let mut cache = self.shards.founder_ids.borrow_mut();
+        if let Some(cached) = &*cache
+            && Arc::ptr_eq(&cached.listed, &listed)
+        {
+            return Arc::clone(&cached.ids);
+        }
+
+        let peers = (0..self.table.capacity()).map(PeerIx::nth);
+        let ids = peers.map(|ix| ids.id(self.shard_founder(ix))).collect();
+        Arc::clone(&cache.insert(FounderIds { listed, ids }).ids)
+    }
+
     /// Returns the shard ID that log lines show for a node.
     pub(crate) fn shard_id(&self, ids: &Ids, ix: PeerIx) -> ShardId {
         ShardId(ids.id(self.shard_founder(ix)))
@@ -57,6 +82,7 @@ impl Bus {
     pub(super) fn set_shard(&mut self, ix: PeerIx, shard: Option<NodeIx>) {
         if self.shard(ix) != shard {
             self.shards.unlisted.remove(&ix);
+            self.shards.founder_ids.take();
         }
 
         let index = usize::from(ix.0);

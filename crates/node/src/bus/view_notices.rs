@@ -30,6 +30,7 @@ pub struct PublishedView {
     /// The change counters of the node table and the slot map when the view was last published.
     topology: Option<u64>,
     changes: Option<u64>,
+    role_revision: Option<u64>,
     /// Indexed by `PeerIx`.
     roles: Vec<Option<(NodeIx, NodeRole)>>,
     slots: Owners<NodeIx>,
@@ -97,8 +98,9 @@ impl Bus {
             published.settings = Some(settings);
             ctx.out.view_notice(|| Notice::Settings(settings));
         }
-        if published.topology != Some(self.table.topology()) {
-            published.topology = Some(self.table.topology());
+        published.topology = Some(self.table.topology());
+        if published.role_revision != Some(self.table.role_revision()) {
+            published.role_revision = Some(self.table.role_revision());
             self.publish_roles(ctx, &mut published.roles);
         }
         if published.changes != Some(self.slots.changes()) {

@@ -270,6 +270,12 @@ impl Config {
         Some(timeout.min(MAX_TIMEOUT) as i64)
     }
 
+    /// Returns the lifetime of a failure report, without the lookups that [`Config::timing`] needs.
+    #[inline]
+    pub(crate) fn report_validity(&self) -> Millis {
+        Timing::new(self.version, self.node_timeout).report_validity()
+    }
+
     /// Returns the version rules and injected defects.
     #[must_use]
     pub const fn rules(&self) -> Rules {

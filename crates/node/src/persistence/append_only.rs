@@ -36,6 +36,17 @@ pub(crate) struct AofSyncState {
 }
 
 impl Node {
+    /// Returns false if `flush_append_only_file` would do nothing.
+    #[inline]
+    pub(crate) fn has_append_only_work(&self) -> bool {
+        if !self.config.appendonly {
+            return self.keys.has_journal();
+        }
+        !self.keys.has_journal()
+            || self.keys.is_changed()
+            || self.server.storage.syncs.slow_fsync.is_some()
+    }
+
     /// Syncs the append-only file at the end of an event loop iteration, if the policy requires it.
     #[inline(always)]
     pub(crate) fn flush_append_only_file(&mut self, ctx: &mut Ctx<'_>) {

@@ -8,6 +8,7 @@ pub mod dataset;
 mod idle_cron;
 mod listen;
 pub(crate) mod memory;
+mod refusal;
 pub mod server;
 pub(crate) mod shutdown;
 

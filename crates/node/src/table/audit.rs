@@ -48,6 +48,10 @@ impl Table {
 
         let unlinked = PeerCounts::of(self.flags(ix), self.link(ix).is_some()).unlinked;
         assert_eq!(self.needs_link[ix.index()], unlinked == 1, "stale need of a link");
+        assert_eq!(self.is_ping_pending(ix), !self.ping_sent(ix).is_never(), "stale ping time");
+        if let Some(suspects) = self.suspects.get() {
+            assert_eq!(suspects.contains(&ix), self.is_suspect(ix), "stale list of suspects");
+        }
         let reports = self.reporters(ix);
         assert_eq!(self.is_reported(ix), !reports.is_empty(), "stale REPORTED bit");
         assert_eq!(self.is_healthy(ix), self.compute_healthy(ix), "stale HEALTHY bit");

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use crate::table::reports::FailReport;
-use crate::table::{PeerIx, Table, whole_seconds};
+use crate::table::{NO_PING, PeerIx, Table, whole_seconds};
 use crate::wire::flags::Flags;
 use crate::wire::link::LinkId;
 use sim_store::slot::SlotSet;
@@ -47,6 +47,8 @@ impl OwnerCounts {
 /// The cron never connects to nodes with any of these flags (§3.1).
 const HIDDEN: Flags = Flags(Flags::MYSELF.0 | Flags::NOADDR.0);
 
+const FAILING: Flags = Flags(Flags::PFAIL.0 | Flags::FAIL.0);
+
 impl PeerCounts {
     pub(super) fn of(flags: Flags, linked: bool) -> PeerCounts {
         let hidden = flags.any(HIDDEN);
@@ -85,6 +87,7 @@ impl Table {
     }
 
     /// Sets or clears the outbound link to a node.
+    #[inline(always)]
     pub fn set_link(&mut self, ix: PeerIx, link: Option<LinkId>) {
         let before = self.link(ix);
         self.peer_mut(ix).set_link(link);
@@ -126,7 +129,13 @@ impl Table {
             self.owners.remove(before);
             self.owners.add(flags);
         }
-        self.topology += u64::from(before != flags);
+        if before != flags {
+            self.topology += 1;
+            self.failure_changes += u64::from(before.without(FAILING) == flags.without(FAILING));
+            if (before | flags).any(Flags::PFAIL) {
+                self.suspects.take();
+            }
+        }
         self.hot_state.set_status(ix, self.compute_eligible(ix), self.compute_healthy(ix));
     }
 
@@ -140,8 +149,8 @@ impl Table {
     #[inline]
     pub(super) fn compute_eligible(&self, ix: PeerIx) -> bool {
         let unfit = Flags::MYSELF | Flags::PFAIL | Flags::HANDSHAKE | Flags::NOADDR;
-        let has_link_or_slots = self.link(ix).is_some() || self.peer(ix).slot_count > 0;
-        has_link_or_slots && !self.flags(ix).any(unfit)
+        let has_link_or_slots = self.link(ix).is_some() | (self.peer(ix).slot_count > 0);
+        has_link_or_slots & !self.flags(ix).any(unfit)
     }
 
     /// Computes the value that [`Table::is_healthy`] caches.
@@ -159,6 +168,7 @@ impl Table {
     #[inline]
     pub fn set_ping_sent(&mut self, ix: PeerIx, time: Millis) {
         self.peer_mut(ix).ping_sent = time;
+        self.ping_secs[ix.index()] = if time.is_never() { NO_PING } else { whole_seconds(time) };
         self.refresh_healthy(ix);
     }
 
@@ -214,11 +224,8 @@ impl Table {
     /// Removes a failure report. Returns true if there was one.
     #[inline]
     pub(crate) fn remove_report(&mut self, ix: PeerIx, reporter: PeerIx) -> bool {
-        if !self.is_reported(ix) {
-            return false;
-        }
         let was_stored = self.reports.remove(ix, reporter);
-        if was_stored {
+        if was_stored && self.reporters(ix).is_empty() {
             self.refresh_reported(ix);
         }
         was_stored

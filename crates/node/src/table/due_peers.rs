@@ -1,12 +1,68 @@
 //! Finds the peers that the cron has to check, without scanning every record (§7.4).
 
 use crate::table::{PeerIx, Table, whole_seconds};
+use crate::wire::flags::Flags;
 use sim_store::time::Millis;
 
 /// Up to this many nodes, an ordered scan is cheaper than sorting the results.
 const SMALL_TABLE: usize = 64;
 
+/// Replaces `selected` with the peers that match. The loop has no branch, because the matches are
+/// scattered at random.
+#[inline(always)]
+pub(super) fn select(
+    peers: &[PeerIx],
+    selected: &mut Vec<PeerIx>,
+    mut matches: impl FnMut(PeerIx) -> bool,
+) {
+    selected.resize(peers.len(), PeerIx(0));
+    let slots = &mut selected[..];
+    let mut count = 0;
+    for &peer in peers {
+        slots[count] = peer;
+        count += usize::from(matches(peer));
+    }
+    selected.truncate(count);
+}
+
 impl Table {
+    /// Collects the nodes that match, in iteration order.
+    #[inline(always)]
+    pub(crate) fn collect(&self, peers: &mut Vec<PeerIx>, matches: impl FnMut(PeerIx) -> bool) {
+        select(self.order(), peers, matches);
+    }
+
+    /// Collects the nodes that need an outbound link, in iteration order (§3.1).
+    #[inline]
+    pub(crate) fn collect_unlinked(&self, unlinked: &mut Vec<PeerIx>) {
+        self.collect(unlinked, |ix| self.needs_link[ix.index()]);
+        self.prefetch(unlinked);
+    }
+
+    /// Returns the PFAIL nodes that can be gossiped about, in iteration order (§4.4).
+    #[inline]
+    pub(crate) fn suspects(&self) -> &[PeerIx] {
+        self.suspects.get_or_init(|| {
+            let mut suspects = Vec::new();
+            self.collect(&mut suspects, |ix| self.is_suspect(ix));
+            suspects
+        })
+    }
+
+    #[inline]
+    pub(super) fn is_suspect(&self, ix: PeerIx) -> bool {
+        let flags = self.flags(ix);
+        flags.any(Flags::PFAIL) && !flags.any(Flags::HANDSHAKE | Flags::NOADDR)
+    }
+
+    /// Loads records into the CPU cache. In a loop this short, the cache misses overlap.
+    #[inline]
+    fn prefetch(&self, peers: &[PeerIx]) {
+        if self.len() > SMALL_TABLE {
+            std::hint::black_box(peers.iter().fold(0, |sum, &ix| sum ^ self.peer(ix).slot_count));
+        }
+    }
+
     /// Collects all slow-path peers and every peer that may not have replied since `moment`. The
     /// result is in iteration order. Slow-path peers are those that cannot be checked in bulk.
     #[inline]
@@ -20,9 +76,8 @@ impl Table {
         } else if self.len() <= SMALL_TABLE || has_many_slow {
             // Scan in iteration order, so that the result needs no sorting.
             let max_offset = self.hot_state.max_offset(cutoff_secs);
-            let peers = self.order.sequence().iter().copied();
-            silent.clear();
-            silent.extend(peers.filter(|&ix| self.hot_state.is_silent(ix, max_offset)));
+            self.collect(silent, |ix| self.hot_state.is_silent(ix, max_offset));
+            self.prefetch(silent);
             return;
         } else {
             self.hot_state.silent_since(cutoff_secs, silent);

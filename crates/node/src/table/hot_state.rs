@@ -262,12 +262,10 @@ impl HotState {
         self.chances.all()
     }
 
-    /// Iterates over the slow-path peers and their selection probabilities.
+    /// Returns the selection probability of a slow-path peer.
     #[inline]
-    pub(super) fn slow_probabilities(&self) -> impl Iterator<Item = (PeerIx, Probability)> + '_ {
-        self.slow
-            .iter()
-            .map(|&ix| (ix, self.chances.of_bucket_len(self.peer_bits[ix.index()].bucket_len())))
+    pub(super) fn slow_probability(&self, ix: PeerIx) -> Probability {
+        self.chances.of_bucket_len(self.peer_bits[ix.index()].bucket_len())
     }
 
     /// Returns the highest pong offset whose time is at or before `second`.
@@ -310,7 +308,7 @@ impl HotState {
     /// Returns true if [`silent_since`](HotState::silent_since) would include this peer.
     #[inline]
     pub(super) fn is_silent(&self, ix: PeerIx, latest: u8) -> bool {
-        self.pong_offsets[ix.index()] <= latest || self.peer_bits[ix.index()].has(SLOW_PATH)
+        (self.pong_offsets[ix.index()] <= latest) | self.peer_bits[ix.index()].has(SLOW_PATH)
     }
 
     /// Collects the slow-path peers and the peers whose last pong was at or before `cutoff_secs`.

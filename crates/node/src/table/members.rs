@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::table::counts::PeerCounts;
 use crate::table::peer::{Histories, Peer};
-use crate::table::{Names, PeerIx, Table};
+use crate::table::{NO_PING, Names, PeerIx, Table};
 use crate::wire::flags::Flags;
 use sim_store::id::{Endpoint, EndpointIx, Ids, NodeId, NodeIx};
 use sim_store::slot::SlotSet;
@@ -78,8 +78,10 @@ impl Table {
         if at == self.peers.len() {
             self.peers.push(peer);
             self.needs_link.push(false);
+            self.ping_secs.push(NO_PING);
         } else {
             self.peers[at] = peer;
+            self.ping_secs[at] = NO_PING;
         }
         self.hot_state.reset(ix);
         self.put_flags(ix, flags);

@@ -70,6 +70,8 @@ pub use sampler::{Quota, Sampler};
 pub use scratch::GossipScratch;
 pub(crate) use small_sample::SmallSample;
 
+const NO_PING: u32 = u32::MAX;
+
 /// The nodes that one process knows, including itself.
 #[derive(Debug, Clone)]
 pub struct Table {
@@ -82,6 +84,13 @@ pub struct Table {
     reports: FailureReports,
     /// True for each node that needs an outbound link. The cron scans this instead of the records.
     needs_link: Vec<bool>,
+    /// The time of each pending ping in whole seconds, or [`NO_PING`]. Gossip reads this instead of the
+    /// records.
+    ping_secs: Vec<u32>,
+    /// The cache of [`Table::suspects`].
+    suspects: OnceCell<Vec<PeerIx>>,
+    /// The share of `topology` that is due to PFAIL and FAIL flags alone.
+    failure_changes: u64,
     owners: OwnerCounts,
     free: Vec<PeerIx>,
     order: BucketOrder,
@@ -117,6 +126,9 @@ impl Table {
             histories: Histories::new(Millis::NEVER),
             reports: FailureReports::default(),
             needs_link: Vec::new(),
+            ping_secs: Vec::new(),
+            suspects: OnceCell::new(),
+            failure_changes: 0,
             owners: OwnerCounts::default(),
             free: Vec::new(),
             order: BucketOrder::new(seed),
@@ -186,6 +198,7 @@ impl Table {
     fn names_mut(&mut self) -> &mut Names {
         self.shares_names = false;
         self.listed.take();
+        self.suspects.take();
         Arc::make_mut(&mut self.names)
     }
 
@@ -228,6 +241,11 @@ impl Table {
         self.peer(ix).ping_sent
     }
 
+    #[inline]
+    pub(crate) fn is_ping_pending(&self, ix: PeerIx) -> bool {
+        self.ping_secs[ix.index()] != NO_PING
+    }
+
     /// Returns the time of a node's last pong. A time learned through gossip has a resolution of
     /// one second (§5.9.2).
     #[must_use]
@@ -267,6 +285,11 @@ impl Table {
     #[must_use]
     pub fn topology(&self) -> u64 {
         self.topology
+    }
+
+    /// Like [`topology`](Table::topology), but ignores PFAIL and FAIL flags.
+    pub(crate) fn role_revision(&self) -> u64 {
+        self.topology - self.failure_changes
     }
 
     /// Appends a replica to a master's list. Returns false if it was already there (§2.4).
@@ -395,13 +418,12 @@ impl Table {
     }
 
     /// Builds the gossip entry for a node (§4.2.1).
-    #[inline]
+    #[inline(always)]
     pub fn gossip_entry(&self, ix: PeerIx) -> Gossip {
         Gossip {
             node: self.node(ix),
             endpoint: self.endpoint(ix),
-            // A healthy node has no pending ping, so its `Peer` record does not need to be read.
-            ping_sent: if self.is_healthy(ix) { 0 } else { whole_seconds(self.ping_sent(ix)) },
+            ping_sent: if self.is_ping_pending(ix) { self.ping_secs[ix.index()] } else { 0 },
             pong_received: self.pong_secs(ix),
             flags: self.flags(ix),
         }

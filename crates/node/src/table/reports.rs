@@ -55,6 +55,7 @@ impl FailureReports {
         self.suspects.get(suspect).map_or(&[], |entry| &entry.reporters)
     }
 
+    #[inline]
     pub(super) fn time(&self, suspect: PeerIx, reporter: PeerIx) -> Option<Millis> {
         let row = self.rows.get(reporter)?;
         match *row.cells.get(self.suspects.position(suspect)?)? {
@@ -100,11 +101,12 @@ impl FailureReports {
     /// Removes a report. Returns true if there was one.
     #[inline]
     pub(super) fn remove(&mut self, suspect: PeerIx, reporter: PeerIx) -> bool {
-        let (column, entry) = self.suspects.entry(suspect, Suspect::default);
+        let Some(column) = self.suspects.position(suspect) else { return false };
         let cell = self.rows.get_mut(reporter).and_then(|row| row.cells.get_mut(column));
         let Some(cell) = cell.filter(|cell| **cell != ABSENT) else { return false };
 
         *cell = ABSENT;
+        let entry = self.suspects.get_mut(suspect).expect("the suspect has a column");
         let position = entry.reporters.iter().position(|&other| other == reporter);
         entry.reporters.remove(position.expect("a stored report is listed"));
         true

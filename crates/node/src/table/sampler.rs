@@ -6,6 +6,7 @@ use std::ops::Range;
 use wide::{i8x16, i16x8, i16x16, u8x16};
 
 use crate::table::PeerIx;
+use crate::table::due_peers::select;
 use crate::table::hot_state::HotState;
 use crate::table::peer_bits::{BUCKET_MAX, PeerBits};
 use crate::table::probabilities::Probability;
@@ -92,11 +93,9 @@ impl<'a> Sampler<'a> {
         );
 
         // That pass never selects slow-path peers, so each of them gets a separate draw.
-        for (ix, chance) in self.hot_state.slow_probabilities() {
-            if (self.burst.bits() as Probability) < chance {
-                slow.push(ix);
-            }
-        }
+        select(self.hot_state.slow(), slow, |ix| {
+            (self.burst.bits() as Probability) < self.hot_state.slow_probability(ix)
+        });
 
         if fast_path_count + slow.len() > quota.wanted {
             compact.clear();

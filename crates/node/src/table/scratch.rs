@@ -10,8 +10,6 @@ pub struct GossipScratch {
     pub(crate) seen: PeerSet,
     /// The slow-path peers selected by the bulk pass.
     pub(crate) slow: Vec<PeerIx>,
-    /// The PFAIL nodes to append.
-    pub(crate) failing: Vec<PeerIx>,
     /// Received entries that need the slow path.
     pub(crate) unmerged: Vec<Gossip>,
 }

@@ -103,6 +103,11 @@ impl GossipSection {
         self.full.push(entry);
     }
 
+    #[inline]
+    pub(crate) fn extend(&mut self, entries: impl Iterator<Item = Gossip>) {
+        self.full.extend(entries);
+    }
+
     /// Iterates over the compact entries and then the full ones.
     pub fn iter(&self) -> impl Iterator<Item = Gossip> + '_ {
         self.compact.iter().chain(self.full.iter().copied())

@@ -22,6 +22,7 @@ pub mod observed;
 pub mod playback;
 pub mod quorum;
 mod recorder;
+mod report_index;
 pub mod service_moment;
 pub mod service_text;
 mod stale_addresses;

@@ -1,7 +1,5 @@
 //! A node's progress towards a quorum, for the times between its recorded decisions.
 
-use std::collections::BTreeSet;
-
 use sim_engine::world::view::NodeView;
 use sim_node::effect::notice::NodeRole;
 use sim_store::id::NodeIx;
@@ -20,10 +18,7 @@ pub struct Quorum {
 impl Quorum {
     #[must_use]
     pub fn of(view: &NodeView, defects: Defects) -> Quorum {
-        // `NodeView::voters` takes quadratic time, which is too slow for large clusters.
-        let mut owners: BTreeSet<NodeIx> =
-            view.slots().runs().iter().map(|run| run.owner).collect();
-        owners.retain(|&owner| view.role_of(owner) == NodeRole::Master);
+        let owners = view.voters();
         let masters = owners.len() as u32;
 
         let needed = if defects.has(Defect::HalfIsAMajority) {

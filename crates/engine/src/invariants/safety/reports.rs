@@ -44,7 +44,8 @@ impl ReportHistory {
                     Notice::PfailCleared(about) | Notice::FailCleared(about) => {
                         self.cleared.insert((id, about), at);
                     }
-                    Notice::Reported { about, by } => {
+                    // Otherwise the reporter can only clear its flag later, and that time is used.
+                    Notice::Reported { about, by } if self.cleared.contains_key(&(by, about)) => {
                         self.filed.entry(node).or_default().insert((by, about), at);
                     }
                     Notice::Slots { from: Some(owner), .. } => {

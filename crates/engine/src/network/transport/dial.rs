@@ -3,15 +3,16 @@
 use std::net::IpAddr;
 
 use crate::network::addresses::AddressIx;
-use crate::network::connection::TcpConnection;
-use crate::network::delivery;
-use crate::network::graph::Paths;
+use crate::network::connection::{TcpConnection, site_number};
+use crate::network::graph::{Path, Paths};
 use crate::network::kernel::STEADY_ATTEMPTS;
 use crate::network::latencies::Latencies;
 use crate::network::message::Kind;
 use crate::network::transport::{Network, path_of};
 use crate::network::{Attempt, Dial, NetworkConfig, NodeNo, Site};
+use crate::network::{RefusedDial, delivery};
 use sim_node::effect::LinkId;
+use sim_store::id::Endpoint;
 use sim_store::time::{Span, Time};
 
 impl Network {
@@ -63,6 +64,61 @@ impl Network {
                 *existing = connection;
             }
         }
+    }
+
+    /// Predicts the result of `dial` and `attempt` for a bus link to a node whose port is closed.
+    /// Returns `None` for any other destination, or if a fault affects the attempt.
+    #[inline(always)]
+    pub(crate) fn predict_refusal(
+        &mut self,
+        now: Time,
+        from: NodeNo,
+        link: LinkId,
+        to: &Endpoint,
+    ) -> Option<RefusedDial> {
+        // A link without state is recognised by the retired connection that has its ID.
+        if link.connection() >= self.connections.len() || !self.stopped.is_empty() {
+            return None;
+        }
+        let port = self.ports.index(to.ip?, to.cport);
+        let owner = self.ports.get(port).refusing_node()?;
+        let has_faults = !self.paths.all_intact() || !self.powered_off.is_empty();
+        if has_faults && !self.is_unimpaired(from, owner) {
+            return None;
+        }
+
+        let opener = site_number(Site::Node(from));
+        let acceptor = site_number(Site::Node(owner));
+        let forward = self.latencies.compute(opener, acceptor);
+        let back = self.latencies.compute(acceptor, opener);
+        let arrived = now + delivery::handshake_delay(Path::INTACT, &self.config, forward, now);
+        let refused =
+            arrived + delivery::handshake_delay(Path::INTACT, &self.config, back, arrived);
+        Some(RefusedDial { port, dialled: now, arrived, refused })
+    }
+
+    fn is_unimpaired(&self, from: NodeNo, to: NodeNo) -> bool {
+        self.has_power(to)
+            && self.paths.between(Site::Node(from), Site::Node(to)) == Path::INTACT
+            && self.paths.between(Site::Node(to), Site::Node(from)) == Path::INTACT
+    }
+
+    /// Creates the connection state for an attempt that `predict_refusal` has described.
+    pub(crate) fn dial_refused(
+        &mut self,
+        from: NodeNo,
+        link: LinkId,
+        kind: Kind,
+        course: RefusedDial,
+    ) {
+        let port = self.ports.get(course.port);
+        let dial =
+            Dial { link, kind, from: Site::Node(from), to_ip: port.ip, to_port: port.number };
+        self.dial(course.dialled, dial);
+
+        let connection = self.connection_mut(link);
+        connection.in_order(link, course.arrived);
+        connection.in_order(link.other(), course.refused);
     }
 
     /// Sends a SYN. `attempt` is zero for the first one.

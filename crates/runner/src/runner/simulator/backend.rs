@@ -84,9 +84,8 @@ impl<'a> Backend<'a> for Runner<'a> {
 
     fn wait_for(&mut self, goal: &mut WaitGoal<'_>, deadline: Time) -> RunResult<bool> {
         let mut changes = ChangeDetector::new(self.plan, goal.condition());
-        let is_reached = self.advance_until(deadline, |stage| {
-            let has_changed = changes.poll(&stage.world);
-            has_changed && goal.is_reached(&WorldView(&stage.world))
+        let is_reached = self.advance_until_change(deadline, &mut changes, |stage| {
+            goal.is_reached(&WorldView(&stage.world))
         })?;
         if changes.poll_stalls(&self.stage.world) {
             return Ok(goal.is_reached(&*self.view()));

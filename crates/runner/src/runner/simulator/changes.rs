@@ -6,6 +6,7 @@
 use crate::runner::interpreter::{ClusterView, Truth, WatchedCondition};
 use crate::runner::simulator::view::WorldView;
 use sim_engine::network::NodeNo;
+use sim_engine::stage::Stage;
 use sim_engine::world::activity::{Activity, Touched};
 use sim_engine::world::{ProcessStatus, World};
 use sim_scenario::condition::{Condition, PeerStatus};
@@ -91,6 +92,17 @@ impl<'a> ChangeDetector<'a> {
             has_changed |= self.poll_stalls(world);
         }
         has_changed
+    }
+
+    /// Returns true if the condition may depend on whether a bus link exists.
+    pub(super) fn reads_links(&self) -> bool {
+        self.nodes.iter().any(|node| !node.uncounted.is_empty())
+    }
+
+    /// Runs refused connections that are due before `end`, without the need to poll after each.
+    pub(super) fn skip_refusals(&mut self, stage: &mut Stage, end: Time) {
+        stage.run_quiet_refusals(self.next_stall_scan.map_or(end, |scan| scan.min(end)));
+        self.activity = Some(stage.world.activity());
     }
 
     /// Returns true if a stall has begun or ended unnoticed.

@@ -2,6 +2,7 @@
 //! individual events.
 
 use crate::runner::simulator::Runner;
+use crate::runner::simulator::changes::ChangeDetector;
 use crate::runner::{Halt, LiveLogs, RunResult};
 use sim_engine::admin::tools::Tools;
 use sim_engine::network::NodeNo;
@@ -87,6 +88,34 @@ impl Runner<'_> {
             }
         }
         Ok(true)
+    }
+
+    /// Like `advance_until`, but calls `done` only after the events that `changes` reports.
+    pub(super) fn advance_until_change(
+        &mut self,
+        time: Time,
+        changes: &mut ChangeDetector<'_>,
+        mut done: impl FnMut(&Stage) -> bool,
+    ) -> RunResult<bool> {
+        let end = time.min(self.script.horizon);
+        let skips_refusals =
+            !changes.reads_links() && self.sampler.is_none() && self.pacer.is_none();
+        loop {
+            let has_changed = changes.poll(&self.stage.world);
+            if has_changed && done(&self.stage) {
+                return Ok(true);
+            }
+
+            if skips_refusals && self.stage.world.has_refusals() && self.can_batch() {
+                let next_callback = self.script.next_timer().min(self.progress);
+                changes.skip_refusals(&mut self.stage, end.min(next_callback));
+            }
+
+            let had_event = self.next_event(end)?;
+            if !had_event {
+                return if time > self.script.horizon { Err(Halt::TimeUp) } else { Ok(false) };
+            }
+        }
     }
 
     /// Returns true if nothing needs to be checked after each event. Timer-started redis-cli

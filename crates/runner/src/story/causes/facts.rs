@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::story::report_index::ReportIndex;
 use crate::story::{Act, Story, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Delay;
@@ -42,8 +43,6 @@ pub(super) enum Fact {
     Cleared(NodeNo, NodeIx),
     /// The node cleared the PFAIL or FAIL flag of any peer.
     AnyCleared(NodeNo),
-    /// The node received a failure report. The other fields are the failing node and the reporter.
-    Report(NodeNo, NodeIx, NodeIx),
     /// The node's cluster state changed.
     State(NodeNo),
     /// The node accepted a request for a manual failover.
@@ -80,6 +79,7 @@ pub(super) enum Fact {
 #[derive(Debug, Default)]
 pub(super) struct LatestFacts {
     latest: BTreeMap<Fact, usize>,
+    pub(super) reports: ReportIndex,
     /// The events that cut or healed network paths.
     pub(super) cuts: Vec<usize>,
 }
@@ -113,6 +113,9 @@ impl LatestFacts {
             event.act
         {
             self.cuts.push(at);
+        }
+        if let Act::Notice(node, Notice::Reported { about, by }) = event.act {
+            self.reports.insert(node, about, by, at);
         }
         for fact in facts(story, view, event) {
             self.latest.insert(fact, at);
@@ -187,7 +190,7 @@ fn of_notice(story: &Story<'_>, view: &View, node: NodeNo, notice: Notice) -> Ve
         Notice::PfailCleared(about) | Notice::FailCleared(about) => {
             vec![Fact::Cleared(node, about), Fact::AnyCleared(node)]
         }
-        Notice::Reported { about, by } => vec![Fact::Report(node, about, by)],
+
         Notice::State { .. } => vec![Fact::State(node)],
         Notice::Candidate { .. } => vec![Fact::Candidate(node)],
         Notice::Election { .. } => vec![Fact::Election(node)],

@@ -25,7 +25,10 @@ use sim_store::time::{Span, Time};
 /// The causal graph of a story. Events are identified by their indices.
 #[derive(Debug)]
 pub struct Causes {
-    because: Vec<Vec<usize>>,
+    /// The direct causes of all events, in the order of the events.
+    causes: Vec<usize>,
+    /// The position in `causes` at which each event starts, followed by the length of `causes`.
+    starts: Vec<usize>,
 }
 
 impl Causes {
@@ -34,22 +37,27 @@ impl Causes {
     pub fn of(story: &Story<'_>) -> Causes {
         let view = story.initial_view().clone();
         let mut tracer = Tracer { story, view, facts: LatestFacts::default() };
-        let mut because = Vec::with_capacity(story.turns.len());
+        let mut causes = Vec::new();
+        let mut starts = vec![0];
         for (at, event) in story.turns.iter().enumerate() {
             let mut found = tracer.causes(event);
             found.sort_unstable();
             found.dedup();
-            because.push(found);
+            causes.append(&mut found);
+            starts.push(causes.len());
             tracer.facts.remember(story, &tracer.view, at, event);
             event.act.apply_to(&mut tracer.view);
         }
-        Causes { because }
+        Causes { causes, starts }
     }
 
     /// Returns the direct causes of an event.
     #[must_use]
     pub fn because(&self, event: usize) -> &[usize] {
-        self.because.get(event).map_or(&[], Vec::as_slice)
+        match self.starts.get(event..) {
+            Some(&[start, end, ..]) => &self.causes[start..end],
+            _ => &[],
+        }
     }
 
     /// Returns the given events and all their transitive causes.
@@ -245,8 +253,8 @@ impl Tracer<'_> {
                     return vec![address_lost];
                 }
                 let reports = self.story.named(reporters).iter();
-                let reports = reports.map(|&by| Fact::Report(node, about, by));
-                facts.each_of(reports.chain([Fact::Suspicion(node, about)]))
+                let reports = reports.filter_map(|&by| facts.reports.latest(node, about, by));
+                reports.chain(facts.last(Fact::Suspicion(node, about))).collect()
             }
             Notice::Fail { about, by: FailEvidence::Message(from) } => {
                 match self.node_with_id(from) {

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::story::report_index::ReportIndex;
 use crate::story::{Act, Story, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
@@ -30,15 +31,12 @@ pub(in crate::story) struct Hindsight {
     pub(super) commands: BTreeSet<usize>,
 }
 
-/// The event index of each failure report, keyed by receiver, failing node and reporter.
-type Reports = BTreeMap<(NodeNo, NodeIx, NodeIx), usize>;
-
 impl Hindsight {
     /// Scans the whole story for facts that a row needs in advance: which commands had an effect,
     /// which events promote a replica, and which failure reports formed a quorum.
     pub(in crate::story) fn of(story: &Story<'_>) -> Hindsight {
         let mut hindsight = Hindsight::default();
-        let mut reports = Reports::new();
+        let mut reports = ReportIndex::default();
         let mut view = story.initial_view().clone();
 
         for (index, event) in story.turns.iter().enumerate() {
@@ -50,7 +48,9 @@ impl Hindsight {
                     hindsight.commands.insert(index);
                 }
                 Act::Notice(node, Notice::Reported { about, by }) => {
-                    reports.insert((node, about, by), index);
+                    reports.insert(node, about, by, index);
+                    // This pass does not read reports from the view.
+                    continue;
                 }
                 Act::Notice(_, Notice::Promoted { .. }) => {
                     hindsight.promotions.insert(event.event);
@@ -62,7 +62,7 @@ impl Hindsight {
                     let counted_reports = story
                         .named(reporters)
                         .iter()
-                        .filter_map(|&reporter| reports.get(&(node, about, reporter)).copied());
+                        .filter_map(|&reporter| reports.latest(node, about, reporter));
                     hindsight.record_quorum(story, index, counted_reports, needed);
                 }
                 _ => {}

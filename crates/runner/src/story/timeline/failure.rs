@@ -86,17 +86,16 @@ impl TimelineBuilder<'_> {
         about: NodeIx,
         reporter: NodeIx,
     ) -> Option<RowContent> {
+        let counted = self.hindsight.counted.get(&index).copied();
+        let is_shown =
+            self.selected_events.map_or(counted.is_some(), |selected| selected.contains(&index));
         // The FAIL row describes the last report.
-        if self.completes_quorum(index, node, about) {
+        if !is_shown || self.completes_quorum(index, node, about) {
             return None;
         }
 
         let node_view = self.view.node(node);
-        let needed = match self.hindsight.counted.get(&index) {
-            Some(&quorum) => quorum,
-            None if self.selected_events.is_some() => majority(node_view.voters().len() as u32),
-            None => return None,
-        };
+        let needed = counted.unwrap_or_else(|| majority(node_view.voters().len() as u32));
 
         // The view does not include this report yet.
         let reports = node_view.reporters(about).count() as u32 + 1;
