@@ -116,7 +116,7 @@ const fn combine(state: u64, word: u64) -> u64 {
 pub struct NoiseFamily(u64);
 
 impl NoiseFamily {
-    #[inline]
+    #[inline(always)]
     #[must_use]
     pub const fn for_subject(self, subject: u64) -> SmoothNoise {
         SmoothNoise(combine(combine(self.0, subject), 0))
@@ -131,7 +131,7 @@ pub struct SmoothNoise(u64);
 
 impl SmoothNoise {
     /// Returns the value at `now` in `low..=high`, interpolating linearly between random points.
-    #[inline]
+    #[inline(always)]
     #[must_use]
     pub fn at(self, now: Time, low: Span, high: Span) -> Span {
         let width = high.0.saturating_sub(low.0);

@@ -56,7 +56,7 @@ impl SendContext {
     /// If only the return path is cut, data arrives but is not acknowledged, and the sender stops
     /// at its first retransmission timeout. On Linux 6.18, data sent in the first 200 ms arrives
     /// immediately and the rest arrives after the path heals.
-    #[inline]
+    #[inline(always)]
     pub fn decide(self, network: &NetworkConfig) -> SendDecision {
         if self.receiver == Receiver::Gone {
             return SendDecision::Drop;
@@ -99,7 +99,7 @@ impl SendContext {
 }
 
 /// Returns the one-way delay of a message, excluding retransmissions.
-#[inline]
+#[inline(always)]
 pub(crate) fn message_delay(
     path: Path,
     network: &NetworkConfig,

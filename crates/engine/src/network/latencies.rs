@@ -23,7 +23,7 @@ impl Latencies {
     }
 
     /// Like `between`, for pairs that are unlikely to be cached.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn compute(&self, from: u64, to: u64) -> SmoothNoise {
         self.all.for_subject((from << 32) | to)
     }

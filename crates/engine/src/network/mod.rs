@@ -228,10 +228,15 @@ pub struct Dial {
 /// The course of a connection attempt to a closed port.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RefusedDial {
-    pub(crate) port: ports::PortIx,
-    pub(crate) dialled: Time,
-    /// The time at which the SYN reaches the port.
-    pub(crate) arrived: Time,
-    /// The time at which the RST reaches the connecting side.
-    pub(crate) refused: Time,
+    port: ports::PortIx,
+    /// The delays of the SYN and the RST, in microseconds.
+    syn_delay: u16,
+    rst_delay: u16,
+}
+
+impl RefusedDial {
+    #[inline]
+    pub(crate) fn round_trip(self) -> Span {
+        Span(u64::from(self.syn_delay) + u64::from(self.rst_delay))
+    }
 }

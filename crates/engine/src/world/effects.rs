@@ -90,6 +90,14 @@ impl<P: Program> World<P> {
     ) {
         let mut remaining = effects.drain(..);
         while let Some(effect) = remaining.next() {
+            // A cron run can redial hundreds of dead peers.
+            if let Effect::Connect { link, peer, to } = &effect {
+                self.connect(node, *link, *peer, to);
+                let count = self.connect_all(node, remaining.as_slice());
+                // These effects own no heap data, so skip their destructors.
+                remaining.by_ref().take(count).for_each(std::mem::forget);
+                continue;
+            }
             match self.execute_effect(node, effect) {
                 EffectFlow::Continue => {}
                 // The process will be killed later in this event loop iteration, so treat its
@@ -125,7 +133,7 @@ impl<P: Program> World<P> {
             // The cluster bus.
             Effect::Send(link, packet) => self.send_packet(node, link, packet),
             Effect::Broadcast(links, packet) => self.broadcast(node, &links, &packet),
-            Effect::Connect { link, peer, to } => self.connect(node, link, peer, to),
+            Effect::Connect { link, peer, to } => self.connect(node, link, peer, &to),
             Effect::Close(link) => self.close_bus_link(node, link),
             Effect::Abandon(link) => {
                 self.materialise(link);
@@ -283,13 +291,23 @@ impl<P: Program> World<P> {
         self.transmit(link, message);
     }
 
-    fn connect(&mut self, node: NodeNo, link: LinkId, peer: PeerIx, to: Endpoint) {
-        let is_refused = self.try_schedule_refusal(node, link, peer, &to);
+    /// Executes the `Connect` effects at the start of `effects`, and returns their number.
+    fn connect_all(&mut self, node: NodeNo, effects: &[Effect]) -> usize {
+        for (count, effect) in effects.iter().enumerate() {
+            let Effect::Connect { link, peer, to } = effect else { return count };
+            self.connect(node, *link, *peer, to);
+        }
+        effects.len()
+    }
+
+    #[inline(never)]
+    fn connect(&mut self, node: NodeNo, link: LinkId, peer: PeerIx, to: &Endpoint) {
+        let is_refused = self.try_schedule_refusal(node, link, peer, to);
         if is_refused {
             return;
         }
 
-        self.dial_from(node, link, Kind::Bus(peer), to);
+        self.dial_from(node, link, Kind::Bus(peer), *to);
         if self.observers.wants.links {
             let to = self.network.peer_site(link);
             self.record(RecordPayload::Connecting { link, from: node, to });

@@ -159,6 +159,7 @@ impl<P: Program> World<P> {
     }
 
     pub(super) fn open_ports(&mut self, node: NodeNo) {
+        self.materialise_all();
         let machine = &mut self.machines[node.index()];
         let Some(running) = &mut machine.running else { return };
         running.listening = true;

@@ -365,6 +365,7 @@ impl<P: Program> World<P> {
 
     /// Registers an observer for all subsequent events.
     pub fn observe(&mut self, observer: Box<dyn Observer>) {
+        self.materialise_all();
         self.out.audience += u32::from(observer.wants().beliefs);
         self.observers.add(observer);
         self.out.keys.is_enabled = self.observers.ledger.is_some();
@@ -394,8 +395,9 @@ impl<P: Program> World<P> {
         let next_tick = self.ticks.peek();
         let tick_is_first = next_tick < next_event;
         let next = if tick_is_first { next_tick } else { next_event };
-        let refusal_is_first = self.has_refusals() && self.refusals.peek() < next;
-        let next = if refusal_is_first { self.refusals.peek() } else { next };
+        if self.has_refusals() && self.refusals.peek() < next {
+            return self.step_refusal(limit);
+        }
 
         if next.at > limit || next == EventKey::NEVER {
             return Ok(false);
@@ -404,9 +406,7 @@ impl<P: Program> World<P> {
             return Err(BudgetSpent { budget: self.event_budget });
         }
 
-        if refusal_is_first {
-            self.run_refusal();
-        } else if tick_is_first {
+        if tick_is_first {
             if let Some((key, tick)) = self.ticks.pop() {
                 debug_assert!(key.id.0 == next.id.0, "the lane cached the wrong first tick");
                 self.begin(key, tick.cause);

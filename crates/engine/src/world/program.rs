@@ -120,12 +120,12 @@ impl Program for Node {
         Node::handle(self, input, ctx);
     }
 
-    #[inline]
+    #[inline(always)]
     fn passes_quietly(&mut self, now: Wall) -> bool {
         Node::try_skip_cron(self, now.millis())
     }
 
-    #[inline]
+    #[inline(always)]
     fn try_drop_refused_link(&mut self, peer: PeerIx, ctx: &mut Ctx<'_>) -> bool {
         Node::try_drop_refused_link(self, peer, ctx)
     }

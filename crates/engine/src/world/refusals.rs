@@ -13,7 +13,7 @@ use crate::world::calendar::{Calendar, HORIZON};
 use crate::world::event::{LinkEvent, WorldEvent};
 use crate::world::fingerprint::EventTag;
 use crate::world::queue::EventKey;
-use crate::world::{Program, World};
+use crate::world::{BudgetSpent, Program, World};
 use sim_node::effect::{Ctx, LinkId};
 use sim_node::table::PeerIx;
 use sim_store::id::Endpoint;
@@ -65,7 +65,7 @@ impl Refusals {
 
 impl<P: Program> World<P> {
     /// Schedules the refusal of a new bus link. Returns false if it needs the general path.
-    #[inline]
+    #[inline(always)]
     pub(super) fn try_schedule_refusal(
         &mut self,
         node: NodeNo,
@@ -79,12 +79,12 @@ impl<P: Program> World<P> {
         let Some(dial) = self.network.predict_refusal(self.now, node, link, to) else {
             return false;
         };
-        if dial.refused >= self.now + HORIZON {
+        if dial.round_trip() >= HORIZON {
             return false;
         }
 
         self.stats.dialled += 1;
-        let key = EventKey { at: dial.refused, id: self.fresh_id() };
+        let key = EventKey { at: self.now + dial.round_trip(), id: self.fresh_id() };
         let refusal = Refusal { cause: self.current, link, node, peer, dial };
         let position = self.refusals.calendar.push(key, refusal);
         match self.refusals.links.get_mut(position) {
@@ -95,7 +95,7 @@ impl<P: Program> World<P> {
     }
 
     /// Runs the events before `end` for as long as they are refusals that change nothing but the
-    /// state of their link.
+    /// state of their link. They do not count as [activity](World::activity).
     pub(crate) fn run_quiet_refusals(&mut self, end: Time) {
         let end =
             EventKey { at: end, id: EventId(0) }.min(self.queue.peek()).min(self.ticks.peek());
@@ -114,15 +114,28 @@ impl<P: Program> World<P> {
         !self.refusals.calendar.is_empty()
     }
 
-    /// Runs the earliest refusal.
+    /// Like `step_until`, when the next event is a refusal.
     #[inline(never)]
-    pub(super) fn run_refusal(&mut self) {
+    pub(super) fn step_refusal(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
+        if self.refusals.peek().at > limit {
+            return Ok(false);
+        }
+        if self.stats.events >= self.event_budget {
+            return Err(BudgetSpent { budget: self.event_budget });
+        }
+        self.run_refusal();
+        Ok(true)
+    }
+
+    fn run_refusal(&mut self) {
+        let position = self.refusals.calendar.first();
+        let node = self.refusals.calendar.get(position).1.node;
         let was_quiet = self.try_refuse_quietly();
         if was_quiet {
+            self.activity.touch(node);
             return;
         }
 
-        let position = self.refusals.calendar.first();
         self.materialise_at(position);
         let link = self.begin_refusal(position);
         self.dispatch(WorldEvent::Link(link, LinkEvent::NoListener));
@@ -132,12 +145,8 @@ impl<P: Program> World<P> {
     #[inline(always)]
     fn try_refuse_quietly(&mut self) -> bool {
         let position = self.refusals.calendar.first();
-        let (key, &Refusal { node, peer, dial, .. }) = self.refusals.calendar.get(position);
-        let has_listener = self.network.ports().get(dial.port).listener(Kind::Bus(peer)).is_some();
-        if self.refusals.links[position] == MATERIALISED
-            || has_listener
-            || self.observers.wants.links
-        {
+        let (key, &Refusal { node, peer, .. }) = self.refusals.calendar.get(position);
+        if self.refusals.links[position] == MATERIALISED {
             return false;
         }
 
@@ -154,7 +163,7 @@ impl<P: Program> World<P> {
 
         let link = self.begin_refusal(position);
         self.fingerprint.absorb_event(EventTag::Refused, link.0);
-        self.activity.touch(node);
+
         self.out.free_connections.push(link.connection() as u32);
         true
     }
@@ -180,7 +189,8 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Creates all missing connection state, before a search for sockets or a change of address.
+    /// Puts all refusals on the general path. This must precede a search for sockets, and any new
+    /// listener, address or observer.
     pub(super) fn materialise_all(&mut self) {
         for position in 0..self.refusals.links.len() {
             self.materialise_at(position);
@@ -200,8 +210,8 @@ impl<P: Program> World<P> {
         }
         self.refusals.links[position] = MATERIALISED;
 
-        let (_, &Refusal { link, node, peer, dial, .. }) = self.refusals.calendar.get(position);
-        self.network.dial_refused(node, link, Kind::Bus(peer), dial);
+        let (key, &Refusal { link, node, peer, dial, .. }) = self.refusals.calendar.get(position);
+        self.network.dial_refused(key.at, node, link, Kind::Bus(peer), dial);
         self.network.connection_mut(link).references += 1;
     }
 }

@@ -87,6 +87,7 @@ impl<P: Program> World<P> {
     /// Marks a node as a real server that listens on the node's address. The node must never have
     /// been started.
     pub fn make_remote(&mut self, node: NodeNo) {
+        self.materialise_all();
         let Some(machine) = self.machines.get(node.index()) else { return };
         let setup = &machine.setup;
 

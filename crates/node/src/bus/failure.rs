@@ -243,8 +243,9 @@ impl Bus {
 
     /// Returns the number of valid failure reports about a node, after removing expired ones
     /// (§6.4).
+    #[inline(always)]
     pub(crate) fn failure_report_count(&mut self, ctx: &mut BusCtx<'_>, suspect: PeerIx) -> u32 {
-        if self.table.reporters(suspect).is_empty() {
+        if !self.table.is_reported(suspect) {
             return 0;
         }
         self.expire_reports(ctx, suspect);
@@ -253,6 +254,7 @@ impl Bus {
     }
 
     /// Removes the failure reports that are older than twice the node timeout (§6.4).
+    #[inline(always)]
     fn expire_reports(&mut self, ctx: &mut BusCtx<'_>, suspect: PeerIx) {
         if defect::keeps_expired_reports(self) {
             return;

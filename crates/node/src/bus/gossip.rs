@@ -43,8 +43,7 @@ impl Bus {
         // PFAIL nodes are always included, so that failure reports reach a quorum quickly.
         // Their number is capped at the count of the last cron run.
         if self.pfail_nodes > 0 {
-            let suspects = self.table.suspects().iter().take(self.pfail_nodes as usize);
-            section.extend(suspects.map(|&peer| self.table.gossip_entry(peer)));
+            self.table.add_suspects(self.pfail_nodes as usize, section);
         }
         proposed::gossip_failed_owners(self, section);
     }
@@ -207,7 +206,7 @@ impl Bus {
 
     /// Merges a gossip entry for a node that the sender or the receiver considers to be failing.
     /// This is the slow path (§5.9.2).
-    #[inline(never)]
+    #[inline]
     fn merge_suspect_entry(
         &mut self,
         ctx: &mut BusCtx<'_>,

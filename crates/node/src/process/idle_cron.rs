@@ -42,7 +42,7 @@ const fn runs_before(number: u64) -> u64 {
 impl Node {
     /// Skips a cron run if no work is due, and returns true if the run was skipped. If this returns
     /// false, the caller must deliver a tick.
-    #[inline]
+    #[inline(always)]
     pub fn try_skip_cron(&mut self, now: Millis) -> bool {
         #[cfg(test)]
         if self.bus.naive {
@@ -63,7 +63,7 @@ impl Node {
 
     /// Returns true if this cron run only needs to check the peers. That is the case while the plan
     /// made by the last full run is valid. Updates the plan if commands may have affected it.
-    #[inline]
+    #[inline(always)]
     fn only_peers_are_due(&mut self, now: Millis) -> bool {
         let plan = &self.process.idle_cron;
         let is_stalled = now - self.process.cached_time > STALL_THRESHOLD;

@@ -9,7 +9,7 @@ use sim_store::text::log::Level;
 impl Node {
     /// Handles a refused connection to `peer` if that only removes the link. If this returns false,
     /// the caller must deliver [`Input::LinkLost`](crate::effect::Input::LinkLost).
-    #[inline]
+    #[inline(always)]
     pub fn try_drop_refused_link(&mut self, peer: PeerIx, ctx: &mut Ctx<'_>) -> bool {
         if self.process.stage != BootStage::Running || self.is_loading() {
             return false;
@@ -31,7 +31,7 @@ impl Node {
     }
 
     /// Returns false if repeating the last `end_iteration` would do nothing, even at a later time.
-    #[inline]
+    #[inline(always)]
     fn has_work_before_sleep(&self) -> bool {
         self.bus.has_deferred_work()
             || !self.slot_migration.is_idle()

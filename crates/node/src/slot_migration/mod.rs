@@ -124,6 +124,7 @@ struct OwnershipVersion {
 
 impl SlotMigrations {
     /// Returns true if there is no task, running job or pending trim.
+    #[inline(always)]
     pub(crate) fn is_idle(&self) -> bool {
         self.task.is_none()
             && self.trims.is_empty()
@@ -377,11 +378,14 @@ impl Node {
 
     /// Performs the migration work in `beforeSleep`. This runs pending trims, starts an import,
     /// applies buffered writes and ends the stream, as needed.
+    #[inline(always)]
     pub(crate) fn slot_migration_step(&mut self, ctx: &mut Ctx<'_>) {
-        if self.slot_migration.is_idle() {
-            return;
+        if !self.slot_migration.is_idle() {
+            self.advance_migrations(ctx);
         }
+    }
 
+    fn advance_migrations(&mut self, ctx: &mut Ctx<'_>) {
         self.jobs_step(ctx);
         self.resume_postponed(ctx);
         self.trim_pending(ctx);

@@ -1,5 +1,6 @@
 //! Checks the table's counters, cached bits and indexes against its records.
 
+use crate::table::marks::{HAS_SLOTS, NEEDS_LINK};
 use crate::table::{OwnerCounts, PeerCounts, PeerIx, Table};
 use sim_store::id::Ids;
 
@@ -47,7 +48,9 @@ impl Table {
         assert!(self.contains(ix), "a node cannot be found by its ID");
 
         let unlinked = PeerCounts::of(self.flags(ix), self.link(ix).is_some()).unlinked;
-        assert_eq!(self.needs_link[ix.index()], unlinked == 1, "stale need of a link");
+        let marks = self.marks[ix.index()];
+        assert_eq!(marks.has(HAS_SLOTS), self.peer(ix).slot_count > 0, "stale HAS_SLOTS bit");
+        assert_eq!(marks.has(NEEDS_LINK), unlinked == 1, "stale need of a link");
         assert_eq!(self.is_ping_pending(ix), !self.ping_sent(ix).is_never(), "stale ping time");
         if let Some(suspects) = self.suspects.get() {
             assert_eq!(suspects.contains(&ix), self.is_suspect(ix), "stale list of suspects");
@@ -93,7 +96,7 @@ mod tests {
             node.bus.table.names_mut().forget(PeerIx(1));
         });
         lab.assert_audit_detects(0, "REPORTED", |node| {
-            node.bus.table.peer_mut(PeerIx(1)).set_reported(true);
+            node.bus.table.marks[1].set(crate::table::marks::REPORTED, true);
         });
         lab.assert_audit_detects(0, "HEALTHY", |node| {
             node.bus.table.hot_state.set_healthy(PeerIx(0), false);

@@ -3,8 +3,9 @@
 
 use std::sync::Arc;
 
+use crate::table::marks::{HAS_SLOTS, NEEDS_LINK, PING_PENDING, REPORTED};
 use crate::table::reports::FailReport;
-use crate::table::{NO_PING, PeerIx, Table, whole_seconds};
+use crate::table::{PeerIx, Table, whole_seconds};
 use crate::wire::flags::Flags;
 use crate::wire::link::LinkId;
 use sim_store::slot::SlotSet;
@@ -49,6 +50,11 @@ const HIDDEN: Flags = Flags(Flags::MYSELF.0 | Flags::NOADDR.0);
 
 const FAILING: Flags = Flags(Flags::PFAIL.0 | Flags::FAIL.0);
 
+#[inline]
+fn is_eligible(flags: Flags, has_link_or_slots: bool) -> bool {
+    has_link_or_slots & !flags.any(Flags::MYSELF | Flags::PFAIL | Flags::HANDSHAKE | Flags::NOADDR)
+}
+
 impl PeerCounts {
     pub(super) fn of(flags: Flags, linked: bool) -> PeerCounts {
         let hidden = flags.any(HIDDEN);
@@ -89,14 +95,16 @@ impl Table {
     /// Sets or clears the outbound link to a node.
     #[inline(always)]
     pub fn set_link(&mut self, ix: PeerIx, link: Option<LinkId>) {
-        let before = self.link(ix);
+        let flags = self.flags(ix);
+        let needs_link = link.is_none() && !flags.any(HIDDEN);
+        let marks = &mut self.marks[ix.index()];
+        self.counts.unlinked =
+            self.counts.unlinked - u32::from(marks.has(NEEDS_LINK)) + u32::from(needs_link);
+        marks.set(NEEDS_LINK, needs_link);
+
+        let is_eligible = is_eligible(flags, link.is_some() | marks.has(HAS_SLOTS));
+        self.hot_state.set_eligible(ix, is_eligible);
         self.peer_mut(ix).set_link(link);
-        if !self.flags(ix).any(HIDDEN) {
-            let unlinked = &mut self.counts.unlinked;
-            *unlinked = *unlinked - u32::from(before.is_none()) + u32::from(link.is_none());
-            self.needs_link[ix.index()] = link.is_none();
-        }
-        self.hot_state.set_eligible(ix, self.compute_eligible(ix));
     }
 
     /// Initialises a node's link and last pong time to their steady-state values.
@@ -111,13 +119,17 @@ impl Table {
     #[must_use]
     #[inline(always)]
     pub fn next_unlinked(&self, from: usize) -> Option<usize> {
-        self.order()[from..].iter().position(|ix| self.needs_link[ix.index()]).map(|at| from + at)
+        self.order()[from..]
+            .iter()
+            .position(|ix| self.marks[ix.index()].has(NEEDS_LINK))
+            .map(|at| from + at)
     }
 
     pub(super) fn put_flags(&mut self, ix: PeerIx, flags: Flags) {
         let usual = !self.shares_names || self.names.first_flags(ix) == Some(flags);
         self.hot_state.set_flags(ix, flags, usual);
-        self.needs_link[ix.index()] = self.link(ix).is_none() && !flags.any(HIDDEN);
+        let needs_link = self.link(ix).is_none() && !flags.any(HIDDEN);
+        self.marks[ix.index()].set(NEEDS_LINK, needs_link);
     }
 
     fn change_flags(&mut self, ix: PeerIx, flags: Flags) {
@@ -148,15 +160,13 @@ impl Table {
     /// Computes whether a node can be included in gossip, bypassing the cached bit.
     #[inline]
     pub(super) fn compute_eligible(&self, ix: PeerIx) -> bool {
-        let unfit = Flags::MYSELF | Flags::PFAIL | Flags::HANDSHAKE | Flags::NOADDR;
-        let has_link_or_slots = self.link(ix).is_some() | (self.peer(ix).slot_count > 0);
-        has_link_or_slots & !self.flags(ix).any(unfit)
+        is_eligible(self.flags(ix), self.link(ix).is_some() || self.peer(ix).slot_count > 0)
     }
 
     /// Computes the value that [`Table::is_healthy`] caches.
     #[inline]
     pub(super) fn compute_healthy(&self, ix: PeerIx) -> bool {
-        self.ping_sent(ix).is_never() && !self.is_reported(ix) && !self.flags(ix).is_failing()
+        !self.marks[ix.index()].has(PING_PENDING | REPORTED) && !self.flags(ix).is_failing()
     }
 
     #[inline]
@@ -165,10 +175,11 @@ impl Table {
     }
 
     /// Sets the time of the pending ping, or clears it with `Millis::NEVER`.
-    #[inline]
+    #[inline(always)]
     pub fn set_ping_sent(&mut self, ix: PeerIx, time: Millis) {
         self.peer_mut(ix).ping_sent = time;
-        self.ping_secs[ix.index()] = if time.is_never() { NO_PING } else { whole_seconds(time) };
+        self.ping_secs[ix.index()] = whole_seconds(time);
+        self.marks[ix.index()].set(PING_PENDING, !time.is_never());
         self.refresh_healthy(ix);
     }
 
@@ -190,7 +201,7 @@ impl Table {
     #[must_use]
     #[inline]
     pub fn is_reported(&self, ix: PeerIx) -> bool {
-        self.peer(ix).is_reported()
+        self.marks[ix.index()].has(REPORTED)
     }
 
     /// Returns the failure reports about a node in order of arrival, including expired ones that
@@ -224,6 +235,9 @@ impl Table {
     /// Removes a failure report. Returns true if there was one.
     #[inline]
     pub(crate) fn remove_report(&mut self, ix: PeerIx, reporter: PeerIx) -> bool {
+        if !self.is_reported(ix) {
+            return false;
+        }
         let was_stored = self.reports.remove(ix, reporter);
         if was_stored && self.reporters(ix).is_empty() {
             self.refresh_reported(ix);
@@ -244,7 +258,7 @@ impl Table {
 
     fn refresh_reported(&mut self, ix: PeerIx) {
         let is_reported = !self.reporters(ix).is_empty();
-        self.peer_mut(ix).set_reported(is_reported);
+        self.marks[ix.index()].set(REPORTED, is_reported);
         self.refresh_healthy(ix);
     }
 
@@ -258,6 +272,7 @@ impl Table {
     pub fn set_slot_count(&mut self, ix: PeerIx, count: u16) {
         let old = std::mem::replace(&mut self.peer_mut(ix).slot_count, count);
         if (old == 0) != (count == 0) {
+            self.marks[ix.index()].set(HAS_SLOTS, count > 0);
             let flags = self.flags(ix);
             if count == 0 {
                 self.owners.remove(flags);

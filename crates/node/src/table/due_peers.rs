@@ -1,28 +1,42 @@
 //! Finds the peers that the cron has to check, without scanning every record (§7.4).
 
+use crate::table::marks::NEEDS_LINK;
 use crate::table::{PeerIx, Table, whole_seconds};
 use crate::wire::flags::Flags;
 use sim_store::time::Millis;
 
 /// Up to this many nodes, an ordered scan is cheaper than sorting the results.
 const SMALL_TABLE: usize = 64;
+/// Up to this many peers, a plain filter is faster than a bitmask.
+const FEW_PEERS: usize = 16;
 
-/// Replaces `selected` with the peers that match. The loop has no branch, because the matches are
-/// scattered at random.
+/// Replaces `selected` with the peers that match. The matches are scattered at random, so they
+/// are collected in a bitmask to avoid mispredicted branches.
 #[inline(always)]
 pub(super) fn select(
     peers: &[PeerIx],
     selected: &mut Vec<PeerIx>,
     mut matches: impl FnMut(PeerIx) -> bool,
 ) {
-    selected.resize(peers.len(), PeerIx(0));
-    let slots = &mut selected[..];
-    let mut count = 0;
-    for &peer in peers {
-        slots[count] = peer;
-        count += usize::from(matches(peer));
+    selected.clear();
+    if peers.len() <= FEW_PEERS {
+        selected.extend(peers.iter().copied().filter(|&peer| matches(peer)));
+        return;
     }
-    selected.truncate(count);
+    for group in peers.chunks(64) {
+        let mut mask = 0_u64;
+        for &peer in group {
+            mask = mask << 1 | u64::from(matches(peer));
+        }
+
+        // Move the group's first peer to the lowest bit.
+        mask = mask.reverse_bits() >> (64 - group.len());
+        selected.extend((0..mask.count_ones()).map(|_| {
+            let position = mask.trailing_zeros() as usize;
+            mask &= mask.wrapping_sub(1);
+            group[position]
+        }));
+    }
 }
 
 impl Table {
@@ -35,7 +49,7 @@ impl Table {
     /// Collects the nodes that need an outbound link, in iteration order (§3.1).
     #[inline]
     pub(crate) fn collect_unlinked(&self, unlinked: &mut Vec<PeerIx>) {
-        self.collect(unlinked, |ix| self.needs_link[ix.index()]);
+        self.collect(unlinked, |ix| self.marks[ix.index()].has(NEEDS_LINK));
         self.prefetch(unlinked);
     }
 

@@ -18,7 +18,7 @@ use crate::table::peer_bits::{
 };
 use crate::table::probabilities::{Probabilities, Probability};
 use crate::wire::flags::Flags;
-use crate::wire::section::{CompactGossip, Gossip, NEVER_SEEN};
+use crate::wire::section::{ABSENT, CompactGossip, Gossip, NEVER_SEEN};
 
 /// The granularity of the base time for pong offsets. When an offset overflows a byte, the base is
 /// set to the current time rounded down to this step, minus one step. As a result, nodes with
@@ -264,8 +264,8 @@ impl HotState {
 
     /// Returns the selection probability of a slow-path peer.
     #[inline]
-    pub(super) fn slow_probability(&self, ix: PeerIx) -> Probability {
-        self.chances.of_bucket_len(self.peer_bits[ix.index()].bucket_len())
+    pub(super) fn slow_probability(&self, bits: PeerBits) -> Probability {
+        self.chances.of_bucket_len(bits.bucket_len())
     }
 
     /// Returns the highest pong offset whose time is at or before `second`.
@@ -346,11 +346,14 @@ impl HotState {
     #[inline]
     pub(super) fn merge(&mut self, by_node: &[u16], gossip: &[Gossip], limit: u32) -> usize {
         for (merged, entry) in gossip.iter().enumerate() {
+            if entry.flags.is_failing() {
+                return merged;
+            }
             let Some(&index) = by_node.get(entry.node.0 as usize) else { return merged };
             let Some(offset) = self.offset_of(entry.pong_received) else { return merged };
             let is_healthy =
                 self.peer_bits.get(usize::from(index)).is_some_and(|bits| bits.has(HEALTHY));
-            if !is_healthy || entry.flags.is_failing() {
+            if !is_healthy {
                 return merged;
             }
 
@@ -375,19 +378,23 @@ impl HotState {
             return;
         }
 
-        // Merge all peers in one branch-free loop, after saving the offsets of slow-path peers.
-        self.saved_offsets.clear();
-        for &ix in &self.slow {
-            self.saved_offsets.push(self.pong_offsets[ix.index()]);
+        // Merge the entries of healthy peers in one branch-free loop.
+        let mut skipped = ABSENT;
+        let peers = self.pong_offsets.iter_mut().zip(&self.peer_bits);
+        for ((stored, bits), &received) in peers.zip(&compact.pong_offsets) {
+            let accepted = if bits.has(HEALTHY) { received } else { ABSENT };
+            *stored = accepted.max(*stored);
+            skipped |= received ^ accepted;
         }
-        for (stored, received) in self.pong_offsets.iter_mut().zip(&compact.pong_offsets) {
-            *stored = (*received).max(*stored);
+        if skipped == ABSENT {
+            return;
         }
 
-        // Undo the merge for unhealthy peers, and leave their entries to the caller.
-        for (&ix, &saved) in self.slow.iter().zip(&self.saved_offsets) {
-            if !self.peer_bits[ix.index()].has(HEALTHY) {
-                self.pong_offsets[ix.index()] = saved;
+        // Leave the other entries to the caller.
+        for &ix in &self.slow {
+            if compact.pong_offsets[ix.index()] != ABSENT
+                && !self.peer_bits[ix.index()].has(HEALTHY)
+            {
                 unmerged.extend(compact.entry(ix));
             }
         }

@@ -4,8 +4,9 @@
 use std::sync::Arc;
 
 use crate::table::counts::PeerCounts;
+use crate::table::marks::Marks;
 use crate::table::peer::{Histories, Peer};
-use crate::table::{NO_PING, Names, PeerIx, Table};
+use crate::table::{Names, PeerIx, Table};
 use crate::wire::flags::Flags;
 use sim_store::id::{Endpoint, EndpointIx, Ids, NodeId, NodeIx};
 use sim_store::slot::SlotSet;
@@ -77,11 +78,11 @@ impl Table {
         self.histories.begin(ix, now);
         if at == self.peers.len() {
             self.peers.push(peer);
-            self.needs_link.push(false);
-            self.ping_secs.push(NO_PING);
+            self.marks.push(Marks::default());
+            self.ping_secs.push(0);
         } else {
             self.peers[at] = peer;
-            self.ping_secs[at] = NO_PING;
+            self.marks[at] = Marks::default();
         }
         self.hot_state.reset(ix);
         self.put_flags(ix, flags);

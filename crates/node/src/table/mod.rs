@@ -31,6 +31,7 @@ mod audit;
 mod counts;
 mod due_peers;
 mod hot_state;
+mod marks;
 mod members;
 mod order;
 mod peer;
@@ -46,6 +47,7 @@ mod small_sample;
 use std::cell::OnceCell;
 use std::sync::Arc;
 
+use crate::table::marks::{Marks, PING_PENDING};
 use crate::table::reports::FailureReports;
 use crate::wire::flags::Flags;
 use crate::wire::link::LinkId;
@@ -70,8 +72,6 @@ pub use sampler::{Quota, Sampler};
 pub use scratch::GossipScratch;
 pub(crate) use small_sample::SmallSample;
 
-const NO_PING: u32 = u32::MAX;
-
 /// The nodes that one process knows, including itself.
 #[derive(Debug, Clone)]
 pub struct Table {
@@ -82,10 +82,8 @@ pub struct Table {
     peers: Vec<Peer>,
     histories: Histories,
     reports: FailureReports,
-    /// True for each node that needs an outbound link. The cron scans this instead of the records.
-    needs_link: Vec<bool>,
-    /// The time of each pending ping in whole seconds, or [`NO_PING`]. Gossip reads this instead of the
-    /// records.
+    marks: Vec<Marks>,
+    /// The time of each pending ping in whole seconds, as gossip needs it.
     ping_secs: Vec<u32>,
     /// The cache of [`Table::suspects`].
     suspects: OnceCell<Vec<PeerIx>>,
@@ -125,7 +123,7 @@ impl Table {
             peers: Vec::new(),
             histories: Histories::new(Millis::NEVER),
             reports: FailureReports::default(),
-            needs_link: Vec::new(),
+            marks: Vec::new(),
             ping_secs: Vec::new(),
             suspects: OnceCell::new(),
             failure_changes: 0,
@@ -243,7 +241,7 @@ impl Table {
 
     #[inline]
     pub(crate) fn is_ping_pending(&self, ix: PeerIx) -> bool {
-        self.ping_secs[ix.index()] != NO_PING
+        self.marks[ix.index()].has(PING_PENDING)
     }
 
     /// Returns the time of a node's last pong. A time learned through gossip has a resolution of
@@ -396,7 +394,7 @@ impl Table {
     }
 
     /// Adds a node to a gossip section, as a compact entry if possible.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn add_to_gossip(&self, ix: PeerIx, section: &mut GossipSection) {
         if self.shares_names
             && let Some(offset) = self.hot_state.fast_path_offset(ix)
@@ -405,6 +403,14 @@ impl Table {
         } else {
             section.push(self.gossip_entry(ix));
         }
+    }
+
+    /// Adds up to `limit` PFAIL nodes to a gossip section.
+    #[inline(never)]
+    pub(crate) fn add_suspects(&self, limit: usize, section: &mut GossipSection) {
+        let suspects = self.suspects();
+        section
+            .extend(suspects[..limit.min(suspects.len())].iter().map(|&ix| self.gossip_entry(ix)));
     }
 
     /// Prepares a gossip section for `wanted` entries. Returns true if compact entries can be used.

@@ -26,8 +26,7 @@ pub struct Peer {
     pub repl_offset: u64,
     /// The slots that the node owns in the local view.
     pub slots: Arc<SlotSet>,
-    /// The connection number of the outbound link, or `NO_LINK`. The top bit (`REPORTED`) is set if
-    /// there are failure reports about the node.
+    /// The ID of the outbound link, or `NO_LINK`.
     link: u32,
     /// The index of the node's master, or `NO_MASTER` if it has none or the master is unknown.
     replica_of: u16,
@@ -59,8 +58,7 @@ pub(super) struct Histories {
     entries: PeerMap<PeerHistory>,
 }
 
-const REPORTED: u32 = 1 << 31;
-const NO_LINK: u32 = REPORTED - 1;
+const NO_LINK: u32 = u32::MAX;
 const NO_MASTER: u16 = u16::MAX;
 
 impl Peer {
@@ -81,23 +79,13 @@ impl Peer {
 
     #[inline]
     pub(super) fn link(&self) -> Option<LinkId> {
-        let connection = self.link & !REPORTED;
-        (connection != NO_LINK).then_some(LinkId(connection << 1))
-    }
-
-    pub(super) fn set_link(&mut self, link: Option<LinkId>) {
-        debug_assert!(link.is_none_or(LinkId::is_opener), "the link must be outbound");
-        let connection = link.map_or(NO_LINK, |link| link.0 >> 1);
-        self.link = self.link & REPORTED | connection;
+        (self.link != NO_LINK).then_some(LinkId(self.link))
     }
 
     #[inline]
-    pub(super) fn is_reported(&self) -> bool {
-        self.link & REPORTED != 0
-    }
-
-    pub(super) fn set_reported(&mut self, reported: bool) {
-        self.link = self.link & !REPORTED | if reported { REPORTED } else { 0 };
+    pub(super) fn set_link(&mut self, link: Option<LinkId>) {
+        debug_assert!(link.is_none_or(LinkId::is_opener), "the link must be outbound");
+        self.link = link.map_or(NO_LINK, |link| link.0);
     }
 
     /// Returns the node's master, if it is a replica and the master is known.

@@ -93,9 +93,7 @@ impl<'a> Sampler<'a> {
         );
 
         // That pass never selects slow-path peers, so each of them gets a separate draw.
-        select(self.hot_state.slow(), slow, |ix| {
-            (self.burst.bits() as Probability) < self.hot_state.slow_probability(ix)
-        });
+        self.sample_slow_path(slow);
 
         if fast_path_count + slow.len() > quota.wanted {
             compact.clear();
@@ -111,9 +109,20 @@ impl<'a> Sampler<'a> {
         quota.wanted -= fast_path_count;
     }
 
+    #[inline(never)]
+    fn sample_slow_path(&mut self, selected: &mut Vec<PeerIx>) {
+        // Local copies stay in registers.
+        let Sampler { hot_state, peer_bits, .. } = *self;
+        let mut burst = self.burst.clone();
+        select(hot_state.slow(), selected, |ix| {
+            (burst.bits() as Probability) < hot_state.slow_probability(peer_bits[ix.index()])
+        });
+        self.burst = burst;
+    }
+
     /// Generates a batch of roughly `wanted` samples. The attempts are branch-free and independent,
     /// so the CPU can overlap them.
-    #[inline]
+    #[inline(never)]
     fn draw_block(&mut self, wanted: usize) {
         // A word makes two attempts, and about a third of them fail. Spare samples cost less than a
         // second batch, and the batch size does not affect the sequence.
@@ -140,7 +149,7 @@ impl<'a> Sampler<'a> {
     }
 
     /// Returns the next sample, refilling the batch with about `block` samples if it is empty.
-    #[inline]
+    #[inline(always)]
     fn draw_of(&mut self, block: usize) -> PeerIx {
         loop {
             match self.left.next() {

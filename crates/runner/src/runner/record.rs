@@ -44,6 +44,12 @@ pub trait Sink {
         false
     }
 
+    /// Returns true if [`Sink::look`] must also follow an event that only removes a refused bus link.
+    #[doc(hidden)]
+    fn looks_at_links(&self) -> bool {
+        self.looks_on()
+    }
+
     /// Inspects the world after an event. `output` is the output of the script's last command.
     #[doc(hidden)]
     fn look(&mut self, _world: &World, _output: &str) {}

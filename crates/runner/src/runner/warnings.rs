@@ -47,6 +47,10 @@ impl Sink for Collector<'_> {
         self.sink.is_cancelled()
     }
 
+    fn looks_at_links(&self) -> bool {
+        self.sink.looks_at_links()
+    }
+
     fn looks_on(&self) -> bool {
         self.sink.looks_on()
     }

@@ -122,6 +122,13 @@ impl Act {
         }
     }
 
+    /// Like `apply_to`, for a view whose failure reports are never read.
+    pub(super) fn apply_except_reports(&self, view: &mut View) {
+        if !matches!(self, Act::Notice(_, Notice::Reported { .. } | Notice::ReportOver { .. })) {
+            self.apply_to(view);
+        }
+    }
+
     /// Reconstructs the observer record. Process IDs and incarnations are not stored and come back
     /// as zero.
     #[must_use]

@@ -339,7 +339,14 @@ impl Sink for ScriptRecorder<'_> {
     }
 
     fn looks_on(&self) -> bool {
-        let has_query = self.recording.condition.is_some() || self.recording.reply.is_some();
+        self.recording.condition.is_some() || self.looks_at_links()
+    }
+
+    fn looks_at_links(&self) -> bool {
+        let has_query = match &self.detector {
+            Some(detector) => detector.reads_links(),
+            None => self.recording.condition.is_some() || self.recording.reply.is_some(),
+        };
         let has_keys = self.keys.as_ref().is_some_and(KeyWatch::is_needed);
         has_query || has_keys || self.recorder.borrow().watch.is_needed()
     }

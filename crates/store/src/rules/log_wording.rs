@@ -6,12 +6,18 @@
 use crate::rules::version::Release::{self, Redis, Valkey};
 use crate::text::log::Level;
 
+/// Searches only for the start of a long `text`, because `contains` is vectorised up to 32 bytes.
+#[inline(always)]
+fn may_contain(line: &str, text: &str) -> bool {
+    line.contains(text.get(..32).unwrap_or(text))
+}
+
 /// Generates `reword` from a table. Each row has a release pattern, a substring of the Redis 6.2.3
 /// message, and its replacement.
 macro_rules! rewordings {
     ($($releases:pat => $old:literal, $new:expr;)+) => {
         fn reword(release: Release, mut line: String) -> String {
-            $(if matches!(release, $releases) && line.contains($old) {
+            $(if matches!(release, $releases) && may_contain(&line, $old) {
                 line = line.replace($old, $new);
             })+
             line

@@ -67,7 +67,7 @@ impl Network {
     }
 
     /// Predicts the result of `dial` and `attempt` for a bus link to a node whose port is closed.
-    /// Returns `None` for any other destination, or if a fault affects the attempt.
+    /// Returns `None` for any other destination, or if the path is impaired or slow.
     #[inline(always)]
     pub(crate) fn predict_refusal(
         &mut self,
@@ -91,10 +91,13 @@ impl Network {
         let acceptor = site_number(Site::Node(owner));
         let forward = self.latencies.compute(opener, acceptor);
         let back = self.latencies.compute(acceptor, opener);
-        let arrived = now + delivery::handshake_delay(Path::INTACT, &self.config, forward, now);
-        let refused =
-            arrived + delivery::handshake_delay(Path::INTACT, &self.config, back, arrived);
-        Some(RefusedDial { port, dialled: now, arrived, refused })
+        let syn = delivery::handshake_delay(Path::INTACT, &self.config, forward, now);
+        let rst = delivery::handshake_delay(Path::INTACT, &self.config, back, now + syn);
+        Some(RefusedDial {
+            port,
+            syn_delay: syn.0.try_into().ok()?,
+            rst_delay: rst.0.try_into().ok()?,
+        })
     }
 
     fn is_unimpaired(&self, from: NodeNo, to: NodeNo) -> bool {
@@ -106,6 +109,7 @@ impl Network {
     /// Creates the connection state for an attempt that `predict_refusal` has described.
     pub(crate) fn dial_refused(
         &mut self,
+        refused_at: Time,
         from: NodeNo,
         link: LinkId,
         kind: Kind,
@@ -114,11 +118,12 @@ impl Network {
         let port = self.ports.get(course.port);
         let dial =
             Dial { link, kind, from: Site::Node(from), to_ip: port.ip, to_port: port.number };
-        self.dial(course.dialled, dial);
+        let dialled_at = Time(refused_at.0 - course.round_trip().0);
+        self.dial(dialled_at, dial);
 
         let connection = self.connection_mut(link);
-        connection.in_order(link, course.arrived);
-        connection.in_order(link.other(), course.refused);
+        connection.in_order(link, dialled_at + Span(course.syn_delay.into()));
+        connection.in_order(link.other(), refused_at);
     }
 
     /// Sends a SYN. `attempt` is zero for the first one.

@@ -6,6 +6,7 @@ use crate::story::report_index::ReportIndex;
 use crate::story::{Act, Story, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Delay;
+use sim_engine::world::id_map::IdMap;
 use sim_engine::world::{Fault, View};
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{AdminCommand, NodeRole};
@@ -75,10 +76,23 @@ pub(super) enum Fact {
     Known(NodeNo, NodeIx),
 }
 
+impl Fact {
+    fn flag_key(self) -> Option<(NodeNo, NodeIx, usize)> {
+        match self {
+            Fact::Suspicion(node, peer) => Some((node, peer, 0)),
+            Fact::Failure(node, peer) => Some((node, peer, 1)),
+            Fact::Cleared(node, peer) => Some((node, peer, 2)),
+            _ => None,
+        }
+    }
+}
+
 /// The most recent event for each fact, and the history of network cuts.
 #[derive(Debug, Default)]
 pub(super) struct LatestFacts {
     latest: BTreeMap<Fact, usize>,
+    /// The facts about failure flags, by node and peer. Every failure report looks these up.
+    flags: Vec<IdMap<[Option<usize>; 3]>>,
     pub(super) reports: ReportIndex,
     /// The events that cut or healed network paths.
     pub(super) cuts: Vec<usize>,
@@ -86,7 +100,21 @@ pub(super) struct LatestFacts {
 
 impl LatestFacts {
     pub(super) fn last(&self, fact: Fact) -> Option<usize> {
-        self.latest.get(&fact).copied()
+        match fact.flag_key() {
+            Some((node, peer, kind)) => self.flags.get(node.index())?.get(peer)?[kind],
+            None => self.latest.get(&fact).copied(),
+        }
+    }
+
+    fn insert(&mut self, fact: Fact, event: usize) {
+        let Some((node, peer, kind)) = fact.flag_key() else {
+            self.latest.insert(fact, event);
+            return;
+        };
+        if self.flags.len() <= node.index() {
+            self.flags.resize_with(node.index() + 1, IdMap::default);
+        }
+        self.flags[node.index()].entry(peer)[kind] = Some(event);
     }
 
     /// Returns the most recent event that matches any of the facts. The result has at most one
@@ -118,7 +146,7 @@ impl LatestFacts {
             self.reports.insert(node, about, by, at);
         }
         for fact in facts(story, view, event) {
-            self.latest.insert(fact, at);
+            self.insert(fact, at);
         }
     }
 }

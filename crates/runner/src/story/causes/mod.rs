@@ -46,7 +46,7 @@ impl Causes {
             causes.append(&mut found);
             starts.push(causes.len());
             tracer.facts.remember(story, &tracer.view, at, event);
-            event.act.apply_to(&mut tracer.view);
+            event.act.apply_except_reports(&mut tracer.view);
         }
         Causes { causes, starts }
     }

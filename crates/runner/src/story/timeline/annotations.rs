@@ -49,8 +49,6 @@ impl Hindsight {
                 }
                 Act::Notice(node, Notice::Reported { about, by }) => {
                     reports.insert(node, about, by, index);
-                    // This pass does not read reports from the view.
-                    continue;
                 }
                 Act::Notice(_, Notice::Promoted { .. }) => {
                     hindsight.promotions.insert(event.event);
@@ -67,7 +65,7 @@ impl Hindsight {
                 }
                 _ => {}
             }
-            event.act.apply_to(&mut view);
+            event.act.apply_except_reports(&mut view);
         }
 
         hindsight.first_action = hindsight.find_first_action(story, end_of_startup(story));

@@ -159,7 +159,7 @@ fn lines(
     let mut lines = Vec::with_capacity(builder.drafts.len());
     for draft in &builder.drafts {
         for &index in &draft.events {
-            story.turns[index].act.apply_to(&mut view);
+            story.turns[index].act.apply_except_reports(&mut view);
         }
 
         // A node that acts in this row shows its action instead of its status.
@@ -215,7 +215,7 @@ fn insert_client_lines(
     for row in rows {
         // Advance both the view and the output to the time of this row.
         while let Some(event) = events.next_if(|event| event.at <= row.at) {
-            event.act.apply_to(&mut view);
+            event.act.apply_except_reports(&mut view);
         }
         while let Some(line) = node_lines.next_if(|line| line.at <= row.at) {
             lines.push(line);

@@ -104,7 +104,7 @@ impl Explainer<'_> {
                 }
                 _ => {}
             }
-            event.act.apply_to(&mut view);
+            event.act.apply_except_reports(&mut view);
         }
         cleared_by
     }

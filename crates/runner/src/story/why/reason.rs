@@ -20,7 +20,7 @@ impl Explainer<'_> {
     pub(super) fn view_before(&self, event: usize) -> View {
         let mut view = self.story.initial_view().clone();
         for earlier in &self.story.turns[..event] {
-            earlier.act.apply_to(&mut view);
+            earlier.act.apply_except_reports(&mut view);
         }
         view
     }
@@ -177,7 +177,7 @@ impl Explainer<'_> {
         let mut view = self.view_before(start + 1);
         for later in &events[start + 1..] {
             if later.is_found {
-                later.act.apply_to(&mut view);
+                later.act.apply_except_reports(&mut view);
             } else if later.act.node() == Some(node) {
                 break;
             }

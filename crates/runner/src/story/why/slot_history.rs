@@ -31,7 +31,7 @@ impl Explainer<'_> {
             self.story.turns[begin..end].chunk_by(|a, b| a.event == b.event && a.at == b.at)
         {
             for event in batch {
-                event.act.apply_to(&mut view);
+                event.act.apply_except_reports(&mut view);
             }
             for event in batch {
                 if let Some(text) = self.slot_change(&view, event, slot, observers) {

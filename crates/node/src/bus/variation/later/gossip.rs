@@ -45,9 +45,13 @@ pub(crate) fn sample_neighbours(
     let (before, after) = table.order().split_at(start);
 
     // Two spare candidates make up for the sender and the receiver.
-    let candidates = after.iter().chain(before).copied().take(wanted + 2);
-    let usable = candidates.filter(|&peer| table.is_eligible(peer) && Some(peer) != skipped);
-    usable.take(wanted).for_each(|peer| table.add_to_gossip(peer, section));
+    let mut missing = wanted;
+    for &peer in after.iter().chain(before).take(wanted + 2) {
+        if missing > 0 && table.is_eligible(peer) && Some(peer) != skipped {
+            table.add_to_gossip(peer, section);
+            missing -= 1;
+        }
+    }
 }
 
 /// Returns true if gossip does not advance a peer's pong time because the peer is failing. It is
