@@ -65,6 +65,50 @@ fn a_range_of_ports_is_the_same_as_their_list() {
     assert_eq!(error("kill 7000-7002 7001").message, "node 7001 is listed twice");
 }
 
+/// Returns the ports that a run's last `kill` step names.
+fn killed(seed: u64, steps: &[&str]) -> Vec<u16> {
+    let (transcript, _) = common::run(&load(&format!("seed = {seed}\n{}", text("", steps))));
+    let (_, line) = transcript.rsplit_once(" kill ").unwrap();
+    line.split_whitespace().map_while(|word| word.parse().ok()).collect()
+}
+
+#[test]
+fn a_count_chooses_by_seed_and_current_role() {
+    let mut pairs: Vec<_> = (0..20).map(|seed| killed(seed, &["kill 2 masters"])).collect();
+    pairs.sort();
+    pairs.dedup();
+    assert_eq!(pairs, [[7000, 7001], [7000, 7002], [7001, 7002]]);
+
+    assert_eq!(killed(0, &["crash 3 replicas"]), [7003, 7004, 7005]);
+    assert_eq!(killed(0, &["failover 7003", "wait 3s", "kill 3 masters"]), [7001, 7002, 7003]);
+    assert_eq!(killed(0, &["stop 7001-7004", "kill 2 nodes"]), [7000, 7005]);
+}
+
+#[test]
+fn a_count_that_cannot_be_met_is_an_error() {
+    assert_eq!(error("kill 7 masters").message, "cannot choose 7 masters");
+    assert_eq!(error("kill 0 nodes").message, "cannot choose 0 nodes");
+    assert_eq!(
+        error("kill 1 master and 7004").message,
+        "a count must be the only target of a step"
+    );
+    assert_eq!(error("kill 2 masters, restart").message, "this step needs a node");
+
+    let (_, summary) = common::run(&plan(&["kill 4 masters"]));
+    assert_eq!(summary.failure.unwrap().label, "found 3 running, but the step needs 4");
+}
+
+#[test]
+fn a_session_replays_the_choices_of_its_counts() {
+    with_session("", |session| {
+        for line in
+            ["pause 2 nodes for 1s", "wait 3s", "isolate 1 replica", "kill 2 nodes", "wait 2s"]
+        {
+            session.step(line).unwrap();
+        }
+    });
+}
+
 #[test]
 fn a_sequence_is_the_same_as_its_steps() {
     for (line, expected) in [

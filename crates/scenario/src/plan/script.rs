@@ -11,11 +11,11 @@ use crate::plan::placeholders::{self, PlaceholderScope};
 use crate::plan::{PlannedStep, ValueReader};
 use crate::roster::Roster;
 use crate::source::{ByteSpan, Source};
-use crate::step::phrases;
 use crate::step::{
     self, AmbiguousComparison, AmbiguousWrite, Command, Context, Entry, LetValue, Sequence, Step,
     TypedLine, WrittenStep,
 };
+use crate::step::{NodeCount, phrases};
 use crate::template::{self, BoundValue, PlaceholderValue};
 use crate::units::plural;
 use crate::words::Line;
@@ -188,7 +188,14 @@ impl StepReader<'_, '_> {
         }
 
         // Placeholders are resolved at run time, so parse the line with sample values.
-        let expanded = template::expand(&line.text, |name| self.sample_value(name, nesting));
+        let mut expanded = template::expand(&line.text, |name| self.sample_value(name, nesting));
+        expanded.text = match NodeCount::with_samples(expanded.text, &line, self.context.roster) {
+            Ok(text) => text,
+            Err(error) => {
+                self.reject(&line.text, &span, error);
+                return false;
+            }
+        };
         let has_names = expanded.text != line.text;
         let parsed = if has_names {
             self.parse(&Line::example(expanded, span.clone(), self.source))

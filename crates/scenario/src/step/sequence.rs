@@ -6,6 +6,7 @@
 
 use crate::diagnostic::Diagnostic;
 use crate::located::Located;
+use crate::step::NodeCount;
 use crate::step::phrases::looks_like_node;
 use crate::step::{canonical_verb, from_verb, normalise_line, timing, verbs};
 use crate::units;
@@ -241,6 +242,12 @@ fn fill_in_nodes(step: &mut Line, previous_nodes: &mut Option<String>) -> Result
         let label = "no earlier fault on this line has a single target";
         return Err(Diagnostic::new("this step needs a node", step.whole(), label));
     };
+
+    if NodeCount::find(&format!("kill {nodes}")).is_some() {
+        let label = format!("`{nodes}` would be chosen again");
+        return Err(Diagnostic::new("this step needs a node", step.whole(), label)
+            .hint("add `for DURATION` to the fault to undo it on the same nodes"));
+    }
 
     *step = canonical;
     insert_nodes(step, operands.first(), nodes);

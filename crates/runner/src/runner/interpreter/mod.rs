@@ -43,8 +43,8 @@ pub use client::NoReply;
 pub use commands::run_pipeline;
 pub(crate) use conditions::{WatchedCondition, status_word};
 pub use machines::MachineSteps;
-pub(crate) use names::in_shard;
 pub use names::resolve;
+pub(crate) use names::{in_shard, resolve_in};
 pub(crate) use output_check::CheckedOutput;
 pub use queries::{InquiryResult, Patience, QueryVerdict, Redirections};
 pub use reasons::Observed;
@@ -283,7 +283,7 @@ impl dyn Backend<'_> + '_ {
 
         self.script_mut().current_step = Some((index, self.now()));
         let outcome = if step.has_names {
-            self.resolved(step).and_then(|step| self.reviewed_step(number, &step))
+            self.resolved(number, step).and_then(|step| self.reviewed_step(number, &step))
         } else {
             self.reviewed_step(number, step)
         };

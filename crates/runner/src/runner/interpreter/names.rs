@@ -11,10 +11,13 @@ use sim_engine::world::ProcessStatus;
 use sim_node::wire::flags::Flags;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::step::{self, Command, Context, Entry, LetValue, Selector, ShardRole, Step};
+use sim_scenario::step::{
+    self, Command, Context, Entry, LetValue, NodeCount, Selector, ShardRole, Step,
+};
 use sim_scenario::template::{self, BoundValue, PlaceholderValue, TemplatePiece};
 use sim_scenario::words::Line;
 use sim_store::id::NodeId;
+use sim_store::rng::{Purpose, Seed};
 use sim_store::slot::Slot;
 
 impl dyn Backend<'_> + '_ {
@@ -53,12 +56,12 @@ impl dyn Backend<'_> + '_ {
         Ok(found[index as usize])
     }
 
-    /// Returns the step with its variables replaced by their current values.
-    pub(crate) fn resolved(&self, planned: &PlannedStep) -> RunResult<PlannedStep> {
-        let view = self.view();
-        let resolved = resolve(self.plan(), planned, &self.script().names, &|node| {
-            (view.id(node), view.address(node).port())
-        });
+    /// Returns the step with its variables replaced by their current values. `number` seeds its
+    /// random choices.
+    pub(crate) fn resolved(&self, number: u64, planned: &PlannedStep) -> RunResult<PlannedStep> {
+        let script = self.script();
+        let resolved =
+            resolve_in(self.plan(), planned, &script.names, &*self.view(), script.seed, number);
         resolved.or_else(|why| self.script().impossible(&why.message, why.label))
     }
 }
@@ -127,6 +130,36 @@ pub(crate) fn in_shard(
 fn best_entry(plan: &Plan, view: &dyn ClusterView, node: NodeNo) -> Option<PeerEntry> {
     let id = view.id(node)?;
     view.myself(node).or_else(|| plan.roster.members().find_map(|peer| view.find(peer, id)))
+}
+
+/// Like [`resolve`], but also chooses the nodes for a count such as `2 masters`.
+pub(crate) fn resolve_in(
+    plan: &Plan,
+    planned: &PlannedStep,
+    names: &BTreeMap<String, BoundValue>,
+    view: &dyn ClusterView,
+    seed: Seed,
+    step_number: u64,
+) -> Result<PlannedStep, Diagnostic> {
+    let locate = &|node| (view.id(node), view.address(node).port());
+    let placeholders = PlaceholderScope { plan, step: planned, names, locate };
+    let text = template::expand(&planned.text, |name| placeholders.value(name)).text;
+    let Some(wanted) = NodeCount::find(&text) else { return resolve(plan, planned, names, locate) };
+
+    let mut nodes = select(plan, view, wanted.selector);
+    if nodes.len() < wanted.count {
+        let label = format!("found {} running, but the step needs {}", nodes.len(), wanted.count);
+        return Err(Diagnostic::new("too few nodes match this count", planned.span.clone(), label));
+    }
+
+    // Stream 0 belongs to `ScriptState::choices`.
+    let mut rng = seed.small_stream(Purpose::Workload, 0, step_number + 1);
+    while nodes.len() > wanted.count {
+        nodes.remove(rng.below(nodes.len() as u32) as usize);
+    }
+
+    let text = wanted.replace(&text, &nodes, &plan.roster);
+    resolve(plan, &PlannedStep { text, ..planned.clone() }, names, locate)
 }
 
 /// Substitutes the variables in a step and parses it again. `locate` returns the current ID and

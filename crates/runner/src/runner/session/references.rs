@@ -5,7 +5,7 @@
 
 use std::net::SocketAddr;
 
-use crate::runner::interpreter::{ClusterView, in_shard, resolve};
+use crate::runner::interpreter::{in_shard, resolve_in};
 use crate::runner::session::{LiveSession, StepError};
 use crate::runner::simulator::view::WorldView;
 use sim_engine::network::NodeNo;
@@ -123,8 +123,7 @@ impl LiveSession<'_> {
             return Ok(step);
         }
         let view = WorldView(&self.stage().world);
-        let locate = |node| (view.id(node), view.address(node).port());
-        resolve(plan, &step, &self.names, &locate).map_err(invalid)
+        resolve_in(plan, &step, &self.names, &view, plan.header.seed, self.number).map_err(invalid)
     }
 }
 

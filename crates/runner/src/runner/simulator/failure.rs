@@ -60,7 +60,8 @@ impl FailedAssertion {
             return None;
         }
         if step.has_names {
-            step = runner.interpreter().resolved(&step).ok()?;
+            // An assertion makes no random choices, so its number does not matter.
+            step = runner.interpreter().resolved(0, &step).ok()?;
         }
 
         let failed = runner.stage.now();

@@ -15,6 +15,7 @@
 //! | `NODE`, `PEER` | one node |
 //! | `NODES`, `PEERS` | a list of nodes, zones and hosts |
 //! | `PORTS` | the same, unless it starts with a bare IP address, which may be an argument |
+//! | `COUNTED` | the noun in a count such as `2 masters` |
 //! | `SUBJECT` | the nodes that a condition is about, with `not` before or after them |
 //! | `ANY`, `MORE` | as few words as possible |
 //! | `NOT` | an optional `not` |
@@ -39,6 +40,7 @@ use std::sync::LazyLock;
 use crate::condition::fields;
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::step;
+use crate::step::count;
 use crate::step::phrases::pattern::PatternToken;
 use crate::step::phrases::table::{ParsedSynonym, SynonymTable};
 use crate::units;
@@ -389,6 +391,7 @@ fn subject_length(words: &[Word]) -> Option<usize> {
 fn is_in_class(class: &str, word: &str) -> bool {
     let lowercase = || word.to_ascii_lowercase();
     match class {
+        "COUNTED" => count::selector_of(word).is_some(),
         "NODE" | "PEER" => looks_like_node(word),
         "NUMBER" => word.starts_with(|c: char| c.is_ascii_digit()) && word.parse::<f64>().is_ok(),
         "PROMPT" => word.strip_suffix([':', '>']).is_some_and(looks_like_node),

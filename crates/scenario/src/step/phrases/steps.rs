@@ -54,6 +54,7 @@ pub(super) const SYNONYMS: &[Synonym] = &[
     ("power off", "power-off"),
     ("crash [node|nodes] NODES END", "kill $NODES"),
     ("crash all END", "kill all"),
+    ("crash NUMBER COUNTED END", "kill $NUMBER $COUNTED"),
     (
         "ACTION=start|stop|kill|segfault|restart|pause|resume|reboot|power-off|isolate|log node|nodes NODES",
         "$ACTION $NODES",
@@ -81,6 +82,7 @@ pub(super) const SYNONYMS: &[Synonym] = &[
     ("isolate [the] clients END", "cut clients <-> all"),
     ("partition|isolate NODES from [the] clients END", "cut clients <-> $NODES"),
     ("isolate NODES END", "partition $NODES | rest"),
+    ("isolate NUMBER COUNTED END", "partition $NUMBER $COUNTED | rest"),
     ("isolate POD END", "partition $POD | rest"),
     ("partition|isolate NODES from [the] rest|others", "partition $NODES | rest"),
     ("isolate NODES from PEERS END", "cut $NODES <-> $PEERS"),
