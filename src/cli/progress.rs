@@ -32,6 +32,8 @@ const REFRESH: Duration = Duration::from_millis(250);
 const IS_UNOPTIMISED: bool = cfg!(debug_assertions);
 /// The number of runs from which an unoptimised build usually needs several seconds.
 const MANY_RUNS: usize = 50;
+/// The number of nodes from which a single fault can take minutes to simulate.
+const MANY_NODES: usize = 500;
 
 /// Calls [`note_slow_build`] if there are many runs to do.
 pub(super) fn note_slow_build_for(runs: usize) {
@@ -97,7 +99,12 @@ impl Progress {
         let end = until.map_or(plan.header.limit.0, |until| until.0.min(plan.header.limit.0));
         // The cost of a single run is not known in advance.
         let build = if IS_UNOPTIMISED { " (unoptimised)" } else { "" };
-        Progress::start(move |now| virtual_time(now, end) + build)
+        let describe = move |now| virtual_time(now, end) + build;
+        if plan.nodes.len() >= MANY_NODES {
+            Progress::start_logged(describe)
+        } else {
+            Progress::start(describe)
+        }
     }
 
     /// Like [`Progress::start`], but logs occasional lines when stderr is not a terminal.

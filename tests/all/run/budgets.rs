@@ -37,13 +37,17 @@ fn assert_last_step_exceeds(head: &str, steps: &[&str]) {
     assert_eq!(failure.span, plan.steps[steps.len() - 1].span, "{steps:?}");
 }
 
-/// Runs `sim run` with at most 4 GB of address space. Returns its exit code and error output.
+/// Runs `sim run` with limited address space. Returns its exit code and error output.
 #[cfg(target_os = "linux")]
-fn run_limited(scenario: &str) -> (Option<i32>, String) {
+fn run_limited(megabytes: u32, scenario: &str) -> (Option<i32>, String) {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("a.toml"), scenario).unwrap();
     let output = clean_command("sh")
-        .args(["-c", "ulimit -v 4000000; exec \"$0\" run a.toml", env!("CARGO_BIN_EXE_sim")])
+        .args([
+            "-c",
+            &format!("ulimit -v {megabytes}000; exec \"$0\" run a.toml"),
+            env!("CARGO_BIN_EXE_sim"),
+        ])
         .current_dir(directory.path())
         .output()
         .unwrap();
@@ -55,7 +59,7 @@ fn run_limited(scenario: &str) -> (Option<i32>, String) {
 #[ignore = "slow"]
 fn the_default_budget_ends_a_run_before_an_allocation_fails() {
     let (code, error) =
-        run_limited(&text(MASTERS, &["send 9 times on 7000 setbit {b}{n} 4294967295 1"]));
+        run_limited(4_000, &text(MASTERS, &["send 9 times on 7000 setbit {b}{n} 4294967295 1"]));
     assert_eq!(code, Some(2), "{error}");
     for part in [&format!("{EXCEEDED} 1536mb"), "a.toml:6:", "--set memory-budget=4gb"] {
         assert!(error.contains(part), "{part}: {error}");
@@ -67,9 +71,21 @@ fn the_default_budget_ends_a_run_before_an_allocation_fails() {
 #[ignore = "slow"]
 fn a_cluster_whose_node_tables_do_not_fit_is_an_error() {
     let (code, error) =
-        run_limited(&text("[cluster]\nmasters = 6000\nformed = true\n", &["wait 1s"]));
+        run_limited(4_000, &text("[cluster]\nmasters = 6000\nformed = true\n", &["wait 1s"]));
     assert_eq!(code, Some(2), "{error}");
     assert!(error.contains("not enough memory for a cluster of 6000 nodes"), "{error}");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+#[ignore = "slow"]
+fn a_failure_that_outgrows_the_host_is_an_error_even_if_not_strict() {
+    let scenario = "cluster = { masters = 800, formed = true }\n\
+                    config.cluster-node-timeout = 1000\n\
+                    script = { strict = false, steps = ['kill 390 masters', 'wait 5s'] }";
+    let (code, error) = run_limited(500, scenario);
+    assert_eq!(code, Some(2), "{error}");
+    assert!(error.contains("MB are in use"), "{error}");
 }
 
 #[test]

@@ -6,7 +6,7 @@
 use crate::runner::interpreter::{ClusterView, Truth, WatchedCondition};
 use crate::runner::simulator::view::WorldView;
 use sim_engine::network::NodeNo;
-use sim_engine::stage::Stage;
+use sim_engine::stage::NEVER;
 use sim_engine::world::activity::{Activity, Touched};
 use sim_engine::world::{ProcessStatus, World};
 use sim_scenario::condition::{Condition, PeerStatus};
@@ -22,6 +22,7 @@ pub(crate) struct ChangeDetector<'a> {
     /// The activity at the last poll, or `None` before the first one.
     activity: Option<Activity>,
     nodes: Vec<WatchedNode<'a>>,
+    has_uncounted: bool,
     /// Is `None` if stalls do not affect the condition.
     next_stall_scan: Option<Time>,
 }
@@ -71,6 +72,7 @@ impl<'a> ChangeDetector<'a> {
         ChangeDetector {
             plan,
             activity: None,
+            has_uncounted: nodes.iter().any(|node| !node.uncounted.is_empty()),
             nodes,
             next_stall_scan: reads_stalls.then_some(Time::ZERO),
         }
@@ -95,14 +97,13 @@ impl<'a> ChangeDetector<'a> {
     }
 
     /// Returns true if the condition may depend on whether a bus link exists.
-    pub(super) fn reads_links(&self) -> bool {
-        self.nodes.iter().any(|node| !node.uncounted.is_empty())
+    pub(crate) fn reads_links(&self) -> bool {
+        self.has_uncounted
     }
 
-    /// Runs refused connections that are due before `end`, without the need to poll after each.
-    pub(super) fn skip_refusals(&mut self, stage: &mut Stage, end: Time) {
-        stage.run_quiet_refusals(self.next_stall_scan.map_or(end, |scan| scan.min(end)));
-        self.activity = Some(stage.world.activity());
+    /// Returns the time from which `poll` has work to do even without any activity.
+    pub(super) fn next_scan(&self) -> Time {
+        self.next_stall_scan.unwrap_or(NEVER)
     }
 
     /// Returns true if a stall has begun or ended unnoticed.

@@ -1,24 +1,35 @@
 //! Reports an error when a run needs too much memory, instead of letting the process abort.
 
 use crate::runner::record::Ending;
-use crate::runner::simulator::Runner;
+use crate::runner::simulator::{Runner, host_memory};
 use crate::runner::{Halt, RunResult};
 use sim_node::effect::memory::MemoryExceeded;
 use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::plan::Plan;
 use sim_scenario::source::ByteSpan;
+use sim_store::time::{Span, Time};
 
 /// The memory that a formed cluster needs for each pair of nodes: a node table entry and a bus link.
 const BYTES_PER_PAIR: u64 = 180;
 /// The trial allocation is skipped if the node tables need fewer bytes than this.
 const SMALL_TABLES: u64 = 64 << 20;
 
-fn can_allocate(bytes: u64) -> bool {
-    let Ok(bytes) = usize::try_from(bytes) else { return false };
-    let mut trial = Vec::<u8>::new();
-    let is_granted = trial.try_reserve_exact(bytes).is_ok();
-    // The optimizer may otherwise remove the allocation and assume that it succeeds.
-    std::hint::black_box(&mut trial);
-    is_granted
+/// From this many nodes, packets and failure reports can fill the host's memory.
+const LARGE_CLUSTER: usize = 200;
+/// The number of events between two checks of the host's memory.
+const EVENTS_PER_CHECK: u64 = 20_000;
+/// The longest batch of events in a large cluster, in which a FAIL storm takes milliseconds.
+const LARGE_BATCH: Span = Span::millis(2);
+/// The memory that must be left, in addition to a fifth of the memory in use. That allows for a
+/// large vector to grow.
+const RESERVE: u64 = 128 << 20;
+
+const HINT: &str = "memory grows with the square of the number of nodes, and with its cube when many \
+                    fail; use fewer nodes or a larger machine";
+
+/// Returns the event count at which the host's memory is first checked, if ever.
+pub(super) fn first_host_check(plan: &Plan) -> Option<u64> {
+    (plan.nodes.len() >= LARGE_CLUSTER).then_some(EVENTS_PER_CHECK)
 }
 
 impl Runner<'_> {
@@ -49,7 +60,7 @@ impl Runner<'_> {
     pub(crate) fn check_node_tables(&self) -> RunResult {
         let nodes = self.plan.formation.map_or(0, |formation| formation.nodes());
         let bytes = nodes * nodes * BYTES_PER_PAIR;
-        if bytes < SMALL_TABLES || can_allocate(bytes) {
+        if bytes < SMALL_TABLES || host_memory::has_room_for(bytes) {
             return Ok(());
         }
 
@@ -59,8 +70,58 @@ impl Runner<'_> {
         );
         let diagnostic =
             Diagnostic::new(message, self.step_span(), "the cluster starts before this step");
-        let hint = "memory grows with the square of the number of nodes; use fewer nodes or a larger machine";
-        Err(Halt::Failed(Ending::Impossible, diagnostic.hint(hint)))
+        Err(Halt::Failed(Ending::Impossible, diagnostic.hint(HINT)))
+    }
+
+    /// Fails if a large cluster is about to exhaust the host's memory.
+    #[inline(always)]
+    pub(super) fn check_host_memory(&mut self) -> RunResult {
+        match self.next_host_check {
+            Some(due) if self.stage.world.stats().events >= due => self.require_reserve(),
+            _ => Ok(()),
+        }
+    }
+
+    #[cold]
+    fn require_reserve(&mut self) -> RunResult {
+        if self.host_memory_error.is_none() {
+            self.host_memory_error = self.shortage();
+        }
+        if let Some(error) = &self.host_memory_error {
+            return Err(Halt::Failed(Ending::Impossible, error.clone()));
+        }
+        self.next_host_check = Some(self.stage.world.stats().events + EVENTS_PER_CHECK);
+        Ok(())
+    }
+
+    fn shortage(&self) -> Option<Diagnostic> {
+        let used = host_memory::resident()?;
+        let reserve = RESERVE + used / 5;
+        if host_memory::has_room_for(reserve) {
+            return None;
+        }
+
+        let message = format!(
+            "not enough memory for a cluster of {} nodes: {} MB are in use, and less than {} MB are left",
+            self.plan.nodes.len(),
+            used / 1_000_000,
+            reserve.div_ceil(1_000_000)
+        );
+        Some(Diagnostic::new(message, self.step_span(), "stopped during this step").hint(HINT))
+    }
+
+    /// Runs the events up to `end`. In a large cluster, checks the host's memory on the way.
+    pub(super) fn run_within_memory(&mut self, end: Time) -> RunResult {
+        while self.next_host_check.is_some()
+            && let Some(next) = self.stage.next_event()
+            && next + LARGE_BATCH < end
+        {
+            // Only an exceeded memory budget stops the stage, and the caller reports that.
+            let Ok(()) = self.stage.run_until(next + LARGE_BATCH) else { return Ok(()) };
+            self.check_host_memory()?;
+        }
+        let _ = self.stage.run_until(end);
+        Ok(())
     }
 
     /// Returns the source span of the current step. While the cluster is starting, returns the span

@@ -5,6 +5,7 @@ pub(super) mod changes;
 mod early_exit;
 pub(super) mod failure;
 mod faults;
+mod host_memory;
 pub(super) mod invariants;
 mod logs;
 mod memory;
@@ -33,6 +34,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::stage::Stage;
 use sim_engine::stage::external::ExternalClients;
 use sim_engine::workload::ClientGroups;
+use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::files::NodeFile;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{Command, Step};
@@ -52,6 +54,10 @@ pub(super) struct Runner<'a> {
     early_end: EarlyEnd,
     /// The time of the next progress report.
     progress: Time,
+    /// The event count at which the host's memory is checked next, or `None` in a small cluster.
+    next_host_check: Option<u64>,
+    /// The error once the host's memory has run out. Even a script that is not strict must end.
+    host_memory_error: Option<Diagnostic>,
     faults: TrackedFaults,
     recent: RecentChanges,
     /// The invariant checker, if checking is enabled.
@@ -160,6 +166,8 @@ impl<'a> Runner<'a> {
             terminals: Terminals::default(),
             early_end: EarlyEnd::default(),
             progress: Time::ZERO,
+            next_host_check: memory::first_host_check(plan),
+            host_memory_error: None,
             faults: TrackedFaults::default(),
             recent: RecentChanges::default(),
             judge: None,
@@ -171,12 +179,13 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Ends the run if it has been cancelled or has exceeded its memory budget.
+    /// Ends the run if it has been cancelled or is out of memory.
     #[inline(always)]
-    fn check_limits(&self) -> RunResult {
+    fn check_limits(&mut self) -> RunResult {
         if self.cancellation.as_ref().is_some_and(RunCancellation::is_cancelled) {
             return Err(Halt::Cancelled);
         }
+        self.check_host_memory()?;
         self.check_memory_budget()
     }
 

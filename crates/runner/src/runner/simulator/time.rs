@@ -52,7 +52,7 @@ impl Runner<'_> {
         // No event budget is set, so running the stage cannot fail.
         let detached = &self.terminals.detached;
         if detached.is_empty() {
-            let _ = self.stage.run_until(batch_end);
+            self.run_within_memory(batch_end)?;
             self.interpreter().run_due_timers()?;
             return self.report_progress();
         }
@@ -98,17 +98,14 @@ impl Runner<'_> {
         mut done: impl FnMut(&Stage) -> bool,
     ) -> RunResult<bool> {
         let end = time.min(self.script.horizon);
-        let skips_refusals =
-            !changes.reads_links() && self.sampler.is_none() && self.pacer.is_none();
         loop {
             let has_changed = changes.poll(&self.stage.world);
             if has_changed && done(&self.stage) {
                 return Ok(true);
             }
 
-            if skips_refusals && self.stage.world.has_refusals() && self.can_batch() {
-                let next_callback = self.script.next_timer().min(self.progress);
-                changes.skip_refusals(&mut self.stage, end.min(next_callback));
+            if self.stage.world.has_refusals() && !changes.reads_links() {
+                self.skip_refusals(end.min(changes.next_scan()));
             }
 
             let had_event = self.next_event(end)?;
@@ -118,12 +115,26 @@ impl Runner<'_> {
         }
     }
 
+    /// Runs the refused connections that come next and before `end`, unless a callback needs to see
+    /// each of them.
+    fn skip_refusals(&mut self, end: Time) {
+        if self.sampler.is_some() || self.pacer.is_some() || self.sink.looks_at_links() {
+            return;
+        }
+        if self.needs_no_polling() {
+            self.stage.run_quiet_refusals(end.min(self.script.next_timer()).min(self.progress));
+        }
+    }
+
     /// Returns true if nothing needs to be checked after each event. Timer-started redis-cli
     /// processes do not prevent batching, because their output is shown only when they exit.
     fn can_batch(&self) -> bool {
+        self.needs_no_polling() && !self.sink.looks_on()
+    }
+
+    fn needs_no_polling(&self) -> bool {
         self.options.live_logs == LiveLogs::None
             && self.pace.is_none()
-            && !self.sink.looks_on()
             && self.terminals.background.is_none()
             && !self.script.timers.await_deaths()
     }
