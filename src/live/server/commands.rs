@@ -6,16 +6,18 @@ use mio::Token;
 
 use crate::live::analysis;
 use crate::live::control::{self, ControlCommand};
-use crate::live::server::watches::{parse_wait, split_timeout};
 use crate::live::server::{LiveCluster, ServerError};
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
-use sim_runner::runner::session::{StepError, StepResult};
+use sim_runner::runner::session::{DEFAULT_WAIT, StepError, StepResult};
 use sim_scenario::durations::seconds;
 use sim_scenario::plan::Plan;
 use sim_store::resp::Reply;
 use sim_store::resp3::{self, Frame};
 use sim_store::time::Span;
+
+pub(super) const FAST_FORWARDS: &str =
+    "this step fast-forwards time, which a real server cannot follow; run a real client instead";
 
 /// The stack size of a replay thread. It matches the main thread, because Lua scripts may recurse
 /// deeply.
@@ -96,13 +98,15 @@ impl LiveCluster<'_> {
             ControlCommand::Log(node) => return self.answer_log(token, self.node(&node)?),
             // Steps only get here in a cluster with real servers, where they cannot fast-forward.
             ControlCommand::Step(line) | ControlCommand::RealTime(line) => {
-                let (condition, within) = parse_wait(&line)?;
-                self.watch(token, condition, within)?;
+                let wait = self.session.parse_wait(&line).map_err(|error| error.to_string())?;
+                let mut wait = wait.ok_or(FAST_FORWARDS)?;
+                wait.within.get_or_insert(DEFAULT_WAIT);
+                self.watch(token, line, wait);
                 return Ok(None);
             }
             ControlCommand::Watch(condition) => {
-                let (condition, within) = split_timeout(&condition)?;
-                self.watch(token, Some(condition), within)?;
+                let wait = self.parse_watch(&condition)?;
+                self.watch(token, condition, wait);
                 return Ok(None);
             }
         }))
@@ -198,9 +202,4 @@ pub(super) fn took(time: Span) -> Reply {
         0 => Reply::ok(),
         _ => Reply::Status(format!("OK after {}s", seconds(time, 3))),
     }
-}
-
-/// Returns true if a step fast-forwards virtual time. Real servers cannot keep up with such a step.
-pub(super) fn fast_forwards(line: &str) -> bool {
-    matches!(line.split_whitespace().next(), Some("wait" | "redis-cli" | "in" | "reboot"))
 }

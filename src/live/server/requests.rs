@@ -7,7 +7,6 @@ use std::time::Duration;
 use mio::Token;
 
 use crate::live::control::ControlCommand;
-use crate::live::server::commands::fast_forwards;
 use crate::live::server::steps::RequestedStep;
 use crate::live::server::{LiveCluster, ServerError};
 use sim_store::resp::Reply;
@@ -111,7 +110,9 @@ impl LiveCluster<'_> {
     fn start_command(&mut self, token: Token, command: ControlCommand) -> Result<(), ServerError> {
         let is_all_virtual = self.peers.is_empty();
         let step = match command {
-            ControlCommand::Step(line) if is_all_virtual || !fast_forwards(&line) => {
+            ControlCommand::Step(line)
+                if is_all_virtual || !matches!(self.session.parse_wait(&line), Ok(Some(_))) =>
+            {
                 RequestedStep { connection: token, line, is_real_time: false }
             }
             ControlCommand::RealTime(line) if is_all_virtual => {

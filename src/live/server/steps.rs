@@ -7,7 +7,7 @@ use mio::{Events, Token};
 
 use crate::live::clock::{Speed, VirtualClock};
 use crate::live::control::ControlCommand;
-use crate::live::server::commands::{fast_forwards, step_reply};
+use crate::live::server::commands::{FAST_FORWARDS, step_reply};
 use crate::live::server::{LiveCluster, ServeControl, ServerError};
 use sim_runner::runner::session::{ParsedStep, StepError, StepResult};
 use sim_scenario::step::{Command, Step};
@@ -82,7 +82,9 @@ impl LiveCluster<'_> {
             Err(error) => return Ok(step_reply(Err(error))),
         };
         let has_real_servers = !self.peers.is_empty();
-        if has_real_servers && lines.iter().any(|line| fast_forwards(line)) {
+        let fast_forwards =
+            |line: &String| self.session.parse_step(line).is_ok_and(|step| step.fast_forwards());
+        if has_real_servers && lines.len() > 1 && lines.iter().any(fast_forwards) {
             return Ok(Reply::err(
                 "with a real server, send each step of this sequence separately",
             ));
@@ -94,10 +96,8 @@ impl LiveCluster<'_> {
                 Ok(step) => step,
                 Err(error) => return Ok(step_reply(Err(error))),
             };
-            if step.is_lasting_expectation() && has_real_servers {
-                let message =
-                    "`expect … for` fast-forwards time, which a real server cannot follow";
-                return Ok(Reply::err(message));
+            if has_real_servers && step.fast_forwards() {
+                return Ok(Reply::err(FAST_FORWARDS));
             }
             if let Err(message) = self.check_addresses(step.step()) {
                 return Ok(Reply::err(message));

@@ -20,6 +20,34 @@ fn reshard(port: u16, slots: u16) -> String {
 }
 
 #[test]
+fn a_watch_accepts_the_spellings_of_a_wait() {
+    let mut served = serve(&["--speed", "step"]);
+    for timeout in ["within 5s", "within 5 seconds", "timeout 5s"] {
+        assert_ok(&served.sim(&format!("watch cluster is ok {timeout}")));
+    }
+}
+
+#[test]
+fn no_spelling_fast_forwards_past_a_real_server() {
+    let real = serve(&[]);
+    let mut served = serve(&["--real", &format!("127.0.0.1:{}", real.port)]);
+    let port = served.port;
+    for line in [
+        format!("flap {port} | rest every 1s for 12s"),
+        format!("valkey-cli -p {port} debug sleep 12"),
+        format!("delete pod {port}"),
+        "assert cluster is ok for 12s".to_owned(),
+    ] {
+        assert_error(&served.sim(&line), "ERR this step fast-forwards");
+    }
+    assert_error(&served.sim(&format!("pause {port}, sleep 12")), "ERR with a real server");
+
+    let start = Instant::now();
+    assert_ok(&served.sim("sleep 400ms"));
+    assert!(start.elapsed() >= Duration::from_millis(200));
+}
+
+#[test]
 fn a_background_redis_cli_can_be_awaited_and_replays() {
     let mut served = serve(&["--speed", "step"]);
     let port = served.port;

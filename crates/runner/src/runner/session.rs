@@ -8,6 +8,7 @@ mod log_files;
 mod network;
 mod references;
 mod step;
+mod wait;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 
 pub use step::{DEFAULT_WAIT, FinishedStep, ParsedStep, RunningStep};
+pub use wait::SessionWait;
 
 use crate::runner::WorldView;
 use crate::runner::interpreter::WatchedCondition;

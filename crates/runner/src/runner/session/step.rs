@@ -17,7 +17,7 @@ use sim_engine::world::Setup;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::step::{AmbiguousWrite, Step};
+use sim_scenario::step::{AmbiguousWrite, CliRunMode, Command, ProcessAction, Step};
 use sim_scenario::units::human;
 use sim_store::time::{Span, Time};
 
@@ -33,6 +33,44 @@ pub struct ParsedStep {
 }
 
 impl ParsedStep {
+    /// Returns true if the step can skip so much virtual time that real servers would time out.
+    #[must_use]
+    pub fn fast_forwards(&self) -> bool {
+        if self.step.after.is_some() {
+            return false;
+        }
+        match self.step() {
+            Step::Wait(_)
+            | Step::WaitUntil(..)
+            | Step::WaitReply(..)
+            | Step::WaitHeard(..)
+            | Step::WaitForTool(_)
+            | Step::WaitForPods
+            | Step::Pods(_)
+            | Step::Pattern(_)
+            | Step::Process(ProcessAction::Reboot, _) => true,
+            Step::Expect(_) | Step::ExpectReply(_) => self.is_lasting_expectation(),
+            Step::Command(Command::RedisCli(cli)) => !matches!(cli.manner, CliRunMode::Direct(_)),
+            Step::Command(_)
+            | Step::Process(..)
+            | Step::RestartAt(..)
+            | Step::Disturb(_)
+            | Step::ExpectAlways(_)
+            | Step::Send(_)
+            | Step::Listen(_)
+            | Step::ExpectHeard(_)
+            | Step::StartWorkload(_)
+            | Step::StopWorkload(_)
+            | Step::ExpectWorkload(..)
+            | Step::ExpectInvariants(_)
+            | Step::Upgrade(..)
+            | Step::Let(..)
+            | Step::Log(_)
+            | Step::Note(_)
+            | Step::Ask => false,
+        }
+    }
+
     /// Returns true for `expect … for DURATION`.
     #[must_use]
     pub fn is_lasting_expectation(&self) -> bool {
