@@ -13,7 +13,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crate::cli::input::note;
-use sim_runner::runner::record::{Record, Sink};
+use sim_runner::runner::record::{CliStart, Record, Sink};
 use sim_runner::runner::stopwatch::Stopwatch;
 use sim_scenario::plan::Plan;
 use sim_store::time::Time;
@@ -295,6 +295,10 @@ pub(super) struct ProgressSink<'a, S> {
 impl<S: Sink> Sink for ProgressSink<'_, S> {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         self.sink.record(record)
+    }
+
+    fn cli_started(&mut self, start: &CliStart) {
+        self.sink.cli_started(start);
     }
 
     fn progress(&mut self, now: Time) {

@@ -86,7 +86,12 @@ fn print_timeline(
     story: &Story<'_>,
     out: &mut dyn io::Write,
 ) -> CliResult<()> {
-    let timeline = Timeline::of(story);
+    let mut timeline = Timeline::of(story);
+    let shows_every_row = args.full
+        || args.since.is_some()
+        || args.until.is_some()
+        || args.format() != TimelineFormat::Text;
+    let is_summarised = if shows_every_row { false } else { timeline.summarise() };
     let report = TimelineReport {
         from: timeline_time("--since", args.since.as_ref(), story, timeline.zero)?,
         to: timeline_time("--until", args.until.as_ref(), story, timeline.zero)?,
@@ -97,6 +102,9 @@ fn print_timeline(
         TimelineFormat::Text => report.text_within(width(), out)?,
         TimelineFormat::Json => report.json(out)?,
         TimelineFormat::Svg => report.svg(out)?,
+    }
+    if is_summarised {
+        write!(out, "{}", width().paragraph("Like rows are merged; `--full` shows each of them."))?;
     }
     Ok(())
 }
@@ -127,7 +135,7 @@ pub(super) fn record_real<'a>(
 ) -> CliResult<Story<'a>> {
     let mut script = ScriptLog::new(sink);
     let RealFinished { summary, began, ended, trace, .. } = real.run(plan, options, &mut script)?;
-    let mut story = ObservedStory::new(plan, script.into_records());
+    let mut story = ObservedStory::with_script(plan, script.into_script());
     trace.add_to(plan, &mut story);
     Ok(story.finish(real.servers().builds(plan), summary, began, ended))
 }

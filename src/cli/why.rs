@@ -7,16 +7,24 @@ use crate::cli::error::{CliError, CliResult, ExitStatus, time};
 use crate::cli::load::load_to_run;
 use crate::cli::terminal::width;
 use crate::cli::timeline::{Losses, record, timeline_time};
+use sim_runner::report::phases;
 use sim_runner::report::why::{PromptsReport, WhyReport};
 use sim_runner::runner::Options;
-use sim_runner::story::RecordingOptions;
 use sim_runner::story::why::{Answer, NoAnswer, Question, answer, prompts, zero};
+use sim_runner::story::{RecordingOptions, Story};
+use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
+
+struct Explained<'p> {
+    story: Story<'p>,
+    question: Question,
+    answer: Answer,
+}
 
 pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write) -> CliResult {
     let plan = load_to_run(&args.scenario)?;
     let Some(text) = &args.question else { return suggest_questions(args, &plan, out) };
-    let question = Question::parse(text, &plan).map_err(CliError::Rejected)?;
+    let question = Question::parse(text, &plan).map_err(|error| with_suggestions(error, &plan))?;
     // Validate the time before running the scenario.
     time("--at", args.at.as_ref(), &plan)?;
 
@@ -28,11 +36,15 @@ pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write) -> CliResult {
     {
         answer = find(args, &plan, &fallback)?;
     }
-    let answer = answer.map_err(|NoAnswer { message, hint }| CliError::Usage { message, hint })?;
+    let Explained { story, question, answer } =
+        answer.map_err(|NoAnswer { message, hint }| CliError::Usage { message, hint })?;
 
     let report = WhyReport { question: text, answer: &answer };
     match args.format {
-        WhyFormat::Text => report.text_within(width(), out)?,
+        WhyFormat::Text => {
+            phases::write_for_answer(&story, &question, &answer, width(), out)?;
+            report.text_within(width(), out)?;
+        }
         WhyFormat::Json => report.json(out)?,
         WhyFormat::Dot => report.dot(out)?,
     }
@@ -40,7 +52,11 @@ pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write) -> CliResult {
 }
 
 /// Runs the scenario and answers the question from its recorded events.
-fn find(args: &WhyArgs, plan: &Plan, question: &Question) -> CliResult<Result<Answer, NoAnswer>> {
+fn find<'p>(
+    args: &WhyArgs,
+    plan: &'p Plan,
+    question: &Question,
+) -> CliResult<Result<Explained<'p>, NoAnswer>> {
     let judged = matches!(question, Question::Broken(_));
     let options = Options { without_logs: true, judged, ..Options::default() };
     let losses = match question {
@@ -49,7 +65,35 @@ fn find(args: &WhyArgs, plan: &Plan, question: &Question) -> CliResult<Result<An
     };
     let story = record(plan, &options, &question.recording_options(), losses);
     let at = timeline_time("--at", args.at.as_ref(), &story, zero(&story))?;
-    Ok(answer(&story, question, at))
+    Ok(answer(&story, question, at).map(|answer| Explained {
+        story,
+        question: question.clone(),
+        answer,
+    }))
+}
+
+/// Adds this run's questions to the error for a question that cannot be parsed.
+fn with_suggestions(mut error: Box<Rejected>, plan: &Plan) -> CliError {
+    const SUGGESTIONS_MAX: usize = 8;
+
+    let prompts = prompts(&record_for_prompts(plan));
+    if !prompts.is_empty()
+        && let Some(last) = error.diagnostics.last_mut()
+    {
+        let mut lines = Vec::from_iter(last.hint.take());
+        lines.push("about this run, you can ask:".to_owned());
+        lines.extend(
+            prompts.iter().take(SUGGESTIONS_MAX).map(|prompt| format!("  {}", prompt.question)),
+        );
+        last.hint = Some(lines.join("\n"));
+    }
+    CliError::Rejected(error)
+}
+
+fn record_for_prompts(plan: &Plan) -> Story<'_> {
+    let options = Options { without_logs: true, judged: true, ..Options::default() };
+    let recording = RecordingOptions { refusals: true, ..RecordingOptions::default() };
+    record(plan, &options, &recording, Losses::NotNeeded)
 }
 
 /// Prints questions that can be asked about this run.
@@ -62,10 +106,7 @@ fn suggest_questions(args: &WhyArgs, plan: &Plan, out: &mut dyn io::Write) -> Cl
         return Err(CliError::usage("`--format dot` needs a question", HINT));
     }
 
-    let options = Options { without_logs: true, judged: true, ..Options::default() };
-    let recording = RecordingOptions { refusals: true, ..RecordingOptions::default() };
-    let story = record(plan, &options, &recording, Losses::NotNeeded);
-
+    let story = record_for_prompts(plan);
     let scenario = args.scenario.file.display().to_string();
     let prompts = prompts(&story);
     let report = PromptsReport { scenario: &scenario, zero: zero(&story), prompts: &prompts };

@@ -6,8 +6,10 @@ use std::ops::ControlFlow;
 use anstream::adapter::strip_str;
 
 use sim_advice::traffic::audited_story;
+use sim_runner::report::phases;
 use sim_runner::report::timeline::TimelineReport;
 use sim_runner::report::why::{PromptsReport, WhyReport};
+use sim_runner::report::width::Width;
 use sim_runner::runner::record::{Record, RecordEvent, Silence, Sink};
 use sim_runner::runner::{self, Options};
 use sim_runner::story::why::{self, Question};
@@ -41,6 +43,8 @@ pub(super) fn why(plan: &Plan, query: &str) -> Result<String, String> {
 
     let report = WhyReport { question: query, answer: &answer };
     let mut out = Vec::new();
+    phases::write_for_answer(&story, &question, &answer, Width::default(), &mut out)
+        .map_err(|error| error.to_string())?;
     report.text(&mut out).map_err(|error| error.to_string())?;
     Ok(text(out))
 }

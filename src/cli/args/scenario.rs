@@ -118,6 +118,10 @@ pub(in crate::cli) struct TimelineArgs {
     #[arg(long, alias = "to", value_name = "TIME")]
     pub(in crate::cli) until: Option<String>,
 
+    /// Show every row, instead of merging like rows when there are many.
+    #[arg(long)]
+    pub(in crate::cli) full: bool,
+
     /// The output format [default: the extension of `--output`, or text].
     #[arg(long, value_enum)]
     format: Option<TimelineFormat>,

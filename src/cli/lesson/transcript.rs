@@ -8,7 +8,7 @@ use crate::cli::watch::WatchedRun;
 use sim_runner::report::lesson::LearnerView;
 use sim_runner::report::transcript::Transcript;
 use sim_runner::report::width::Width;
-use sim_runner::runner::record::{Job, Outcome, Record, RecordEvent, Sink};
+use sim_runner::runner::record::{CliStart, Job, Outcome, Record, RecordEvent, Sink};
 use sim_runner::story::Moment;
 use sim_scenario::plan::Plan;
 use sim_store::time::Time;
@@ -21,6 +21,8 @@ const SHORT_ID_DIGITS: usize = 6;
 pub(super) struct LessonLog<'p> {
     view: LearnerView<'p, RecordList>,
     asked_at: Option<Time>,
+    /// The commands of steps such as `after 1s redis-cli ping`, in the order of their start.
+    timed_commands: Vec<String>,
 }
 
 struct RecordList(Vec<Record>);
@@ -33,6 +35,10 @@ impl Sink for RecordList {
 }
 
 impl Sink for LessonLog<'_> {
+    fn cli_started(&mut self, start: &CliStart) {
+        self.timed_commands.extend(start.delayed_step.clone());
+    }
+
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         if let RecordEvent::Note(text) = &record.what
             && let Some(lesson) = &self.view.plan.lesson
@@ -46,7 +52,11 @@ impl Sink for LessonLog<'_> {
 
 impl<'p> LessonLog<'p> {
     pub(super) fn new(plan: &'p Plan) -> LessonLog<'p> {
-        LessonLog { view: LearnerView { sink: RecordList(Vec::new()), plan }, asked_at: None }
+        LessonLog {
+            view: LearnerView { sink: RecordList(Vec::new()), plan },
+            asked_at: None,
+            timed_commands: Vec::new(),
+        }
     }
 
     /// Returns the time of the `ask` step.
@@ -56,17 +66,6 @@ impl<'p> LessonLog<'p> {
 
     fn records(&self) -> &[Record] {
         &self.view.sink.0
-    }
-
-    /// Returns the command of a timed step, such as `after 1s redis-cli ping`.
-    fn timed_command(&self, number: u32) -> Option<&str> {
-        let mut commands = self.records().iter().filter_map(|record| match &record.what {
-            RecordEvent::Step(text, _) if text.contains("redis-cli") && !is_omitted(text) => {
-                Some(text.as_str())
-            }
-            _ => None,
-        });
-        commands.nth(number as usize)
     }
 
     /// Returns a caption for each command that has a one-line reply.
@@ -84,7 +83,7 @@ impl<'p> LessonLog<'p> {
         // by its number, whereas a foreground command directly precedes its output.
         let previous = &records[index - 1].what;
         let command = match (job, previous) {
-            (Job::Beside(number), _) => self.timed_command(*number)?.to_owned(),
+            (Job::Beside(number), _) => self.timed_commands.get(*number as usize)?.clone(),
             (Job::Foreground, RecordEvent::Command(text)) => text.clone(),
             (Job::Foreground, RecordEvent::Typed(text)) => format!("redis-cli> {text}"),
             _ => return None,
@@ -152,7 +151,8 @@ impl<'p> LessonLog<'p> {
             }
             RecordEvent::Output(Job::Beside(number), channel, text) => {
                 // A delayed command replies out of sequence, so name it before showing its output.
-                let command = self.timed_command(*number).unwrap_or("redis-cli");
+                let command =
+                    self.timed_commands.get(*number as usize).map_or("redis-cli", String::as_str);
                 let heading = timed_note(run, record.at, &format!("the reply to `{command}`"));
                 vec![heading, RecordEvent::Output(Job::Foreground, *channel, text.clone())]
             }

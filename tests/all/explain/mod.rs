@@ -3,7 +3,9 @@
 mod counterfactual;
 mod outcome_views;
 mod page;
+mod phases;
 #[cfg(unix)]
 mod real_story;
+mod spellings;
 mod story;
 pub mod watch;

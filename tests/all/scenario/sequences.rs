@@ -94,7 +94,7 @@ fn a_count_that_cannot_be_met_is_an_error() {
     );
     assert_eq!(error("kill 2 masters, restart").message, "this step needs a node");
 
-    let (_, summary) = common::run(&plan(&["kill 4 masters"]));
+    let (_, summary) = common::try_run(&plan(&["kill 4 masters"]));
     assert_eq!(summary.failure.unwrap().label, "found 3 running, but the step needs 4");
 }
 

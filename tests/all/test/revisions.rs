@@ -30,7 +30,7 @@ fn the_version_has_the_revision() {
 
 #[test]
 fn the_upgrade_page_has_the_current_revision() {
-    let page = fs::read_to_string(common::path("docs/upgrading.md")).unwrap();
+    let page = fs::read_to_string(common::path("docs/tables/corrections.md")).unwrap();
     let mentions = [format!("revision {MODEL_REVISION}"), format!("\n| {MODEL_REVISION} |")];
     assert!(mentions.iter().any(|text| page.contains(text)), "list the corrected results");
 }

@@ -122,7 +122,7 @@ impl FuzzedServer {
             None => String::new(),
         };
 
-        let mut observed = ObservedStory::new(&plan, script.into_records());
+        let mut observed = ObservedStory::with_script(&plan, script.into_script());
         trace.add_to(&plan, &mut observed);
         let story = observed.finish(self.servers.builds(&plan), summary, began, ended);
 

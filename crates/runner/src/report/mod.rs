@@ -8,6 +8,7 @@ pub mod invariants;
 pub mod json;
 pub mod lesson;
 pub mod masking;
+pub mod phases;
 mod service_json;
 pub mod shell;
 pub mod snapshot;

@@ -9,6 +9,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::workload::{self, Cause, Loss};
 use sim_engine::world::{Stats, World};
 use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::step::RedisCli;
 use sim_store::id::NodeId;
 use sim_store::rng::Seed;
 use sim_store::text::log::{Level, Role};
@@ -57,6 +58,11 @@ pub trait Sink {
     /// Inspects a workload at the end of the run, if it has stopped or an expectation has failed.
     #[doc(hidden)]
     fn look_at_unfinished(&mut self, _workload: &workload::Workload, _world: &World) {}
+
+    /// Called when a step starts redis-cli. Unless the step is delayed, this follows the
+    /// [`RecordEvent::Command`] that shows the command.
+    #[doc(hidden)]
+    fn cli_started(&mut self, _start: &CliStart) {}
 
     /// Called before and after each step, with a function that returns a node's current ID.
     #[doc(hidden)]
@@ -157,6 +163,17 @@ pub enum RecordEvent {
     },
     /// The end of the run.
     End(Box<Summary>),
+}
+
+/// The start of a redis-cli process.
+#[derive(Debug, Clone)]
+pub struct CliStart {
+    pub at: Time,
+    pub cli: RedisCli,
+    /// The node that it connects to, or `None` for `--cluster` or an address without a node.
+    pub target: Option<NodeNo>,
+    /// The text of the step, if that was delayed with `after`.
+    pub delayed_step: Option<String>,
 }
 
 /// An event in the replacement of a pod.

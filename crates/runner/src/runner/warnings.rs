@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use crate::runner::record::{Record, Sink};
+use crate::runner::record::{CliStart, Record, Sink};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::Workload;
 use sim_engine::world::World;
@@ -61,6 +61,10 @@ impl Sink for Collector<'_> {
 
     fn look_at_unfinished(&mut self, workload: &Workload, world: &World) {
         self.sink.look_at_unfinished(workload, world);
+    }
+
+    fn cli_started(&mut self, start: &CliStart) {
+        self.sink.cli_started(start);
     }
 
     fn identify_nodes(&mut self, id_of: &dyn Fn(NodeNo) -> Option<NodeId>) {

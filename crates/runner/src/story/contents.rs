@@ -45,13 +45,6 @@ pub(super) struct KeyWatch {
 }
 
 impl KeyWatch {
-    /// Adds the arguments of a redis-cli command as candidate keys.
-    pub(super) fn typed(&mut self, command: &str) {
-        if let Some(arguments) = command.strip_prefix("redis-cli") {
-            self.watch(arguments);
-        }
-    }
-
     /// Adds the words of a command as candidate keys. Earlier candidates get one more sample, since
     /// their command may have run after the last one.
     pub(super) fn watch(&mut self, command: &str) {

@@ -124,9 +124,13 @@ impl Act {
 
     /// Like `apply_to`, for a view whose failure reports are never read.
     pub(super) fn apply_except_reports(&self, view: &mut View) {
-        if !matches!(self, Act::Notice(_, Notice::Reported { .. } | Notice::ReportOver { .. })) {
+        if !self.is_about_report() {
             self.apply_to(view);
         }
+    }
+
+    pub(super) fn is_about_report(&self) -> bool {
+        matches!(self, Act::Notice(_, Notice::Reported { .. } | Notice::ReportOver { .. }))
     }
 
     /// Reconstructs the observer record. Process IDs and incarnations are not stored and come back

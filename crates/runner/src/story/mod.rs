@@ -11,6 +11,7 @@
 
 mod causes;
 pub mod clients;
+mod commands;
 pub mod contents;
 pub mod data_loss;
 pub mod deliveries;
@@ -19,6 +20,7 @@ mod moments;
 pub mod narration;
 mod observation;
 pub mod observed;
+pub mod phases;
 pub mod playback;
 pub mod quorum;
 mod recorder;

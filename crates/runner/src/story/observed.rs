@@ -6,19 +6,21 @@
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 
-use crate::runner::record::{Record, RecordEvent, Sink, Summary};
+use crate::runner::record::{CliStart, Record, RecordEvent, Sink, Summary};
 use crate::story::recorder::Recorder;
 use crate::story::{Act, Story};
 use sim_engine::network::NodeNo;
 use sim_engine::world::data::DataRecord;
 use sim_engine::world::observe::{RecordPayload, ServiceUpdate};
 use sim_scenario::plan::Plan;
+use sim_scenario::step::{self, Command, Context, Entry, Step};
+use sim_scenario::words::Line;
 use sim_store::id::Ids;
 use sim_store::time::{EventId, Time};
 
 /// A sink that keeps the script's commands and workload results, and forwards every record.
 pub struct ScriptLog<'s> {
-    records: Vec<Record>,
+    records: Vec<ScriptEntry>,
     sink: &'s mut dyn Sink,
 }
 
@@ -28,17 +30,34 @@ impl<'s> ScriptLog<'s> {
     }
 
     #[must_use]
+    pub fn into_script(self) -> Vec<ScriptEntry> {
+        self.records
+    }
+
+    /// Like [`into_script`](Self::into_script), without the targets of commands.
+    #[must_use]
     pub fn into_records(self) -> Vec<Record> {
         self.records
+            .into_iter()
+            .filter_map(|entry| match entry {
+                ScriptEntry::Record(record) => Some(record),
+                ScriptEntry::Cli(_) => None,
+            })
+            .collect()
     }
 }
 
 impl Sink for ScriptLog<'_> {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         if !matches!(record.what, RecordEvent::Output(..) | RecordEvent::Log { .. }) {
-            self.records.push(record.clone());
+            self.records.push(ScriptEntry::Record(record.clone()));
         }
         self.sink.record(record)
+    }
+
+    fn cli_started(&mut self, start: &CliStart) {
+        self.records.push(ScriptEntry::Cli(start.clone()));
+        self.sink.cli_started(start);
     }
 
     fn progress(&mut self, now: Time) {
@@ -46,11 +65,34 @@ impl Sink for ScriptLog<'_> {
     }
 }
 
+/// An action of the script.
+#[derive(Debug, Clone)]
+pub enum ScriptEntry {
+    Record(Record),
+    Cli(CliStart),
+}
+
+impl ScriptEntry {
+    fn at(&self) -> Time {
+        match self {
+            ScriptEntry::Record(record) => record.at,
+            ScriptEntry::Cli(start) => start.at,
+        }
+    }
+
+    fn pass_to(&self, recorder: &mut Recorder) {
+        match self {
+            ScriptEntry::Record(record) => recorder.record_script_event(record),
+            ScriptEntry::Cli(start) => recorder.record_cli_start(start),
+        }
+    }
+}
+
 /// Merges observed events with the records of the script, in time order.
 pub struct ObservedStory<'a> {
     plan: &'a Plan,
     recorder: Recorder,
-    script: VecDeque<Record>,
+    script: VecDeque<ScriptEntry>,
     at: Time,
     event: EventId,
     /// The record of data, if the keys were read back.
@@ -60,7 +102,7 @@ pub struct ObservedStory<'a> {
 impl<'a> ObservedStory<'a> {
     /// Creates an empty story from the script records that a [`ScriptLog`] collected.
     #[must_use]
-    pub fn new(plan: &'a Plan, script: Vec<Record>) -> ObservedStory<'a> {
+    pub fn with_script(plan: &'a Plan, script: Vec<ScriptEntry>) -> ObservedStory<'a> {
         let recorder = Recorder::new(plan, false);
         ObservedStory {
             plan,
@@ -72,16 +114,28 @@ impl<'a> ObservedStory<'a> {
         }
     }
 
+    /// Like [`with_script`](Self::with_script), for records alone. Their commands are parsed again.
+    #[must_use]
+    pub fn new(plan: &'a Plan, records: Vec<Record>) -> ObservedStory<'a> {
+        let mut script = Vec::new();
+        for record in records {
+            let start = parse_cli_start(plan, &record);
+            script.push(ScriptEntry::Record(record));
+            script.extend(start.map(ScriptEntry::Cli));
+        }
+        ObservedStory::with_script(plan, script)
+    }
+
     /// Begins a group of acts that happened together. If the script sent a command at `at`, its
     /// records of that instant come first. Otherwise they come last, because a command that follows
     /// a fault is entered at the time of the fault.
     pub fn begin_event(&mut self, at: Time, is_command: bool) {
         while let Some(record) = self.script.front() {
-            let is_due = record.at < at || (is_command && record.at == at);
+            let is_due = record.at() < at || (is_command && record.at() == at);
             if !is_due {
                 break;
             }
-            self.recorder.record_script_event(record);
+            record.pass_to(&mut self.recorder);
             self.script.pop_front();
         }
 
@@ -110,9 +164,27 @@ impl<'a> ObservedStory<'a> {
         ended: Time,
     ) -> Story<'a> {
         for record in &self.script {
-            self.recorder.record_script_event(record);
+            record.pass_to(&mut self.recorder);
         }
         let story = Story::recorded(self.plan, self.recorder, summary, began, ended);
         Story { real_servers: Some(servers), data: self.data, ..story }
     }
+}
+
+fn parse_cli_start(plan: &Plan, record: &Record) -> Option<CliStart> {
+    let (text, delayed_step) = match &record.what {
+        RecordEvent::Command(text) => (text, None),
+        RecordEvent::Step(text, _) => (text, Some(text.clone())),
+        _ => return None,
+    };
+    let roster = &plan.roster;
+    let entry =
+        step::parse(&Line::detached(text), Context { roster, start: plan.header.start }).ok()?;
+    let Entry::Step { step: Step::Command(Command::RedisCli(cli)), .. } = entry else {
+        return None;
+    };
+
+    let address = cli.server_address();
+    let target = roster.all().find(|&node| Some(roster.address(node)) == address);
+    Some(CliStart { at: record.at, cli, target, delayed_step })
 }

@@ -6,7 +6,8 @@ use std::ops::ControlFlow;
 use std::rc::Rc;
 
 use crate::runner;
-use crate::runner::record::{self, Sink};
+use crate::runner::record::{self, CliStart, Sink};
+use crate::story::commands::RunningCommands;
 use crate::story::contents::KeyWatch;
 use crate::story::event::{Act, StoryEvent};
 use crate::story::stale_addresses::AddressWatch;
@@ -44,12 +45,7 @@ pub(super) struct Recorder {
     /// Whether to record rejected commands. This requires keeping each client's last command.
     refusals: bool,
     commands: BTreeMap<LinkId, String>,
-    /// The index of the event for the command that is currently running.
-    running_command: Option<usize>,
-    /// The latest command for each port since redis-cli last exited. Delayed commands can overlap.
-    running_commands_by_port: BTreeMap<u16, usize>,
-    /// The initial port of each node.
-    ports: Vec<u16>,
+    running: RunningCommands,
     /// Detects stale addresses after nodes have moved.
     watch: AddressWatch,
 }
@@ -59,8 +55,7 @@ impl Recorder {
         let awaited = plan.formation.map_or(0, |formation| formation.nodes() as usize);
         let roster = &plan.roster;
         let watch = AddressWatch::new(roster.all().map(|node| roster.address(node)));
-        let ports = roster.all().map(|node| roster.address(node).port()).collect();
-        Recorder { awaited, refusals, ports, watch, ..Recorder::default() }
+        Recorder { awaited, refusals, watch, ..Recorder::default() }
     }
 
     /// Stores an event, or applies it to the initial view if recording has not started. Recording
@@ -116,7 +111,7 @@ impl Recorder {
         // A real server can crash on any command, so show the one that was running.
         let is_crash = matches!(act, Act::Ended(_, Some(Exit::Crash)));
         let command = if is_crash || act.may_result_from_command() {
-            self.command_behind(&act)
+            self.running.behind(&act)
         } else {
             None
         };
@@ -135,66 +130,36 @@ impl Recorder {
     /// Records the commands and workload results of the script.
     pub(super) fn record_script_event(&mut self, record: &record::Record) {
         match &record.what {
-            record::RecordEvent::Command(text) => self.record_command(record.at, text),
-            // A redis-cli command that is delayed with `after` arrives as a `Step` record, not a
-            // `Command` record.
-            record::RecordEvent::Step(text, _) if text.starts_with("redis-cli") => {
-                self.record_command(record.at, text);
+            record::RecordEvent::Command(text) => {
+                self.record_external_event(record.at, Act::Typed(text.clone()))
             }
             // The start has rows of its own.
             record::RecordEvent::Pod(event) if event.change != record::PodChange::Started => {
                 self.record_external_event(record.at, Act::Typed(event.text.clone()));
             }
             record::RecordEvent::Typed(text) => self.record_repl_input(record.at, text),
-            record::RecordEvent::Exited(..) | record::RecordEvent::Aborted { .. } => {
-                self.running_command = None;
-                self.running_commands_by_port.clear();
-            }
+            record::RecordEvent::Exited(job, _) => self.running.end(*job),
+            record::RecordEvent::Aborted { .. } => self.running.end_aborted(),
             record::RecordEvent::Workload(outcome) => self.workloads.push(outcome.summary.clone()),
             _ => {}
         }
     }
 
-    /// Records a command. Only redis-cli commands can affect the nodes, so other commands are never
-    /// treated as the cause of later events.
-    fn record_command(&mut self, at: Time, text: &str) {
-        let index = self.events.len();
-        self.record_external_event(at, Act::Typed(text.to_owned()));
-        if !text.starts_with("redis-cli") {
-            self.running_command = None;
-            return;
+    pub(super) fn record_cli_start(&mut self, start: &CliStart) {
+        if let Some(text) = &start.delayed_step {
+            self.record_external_event(start.at, Act::Typed(text.clone()));
         }
-
-        self.running_command = Some(index);
-        if let Some(arguments) = text.strip_prefix("redis-cli -p ")
-            && let Some(port) = arguments.split(' ').next()
-            && let Ok(port) = port.parse()
-        {
-            self.running_commands_by_port.insert(port, index);
-        }
-    }
-
-    /// Returns the running command that is addressed to the event's node, or else the latest one.
-    fn command_behind(&self, act: &Act) -> Option<usize> {
-        let latest = self.running_command?;
-        // A command without a port, such as `--cluster reshard`, can reach any node.
-        if !self.running_commands_by_port.values().any(|&index| index == latest) {
-            return Some(latest);
-        }
-        let port = act.node().and_then(|node| self.ports.get(node.index()));
-        port.and_then(|port| self.running_commands_by_port.get(port)).copied().or(Some(latest))
+        self.running.start(start, self.events.len() - 1);
     }
 
     /// Records a line typed into redis-cli, unless it answers a `--cluster` prompt.
     fn record_repl_input(&mut self, at: Time, line: &str) {
-        let Some(Act::Typed(text)) = self.running_command.map(|typed| &self.events[typed].act)
-        else {
-            return;
-        };
-        let program = text.split("> ").next().unwrap_or_default();
-        if !program.contains(" --cluster ") {
-            let text = format!("{program}> {line}");
-            self.record_command(at, &text);
+        let Some(command) = self.running.at_terminal() else { return };
+        if !command.cli.is_cluster_manager()
+            && let Act::Typed(program) = &self.events[command.first_event].act
+        {
+            command.event = self.events.len();
+            self.record_external_event(at, Act::Typed(format!("{program}> {line}")));
         }
     }
 
@@ -276,7 +241,7 @@ impl Observer for Recorder {
             Some((event, sender)) if event == record.event => Some(sender),
             _ => None,
         };
-        let typed = if act.may_result_from_command() { self.command_behind(&act) } else { None };
+        let typed = if act.may_result_from_command() { self.running.behind(&act) } else { None };
         self.keep(StoryEvent {
             at: record.at,
             event: record.event,
@@ -307,17 +272,21 @@ pub(super) struct ScriptRecorder<'s> {
 
 impl Sink for ScriptRecorder<'_> {
     fn record(&mut self, record: &record::Record) -> ControlFlow<()> {
-        if let Some(keys) = &mut self.keys {
-            match &record.what {
-                record::RecordEvent::Command(text) | record::RecordEvent::Step(text, _) => {
-                    keys.typed(text);
-                }
-                record::RecordEvent::Typed(line) => keys.watch(line),
-                _ => {}
-            }
+        if let Some(keys) = &mut self.keys
+            && let record::RecordEvent::Typed(line) = &record.what
+        {
+            keys.watch(line);
         }
         self.recorder.borrow_mut().record_script_event(record);
         self.sink.record(record)
+    }
+
+    fn cli_started(&mut self, start: &CliStart) {
+        if let Some(keys) = &mut self.keys {
+            keys.watch(&start.cli.words.join(" "));
+        }
+        self.recorder.borrow_mut().record_cli_start(start);
+        self.sink.cli_started(start);
     }
 
     fn look_at_unfinished(&mut self, workload: &workload::Workload, world: &World) {

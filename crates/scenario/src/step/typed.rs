@@ -14,7 +14,8 @@ use crate::step::Step;
 use crate::suggest;
 use crate::units;
 use crate::words::{Cursor, Line, Word, bad_value, expand, node};
-use sim_engine::admin::{is_simulated, unsimulated_mode};
+use sim_engine::admin::tools::resolve;
+use sim_engine::admin::{initial_addresses, is_simulated, unsimulated_mode};
 use sim_engine::network::NodeNo;
 use sim_node::clients::command;
 
@@ -103,6 +104,16 @@ impl RedisCli {
     pub fn can_be_at(&self, port: u16) -> bool {
         let may_move = self.words.iter().any(|word| word == "-c");
         self.is_session() && (may_move || self.port() == port)
+    }
+
+    /// Returns the address that redis-cli connects to, or `None` for `--cluster` or an unknown host.
+    #[must_use]
+    pub fn server_address(&self) -> Option<SocketAddr> {
+        if self.is_cluster_manager() {
+            return None;
+        }
+        let (ip, port) = resolve(initial_addresses(&self.words).first()?).ok()?;
+        Some(SocketAddr::new(ip, port))
     }
 
     /// Returns the port that redis-cli connects to.

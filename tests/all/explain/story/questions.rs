@@ -227,7 +227,7 @@ fn the_cluster_fails_when_a_node_refuses_clients() {
     let file = common::path("scenarios/partition.toml");
     let output = sim(&["why", file.to_str().unwrap(), "cluster fail"]);
     let stdout = String::from_utf8(output.stdout).unwrap();
-    assert!(stdout.starts_with("Not all nodes serve clients from 3.123"), "{stdout}");
+    assert!(stdout.contains("\n\nNot all nodes serve clients from 3.123"), "{stdout}");
 }
 
 #[test]

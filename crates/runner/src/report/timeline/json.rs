@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use crate::report::data_loss::DataJson;
 use crate::report::json::{VERSION, clock};
+use crate::report::phases::PhaseRecord;
 use crate::report::service_json::ServiceJson;
 use crate::report::stats::fingerprint;
 use crate::report::timeline::TimelineReport;
@@ -35,6 +36,7 @@ enum Object<'a> {
         data: Box<DataJson>,
         not_served: Vec<OutageRecord>,
         service: Box<ServiceJson>,
+        phases: Vec<PhaseRecord>,
     },
     Turn {
         v: u32,
@@ -119,6 +121,7 @@ impl TimelineReport<'_> {
             data: Box::new(DataJson::new(&self.story.data, plan)),
             not_served,
             service: Box::new(ServiceJson::new(&self.story.service, plan)),
+            phases: PhaseRecord::all(self.story, &self.timeline.names),
         }
     }
 

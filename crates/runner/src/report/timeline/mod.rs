@@ -8,10 +8,12 @@ pub use svg::SVG_NODES_MAX;
 
 use std::io::{self, Write};
 
+use crate::report::phases;
 use crate::report::stats::fingerprint;
 use crate::report::timeline::columns::{TimelineColumn, columns, total_width};
 use crate::report::width::Width;
 use crate::story::narration::{count, duration};
+use crate::story::phases::Outage;
 use crate::story::timeline::{Cell, Line, NodeSymbol, Timeline};
 use crate::story::{Story, service_text};
 use sim_engine::workload;
@@ -44,11 +46,11 @@ pub struct TimelineReport<'a> {
 impl TimelineReport<'_> {
     /// Returns the rows within the time range.
     fn lines(&self) -> Vec<&Line> {
-        let is_in = |line: &&Line| {
-            self.from.is_none_or(|from| line.until >= from)
-                && self.to.is_none_or(|to| line.at <= to)
-        };
-        self.timeline.lines.iter().filter(is_in).collect()
+        self.timeline.lines.iter().filter(|line| self.overlaps(line.at, line.until)).collect()
+    }
+
+    fn overlaps(&self, start: Time, end: Time) -> bool {
+        self.from.is_none_or(|from| end >= from) && self.to.is_none_or(|to| start <= to)
     }
 
     /// Writes the timeline as text, 80 columns wide.
@@ -66,6 +68,13 @@ impl TimelineReport<'_> {
             }
         }
         writeln!(out)?;
+
+        let mut outages = Outage::all(self.story);
+        outages.retain(|outage| self.overlaps(outage.from, outage.to));
+        if !outages.is_empty() {
+            phases::write_longest(outages, &self.timeline.names, self.timeline.zero, width, out)?;
+            writeln!(out)?;
+        }
 
         let lines = self.lines();
         if lines.is_empty() {

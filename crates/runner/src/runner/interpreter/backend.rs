@@ -4,7 +4,7 @@ use crate::runner::RunResult;
 use crate::runner::interpreter::{
     ClusterView, InquiryResult, Observed, Patience, QueryVerdict, ScriptState, WaitGoal,
 };
-use crate::runner::record::RecordEvent;
+use crate::runner::record::{RecordEvent, Sink};
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Figure, Summary, Transport};
@@ -43,6 +43,11 @@ pub enum ScriptEvent<'a> {
 /// The default implementations assume that the backend cannot see node internals. No default
 /// passes an expectation.
 pub trait Backend<'p> {
+    /// Returns the sink for [`Sink::cli_started`], unless nothing would read the announcement.
+    fn cli_listener(&mut self) -> Option<&mut dyn Sink> {
+        None
+    }
+
     fn plan(&self) -> &'p Plan;
     fn script(&self) -> &ScriptState;
     fn script_mut(&mut self) -> &mut ScriptState;

@@ -1,9 +1,11 @@
 //! Steps that run a program at the simulated terminal.
 
+use std::net::SocketAddr;
+
 use crate::runner::RunResult;
 use crate::runner::interpreter::output_check::{OutputSource, StoredOutput};
 use crate::runner::interpreter::{Backend, ScriptEvent};
-use crate::runner::record::{Channel, Job, RecordEvent};
+use crate::runner::record::{Channel, CliStart, Job, RecordEvent};
 use sim_engine::admin::ExitCode;
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
@@ -31,7 +33,10 @@ impl dyn Backend<'_> + '_ {
         self.emit(RecordEvent::Command(self.prompt_line(command, text)))?;
 
         match command {
-            Command::RedisCli(cli) => self.run_redis_cli(&self.with_password(cli)),
+            Command::RedisCli(cli) => {
+                self.announce_cli(cli, None);
+                self.run_redis_cli(&self.with_password(cli))
+            }
             Command::Version => self.print(Channel::Stdout, &self.server_version()),
             Command::Server(node) => {
                 self.launch(ProcessAction::Start, *node)?;
@@ -46,6 +51,29 @@ impl dyn Backend<'_> + '_ {
             }
             Command::Nothing => Ok(()),
         }
+    }
+
+    pub(super) fn announce_cli(&mut self, cli: &RedisCli, delayed_step: Option<&str>) {
+        if self.cli_listener().is_none() {
+            return;
+        }
+        let target = cli.server_address().and_then(|address| self.listener_at(address));
+        let start = CliStart {
+            at: self.now(),
+            cli: cli.clone(),
+            target,
+            delayed_step: delayed_step.map(str::to_owned),
+        };
+        if let Some(sink) = self.cli_listener() {
+            sink.cli_started(&start);
+        }
+    }
+
+    /// Returns the node at an address. A node that is down may have lost its address to another.
+    fn listener_at(&self, address: SocketAddr) -> Option<NodeNo> {
+        let view = self.view();
+        let nodes = self.plan().roster.all().filter(|&node| view.address(node) == address);
+        nodes.min_by_key(|&node| self.status(node) == ProcessStatus::Down)
     }
 
     /// Returns the line that the transcript shows for a command.

@@ -329,6 +329,7 @@ impl dyn Backend<'_> + '_ {
             return connected.iter().try_for_each(|cli| self.start_delayed_cli(cli, &cli.line));
         }
         self.emit_from_timer(RecordEvent::Step(text.to_owned(), StepDuration::default()))?;
+        self.announce_cli(cli, Some(text));
         self.spawn_redis_cli(&self.with_password(cli))
     }
 

@@ -4,7 +4,7 @@ use crate::runner::interpreter::{
     Backend, ClusterView, MachineSteps, Observed, Patience, QueryVerdict, ScriptEvent, ScriptState,
     TerminalHost, Terminals, WaitGoal,
 };
-use crate::runner::record::RecordEvent;
+use crate::runner::record::{RecordEvent, Sink};
 use crate::runner::simulator::Runner;
 use crate::runner::simulator::changes::ChangeDetector;
 use crate::runner::simulator::faults::Affected;
@@ -72,6 +72,10 @@ impl<'a> Backend<'a> for Runner<'a> {
 
     fn has_virtual_time(&self) -> bool {
         true
+    }
+
+    fn cli_listener(&mut self) -> Option<&mut dyn Sink> {
+        if self.sink.reads() { Some(self.sink) } else { None }
     }
 
     fn tick(&mut self, end: Time) -> RunResult<bool> {

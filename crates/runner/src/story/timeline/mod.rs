@@ -16,6 +16,7 @@ mod outages;
 mod partitions;
 mod row;
 pub(super) mod sentence;
+mod summary;
 
 pub use cells::{Activity, Cell, NodeSymbol};
 pub use row::{MasterCount, Occupant, RowContent, StartKind, StopCause};

@@ -18,7 +18,7 @@ pub enum Subject {
 
 impl Subject {
     /// Returns true if the subject is the `cluster_state` of one node or of all nodes.
-    pub(super) fn is_cluster_state(&self) -> bool {
+    pub(crate) fn is_cluster_state(&self) -> bool {
         matches!(self, Subject::Condition(Condition::State(..) | Condition::Cluster(_)))
     }
 

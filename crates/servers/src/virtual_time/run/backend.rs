@@ -11,7 +11,7 @@ use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_runner::runner::interpreter::{
     Backend, ClusterView, Observed, ScriptEvent, ScriptState, TerminalHost, Terminals, WaitGoal,
 };
-use sim_runner::runner::record::RecordEvent;
+use sim_runner::runner::record::{RecordEvent, Sink};
 use sim_runner::runner::{Halt, RunResult};
 use sim_scenario::files::NodeFile;
 use sim_scenario::plan::Plan;
@@ -67,6 +67,10 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
 
     fn has_virtual_time(&self) -> bool {
         true
+    }
+
+    fn cli_listener(&mut self) -> Option<&mut dyn Sink> {
+        if self.sink.reads() { Some(self.sink) } else { None }
     }
 
     fn tick(&mut self, end: Time) -> RunResult<bool> {

@@ -1,0 +1,106 @@
+//! Tracks the running redis-cli processes, to find the one that caused an event.
+
+use std::mem::discriminant;
+
+use crate::runner::record::{CliStart, Job};
+use crate::story::Act;
+use sim_engine::network::NodeNo;
+use sim_node::effect::notice::AdminCommand;
+use sim_node::effect::{Exit, Notice};
+use sim_scenario::step::{CliRunMode, RedisCli};
+use sim_store::id::NodeIx;
+
+#[derive(Debug, Default)]
+pub(super) struct RunningCommands {
+    /// Oldest first.
+    running: Vec<RunningCommand>,
+    delayed_count: u32,
+}
+
+#[derive(Debug)]
+pub(super) struct RunningCommand {
+    job: Job,
+    target: Option<NodeNo>,
+    pub(super) cli: RedisCli,
+    /// The index of the event that shows the command line.
+    pub(super) first_event: usize,
+    /// The same, or in a session, the index of the latest line of input.
+    pub(super) event: usize,
+}
+
+impl RunningCommands {
+    pub(super) fn start(&mut self, start: &CliStart, event: usize) {
+        let job = if start.delayed_step.is_some() {
+            self.delayed_count += 1;
+            Job::Beside(self.delayed_count - 1)
+        } else if start.cli.manner == CliRunMode::Background {
+            Job::Background
+        } else {
+            Job::Foreground
+        };
+        self.end(job);
+        self.running.push(RunningCommand {
+            job,
+            target: start.target,
+            cli: start.cli.clone(),
+            first_event: event,
+            event,
+        });
+    }
+
+    pub(super) fn end(&mut self, job: Job) {
+        self.running.retain(|command| command.job != job);
+    }
+
+    /// Ends the oldest process that was started with `abort after`.
+    pub(super) fn end_aborted(&mut self) {
+        if let Some(command) =
+            self.running.iter().find(|command| matches!(command.cli.manner, CliRunMode::Aborted(_)))
+        {
+            self.end(command.job);
+        }
+    }
+
+    /// Returns the process that reads the terminal's input.
+    pub(super) fn at_terminal(&mut self) -> Option<&mut RunningCommand> {
+        self.running.iter_mut().rfind(|command| !matches!(command.job, Job::Beside(_)))
+    }
+
+    /// Returns the event of the command behind `act`. It prefers a command that is addressed to
+    /// the node, then one that can reach any node, and then the latest.
+    pub(super) fn behind(&self, act: &Act) -> Option<usize> {
+        let candidates = self.running.iter().filter(|command| command.can_cause(act));
+        let best = candidates.max_by_key(|command| {
+            (command.target == act.node(), command.target.is_none(), command.is_named("debug"))
+        })?;
+        Some(best.event)
+    }
+}
+
+impl RunningCommand {
+    fn is_named(&self, name: &str) -> bool {
+        self.cli.command().first().is_some_and(|first| first.eq_ignore_ascii_case(name))
+    }
+
+    fn can_cause(&self, act: &Act) -> bool {
+        // A session or the cluster manager can send any command.
+        if self.cli.command().is_empty() {
+            return true;
+        }
+        match act {
+            Act::Notice(_, Notice::Ordered(order)) => {
+                let args: Vec<_> =
+                    self.cli.command().iter().map(|word| word.clone().into_bytes()).collect();
+                // Only the kind of command is compared, so any node will do for an ID.
+                let sent = AdminCommand::parse(&args, |_| Some(NodeIx(0)));
+                sent.is_some_and(|sent| discriminant(&sent) == discriminant(order))
+            }
+            Act::Notice(_, Notice::Asleep(_)) => self.is_named("debug"),
+            Act::Ended(_, Some(Exit::Shutdown)) => {
+                self.is_named("shutdown") || self.is_named("debug")
+            }
+            // A server can crash on any command.
+            _ => true,
+        }
+    }
+}

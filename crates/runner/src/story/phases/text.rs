@@ -1,0 +1,136 @@
+//! Describes the phases of an outage. All reports use these sentences.
+
+use crate::story::narration::{Names, duration};
+use crate::story::phases::Wait;
+use crate::story::service_text;
+use sim_engine::service::Obstacle;
+
+const NODE_TIMEOUT: &str = "cluster-node-timeout";
+
+impl Wait {
+    /// Returns the name of the phase.
+    #[must_use]
+    pub fn name(&self) -> &'static str {
+        match self {
+            Wait::NodeTimeout { .. } => "node timeout",
+            Wait::Quorum { .. } => "quorum",
+            Wait::ElectionDelay { .. } => "election delay",
+            Wait::Votes { .. } => "votes",
+            Wait::ElectionRetry { .. } => "election retry",
+            Wait::Announcement { .. } => "announcement",
+            Wait::FailHold { .. } => "FAIL hold",
+            Wait::Reconnection { .. } => "next PONG",
+            Wait::StartupDelay { .. } => "startup delay",
+            Wait::RejoinDelay { .. } => "rejoin delay",
+            Wait::NoReplica { .. } => "no replica",
+            Wait::NoMajority { .. } => "no majority",
+            Wait::Partition { .. } => "partition",
+            Wait::DataTooOld { .. } => "data too old",
+            Wait::FailoverDisabled { .. } => "failover disabled",
+            Wait::Unassigned { .. } => "unassigned slots",
+            Wait::ConfigSave { .. } => "config save",
+            Wait::Obstacle(service) if service.access.obstacle() == Some(Obstacle::Loading) => {
+                "loading"
+            }
+            Wait::Obstacle(_) => "unavailable",
+            Wait::Unexplained => "unexplained",
+        }
+    }
+
+    /// Returns the directive that controls the phase at its current value, if there is one.
+    #[must_use]
+    pub fn setting(&self) -> Option<&'static str> {
+        match *self {
+            Wait::NodeTimeout { .. } | Wait::Quorum { .. } | Wait::FailHold { .. } => {
+                Some(NODE_TIMEOUT)
+            }
+            Wait::ElectionDelay { follows_timeout, .. }
+            | Wait::ElectionRetry { follows_timeout, .. }
+            | Wait::RejoinDelay { follows_timeout, .. } => follows_timeout.then_some(NODE_TIMEOUT),
+            Wait::DataTooOld { .. } => Some("cluster-replica-validity-factor"),
+            Wait::FailoverDisabled { .. } => Some("cluster-replica-no-failover"),
+            Wait::Unassigned { .. } => Some("cluster-require-full-coverage"),
+            Wait::Obstacle(service) => service.setting(),
+            Wait::ConfigSave { .. }
+            | Wait::Votes { .. }
+            | Wait::Announcement { .. }
+            | Wait::Reconnection { .. }
+            | Wait::StartupDelay { .. }
+            | Wait::NoReplica { .. }
+            | Wait::NoMajority { .. }
+            | Wait::Partition { .. }
+            | Wait::Unexplained => None,
+        }
+    }
+
+    /// Returns the reason as a clause.
+    #[must_use]
+    pub fn reason(&self, names: &Names) -> String {
+        let name = |node| names.of_node(node);
+        match *self {
+            Wait::NodeTimeout { master, timeout } => format!(
+                "nodes flag {} as PFAIL only after {} without a reply to a ping",
+                name(master),
+                duration(timeout)
+            ),
+            Wait::Quorum { master, replica } => format!(
+                "{} marks {} as FAIL only once a majority of masters has reported it in gossip",
+                name(replica),
+                name(master)
+            ),
+            Wait::ElectionDelay { replica, .. } => {
+                format!("{} waited for a partly random time before requesting votes", name(replica))
+            }
+            Wait::Votes { replica } => format!("{} waited for votes", name(replica)),
+            Wait::ElectionRetry { replica, interval, .. } => format!(
+                "{} could not start an election until {} after its last one",
+                name(replica),
+                duration(interval)
+            ),
+            Wait::Announcement { node, winner } => {
+                format!("{} had yet to apply the promotion of {}", name(node), name(winner))
+            }
+            Wait::FailHold { node, master, hold } => format!(
+                "{} was reachable, but {} keeps FAIL on a master with slots for two node timeouts, or {}",
+                name(master),
+                name(node),
+                duration(hold)
+            ),
+            Wait::Reconnection { node } => format!(
+                "{} clears a failure flag only when that node next answers its ping",
+                name(node)
+            ),
+            Wait::StartupDelay { node, delay } => format!(
+                "{} refuses clients for {} after starting as a master",
+                name(node),
+                duration(delay)
+            ),
+            Wait::RejoinDelay { node, delay, .. } => format!(
+                "{} refuses clients for {} after leaving a minority",
+                name(node),
+                duration(delay)
+            ),
+            Wait::NoReplica { master } => {
+                format!("{} had failed, and no replica was up to replace it", name(master))
+            }
+            Wait::NoMajority { node } => {
+                format!("too many masters were down or cut off from {}", name(node))
+            }
+            Wait::Partition { node, master } => {
+                format!("{} was cut off from {}", name(node), name(master))
+            }
+            Wait::DataTooOld { replica } => {
+                format!("{} found its data too old to start an election", name(replica))
+            }
+            Wait::FailoverDisabled { replica } => {
+                format!("{} is configured not to fail over", name(replica))
+            }
+            Wait::Obstacle(service) => {
+                service_text::reason(&service, service.node.as_slice(), names)
+            }
+            Wait::Unassigned { node } => format!("{} knew no owner for some slots", name(node)),
+            Wait::ConfigSave { node } => format!("{} was writing nodes.conf", name(node)),
+            Wait::Unexplained => "no recorded decision accounts for this time".to_owned(),
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! The phases of outages, and the summary of a long timeline.
+
+use sim_runner::runner::Options;
+use sim_runner::runner::record::Silence;
+use sim_runner::story::phases::{Outage, Phase};
+use sim_runner::story::{Story, Timeline};
+use sim_scenario::plan::Plan;
+
+use crate::common;
+
+fn plan(timeout: u64, config: &str, steps: &[&str]) -> Plan {
+    let text = format!("{}[script]\nsteps = {steps:?}", common::three_masters(timeout, config));
+    sim_scenario::load("a.toml", text.as_bytes(), &[]).unwrap()
+}
+
+/// Returns the phases of a run, after checking that they add up.
+fn phases(plan: &Plan) -> Vec<Phase> {
+    let outages = Outage::all(&Story::of(plan, &Options::default(), &mut Silence));
+    for outage in &outages {
+        let end = outage.phases.iter().fold(outage.from, |start, phase| {
+            assert_eq!(phase.from, start);
+            phase.to
+        });
+        assert_eq!(end, outage.to);
+    }
+    outages.into_iter().flat_map(|outage| outage.phases).collect()
+}
+
+fn millis(phases: &[Phase], name: &str) -> u64 {
+    phases
+        .iter()
+        .filter(|phase| phase.wait.name() == name)
+        .map(|phase| phase.length().as_millis())
+        .sum()
+}
+
+#[test]
+fn the_introductory_outages_have_the_expected_phases() {
+    for (scenario, expected) in [
+        ("node_down", "no replica, FAIL hold, next PONG"),
+        ("master_dies", "node timeout, quorum, election delay, votes, announcement"),
+        ("partition", "no majority, next PONG, rejoin delay"),
+    ] {
+        let phases = phases(&common::load(&format!("scenarios/{scenario}.toml"), &[]));
+        let mut names: Vec<_> = phases
+            .iter()
+            .filter(|phase| phase.length().as_millis() > 0)
+            .map(|phase| phase.wait.name())
+            .collect();
+        names.dedup();
+        assert_eq!(names.join(", "), expected);
+    }
+}
+
+#[test]
+fn a_timer_lasts_as_long_as_the_node_timeout_predicts() {
+    let hold = ["kill 7000 7003", "wait until cluster is down", "start 7000", "wait 40s"];
+    let rejoin = ["partition 7000 7003 | rest", "wait until 7000 state fail", "heal", "wait 40s"];
+    let no_failover = "cluster-require-full-coverage = false\ncluster-replica-no-failover = true";
+
+    for timeout in [2_000, 4_000, 15_000] {
+        let held = millis(&phases(&plan(timeout, "", &hold)), "FAIL hold");
+        assert!(held.abs_diff(2 * timeout) < 200, "{timeout}: {held}");
+
+        let phases = phases(&plan(timeout, no_failover, &rejoin));
+        let delay = phases.iter().find(|phase| phase.wait.name() == "rejoin delay").unwrap();
+        assert!(delay.length().as_millis().abs_diff(timeout.min(5_000)) < 200, "{delay:?}");
+        // The delay is capped, so at the default timeout no setting controls it.
+        assert_eq!(delay.wait.setting().is_some(), timeout < 5_000);
+    }
+}
+
+#[test]
+fn a_failover_that_cannot_happen_is_not_blamed_on_a_timer() {
+    for (config, fault, name) in [
+        ("", "kill 7000 7003", "no replica"),
+        ("", "kill 7000 7001", "no majority"),
+        ("cluster-replica-no-failover = true", "kill 7000", "failover disabled"),
+    ] {
+        let phases = phases(&plan(1_000, config, &[fault, "wait 10s"]));
+        assert!(millis(&phases, name) > 9_900, "{phases:?}");
+    }
+}
+
+#[test]
+fn a_wait_that_exceeds_its_bound_is_unexplained() {
+    let steps =
+        ["delay 7001 <-> 7002 60s", "delay 7001 <-> 7003 60s", "kill 7004 7005 7000", "wait 20s"];
+    assert!(millis(&phases(&plan(1_000, "", &steps)), "unexplained") > 15_000);
+}
+
+#[test]
+fn only_a_mass_failure_is_summarised() {
+    let summarised = |plan: &Plan| {
+        let mut timeline = Timeline::of(&Story::of(plan, &Options::default(), &mut Silence));
+        timeline.summarise().then_some(timeline.lines)
+    };
+    assert!(summarised(&common::load("scenarios/master_dies.toml", &[])).is_none());
+
+    let overrides = ["cluster.masters=18", "config.cluster-node-timeout=2000"];
+    let lines = summarised(&common::load("examples/large-zone-failure.toml", &overrides)).unwrap();
+    assert!(lines.len() < 15);
+    assert!(lines.iter().any(|line| line.text == "6 nodes are promoted to master [6 rows]"));
+}

@@ -1,0 +1,39 @@
+//! Equivalent spellings of a step have the same causes and timeline.
+
+use sim_runner::runner::Options;
+use sim_runner::runner::record::Silence;
+use sim_runner::story::{Story, Timeline};
+
+use crate::scenario::sequences::text;
+
+#[test]
+fn a_failover_is_attributed_to_its_command() {
+    let mut timelines = Vec::new();
+    for command in [
+        "redis-cli -p 7003 cluster failover",
+        "redis-cli -c -p 7003 cluster failover",
+        "valkey-cli -h localhost -p 7003 CLUSTER failover",
+        "redis-cli -u redis://127.0.0.1:7003 cluster failover",
+        "beside 7003: redis-cli -p 7003 cluster failover",
+        "failover 7003",
+    ] {
+        let steps = [
+            &format!("after 1s {command}"),
+            "after 1s redis-cli -p 7003 ping",
+            "after 1s redis-cli -c -p 7001 cluster failover",
+            "wait 2s",
+        ];
+        let plan = sim_scenario::load("a.toml", text("", &steps).as_bytes(), &[]).unwrap();
+        let story = Story::of(&plan, &Options::default(), &mut Silence);
+
+        let order = story.turns.iter().find(|event| {
+            event.typed.is_some() && event.act.node().is_some_and(|node| node.0 == 3)
+        });
+        let cause = format!("{:?}", story.turns[order.unwrap().typed.unwrap()].act);
+        assert!(cause.contains("7003") && cause.contains("failover"), "{command}: {cause}");
+        timelines
+            .push(Vec::from_iter(Timeline::of(&story).lines.iter().map(|line| line.plot.kind())));
+    }
+    timelines.dedup();
+    assert_eq!(timelines.len(), 1, "{timelines:?}");
+}
