@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use crate::page::script::StepRecord;
 use crate::page::terminals::{Terminals, ToolRun};
 use sim_engine::network::NodeNo;
 use sim_runner::runner::record::{Record, RecordEvent};
@@ -61,12 +62,16 @@ struct PageWrite {
 #[derive(Debug, Default)]
 pub(super) struct ClientActivity {
     pub(super) terminals: Terminals,
+    pub(super) steps: Vec<StepRecord>,
     switches: BTreeMap<String, Vec<(u64, bool)>>,
 }
 
 impl ClientActivity {
     pub(super) fn record(&mut self, record: &Record) {
+        let next_command = self.terminals.commands.len();
         self.terminals.record(record);
+        let starts_command = self.terminals.commands.len() > next_command;
+        self.steps.extend(StepRecord::of(record, starts_command.then_some(next_command)));
 
         let RecordEvent::Step(text, _) = &record.what else { return };
         let words: Vec<&str> = step::from_verb(text).collect();

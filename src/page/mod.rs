@@ -15,6 +15,7 @@ mod losses;
 mod reader;
 mod recorded_run;
 mod redundant_reports;
+mod script;
 mod selection;
 mod service;
 mod slot_moves;
@@ -25,6 +26,7 @@ use std::io::{self, Write};
 
 pub(crate) use crate::page::data::Data;
 pub use crate::page::recorded_run::RecordedRun;
+pub(crate) use crate::page::script::ScriptRow;
 pub(crate) use crate::page::terminals::ToolRun;
 
 use crate::page::clients::ClientActivity;

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::ops::ControlFlow;
 
 use crate::page::clients::ClientActivity;
-use crate::page::{Data, Logged, PageRun, ToolRun};
+use crate::page::{Data, Logged, PageRun, ScriptRow, ToolRun, script};
 use sim_engine::network::NodeNo;
 use sim_runner::runner::record::{Record, RecordEvent, Sink};
 use sim_runner::runner::{LiveLogs, Options};
@@ -75,6 +75,10 @@ impl<'a> RecordedRun<'a> {
     /// Returns the page's data for [`RecordedRun::shown`], including the activity of the clients.
     pub(crate) fn data(&'a self, name: &'a str, only: &'a [NodeNo]) -> Data<'a> {
         Data::of(&self.shown(name, only), &self.clients)
+    }
+
+    pub(crate) fn script(&self) -> Vec<ScriptRow> {
+        script::rows(self.story.plan, self.story.began.0, &self.clients.steps, self.commands())
     }
 
     pub(crate) fn commands(&self) -> &[ToolRun] {

@@ -9,7 +9,7 @@ use sim_runner::runner::record::{Job, Record, RecordEvent};
 pub(crate) struct ToolRun {
     pub(super) at: u64,
     /// The exit time, or `None` if the command was still running when the run ended.
-    until: Option<u64>,
+    pub(super) until: Option<u64>,
     pub(super) line: String,
     pub(super) printed: String,
     /// The time at which each line of `printed` was completed.
@@ -76,6 +76,11 @@ impl Terminals {
             RecordEvent::Exited(job, _) => {
                 if let Some(command) = self.command_of(*job) {
                     command.until = Some(at);
+                }
+            }
+            RecordEvent::Aborted { .. } => {
+                if let Some(command) = self.command_of(Job::Foreground) {
+                    command.until.get_or_insert(at);
                 }
             }
             _ => {}

@@ -10,6 +10,7 @@ mod challenge;
 mod edit;
 mod error;
 mod heartbeats;
+mod input;
 mod integer;
 pub(crate) mod limits;
 mod run;
@@ -53,6 +54,8 @@ enum PageRequest {
     /// Adds a step to the scenario. `at` is the time of the step and `lasts` is the current length
     /// of the script, both in microseconds.
     Act { text: String, at: JsInteger, step: String, lasts: JsInteger },
+    /// Classifies a line that was typed into the command box.
+    Interpret { text: String, line: String },
     /// Extends the final `wait` of the scenario.
     GoOn { text: String },
     /// Sets a scenario key, such as `config.cluster-node-timeout`.
@@ -135,6 +138,7 @@ fn reply(request: PageRequest) -> Result<Vec<u8>, PageErrors> {
         PageRequest::Act { text, at, step, lasts } => {
             to_json(&json!({ "text": edit::act(&text, at.0, &step, lasts.0)? }))
         }
+        PageRequest::Interpret { text, line } => to_json(&input::interpret(&text, &line)?),
         PageRequest::GoOn { text } => to_json(&json!({ "text": edit::extend_script(&text)? })),
         PageRequest::Set { text, key, value } => {
             to_json(&json!({ "text": edit::set(&text, &key, &value)? }))

@@ -3,7 +3,7 @@
 
 use serde::Serialize;
 
-use crate::page::{Data, RecordedRun, ToolRun};
+use crate::page::{Data, RecordedRun, ScriptRow, ToolRun};
 use crate::playground::error::PageError;
 use crate::playground::{PageErrors, load_to_run, to_json};
 use sim_runner::runner::record::Silence;
@@ -20,6 +20,7 @@ struct RunReply<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     failure: Option<PageError>,
     commands: &'a [ToolRun],
+    script: Vec<ScriptRow>,
     settings: SliderValues,
 }
 
@@ -62,6 +63,7 @@ pub(super) fn reply(name: &str, text: &str) -> Result<Vec<u8>, PageErrors> {
         ending: story.summary.ending.word(),
         failure: story.summary.failure.as_ref().map(|failure| PageError::at(&plan.source, failure)),
         commands: played.commands(),
+        script: played.script(),
         settings: SliderValues::of(&plan),
     }))
 }

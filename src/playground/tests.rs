@@ -35,6 +35,21 @@ fn invalid_action_is_rejected() {
 }
 
 #[test]
+fn typed_line_is_classified_by_the_step_parser() {
+    let interpret = |line: &str| ask(&json!({ "ask": "interpret", "text": TEXT, "line": line }));
+    for line in ["get b", "cluster failover", "wait 1 1000", "set b 1; get b", "nonsense"] {
+        assert_eq!(interpret(line)["is"], "command", "{line}");
+    }
+    for line in ["kill 7001", "crash 7001", "cut 7000 -> 7003", "kill 7009", "on all dbsize"] {
+        assert_eq!(interpret(line)["is"], "step", "{line}");
+    }
+    assert_eq!(interpret("wait 2.5s")["duration_us"], 2_500_000);
+    for line in ["wait until cluster is ok", "wait 1h"] {
+        assert!(interpret(line).to_string().contains("only works in a script"), "{line}");
+    }
+}
+
+#[test]
 fn setting_is_updated_in_place_or_added() {
     let set = |text: &str, key: &str, value: &str| {
         ask(&json!({ "ask": "set", "text": text, "key": key, "value": value }))["text"]
@@ -229,4 +244,28 @@ fn malformed_requests_return_errors() {
         let reply: Value = serde_json::from_slice(&answer(question.as_bytes())).unwrap();
         assert!(reply["mistakes"][0]["message"].is_string(), "{question}: {reply}");
     }
+}
+
+#[test]
+fn script_rows_have_their_own_times_and_commands() {
+    let steps = json!([
+        "after 1s on 7001 ping",
+        "on all dbsize",
+        "on 7000 dbsize",
+        "pause 7002 for 100ms",
+        "wait 2s",
+        "expect cluster is down",
+        "kill 7000",
+    ]);
+    let text = format!("cluster = {{ masters = 3, formed = true }}\nscript.steps = {steps}");
+    let reply = ask(&json!({ "ask": "run", "name": "a", "text": text }));
+    let rows = &reply["script"];
+
+    assert_eq!(rows[0]["at"], 1_000_000);
+    assert_eq!(rows[0]["commands"], json!([4]));
+    assert_eq!(rows[1]["commands"], json!([0, 1, 2]));
+    assert_eq!(rows[2]["commands"], json!([3]));
+    assert_eq!(rows[4]["until"], rows[4]["at"].as_u64().unwrap() + 2_000_000);
+    assert_eq!(rows[5]["at"], rows[4]["until"]);
+    assert!(rows[5]["until"].is_null() && rows[6]["at"].is_null());
 }

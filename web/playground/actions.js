@@ -76,6 +76,11 @@ function toggleLink(node, other, isCut = false) {
 
 const nodes = () => runResult.page.nodes.map(({ name }) => name);
 
+function refuseChange([{ message, label, hint }]) {
+  notice(`Cannot apply this change: ${message}`, label ? ` (${label})` : "", hint ? `. Hint: ${hint}` : "");
+  return false;
+}
+
 // Asks the engine to edit the scenario, then runs the result. Returns true on success.
 async function change(request) {
   const { text, mistakes } = await ENGINE.ask(request);
@@ -84,11 +89,7 @@ async function change(request) {
     notice(...prose(objection));
     return false;
   }
-  if (mistakes) {
-    const [{ message, label, hint }] = mistakes;
-    notice(`Cannot apply this change: ${message}`, label ? ` (${label})` : "", hint ? `. Hint: ${hint}` : "");
-    return false;
-  }
+  if (mistakes) return refuseChange(mistakes);
   notice();
   replaceText(text);
   return run();
@@ -146,7 +147,6 @@ $("steps").append(
 $("free-step").addEventListener("submit", async (event) => {
   event.preventDefault();
   const step = $("step").value.trim();
-  const [, count, unit] = /^wait (\d+(?:\.\d+)?)(ms|s|m)$/.exec(step) ?? [];
-  const isDone = count ? skip(count * { ms: 0.001, s: 1, m: 60 }[unit]).then(() => true) : step && act(step);
-  if (await isDone) $("step").value = "";
+  const addAsStep = () => takeLessonStep(step) || actNow(step);
+  if (step && (await enqueue(() => executeLine(step, addAsStep)))) $("step").value = "";
 });

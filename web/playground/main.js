@@ -4,6 +4,12 @@
 let LIBRARY = null;
 // The fragment of the content that is open.
 let openedHash = null;
+// The class is loaded with the library. Lessons and challenges have no panel.
+let ScriptPanel = null;
+let scriptPanel = null;
+addEventListener("moment", () => scriptPanel?.root.isConnected && scriptPanel.draw(now));
+// The text of the scenario on the command line, without the changes made on this page.
+let givenText = null;
 
 // `run` executes the scenario and displays the result. If the scenario is invalid, the previous
 // result stays visible. This counter is used to discard stale replies.
@@ -34,15 +40,21 @@ async function begin(text) {
 }
 
 // Fills the side panel for a scenario that is neither a lesson nor a challenge.
-function drawScenarioTask({ page, mistakes, failure }) {
+function drawScenarioTask(reply) {
+  const { page, mistakes, failure } = reply;
+  const goTo = (at) => {
+    stopTime();
+    seek(at);
+  };
+  scriptPanel = mistakes ? null : new ScriptPanel(reply, { seek: goTo, formatLine: printedLine });
   const advice = mistakes
     ? "The picture shows the last valid scenario until the errors are fixed."
-    : "Press Run to play the scenario. Click a node to inject a fault, or send it a command below.";
+    : "Press Run, or click a step to go there. Click a node to inject a fault.";
   const problem = mistakes ? mistakes[0].message : failure && `The run ends early: ${failure.message}`;
   drawTask({
     kicker: "Scenario",
     title: mistakes ? "Invalid scenario" : page.title || "Untitled",
-    body: [paragraph(advice), problem ? paragraph(problem, { class: "verdict bad" }) : ""],
+    body: [paragraph(advice), problem ? paragraph(problem, { class: "verdict bad" }) : "", scriptPanel?.root ?? ""],
     actions: [button("Edit the scenario", () => showTool("script")), button("Settings", () => showTool("settings"))],
   });
 }
@@ -53,10 +65,29 @@ async function openScenario(text) {
   if (!(await begin(text))) showTool("script");
 }
 
+// Opens the scenario on the command line. If its file has changed, it replaces the session's text.
+async function openGiven(session) {
+  const given = await ENGINE.givenScenario?.();
+  if (!given) return rejectLink("This playground was started without a scenario.");
+
+  // The editor normalises line endings.
+  givenText = given.text.replaceAll("\r\n", "\n");
+  await openScenario(givenText);
+  if (session && session.givenText !== givenText) {
+    if (![session.givenText, givenText].includes(session.text)) {
+      HISTORY.push(session.text);
+      drawUndo();
+      notice("The file has changed. Undo restores the version with your changes from this page.");
+    }
+    session.text = TEXT.value;
+  }
+  if (given.error) notice(...prose(`${given.error}. Showing the last valid version: fix the file and reload.`));
+}
+
 // The session is saved in `sessionStorage` so that it survives a reload.
 const STORAGE_KEY = "playground";
 addEventListener("pagehide", () => {
-  const session = { hash: openedHash, progress: lesson?.progress, text: TEXT.value, at: now };
+  const session = { hash: openedHash, progress: lesson?.progress, text: TEXT.value, at: now, givenText };
   try {
     if (runResult) sessionStorage.setItem(STORAGE_KEY, JSON.stringify(session));
   } catch {
@@ -77,6 +108,7 @@ function savedSession() {
 $("computing").addEventListener("click", () => ENGINE.cancel());
 
 async function loadPlayground() {
+  ({ ScriptPanel } = await import("#web/playground/script-panel.js"));
   const replies = await Promise.all(["viewer", "library", "challenges"].map((ask) => ENGINE.ask({ ask })));
   const { html, scenarios, lessons, challenges, words, versions } = Object.assign({}, ...replies);
   LIBRARY = { lessons, challenges, scenarios: scenarios.filter(({ name }) => !name.startsWith("lessons/")) };
@@ -108,10 +140,7 @@ const OPENERS = new Map(
       if (!LIBRARY.scenarios.some((known) => known.name === name)) return rejectLink(`There is no scenario ${name}.`);
       await openScenario((await ENGINE.ask({ ask: "open", name })).text);
     },
-    async given() {
-      const text = await ENGINE.givenScenario?.();
-      return text ? openScenario(text) : rejectLink("This playground was started without a scenario.");
-    },
+    given: (_, session) => openGiven(session),
     async s(code) {
       const text = await textFromLink(code).catch(() => null);
       return text === null ? rejectLink(TRUNCATED_LINK) : openScenario(text);

@@ -33,9 +33,13 @@ export class ServerEngine {
     fetch(`/cancel?${this.#id}`, { method: "POST", headers: HEADERS, keepalive: true }).catch(() => {});
   }
 
-  /** @returns {Promise<string | null>} The scenario that was given on the command line. */
+  /**
+   * Returns the last valid text of the scenario on the command line, and the error in its file, if any.
+   * @returns {Promise<{ text: string, error?: string } | null>}
+   */
   async givenScenario() {
-    return (await fetch("/scenario")).json();
+    const reply = await (await fetch("/scenario")).json();
+    return typeof reply === "string" ? { text: reply } : reply;
   }
 
   /** @param {object} request */

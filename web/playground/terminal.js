@@ -124,13 +124,26 @@ async function sendNow(step) {
   return true;
 }
 
-// Sends a command to the selected node. Returns true if it was added to the scenario.
+// Executes a line that the engine recognises as a step, and calls `sendCommand` for any other line.
+// The caller must hold the action queue.
+async function executeLine(line, sendCommand) {
+  const input = await ENGINE.ask({ ask: "interpret", text: TEXT.value, line });
+  if (input.mistakes) return refuseChange(input.mistakes);
+  if (input.is === "command") return sendCommand();
+  if (input.is === "step") return takeLessonStep(line) || (input.has_output ? sendNow(line) : actNow(line));
+
+  notice();
+  await skipNow(input.duration_us / 1e6);
+  return true;
+}
+
+// Executes a step, or sends a command to the selected node. Returns true on success.
 async function submitCommand(text) {
   const step = typedStep(text, $("port").value, $("follow").checked);
   if ($("commands").contains(document.activeElement)) $("toggle-commands").focus();
   if (COMMAND_HISTORY.at(-1) !== text) COMMAND_HISTORY.push(text);
   historyIndex = COMMAND_HISTORY.length;
-  return takeLessonStep(step) || enqueue(() => sendNow(step));
+  return enqueue(() => executeLine(text, () => takeLessonStep(step) || sendNow(step)));
 }
 
 $("prompt").addEventListener("submit", async (event) => {

@@ -36,6 +36,9 @@ function showResult() {
     get end() {
       return endOfRun();
     },
+    get pauses() {
+      return scriptPanel?.root.isConnected ? scriptPanel.pauses() : [];
+    },
     speed: () => SPEEDS[$("speed").value] * speedFactor,
     moved: (at) => {
       now = Math.round(at);

@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -143,6 +143,17 @@ test("the terminal accepts a redis-cli prefix, and a wait step advances the cloc
   const before = await page.evaluate(() => now);
   await perform(page, "wait 2.5s");
   await page.waitForFunction((at) => now === at, before + 2_500_000);
+});
+
+test("the command box accepts steps", async (t) => {
+  const page = await open(t);
+  for (const line of ["cut 7000 -> 7003", "wait 2s", "on 7002 ping"]) await perform(page, `7001> ${line}`);
+  assert.match(await textOf(page), /s cut 7000 -> 7003",/);
+  assert.match(await page.locator("#printed").textContent(), /-p 7002 pingPONG/);
+  await page.locator("#command").fill("kill 7009");
+  await page.keyboard.press("Enter");
+  await page.locator("#notice").getByText("7009").waitFor();
+  assert.equal(await page.locator("#command").inputValue(), "kill 7009");
 });
 
 test("the terminal does not clip output, and IDs are copied in full", async (t) => {
@@ -317,6 +328,47 @@ test("a challenge link from the second release opens its challenge", async (t) =
 test("the scenario on the command line opens", async (t) => {
   const page = await open(t, await servePlayground("scenarios/segfault.toml"));
   assert.equal(await textOf(page), readFileSync("scenarios/segfault.toml", "utf8"));
+});
+
+test("stepping follows the script to its last reply", async (t) => {
+  const page = await open(t, `${NATIVE}#scenario=node_down`);
+  const marked = await page.evaluate(() =>
+    Array.from({ length: 25 }, () => {
+      $("next").click();
+      return $("script-steps").querySelector("[aria-current]").textContent;
+    }),
+  );
+  const order = /segfault 7002.*wait until.*get key.*CLUSTERDOWN.*cluster nodes.*master,fail .*"Hello".*expect 7002/s;
+  assert.match(marked.join("\n"), order);
+  assert.match(await cluster(page).locator(".client .command").textContent(), /3 lines/);
+
+  await page.locator("#script-steps").getByRole("button", { name: "get key" }).first().click();
+  assert.match(await cluster(page).locator(".client .command").textContent(), /CLUSTERDOWN/);
+  assert.doesNotMatch(await page.locator("#script-steps").textContent(), /"Hello"/);
+});
+
+test("a reload picks up an edit of the file, and an invalid edit loses nothing", async (t) => {
+  const file = join(directory, "edited.toml");
+  writeFileSync(file, scenario(["wait 5s"]));
+  const page = await open(t, await servePlayground(file));
+  const reload = async (text) => {
+    writeFileSync(file, text);
+    await page.reload();
+    await page.locator("#notice").waitFor();
+    await settle(page);
+  };
+  await perform(page, "Kill 7000");
+  const mine = await textOf(page);
+
+  await reload(scenario(["kill 7009"]));
+  assert.match(await page.locator("#notice").textContent(), /edited\.toml:9:16: .*7009/);
+  assert.equal(await textOf(page), mine);
+
+  await reload(scenario(["kill 7001"]));
+  assert.equal(await textOf(page), scenario(["kill 7001"]));
+  await perform(page, "Dismiss");
+  await perform(page, "Undo");
+  assert.equal(await textOf(page), mine);
 });
 
 test("the playground works without web workers", async (t) => {

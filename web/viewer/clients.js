@@ -187,7 +187,9 @@ function isFollowed({ run, time, currentValues }, request, { key, value }) {
 function terminalCards(context) {
   const { state, label } = context;
   const { requests, zero } = state.run.data;
-  const count = firstWhere(requests, ({ at }) => at > state.time);
+  let count = firstWhere(requests, ({ at }) => at > state.time);
+  // A script sends its next command at the instant of a reply, which would never be seen.
+  if (requests[count - 1]?.at === state.time && requests[count - 2]?.reply?.at === state.time) count -= 1;
   const recent = requests.slice(Math.max(0, count - REQUESTS_MAX), count);
   // The state before the first event already includes the effects of all earlier requests.
   const areKeysKnown = count === requests.length || requests[count].at >= zero;

@@ -59,7 +59,7 @@ const KEYS = {
   "PageDown": (viewer) => goToMilestone(viewer, 1),
   "PageUp": (viewer) => goToMilestone(viewer, -1),
   "Home": (viewer) => viewer.goToStop(-1),
-  "End": (viewer) => viewer.goToStop(viewer.stops.last),
+  "End": (viewer) => viewer.goToEnd(),
   " ": togglePlay,
   "d": (viewer) => viewer.goToDifference(),
   "h": (viewer) => toggleMode(viewer, "presentation"),

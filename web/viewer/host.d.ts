@@ -4,6 +4,8 @@ export interface Host {
   /** The initial time, and the latest time that can be displayed. */
   at?: number;
   end: number;
+  /** Further times at which the step buttons stop, in ascending order. */
+  pauses?: number[];
   /** Returns the playback speed as a fraction of real time. */
   speed(): number;
   /** Called when the user seeks, on every frame of playback, and when playback reaches the end. */

@@ -206,11 +206,22 @@ export class Viewer {
   goBack() {
     const stop = this.stops.reached(this.now);
     // Between two stops, go back to the earlier one.
-    this.goToStop(this.now.at === this.stops.all[stop]?.at ? stop - 1 : stop);
+    const previous = this.stops.momentOf(this.now.at === this.stops.all[stop]?.at ? stop - 1 : stop);
+    const pause = this.host?.pauses?.findLast((at) => at < this.now.at);
+    const isPauseNearer = pause !== undefined && (pause > previous.at || (stop < 0 && this.now.at <= previous.at));
+    this.go(isPauseNearer ? this.stops.momentAt(pause) : previous);
   }
 
   goForward() {
-    this.goToStop(this.stops.reached(this.now) + 1);
+    const next = this.stops.all.at(this.stops.reached(this.now) + 1);
+    const pause = this.host?.pauses?.find((at) => at > this.now.at);
+    if (pause !== undefined && pause < (next?.at ?? Infinity)) this.go(this.stops.momentAt(pause));
+    else this.go(next ?? this.now);
+  }
+
+  goToEnd() {
+    const pause = this.host?.pauses?.at(-1);
+    this.go(pause === undefined ? this.stops.momentOf(this.stops.last) : this.stops.momentAt(pause));
   }
 
   goToDifference() {

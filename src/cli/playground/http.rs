@@ -6,6 +6,7 @@
 use std::io::{self, Read};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use std::time::Duration;
 
 use oxhttp::model::header::{self, HeaderName};
@@ -13,6 +14,7 @@ use oxhttp::model::{Body, Request, Response, StatusCode};
 use oxhttp::{ListeningServer, Server};
 
 use crate::cli::error::{CliError, CliResult, os_message};
+use crate::cli::playground::given::GivenScenario;
 use crate::cli::playground::workers::RequestWorkers;
 
 const PAGE: &str = include_str!(concat!(env!("OUT_DIR"), "/playground.html"));
@@ -29,17 +31,17 @@ const BODY_MAX: usize = 4 << 20;
 const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
 
-/// Starts the server on `port`, or on the first free default port. `scenario` is the text of the
-/// scenario on the command line.
+/// Starts the server on `port`, or on the first free default port.
 pub(super) fn listen(
     port: Option<u16>,
-    scenario: Option<&str>,
+    scenario: Option<GivenScenario>,
     idle_timeout: Duration,
 ) -> CliResult<(ListeningServer, SocketAddr)> {
     let ports = port.map_or(PORTS, |port| port..=port);
     let mut address = SocketAddr::from((Ipv4Addr::LOCALHOST, *ports.start()));
+    let site = Arc::new(PlaygroundSite { scenario, workers: RequestWorkers::default() });
     loop {
-        let site = PlaygroundSite::new(scenario);
+        let site = Arc::clone(&site);
         let server = Server::new(move |request| site.respond(request))
             .bind(address)
             .with_global_timeout(idle_timeout)
@@ -58,15 +60,11 @@ pub(super) fn listen(
 }
 
 struct PlaygroundSite {
-    scenario: serde_json::Value,
+    scenario: Option<GivenScenario>,
     workers: RequestWorkers,
 }
 
 impl PlaygroundSite {
-    fn new(scenario: Option<&str>) -> PlaygroundSite {
-        PlaygroundSite { scenario: scenario.into(), workers: RequestWorkers::default() }
-    }
-
     fn respond(&self, request: &mut Request<Body>) -> Response<Body> {
         if !is_from_own_page(request) {
             return response(StatusCode::FORBIDDEN, TEXT, "only the local playground may connect");
@@ -82,7 +80,10 @@ impl PlaygroundSite {
                 let page = PAGE.replacen("<html ", "<html data-engine=\"server\" ", 1);
                 response(StatusCode::OK, "text/html; charset=utf-8", page)
             }
-            ("GET", "/scenario") => response(StatusCode::OK, JSON, self.scenario.to_string()),
+            ("GET", "/scenario") => {
+                let scenario = self.scenario.as_ref().map(GivenScenario::reload);
+                response(StatusCode::OK, JSON, scenario.unwrap_or_default().to_string())
+            }
             ("POST", "/engine") => self.simulate(client_id, request.body_mut()),
             ("POST", "/cancel") => {
                 self.workers.cancel(&client_id);

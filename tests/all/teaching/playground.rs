@@ -105,7 +105,7 @@ fn large_and_malformed_requests_are_refused() {
 }
 
 #[test]
-fn files_are_read_at_startup_but_never_for_a_request() {
+fn files_are_read_only_for_the_scenario_on_the_command_line() {
     let directory = tempfile::tempdir().unwrap();
     let conf = directory.path().join("redis.conf");
     let path = directory.path().join("mine.toml");

@@ -72,6 +72,7 @@ function isRequestTrue({ line, verdicts }, { node, command, reply }, world) {
 export function clientErrors(screen, world) {
   const writers = world.run.writers.filter(({ switches }) => switches[0][0] <= world.at);
   const requests = world.run.requests.filter(({ at }) => at <= world.at);
+  if (requests.at(-1)?.at === world.at && requests.at(-2)?.reply?.at === world.at) requests.pop();
   const latest = [...new Map(requests.map((request) => [request.beside, request])).values()];
   if (screen.clients.length !== writers.length + Math.min(2, latest.length))
     return [`${screen.clients.length} clients are drawn`];

@@ -1,0 +1,79 @@
+//! Decides whether a line in the command box is a step or a command for the selected node.
+
+use serde::Serialize;
+
+use crate::playground::error::PageError;
+use crate::playground::{PageErrors, load_to_run};
+use sim_node::clients::command;
+use sim_scenario::step::{self, CliRunMode, Command, Context, Entry, Step};
+use sim_scenario::units::human;
+use sim_scenario::words::Line;
+use sim_store::resp::args;
+use sim_store::time::Span;
+
+/// The page runs the scenario again for each minute that a wait adds.
+const WAIT_MAX: Span = Span::secs(600);
+
+#[derive(Debug, Serialize)]
+#[serde(tag = "is", rename_all = "kebab-case")]
+pub(super) enum TypedInput {
+    /// Input for redis-cli, which may still need the address of the selected node.
+    Command,
+    /// A step to add to the script as it is.
+    Step { has_output: bool },
+    /// A wait, which only advances the page's clock.
+    Wait { duration_us: u64 },
+}
+
+pub(super) fn interpret(text: &str, line: &str) -> Result<TypedInput, PageErrors> {
+    let plan = load_to_run("scenario", text)?;
+    let context = Context { roster: &plan.roster, start: plan.header.start };
+    let Some(step) = parse(line, context) else {
+        // Adding an invalid step reports its error, and the server rejects an invalid command.
+        if starts_like_step(line) {
+            return Ok(TypedInput::Step { has_output: false });
+        }
+        return Ok(TypedInput::Command);
+    };
+
+    match step {
+        Step::Command(Command::RedisCli(cli))
+            if matches!(cli.manner, CliRunMode::Whole | CliRunMode::Direct(None))
+                && cli.on_each.is_none() =>
+        {
+            Ok(TypedInput::Command)
+        }
+        Step::Wait(range) if range.low == range.high && range.high <= WAIT_MAX => {
+            Ok(TypedInput::Wait { duration_us: range.high.as_micros() })
+        }
+        // The page adds every step with `after`.
+        _ if parse(&format!("after 1s {line}"), context).is_some() => {
+            Ok(TypedInput::Step { has_output: matches!(step, Step::Command(_)) })
+        }
+        _ => {
+            let hint = format!(
+                "edit the scenario, or type a fault, a Redis command or a fixed wait of up to {}",
+                human(WAIT_MAX)
+            );
+            Err(vec![PageError::plain(format!("`{line}` only works in a script")).hint(hint)])
+        }
+    }
+}
+
+fn parse(line: &str, context: Context<'_>) -> Option<Step> {
+    let line = step::normalise_line(Line::detached(line)).ok()?;
+    match step::parse(&line, context).ok()? {
+        Entry::Step { step, .. } => Some(step),
+        Entry::Typed(_) => None,
+    }
+}
+
+/// Returns true if the first word is the verb of a step, and not also a command such as WAIT.
+fn starts_like_step(line: &str) -> bool {
+    let word = line.split_whitespace().next().unwrap_or_default();
+    if word == "redis-cli" || command::spec_of(&args([word])).is_some() {
+        return false;
+    }
+    let verb = step::canonical_verb(line).filter(|verb| verb != "redis-cli");
+    step::verbs().any(|known| known == word || Some(known) == verb.as_deref())
+}
