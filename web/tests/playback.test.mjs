@@ -59,6 +59,18 @@ test("playback slows down during an election but not during a timeout", async (t
   assert.ok((await passes(times.election)) < 20_000, "the election should play slowly");
 });
 
+test("a caption is held for long enough to read it", async (t) => {
+  const page = await open(t);
+  await perform(page, "Kill 7000");
+  const { holdMs, words } = await page.evaluate(() => {
+    const segment = viewer.player.nextSegment();
+    viewer.show(segment.to);
+    const parts = [...FRAME.contentDocument.querySelectorAll(".what, .why")];
+    return { holdMs: segment.holdMs(), words: parts.flatMap((part) => part.textContent.split(" ")).length };
+  });
+  assert.ok(words > 20 && holdMs > 150 * words, `${holdMs} ms for ${words} words`);
+});
+
 test("the speed slider slows playback down", async (t) => {
   const page = await open(t, undefined, { isolated: true });
   await freezeClock(page);

@@ -1,5 +1,4 @@
-// Playback. Time passes at a constant speed, and the clock is held at steps so that they can be read. A standalone page
-// holds it at every step, and the playground only at important ones.
+// Playback. Time passes at a constant speed, and the clock is held at steps so that they can be read.
 
 import { reducedMotion } from "#web/viewer/dom.js";
 
@@ -17,11 +16,9 @@ import { reducedMotion } from "#web/viewer/dom.js";
  * @property {number} [until] The wall-clock time at which the hold ends, once it has begun.
  */
 
-const HELD_KINDS = [
-  ...["down", "up", "partition", "cut", "mend", "heal", "missing", "lost"],
-  ...["suspect", "reported", "fail", "candidate", "election", "vote", "promoted"],
-];
-const HOLD_MS = 1200;
+/** A caption is held for the time to find it, plus the time to read it. */
+const HOLD_MS = 900;
+const HOLD_MS_PER_CHARACTER = 28;
 /** Shorter gaps between held steps are skipped, because the headline would flicker. */
 const MIN_GAP_MS = 400;
 /** A standalone page plays faster than real time if its axis stands for more microseconds than this. */
@@ -53,13 +50,14 @@ export class Player {
     const reached = stops.reached(now);
     const stop = stops.all.at(reached + 1);
     const from = now.at;
+    const holdMs = () => HOLD_MS + HOLD_MS_PER_CHARACTER * this.viewer.captionLength;
     if (!host) {
       if (!stop) return null;
       const axisMs = axis.scale / 1000 / Math.ceil(axis.scale / REAL_TIME_MAX);
       const normalMs = Math.round((axis.position(stop.at) - axis.position(from)) * axisMs);
       const durationMs = reducedMotion.matches || normalMs < MIN_GAP_MS / 2 ? 0 : normalMs;
       const speed = (stop.at - from) / 1000 / Math.max(1, normalMs);
-      return { from, to: stop, speed, durationMs, holdMs: () => 900 + 28 * this.viewer.captionLength };
+      return { from, to: stop, speed, durationMs, holdMs };
     }
 
     const isStop = stop !== undefined && stop.at <= host.end;
@@ -68,9 +66,9 @@ export class Player {
     const speed = host.speed();
     const normalMs = (to.at - from) / 1000 / speed;
     // Speeds above real time are used to fast-forward, so they never hold the clock.
-    const isHeld = isStop && speed <= 1 && stop.steps.some(({ is }) => HELD_KINDS.includes(is));
+    const isHeld = isStop && speed <= 1;
     const isSkipped = isHeld && normalMs < MIN_GAP_MS && from === stops.all[reached]?.at;
-    return { from, to, speed, durationMs: isSkipped ? 0 : normalMs, holdMs: () => (isHeld ? HOLD_MS : 0) };
+    return { from, to, speed, durationMs: isSkipped ? 0 : normalMs, holdMs: isHeld ? holdMs : () => 0 };
   }
 
   /**
