@@ -8,7 +8,7 @@ use crate::page::initial_state::{InitialPageState, opening};
 use crate::page::reader::events;
 use crate::page::selection::ShownNodes;
 use crate::page::service::{self, PageOutcome, PageService};
-use crate::page::{Logged, PageRun};
+use crate::page::{Logged, PageRun, stalls};
 use sim_engine::network::NodeNo;
 use sim_engine::workload;
 use sim_runner::report::json::clock;
@@ -136,6 +136,7 @@ impl<'a> Data<'a> {
 
         let opening = opening(story, timeline.zero, &selected);
         let mut events = events(story, timeline, &selected);
+        stalls::add(run, &mut events);
         let service = service::add(story, timeline, &opening.columns(&selected), &mut events);
         let log = logs
             .iter()

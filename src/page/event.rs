@@ -88,6 +88,12 @@ pub(super) enum PageEventKind {
     Cut(PagePaths),
     Mend(PagePaths),
     Heal,
+    /// A hold on the replication link between two nodes started or ended.
+    Stall {
+        from: u32,
+        to: u32,
+        begins: bool,
+    },
     /// The record of service changed.
     Service(Box<PageService>),
     /// The quorum in the node's view changed.
@@ -324,6 +330,7 @@ impl PageEventKind {
             | PageEventKind::Cut(_)
             | PageEventKind::Mend(_)
             | PageEventKind::Heal
+            | PageEventKind::Stall { .. }
             | PageEventKind::Service(_)
             | PageEventKind::Quorum { .. }
             | PageEventKind::Missing(_)

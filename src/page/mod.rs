@@ -19,6 +19,7 @@ mod script;
 mod selection;
 mod service;
 mod slot_moves;
+mod stalls;
 mod terminals;
 mod unanswered_pings;
 

@@ -88,7 +88,9 @@ class Arranger {
     this.radius = radius;
     this.isDense = isDense;
     this.sides = picture.sides ?? [];
-    this.labelWidths = this.sides.map((side) => labelSize([side.label ?? sideText(side)]).width);
+    const labels = this.sides.map((side) => side.label ?? sideText(side));
+    labels.push(...(picture.zones ?? []).map(({ label }) => label));
+    this.labelWidths = labels.map((label) => labelSize([label]).width);
     this.hasReplicas = shards.flat().some(({ bottom }) => bottom.length);
     this.shards = this.hasReplicas || isDense ? shards.map(paired) : shards.map(staggered);
     this.nodes = Object.fromEntries(picture.nodes.map((node) => [node.name, node]));
@@ -117,7 +119,7 @@ class Arranger {
     const shards = this.shards[side].map((shard) => this.shardWidth(shard));
     const widths = [this.isDense ? Math.max(...shards) : sum(shards)];
     widths.push(...this.cards.filter((card) => card.side === side).map(({ width }) => width));
-    if (this.sides.length) widths.push(this.labelWidths[side] - GAP);
+    if (this.labelWidths.length) widths.push(this.labelWidths[side] - GAP);
     return Math.max(...widths) + 2 * GAP;
   }
 
@@ -269,13 +271,13 @@ class Arranger {
     const widths = share(width, hasWallLabel ? labelled : this.sideNeeds, weights);
     const edges = [...widths.map((_, side) => sum(widths.slice(0, side))), width];
     const { placed, tintHeight, hasFree } = this.placeCards(edges);
-    const space = { top: this.sides.length ? SIDE_LABEL_HEIGHT : 0, height, cards: heightOf(placed) };
+    const space = { top: this.labelWidths.length ? SIDE_LABEL_HEIGHT : 0, height, cards: heightOf(placed) };
     const rows = this.isDense ? this.placeGrid(edges, space) : this.placeRows(edges, space);
     if (!rows) return null;
 
     const { places, floor } = rows;
     const y = SIDE_LABEL_HEIGHT / 2;
-    const regions = this.sides.map((_, side) => ({
+    const regions = this.labelWidths.map((_, side) => ({
       areas: [{ x: edges[side], y: 0, width: widths[side], height: hasFree ? floor + tintHeight(side) : height }],
       label: { x: edges[side] + widths[side] / 2 + (hasWallLabel ? ((side - 0.5) * WALL_LABEL_WIDTH) / 2 : 0), y },
     }));

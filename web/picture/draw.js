@@ -5,7 +5,7 @@ import { describePicture } from "#web/picture/describe.js";
 import { drawLink } from "#web/picture/link.js";
 import { drawMessage } from "#web/picture/message.js";
 import { drawNode } from "#web/picture/node.js";
-import { crossesBoundary, drawSides } from "#web/picture/sides.js";
+import { crossesBoundary, drawSides, drawZones } from "#web/picture/sides.js";
 
 /** @import { Layout, Picture } from "./types.d.ts" */
 
@@ -16,14 +16,16 @@ import { crossesBoundary, drawSides } from "#web/picture/sides.js";
  * @param {Layout} layout
  */
 export function drawPicture(svg, picture, layout) {
-  const { nodes, messages, sides = [], clients = [] } = picture;
+  const { nodes, messages, sides = [], zones = [], clients = [] } = picture;
   const links = picture.links.filter((link) => !crossesBoundary(picture, link));
+  const background = drawSides(layout, sides);
+  background.append(...drawZones(layout, zones));
 
   svg.classList.add("picture");
   svg.setAttribute("viewBox", `0 0 ${layout.width} ${layout.height}`);
   svg.setAttribute("aria-label", describePicture({ ...picture, links }));
   svg.replaceChildren(
-    drawSides(layout, sides),
+    background,
     ...links.filter(({ cut }) => !cut).map((link) => drawLink(layout, link)),
     ...links.filter(({ cut }) => cut).map((link) => drawLink(layout, link)),
     ...messages.filter(({ lines }) => !lines).map((message) => drawMessage(layout, picture, message)),

@@ -40,7 +40,7 @@ function bendOf(layout, { from, to, lines }) {
 }
 
 /**
- * Sets the bend and the position of the label for every cut and message.
+ * Sets the bend and the position of the label for every cut, transfer and message.
  * @param {Layout} layout
  * @param {Picture} picture
  */
@@ -49,18 +49,18 @@ export function routeLines(layout, picture) {
   const obstacles = Object.values(layout.places).map(({ x, y }) => ({ x, y, width: diameter, height: diameter }));
   // The label of a cut must not seem to belong to an intact link.
   const intact = picture.links
-    .filter(({ cut }) => !cut)
+    .filter(({ cut, transfer }) => !cut && !transfer)
     .flatMap((link) => {
       const path = pathBetween(layout, link, 0);
       return [0.1, 0.5, 0.9].map((fraction) => ({ ...path(fraction), width: 4, height: 20 }));
     });
-  for (const line of [...picture.links.filter(({ cut }) => cut), ...picture.messages]) {
+  for (const line of [...picture.links.filter(({ cut, transfer }) => cut || transfer), ...picture.messages]) {
     line.bend = bendOf(layout, line);
     if (!line.lines?.length) continue;
 
     const path = pathBetween(layout, line, line.bend);
     const reach = "kind" in line ? reachOf(layout, picture, line, path) : 1;
-    if ("kind" in line || line.cut === "one-way") obstacles.push({ ...path(reach), width: 20, height: 20 });
+    if ("kind" in line || line.cut !== "both") obstacles.push({ ...path(reach), width: 20, height: 20 });
 
     const size = labelSize(line.lines);
     const points = FRACTIONS.map((fraction) => path(fraction * reach));
@@ -68,6 +68,8 @@ export function routeLines(layout, picture) {
     const inwards = placeOf(layout, line.from).tags === "above" ? 1 : -1;
     points.push({ x: x + size.width / 2 + 11, y }, { x: x - size.width / 2 - 11, y });
     for (const offset of [26, layout.radius + 18, layout.radius + 44]) points.push({ x, y: y + inwards * offset });
+    // In a crowded picture, only the space outside the row may be left.
+    points.push({ x, y: placeOf(layout, line.from).y - inwards * (layout.radius + 16) });
 
     const avoided = "kind" in line ? obstacles : [...obstacles, ...intact];
     const candidates = points.map((point) => {

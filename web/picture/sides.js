@@ -1,15 +1,16 @@
-// Draws the sides of a partition as tinted regions with a wall between them.
+// Draws the sides of a partition as tinted regions with a wall between them, and zones as regions without a wall.
 
 import { keepInside, lengthOf, pointOn, sharedEdge } from "#web/picture/geometry.js";
 import { box, drawLabel, labelSize, shape } from "#web/picture/shapes.js";
 import { isMajority, sideText } from "#web/picture/words.js";
 
 /** @import { Segment } from "./geometry.js" */
-/** @import { Layout, Picture, Region, Side } from "./types.d.ts" */
+/** @import { Layout, Picture, Region, Side, Zone } from "./types.d.ts" */
 
 const WALL_LABEL = ["network cut"];
 const TOOTH_LENGTH = 12;
 const TOOTH_DEPTH = 4;
+const ZONE_MARGIN = 4;
 
 /**
  * Returns the index of the side that has a node or client, or -1.
@@ -100,4 +101,19 @@ export function drawSides(layout, sides) {
     labels.push(drawLabel(kind, { x, y: region.label.y }, lines));
   }
   return shape("g", { class: "sides" }, ...tints, drawBoundary(wallsBetween(regions), layout.wallLabel), ...labels);
+}
+
+/**
+ * @param {Layout} layout
+ * @param {Zone[]} zones
+ */
+export function drawZones({ regions = [] }, zones) {
+  return zones.map(({ label, members }, index) => {
+    const region = regions[index];
+    const boxes = region.areas.map(({ x, y, width, height }) =>
+      box({ x: x + ZONE_MARGIN, y: y + 1, width: width - 2 * ZONE_MARGIN, height: height - 2 }, 10),
+    );
+    const attributes = { "class": "zone-region", "data-members": members.join(" ") };
+    return shape("g", attributes, ...boxes, drawLabel("zone", region.label, [label]));
+  });
 }

@@ -11,7 +11,14 @@ export interface Picture {
   messages: Message[];
   /** The sides of a partition. */
   sides?: Side[];
+  /** Only a picture without sides can have zones. */
+  zones?: Zone[];
   clients?: Client[];
+}
+
+export interface Zone {
+  label: string;
+  members: string[];
 }
 
 export interface Node {
@@ -73,6 +80,8 @@ export interface Link extends Detour {
   to: string;
   /** A one-way cut drops the messages from `from` to `to`. */
   cut?: "both" | "one-way";
+  /** A stalled replication stream, or a slot migration, from `from` to `to`. */
+  transfer?: "stalled" | "migration";
 }
 
 export interface Message extends Detour {
@@ -156,7 +165,7 @@ export interface Region {
 export interface Layout extends Size {
   radius: number;
   places: Record<string, Place>;
-  /** A region for each of the picture's sides, in the same order. */
+  /** A region for each of the picture's sides or zones, in the same order. */
   regions?: Region[];
   /** The centre of the boundary's label, or null to omit it. */
   wallLabel?: Point | null;

@@ -37,7 +37,7 @@ function layoutErrors() {
   for (const parts of [
     ".outcome, .what, .why, .earlier, .scene, .lanes, aside, #time, footer > *",
     ".more, .disc, .holdings .label, .sides .label, .client, .opinion",
-    ".node .name, .message-labels .label, .cut-link-labels .label",
+    ".node .name, .message-labels .label, .cut-link-labels .label, .transfer-labels .label",
     ".names button",
   ]) {
     visible(parts).forEach((part, index, all) => {

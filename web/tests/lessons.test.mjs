@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { NATIVE, assertFits, cluster, clickAction, drawnNode, nodeButton, open, perform, settle, textOf } from "./browser.mjs";
+import { NATIVE, assertFits, cluster, clickAction, drawnNode, nodeButton, open, perform, pick, settle, textOf } from "./browser.mjs";
 import { assertOneMoment } from "./truth.mjs";
 
 // The test data for each lesson. `guess` is the correct prediction. `shows` has one pattern per
@@ -240,4 +240,22 @@ test("a goal offers only allowed actions, and its verdict waits for the picture"
   assert.match(await taskText(page), /Goal reached/);
   await page.keyboard.press("Home");
   assert.doesNotMatch(await taskText(page), /Goal reached/);
+});
+
+test("lessons 11 to 13 draw the stalled link, the zones and the migration", async (t) => {
+  const page = await open(t, `${NATIVE}#lesson=11`, LAPTOP);
+  const drawn = (selector) =>
+    cluster(page).locator(selector).evaluateAll((all) => all.map(({ dataset }) => Object.values(dataset).join(" ")));
+  for (const action of ["7000> hold REPLICATION 7000 -> 7006", "7000> set b new"]) await perform(page, action);
+  assert.deepEqual(await drawn(".transfer.stalled"), ["7000 7006"]);
+  await perform(page, "7000> release 7000 -> 7006");
+  assert.deepEqual(await drawn(".transfer"), []);
+
+  await pick(page, "The second data centre");
+  assert.deepEqual(await drawn(".zone-region"), ["7000 7002 7004", "7001 7003 7005"]);
+
+  await pick(page, "Half of the keys have moved");
+  assert.deepEqual(await drawn(".transfer.migration"), ["7000 7001"]);
+  await perform(page, "Kill 7001");
+  assert.deepEqual(await drawn(".transfer"), []);
 });

@@ -108,7 +108,7 @@ test("nodes show their zone, and the clock names the first of two kills", async 
   assert.match(await page.locator("#clock b").textContent(), /after the kill$/);
   await stepTo(page, /^7001 and 7003 are killed/);
   assert.match(await page.locator("#clock b").textContent(), /after the first kill$/);
-  for (const node of ["7001", "7003"]) assert.ok((await tags(page, node)).includes("in m2"), node);
+  assert.equal(await page.locator(".zone-region", { hasText: "m2" }).getAttribute("data-members"), "7001 7003");
 });
 
 test("lost writes get a milestone, a count and a cause", async (t) => {

@@ -23,6 +23,7 @@ interface Payloads {
   "cut": Paths;
   "mend": Paths;
   "heal": object;
+  "stall": { from: number; to: number; begins: boolean };
   "service": Service;
   "quorum": { node: number; quorum: Quorum };
   "suspect": Pair & { silent: number | null; broken: "ping" | "pong" | null };

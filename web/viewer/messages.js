@@ -48,8 +48,6 @@ export function arrowsOf(state, event) {
       return [arrow(event.node, event.to)];
     case "slots":
       return event.from === null ? [] : [arrow(event.from, event.node)];
-    case "moves-at-once":
-      return event.begins ? [arrow(event.from, event.to)] : [];
     case "role":
       return event.master === null ? [] : [arrow(event.node, event.master)];
     default:
@@ -82,8 +80,6 @@ function labelOf({ label }, events) {
       return { text: "refused", tone: "plain" };
     case "slots":
       return { text: slotsText(mergeRanges(ofKind(events, "slots").flatMap(({ runs }) => runs))), tone: "plain" };
-    case "moves-at-once":
-      return { text: "keys", tone: "plain" };
     default:
       return { text: "replicates", tone: "plain" };
   }

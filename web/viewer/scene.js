@@ -5,8 +5,8 @@ import { sideText } from "#web/picture/words.js";
 import { clientCards } from "#web/viewer/clients.js";
 import { currentMeter, flagTags } from "#web/viewer/flags.js";
 import { messagesOf } from "#web/viewer/messages.js";
-import { rivalsOf, shardsOf, sidesOf } from "#web/viewer/sides.js";
-import { downLabel, duration, slotsText } from "#web/viewer/util.js";
+import { rivalsOf, shardsOf, sidesOf, zonesOf } from "#web/viewer/sides.js";
+import { downLabel, duration, plural, slotsText } from "#web/viewer/util.js";
 
 /** @import { Scene } from "../picture/arrange.js" */
 /** @import { Mark } from "../picture/cards.js" */
@@ -168,6 +168,28 @@ function intactLinks({ state, label }) {
 }
 
 /**
+ * Returns the stalled replication links and the slot migrations.
+ * @param {Context} context
+ */
+function transferLinks({ state, label, isBrief }) {
+  /** @type {Link[]} */
+  const links = [];
+  for (const transfer of state.transfers) {
+    const { from, to } = transfer;
+    if (![from, to].every((node) => state.run.members.includes(node)) || !state.network.connects(from, to)) continue;
+
+    const ends = { from: label(from), to: label(to) };
+    if (transfer.is === "moves-at-once") {
+      const slots = `${transfer.slots.toLocaleString("en")} ${plural(transfer.slots, "slot", "slots")}`;
+      links.push({ ...ends, transfer: "migration", lines: [isBrief ? "migrating" : `migrating ${slots}`] });
+    } else if (state.own(to).master === from) {
+      links.push({ ...ends, transfer: "stalled", lines: [isBrief ? "stalled" : "replication stalled"] });
+    }
+  }
+  return links;
+}
+
+/**
  * Returns the marks that stand for a node's tags.
  * @param {Node} node
  * @param {FlagTag[]} flags
@@ -195,7 +217,9 @@ export function sceneOf(state, { step, form, labels, chosen, isNarrow }) {
   /** @param {number} node */
   const label = (node) => labels[node];
   const context = { state, sides, label, isBrief: form.name !== "full" };
-  const shards = sides.map(({ nodes }) => shardsOf(state, nodes));
+  // The sides of a partition take precedence over the zones.
+  const zones = sides.length > 1 ? [] : zonesOf(state.run);
+  const shards = (zones.length ? zones : sides).map(({ nodes }) => shardsOf(state, nodes));
   const lower = new Set(shards.flat().flatMap(({ bottom }) => bottom));
   const flags = flagTags({ ...context, isBrief: isNarrow });
 
@@ -208,6 +232,7 @@ export function sceneOf(state, { step, form, labels, chosen, isNarrow }) {
   }
   for (const member of members) {
     const node = { ...nodeOf(context, member, flags[member]), isSelected: member === chosen };
+    if (zones.length) node.badges = node.badges?.filter(({ tone }) => tone !== "zone");
     if (form.name === "dense" || (form.name === "compact" && lower.has(member) && !state.ownSlots(member).length)) {
       marks.push(...marksOf(node, flags[member]));
       node.badges = [];
@@ -215,7 +240,10 @@ export function sceneOf(state, { step, form, labels, chosen, isNarrow }) {
     if (form.name === "dense") node.timer = undefined;
     nodes.push(node);
   }
-  links.push(...intactLinks(context));
+  const transfers = transferLinks(context);
+  /** @param {Link} link */
+  const isIdle = ({ from, to }) => !transfers.some((transfer) => transfer.from === from && transfer.to === to);
+  links.push(...transfers, ...intactLinks(context).filter(isIdle));
 
   const namedSides = sides.map(({ nodes, ...counts }) => {
     const side = { members: nodes.map(label), ...counts };
@@ -227,6 +255,7 @@ export function sceneOf(state, { step, form, labels, chosen, isNarrow }) {
       links,
       messages: step ? messagesOf(context, step) : [],
       sides: sides.length > 1 ? namedSides : [],
+      zones: zones.map(({ name, nodes }) => ({ label: `zone ${clip(name, 12)}`, members: nodes.map(label) })),
     },
     shards: shards.map((side) => side.map(({ top, bottom }) => ({ top: top.map(label), bottom: bottom.map(label) }))),
     marks,

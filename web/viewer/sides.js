@@ -3,8 +3,11 @@
 import { isMajority } from "#web/picture/words.js";
 import { covers, overlap } from "#web/viewer/slots.js";
 
+/** @import { Run } from "./run.js" */
 /** @import { State } from "./state.js" */
 /** @typedef {{ nodes: number[], masters: number, total: number, replaced: number }} NetworkSide */
+
+const ZONES_MAX = 3;
 
 /**
  * @param {State} state
@@ -75,4 +78,14 @@ export function shardsOf(state, nodes) {
     shards.set(head, shard);
   }
   return [...shards].sort(([a], [b]) => a - b).map(([, shard]) => shard);
+}
+
+/**
+ * Returns the zones to draw as regions. A large cluster has none, because its replication links would cover them.
+ * @param {Run} run
+ */
+export function zonesOf({ members, isLarge, data }) {
+  const names = [...new Set(members.map((node) => data.nodes[node].zone ?? ""))];
+  if (isLarge || names.includes("") || names.length < 2 || names.length > ZONES_MAX) return [];
+  return names.map((name) => ({ name, nodes: members.filter((node) => data.nodes[node].zone === name) }));
 }

@@ -176,7 +176,7 @@ export class Stage {
 
   /** Lines can cross other nodes and labels here, so they go below both. */
   restack() {
-    const labels = [".cut-link", ".message"].map((owner) =>
+    const labels = [".cut-link", ".transfer", ".message"].map((owner) =>
       shape(
         "g",
         { class: `${owner.slice(1)}-labels` },

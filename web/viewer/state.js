@@ -109,6 +109,11 @@ export class State {
      * @type {Map<string, Set<string>>}
      */
     this.currentValues = new Map();
+    /**
+     * The stalled replication links and the atomic slot migrations in progress.
+     * @type {RunEvent<"stall" | "moves-at-once">[]}
+     */
+    this.transfers = [];
     this.service = run.data.service;
     otherwise.forEach((event) => this.apply({ ...event, at: run.data.zero }));
   }
@@ -117,6 +122,7 @@ export class State {
   apply(event) {
     this.time = event.at;
     applyToCluster(this, event);
+    applyToTransfers(this, event);
     if (event.node !== undefined) applyToNode(this.nodes[event.node], event);
     if ("about" in event) applyToPeer(this.nodes[event.node].peers, event);
   }
@@ -245,6 +251,36 @@ function applyToCluster(state, event) {
       if (election?.epoch === event.epoch && !event.missed) election.got.add(event.node);
       break;
     }
+  }
+}
+
+/**
+ * @param {State} state
+ * @param {RunEvent} event
+ */
+function applyToTransfers(state, event) {
+  if (state.transfers.length) state.transfers = state.transfers.filter((transfer) => !supersedes(event, transfer));
+  if ((event.is === "stall" || event.is === "moves-at-once") && event.begins) state.transfers.push(event);
+}
+
+/**
+ * @param {RunEvent} event
+ * @param {State["transfers"][number]} transfer
+ */
+function supersedes(event, { is, from, to }) {
+  const isAtEitherEnd = event.node === from || event.node === to;
+  switch (event.is) {
+    case "stall":
+    case "moves-at-once":
+      return event.is === is && event.from === from && event.to === to;
+    case "slots":
+      return is === "moves-at-once" && event.from === from && event.to === to;
+    case "down":
+      return isAtEitherEnd && event.how !== "paused";
+    case "role":
+      return isAtEitherEnd && event.node === event.about;
+    default:
+      return false;
   }
 }
 

@@ -1,0 +1,48 @@
+//! Adds events for the replication links that `hold REPLICATION` stalls.
+
+use crate::page::PageRun;
+use crate::page::event::{PageEvent, PageEventKind};
+use sim_engine::network::NodeNo;
+use sim_engine::world::Fault;
+use sim_engine::world::interception::{Interception, MessageMatch};
+use sim_runner::story::Act;
+use sim_store::shared_sort::SharedSort;
+
+/// A hold ends with its connection, and only the replica's log records a lost connection.
+const DISCONNECTED: [&str; 2] = ["Connection with master lost", "Connection with primary lost"];
+
+/// Adds an event for the start of each stall, and one for its end.
+pub(super) fn add(run: &PageRun<'_>, events: &mut Vec<PageEvent>) {
+    for (index, hold) in run.story.turns.iter().enumerate() {
+        let Act::Fault(Fault::Trap((from, to, MessageMatch::Replication), Interception::Hold)) =
+            hold.act
+        else {
+            continue;
+        };
+
+        let ending = run.story.turns[index..].iter().find(|later| ends_stall(&later.act, from, to));
+        let disconnection = run.logs.iter().find(|logged| {
+            logged.at > hold.at
+                && logged.line.node == to
+                && DISCONNECTED.iter().any(|text| logged.line.text.starts_with(text))
+        });
+        let ends = [ending.map(|event| event.at), disconnection.map(|logged| logged.at)];
+
+        let stall = |begins| PageEventKind::Stall { from: from.0, to: to.0, begins };
+        events.push(PageEvent::without_caption(hold.at.0, stall(true)));
+        if let Some(end) = ends.into_iter().flatten().min() {
+            events.push(PageEvent::without_caption(end.0, stall(false)));
+        }
+    }
+    events.shared_sort_by_key(|event| event.at);
+}
+
+fn ends_stall(act: &Act, from: NodeNo, to: NodeNo) -> bool {
+    match *act {
+        Act::Fault(Fault::Release(sender, receiver)) => sender == from && receiver == to,
+        Act::Crashed(node) | Act::Ended(node, _) | Act::Fault(Fault::PowerOff(node)) => {
+            node == from || node == to
+        }
+        _ => false,
+    }
+}
