@@ -41,7 +41,7 @@ pub(super) fn run(args: &PageArgs, err: &mut dyn io::Write) -> CliResult {
     let data: Vec<Data<'_>> = runs
         .iter()
         .zip(&recordings)
-        .map(|(run, recording)| recording.data(&run.name, &run.only))
+        .map(|(run, recording)| recording.data(&run.name, &run.only).packed())
         .collect();
     output.write(|file| write_page(&data, file))?;
 

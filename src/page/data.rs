@@ -3,8 +3,8 @@
 use serde::Serialize;
 
 use crate::page::clients::{ClientActivity, PageRequest, PageWriter};
-use crate::page::event::PageEvent;
 use crate::page::initial_state::{InitialPageState, opening};
+use crate::page::packing::PageHistory;
 use crate::page::reader::events;
 use crate::page::selection::ShownNodes;
 use crate::page::service::{self, PageOutcome, PageService};
@@ -39,12 +39,11 @@ pub(crate) struct Data<'a> {
     opening: InitialPageState,
     /// The service before the first event.
     service: PageService,
-    events: Vec<PageEvent>,
+    #[serde(flatten)]
+    history: PageHistory<'a>,
     workloads: Vec<PageWorkload<'a>>,
     writers: Vec<PageWriter<'a>>,
     requests: Vec<PageRequest>,
-    /// Log lines as (time, node, level, text).
-    log: Vec<(u64, u32, char, &'a str)>,
 }
 
 #[derive(Serialize)]
@@ -158,11 +157,16 @@ impl<'a> Data<'a> {
             outcome: PageOutcome::of(story, &timeline.names),
             opening,
             service,
-            events,
+            history: PageHistory::Plain { events, log },
             workloads: story.workloads.iter().map(PageWorkload::of).collect(),
             writers: clients.writers(plan),
             requests: clients.requests(plan),
-            log,
         }
+    }
+
+    /// Switches to a compact encoding if the run has many events.
+    pub(crate) fn packed(mut self) -> Data<'a> {
+        self.history.pack_if_large();
+        self
     }
 }

@@ -12,6 +12,7 @@ mod event;
 mod initial_state;
 mod keys;
 mod losses;
+mod packing;
 mod reader;
 mod recorded_run;
 mod redundant_reports;
@@ -74,7 +75,7 @@ pub struct PageRun<'a> {
 /// Returns an error if writing to `out` fails.
 pub fn html(runs: &[PageRun<'_>], out: &mut dyn Write) -> io::Result<()> {
     let clients = ClientActivity::default();
-    let runs: Vec<Data<'_>> = runs.iter().map(|run| Data::of(run, &clients)).collect();
+    let runs: Vec<Data<'_>> = runs.iter().map(|run| Data::of(run, &clients).packed()).collect();
     write_page(&runs, out)
 }
 

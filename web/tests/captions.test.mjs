@@ -72,6 +72,16 @@ async function read(page, scenario) {
 
 const isNear = (at, { from, to }) => at >= from - BEFORE && at <= to + AFTER;
 
+// The summaries that stand for many actions of one kind.
+const SUMMARIES = { wins: /took over/, asks: /requested votes/, FAIL: /marked .* as FAIL/, down: /refuse clients/ };
+
+const isSummarised = (steps, { does, from, to }) =>
+  steps.some(({ at, what }) => {
+    const [, length, unit] = /^Within ([\d.]+) (\S+),/.exec(what) ?? [];
+    const since = at - length * { µs: 1, ms: 1e3, s: 1e6 }[unit];
+    return SUMMARIES[does].test(what) && since - BEFORE <= to && from <= at + BEFORE;
+  });
+
 // Flattens timeline rows into one `{ what, node, does, from, to }` entry per node.
 const actionsIn = (turns) =>
   turns.flatMap(({ what, at_us: from, until_us: to, does }) => Object.entries(does).map(([node, does]) => ({ what, node, does, from, to })));
@@ -94,11 +104,12 @@ function compare(scenario, { steps, logs }, actions) {
       if (line) assert.ok(isIn(logged, { at, node }), `${scenario}, ${at}: the log does not show that ${node} ${fact}`);
     }
     // For FAIL, skip nodes that merely received the broadcast.
-    for (const action of expected.filter(({ what }) => does !== "FAIL" || what === "marks-failed"))
+    const single = expected.filter((action) => !isSummarised(steps, action));
+    for (const action of single.filter(({ what }) => does !== "FAIL" || what === "marks-failed"))
       assert.ok(captions.some(({ at, node }) => node === action.node && isNear(at, action)), `${scenario}, ${action.from}: the page does not show that ${action.node} ${fact}`);
     facts += captions.length;
   }
-  for (const action of actions.filter(({ does }) => does === "down")) {
+  for (const action of actions.filter((action) => action.does === "down" && !isSummarised(steps, action))) {
     const isCaptioned = steps.some(({ at, what, why }) => isNear(at, action) && /refuses? clients/.test(`${what} ${why}`));
     assert.ok(isCaptioned, `${scenario}, ${action.from}: the page does not show that ${action.node} refuses clients`);
     facts += 1;

@@ -252,3 +252,32 @@ test("a frame just before a step does not turn the clock back", async (t) => {
   );
   assert.equal(times.at(-2), times.at(-1) - 1);
 });
+
+test("a healthy reshard is one step, and its gaps are not separate outages", async (t) => {
+  const move = "--cluster-from {7000.id} --cluster-to {7001.id} --cluster-slots 100 --cluster-yes";
+  const page = await open(t, writeSteps("reshard", [`redis-cli --cluster reshard 127.0.0.1:7000 ${move}`, "wait 2s"]));
+  const steps = await atEveryStep(page, readScreen, 5);
+  assert.equal(steps.length, 3);
+  assert.equal(await headline(page), "7001 gets slots 0–99 from 7000.");
+  assert.match(steps[2].runs[0].why, /unserved for up to [\d.]+ ms/);
+  assert.equal(await page.locator(".bar.down").count(), 0);
+  await page.keyboard.press("Home");
+  await checkMoments(page, "reshard");
+});
+
+test("a mass failure is packed, and is summarised truthfully", async (t) => {
+  const victims = Array.from({ length: 26 }, (_, index) => 7000 + index).join(" ");
+  const page = await open(t, writeSteps("mass", [`kill ${victims}`, "wait 6s"], 55));
+  const stored = await page.locator("[type='application/json']").evaluate(({ text }) => text.length);
+  const runs = await evaluateJson(page, `(${readRuns})()`);
+  assert.ok(stored < JSON.stringify(runs).length / 3, `${stored} bytes`);
+  assert.ok(runs[0].log.some(([, , , text]) => text.startsWith("Failover election won")));
+
+  await page.addStyleTag({ content: "main { display: none !important; }" });
+  const steps = await atEveryStep(page, readScreen, 40);
+  assert.ok(steps.length < 40, `${steps.length} steps`);
+  for (const summary of [/84 nodes marked 26 nodes as FAIL/, /nodes took over as master/]) {
+    const screen = steps.find(({ runs: [{ what }] }) => summary.test(what));
+    assert.deepEqual(momentErrors(screen, runs), []);
+  }
+});

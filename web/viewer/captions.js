@@ -1,6 +1,7 @@
 // Generates the caption for each step: a headline that describes the event and a line that explains
 // it.
 
+import { gapSentence } from "#web/viewer/handovers.js";
 import { named, ofKind } from "#web/viewer/run.js";
 import { SlotMap } from "#web/viewer/slots.js";
 import { capitalise, duration, plural, seconds, slotsText, unique } from "#web/viewer/util.js";
@@ -189,7 +190,7 @@ const FAIL_BASES = {
  */
 function flagCleared(run, { events, nodes, at }, flag) {
   const took = run.isLarge && at > events[0].at ? `, by ${duration(at - run.data.zero)}` : "";
-  return `${run.withVerb(nodes, "clears", "clear")} ${flag} for ${run.list(named(events, "about"))}${took}.`;
+  return `${run.withVerb(nodes, "clears", "clear")} ${flag} for ${run.listPeers(events)}${took}.`;
 }
 
 /** @param {{ writes: number }[]} losses */
@@ -252,9 +253,12 @@ const CAPTIONS = {
   "suspect"({ events, nodes }, state, run) {
     const [node] = nodes;
     const about = named(events, "about");
-    const silence = events[0].silent === null ? "" : `: no pong for ${timeout(run, node)}`;
-    const what = `${run.withVerb(nodes, "flags", "flag")} ${run.list(about)} as PFAIL${silence}.`;
-    const why = events[0].broken ? SILENCE[events[0].broken] : "";
+    const flags = ofKind(events, "suspect");
+    const isTimeout = flags.every((flag) => flag.silent !== null && timeout(run, flag.node) === timeout(run, node));
+    const silence = isTimeout ? `: no pong for ${timeout(run, node)}` : "";
+    const what = `${run.withVerb(nodes, "flags", "flag")} ${run.listPeers(flags)} as PFAIL${silence}.`;
+    const [{ broken }] = flags;
+    const why = broken && flags.every((flag) => flag.broken === broken) ? SILENCE[broken] : "";
     if (unique(nodes).length > 1) return [what, `${quorumDetail(state, nodes)}${why}`];
     const [count, needed] = [state.reportersOf(node, about[0]).length, state.needed(node)];
     if (count >= needed && !run.data.real) return [what, `${count} masters agree, which is a quorum.${why}`];
@@ -298,7 +302,7 @@ const CAPTIONS = {
   "fail"({ events, nodes }, state, run) {
     const [{ by, basis, reporters }] = events;
     if (basis === "quorum" && reporters.length) return quorumCaption(events, state);
-    const what = `${run.withVerb(nodes, "marks", "mark")} ${run.list(named(events, "about"))} as FAIL`;
+    const what = `${run.withVerb(nodes, "marks", "mark")} ${run.listPeers(ofKind(events, "fail"))} as FAIL`;
     const refuse = refusing(events);
     const then = refuse.length
       ? ` ${run.withVerb(refuse, "refuses", "refuse")} clients${because(refusalCauses(events))}.`
@@ -310,10 +314,14 @@ const CAPTIONS = {
       `A FAIL message is accepted without checking the quorum.${late(events)}${then}`,
     ];
   },
-  "cleared": (step, { run }) => [
-    flagCleared(run, step, "FAIL"),
-    `${plural(named(step.events, "about").length, "The failed node is", "The failed nodes are")} reachable again.`,
-  ],
+  "cleared"(step, state, run) {
+    const [{ node, about }] = step.events;
+    const what = flagCleared(run, step, "FAIL");
+    const reply = `${run.name(node)} has received a pong from ${run.name(about)}.`;
+    if (!state.nodes[node].slots.of(about).length) return [what, reply];
+    const hold = seconds(2 * run.data.nodes[node].timeout);
+    return [what, `${reply} A master with slots stays marked as FAIL for at least twice the node timeout (${hold}).`];
+  },
 
   "service": (_, { service }) => [service.headline, service.causes.join(" ")],
   "state"({ events, nodes }, state, run) {
@@ -321,7 +329,8 @@ const CAPTIONS = {
     if (ok) {
       const again = nodes.every((node) => state.nodes[node].timesOk > 1) ? " again" : "";
       const what = `${run.withVerb(nodes, "serves", "serve")} clients${again}.`;
-      return [what, "Every required slot is covered by a master that is not marked as FAIL."];
+      const view = `In ${plural(unique(nodes).length, "its own view", "their own views")}`;
+      return [what, `${view}, every required slot has a master that is not marked as FAIL.`];
     }
     const what = `${run.withVerb(nodes, "refuses", "refuse")} clients.`;
     const causes = refusalCauses(events);
@@ -458,9 +467,11 @@ const CAPTIONS = {
     );
     const sources = named(moves, "from");
     const from = sources.length ? ` from ${run.list(sources)}` : "";
+    const handovers = run.handoversAt(events[0].at, state.time);
+    const gaps = handovers ? ` ${gapSentence(handovers)}` : "";
     return [
       `${run.name(node)} gets ${slotsText(gained.of(node))}${from}.`,
-      `It now owns ${slotsText(state.ownSlots(node))}.`,
+      `In its own view, it now owns ${slotsText(state.ownSlots(node))}.${gaps}`,
     ];
   },
 };
@@ -472,6 +483,8 @@ const CAPTIONS = {
  * @param {State} state
  */
 export function caption(step, state) {
+  if (step.summary) return step.summary;
+
   const describe = CAPTIONS[step.is];
   if (!describe) throw new Error(`no caption for the event ${step.is}`);
   return describe(step, state, state.run);

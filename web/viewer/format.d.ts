@@ -123,6 +123,15 @@ export interface RunData {
   log: [at: number, node: number, level: string, text: string][];
 }
 
+export interface PackedRun extends Omit<RunData, "events" | "log"> {
+  packed: {
+    shapes: object[];
+    batches: [at: number, shape: number, node: number | null, peers: number[]][];
+    texts: string[];
+    lines: [at: number, node: number, level: string, text: number][];
+  };
+}
+
 /** The playground's reply to a `beats` request. */
 export interface Heartbeats {
   beats: [at: number, to: number, from: number, sent: number][];

@@ -31,7 +31,8 @@ export function serviceLane(run) {
   for (const service of [{ ...run.data.service, at: -1 }, ...ofKind(run.events, "service")]) {
     if (!service.headline) continue;
     const { at, has_outage: hasOutage } = service;
-    note(changes, hasOutage ? { at, is: "down", text: "outage" } : { at, is: "served", text: "all served" });
+    if (at < (run.handoversAt(at)?.to ?? at)) note(changes, { at, is: "silent", text: "brief gaps" });
+    else note(changes, hasOutage ? { at, is: "down", text: "outage" } : { at, is: "served", text: "all served" });
   }
   return { name: "slots", changes };
 }
@@ -94,7 +95,8 @@ export function nodeLanes({ run, steps }) {
     state.apply(event);
     const { at, sent = at, node = -1 } = event;
     const lane = lanes[run.members.indexOf(node)];
-    if (lane) note(lane.changes, { at, ...statusOf(state, node) });
+    // Reports are most of the events of a large run, and change no flag.
+    if (lane && event.is !== "reported") note(lane.changes, { at, ...statusOf(state, node) });
     if (messages.has(event)) arrows.push(...arrowsOf(state, event).map((arrow) => ({ ...arrow, at, sent })));
   }
   return { lanes, arrows };

@@ -39,6 +39,7 @@ export function findMilestones(run, steps) {
   /** @param {string} key */
   const once = (key) => !seenLabels.has(key) && seenLabels.add(key);
   steps.forEach((step, index) => {
+    if (step.summary) return;
     const [event] = step.events;
     switch (event.is) {
       case "down":

@@ -124,7 +124,7 @@ export class RunView {
     if (isDetailed() && this.run.members.length) this.drawDetails();
     this.inspector.draw(state, chosen);
     const step = this.narrator.currentStep(state);
-    this.stage.draw(state, { step: step?.at === at ? step : undefined, chosen });
+    this.stage.draw(state, { step: step?.at === at && !step.summary ? step : undefined, chosen });
     this.stage.animate(state, this.viewer.isPlaying());
     return texts;
   }

@@ -1,5 +1,6 @@
 // The parts of a run that do not depend on the displayed moment: its nodes and its sorted events.
 
+import { findHandovers } from "#web/viewer/handovers.js";
 import { SlotMap } from "#web/viewer/slots.js";
 import { firstWhere, plural, unique } from "#web/viewer/util.js";
 
@@ -81,6 +82,7 @@ export class Run {
     this.isLarge = this.cluster.length > UNGROUPED_MAX;
     this.outages = mergeOutages(data);
     this.events = allEvents(data, this.outages);
+    this.handovers = findHandovers(this.events);
 
     this.openingSlots = new SlotMap();
     data.opening.nodes.forEach(({ slots }, node) => this.openingSlots.with(slots, node));
@@ -98,6 +100,27 @@ export class Run {
     if (names.length > limit) return `${names.length} ${plural(names.length, "node", "nodes")}`;
     if (names.length < 2) return names.join("");
     return `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`;
+  }
+
+  /**
+   * Lists the peers that events are about. A plain list would imply that each node's action applies to all of them.
+   * @param {RunEvent[]} events
+   */
+  listPeers(events) {
+    const pairs = events.filter((event) => "about" in event);
+    const peers = named(pairs, "about");
+    const distinct = new Set(pairs.map(({ node, about }) => node * this.data.nodes.length + about));
+    const isUniform = distinct.size === named(pairs, "node").length * peers.length;
+    if (isUniform) return this.list(peers);
+    return `${peers.length > NAMED_MAX ? "a total of" : "one or more of"} ${this.list(peers)}`;
+  }
+
+  /**
+   * Returns the period of slot handovers that overlaps a time range, if any.
+   * @param {number} from
+   */
+  handoversAt(from, to = from) {
+    return this.handovers.find((period) => period.from <= to && from <= period.to);
   }
 
   /**

@@ -2,6 +2,7 @@
 // the state alone, so it cannot outlive the facts.
 
 import { longestSilence, undetectedDetail } from "#web/viewer/captions.js";
+import { gapSentence } from "#web/viewer/handovers.js";
 import { named } from "#web/viewer/run.js";
 import { slotsText } from "#web/viewer/util.js";
 
@@ -89,6 +90,9 @@ function introduction({ data }) {
  * @param {boolean} isAtStart
  */
 export function situation(state, isAtStart) {
+  const handovers = state.run.handoversAt(state.time);
+  if (handovers) return [`${faultSentence(state)} Slots are moving between masters.`.trim(), gapSentence(handovers)];
+
   const { headline, causes, has_outage: hasOutage } = state.service;
   const details = [
     ...causes.slice(0, 1),

@@ -2,6 +2,7 @@
 // consequences, or the same action taken by several nodes in quick succession.
 
 import { State } from "#web/viewer/state.js";
+import { summarise } from "#web/viewer/summaries.js";
 
 /** @import { Kind, RunEvent } from "./format.d.ts" */
 /** @import { Run } from "./run.js" */
@@ -17,10 +18,9 @@ import { State } from "#web/viewer/state.js";
  * @property {[RunEvent<K>, ...RunEvent[]]} events
  * @property {number[]} nodes
  * @property {boolean} hasOutage
+ * @property {string[]} [summary] The caption of a step that stands for a series of like steps.
  */
 
-// Above this many nodes, PFAIL events for the same peer are merged into one step.
-const SUSPECTS_MAX = 6;
 // Events more than this many microseconds apart are never merged.
 const MERGE_WINDOW = 1_000_000;
 
@@ -54,6 +54,8 @@ function isStepEvent(state, event, next) {
       if (state.run.isLarge) return health === "suspect" && isLast;
       return health === "suspect" || health === "silent" || (health === "well" && isLast);
     }
+    case "service":
+      return !state.run.handoversAt(event.at);
     case "typed":
       // If the command stops a process, show the exit instead of the command.
       return next?.is !== "down" || next.at - event.at > 50_000;
@@ -130,7 +132,7 @@ function joins(run, step, event) {
     case "suspect":
       // Limit each step to `MERGE_WINDOW` so that the user can watch PFAIL spread.
       if (run.isLarge) return event.at - first.at <= MERGE_WINDOW;
-      return run.cluster.length > SUSPECTS_MAX && agree(event, first, "about");
+      return step.events.every((other) => agree(event, other, "about"));
     case "vote":
     case "reported":
     case "unheard":
@@ -188,10 +190,10 @@ export function findSteps(run) {
     const step = steps.at(-1);
     if (step?.at === event.at) {
       step.end = index + 1;
-      step.hasOutage = state.service.has_outage;
+      step.hasOutage = state.service.has_outage && !run.handoversAt(event.at);
     }
   }
-  return steps;
+  return summarise(run, steps);
 }
 
 /**

@@ -27,6 +27,11 @@ export class Timeline {
   width = 0;
   /** @type {ReturnType<typeof nodeLanes> | undefined} */
   #nodeLanes;
+  /**
+   * The shapes that stay hidden until their event. A search for them would visit every bar of every lane.
+   * @type {Element[]}
+   */
+  #spoilers = [];
 
   /**
    * @param {HTMLElement} box
@@ -208,6 +213,7 @@ export class Timeline {
     );
     this.svg.setAttribute("height", String(bottom + 1.2 * unit));
     this.svg.replaceChildren(...lines, ...shapes);
+    this.#spoilers = [...this.svg.querySelectorAll("[data-lost], [data-seen]")];
     find(this.root, ".scale", SVGElement).replaceChildren(...this.scale(lanesTop, bottom));
     part(this.root, ".veil").style.cssText = `--top:${lanesTop}px;--bottom:${bottom}px`;
     document.documentElement.style.setProperty("--left", `${this.left}px`);
@@ -225,7 +231,7 @@ export class Timeline {
     part(this.root, ".future").style.transform = `translateX(${this.x(at)}px)`;
     part(this.root, ".unseen").style.transform = `translateX(${this.x(seen) + 2}px)`;
     this.names.place(at, seen);
-    for (const later of this.svg.querySelectorAll("[data-lost], [data-seen]")) {
+    for (const later of this.#spoilers) {
       const { lost, seen: needed } = /** @type {SVGElement} */ (later).dataset;
       later.toggleAttribute("hidden", Number(lost) >= count || Number(needed) > seen);
     }

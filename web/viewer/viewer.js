@@ -5,6 +5,7 @@ import { bindControls, handleKey } from "#web/viewer/controls.js";
 import { firstDifference } from "#web/viewer/difference.js";
 import { find, isDetailed, part, setText } from "#web/viewer/dom.js";
 import { Narrator } from "#web/viewer/headline.js";
+import { unpack } from "#web/viewer/packing.js";
 import { Player } from "#web/viewer/player.js";
 import { Run, aligned } from "#web/viewer/run.js";
 import { RunView } from "#web/viewer/run-view.js";
@@ -12,7 +13,7 @@ import { Stops } from "#web/viewer/stops.js";
 import { Timeline } from "#web/viewer/timeline.js";
 import { duration, elapsedText } from "#web/viewer/util.js";
 
-/** @import { Heartbeats, RunData } from "./format.d.ts" */
+/** @import { Heartbeats, PackedRun, RunData } from "./format.d.ts" */
 /** @import { Host } from "./host.d.ts" */
 /** @import { Moment } from "./stops.js" */
 /** @import { Marker } from "./timeline.js" */
@@ -253,12 +254,12 @@ export class Viewer {
 
 /**
  * Replaces the contents of the page.
- * @param {RunData[]} data
+ * @param {(RunData | PackedRun)[]} data
  * @param {Host} [host]
  */
 export function showRuns(data, host) {
   showRuns.current?.close();
-  showRuns.current = new Viewer(data, host);
+  showRuns.current = new Viewer(data.map(unpack), host);
   return showRuns.current;
 }
 showRuns.current = /** @type {Viewer | null} */ (null);

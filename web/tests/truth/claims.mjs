@@ -16,6 +16,13 @@ function isExactly(world, list, nodes) {
   return count === new Set(nodes).size && isAmong(world, list, nodes);
 }
 
+// Returns true if a text such as "3.3 ms" is a rounded form of this many microseconds.
+function isRounded(text, us) {
+  const [number, unit] = text.split(" ");
+  const error = Math.abs(us / { µs: 1, ms: 1e3, s: 1e6, min: 6e7 }[unit] - number);
+  return error <= 0.501 / 10 ** (number.split(".")[1]?.length ?? 0);
+}
+
 // Returns the claims about the state at the displayed time.
 export function stateClaims(world) {
   const { run, nodes, members, cuts, past, service } = world;
@@ -68,6 +75,17 @@ export function stateClaims(world) {
     [
       /^((?:(?:All|No|\d+) slots are|Slots? \d|Writes (?:to|held|refused)|Down \().*)$/,
       (sentence) => [service.headline, ...service.causes].some((text) => text.includes(sentence)),
+    ],
+    [
+      /^Slots are moving between masters\.$/,
+      () => run.events.some(({ is, from, at }) => is === "slots" && from !== null && Math.abs(at - world.at) <= 1e6),
+    ],
+    [
+      /^For clients, a slot is unserved for up to (.+) while it changes owner\.$/,
+      (text) => {
+        const changes = run.events.filter(({ is, found }) => is === "service" && !found);
+        return changes.some(({ at, has_outage }, index) => has_outage && isRounded(text, changes[index + 1]?.at - at));
+      },
     ],
     [/^The run starts\.$/, () => !past.length],
     [
@@ -163,6 +181,45 @@ const HEADLINES = [
   ["role", /^(.+) becomes a replica of /],
   ["slots", /^(.+) gets .*slots? ?/],
 ];
+// The predicates of summaries, by kind. The group, if any, lists the peers.
+const SUMMARIES = [
+  ["suspect", "flagged (.+) as PFAIL"],
+  ["reported", "received failure reports for (.+)"],
+  ["unheard", "missed failure reports for (.+)"],
+  ["fail", "marked (.+) as FAIL"],
+  ["relieved", "cleared PFAIL for (.+)"],
+  ["cleared", "cleared FAIL for (.+)"],
+  ["state", "started to serve clients", ({ ok }) => ok],
+  ["state", "started to refuse clients", ({ ok }) => !ok],
+  ["candidate", "scheduled an election"],
+  ["too-old", "could not fail over"],
+  ["election", "requested votes"],
+  ["vote", "granted votes"],
+  ["denied", "refused votes"],
+  ["expired", "lost an election"],
+  ["promoted", "took over as master"],
+  ["role", "started to replicate a new master", ({ node, about, master }) => node === about && master !== null],
+];
+
+// A summary must name exactly the nodes and peers of the events in its period.
+function summaryClaim(world, at, [kind, predicate, test = () => true]) {
+  const holds = (period = "0 µs", nodes, peers) => {
+    const all = world.past.filter((event) => event.is === kind && !event.found && event.at <= at && test(event));
+    const [, isPartial, list] = /^(a total of |one or more of )?(.*)$/.exec(peers ?? "");
+    return all.some((first, index) => {
+      if (!isRounded(period, at - first.at)) return false;
+
+      const distinct = (key) => new Set(all.slice(index).map(key));
+      const actors = distinct(({ node }) => node);
+      const subjects = distinct(({ about }) => about);
+      const isUniform = distinct(({ node, about }) => `${node} ${about}`).size === actors.size * subjects.size;
+      if (list && !(isExactly(world, list, [...subjects]) && (isUniform || isPartial))) return false;
+      return isExactly(world, nodes, [...actors]);
+    });
+  };
+  return [new RegExp(`^(?:Within ([^,]+)|Simultaneously), (.+) ${predicate}\\.$`), holds];
+}
+
 // A step ends at its last event. It may include the consequences of its main event, which follow
 // within 50 ms, and the same action by other nodes in the preceding seconds.
 const [CONSEQUENCES, SIMILAR] = [50_000, 10_000_000];
@@ -191,6 +248,7 @@ export function eventClaims(world, at) {
   const isQuoted = (sentence) => now.some(({ text }) => text?.toLowerCase() === sentence.toLowerCase());
   return [
     ...HEADLINES.map(happens),
+    ...SUMMARIES.map((summary) => summaryClaim(world, at, summary)),
     [/^All clients can write again\.$/, () => world.outages.some(([, end, isOver]) => isOver && end === at)],
     [/^(.*)$/s, (sentence) => now.some(({ headline, found }) => !found && headline === sentence)],
     // Faults and the observations of real servers bring their own text.
