@@ -12,12 +12,15 @@ mod event;
 mod initial_state;
 mod keys;
 mod losses;
+mod packing;
 mod reader;
 mod recorded_run;
 mod redundant_reports;
+mod script;
 mod selection;
 mod service;
 mod slot_moves;
+mod stalls;
 mod terminals;
 mod unanswered_pings;
 
@@ -25,6 +28,7 @@ use std::io::{self, Write};
 
 pub(crate) use crate::page::data::Data;
 pub use crate::page::recorded_run::RecordedRun;
+pub(crate) use crate::page::script::ScriptRow;
 pub(crate) use crate::page::terminals::ToolRun;
 
 use crate::page::clients::ClientActivity;
@@ -71,7 +75,7 @@ pub struct PageRun<'a> {
 /// Returns an error if writing to `out` fails.
 pub fn html(runs: &[PageRun<'_>], out: &mut dyn Write) -> io::Result<()> {
     let clients = ClientActivity::default();
-    let runs: Vec<Data<'_>> = runs.iter().map(|run| Data::of(run, &clients)).collect();
+    let runs: Vec<Data<'_>> = runs.iter().map(|run| Data::of(run, &clients).packed()).collect();
     write_page(&runs, out)
 }
 

@@ -23,6 +23,7 @@ interface Payloads {
   "cut": Paths;
   "mend": Paths;
   "heal": object;
+  "stall": { from: number; to: number; begins: boolean };
   "service": Service;
   "quorum": { node: number; quorum: Quorum };
   "suspect": Pair & { silent: number | null; broken: "ping" | "pong" | null };
@@ -120,6 +121,15 @@ export interface RunData {
   writers: Writer[];
   requests: Request[];
   log: [at: number, node: number, level: string, text: string][];
+}
+
+export interface PackedRun extends Omit<RunData, "events" | "log"> {
+  packed: {
+    shapes: object[];
+    batches: [at: number, shape: number, node: number | null, peers: number[]][];
+    texts: string[];
+    lines: [at: number, node: number, level: string, text: number][];
+  };
 }
 
 /** The playground's reply to a `beats` request. */

@@ -5,6 +5,7 @@ import { bindControls, handleKey } from "#web/viewer/controls.js";
 import { firstDifference } from "#web/viewer/difference.js";
 import { find, isDetailed, part, setText } from "#web/viewer/dom.js";
 import { Narrator } from "#web/viewer/headline.js";
+import { unpack } from "#web/viewer/packing.js";
 import { Player } from "#web/viewer/player.js";
 import { Run, aligned } from "#web/viewer/run.js";
 import { RunView } from "#web/viewer/run-view.js";
@@ -12,7 +13,7 @@ import { Stops } from "#web/viewer/stops.js";
 import { Timeline } from "#web/viewer/timeline.js";
 import { duration, elapsedText } from "#web/viewer/util.js";
 
-/** @import { Heartbeats, RunData } from "./format.d.ts" */
+/** @import { Heartbeats, PackedRun, RunData } from "./format.d.ts" */
 /** @import { Host } from "./host.d.ts" */
 /** @import { Moment } from "./stops.js" */
 /** @import { Marker } from "./timeline.js" */
@@ -206,11 +207,22 @@ export class Viewer {
   goBack() {
     const stop = this.stops.reached(this.now);
     // Between two stops, go back to the earlier one.
-    this.goToStop(this.now.at === this.stops.all[stop]?.at ? stop - 1 : stop);
+    const previous = this.stops.momentOf(this.now.at === this.stops.all[stop]?.at ? stop - 1 : stop);
+    const pause = this.host?.pauses?.findLast((at) => at < this.now.at);
+    const isPauseNearer = pause !== undefined && (pause > previous.at || (stop < 0 && this.now.at <= previous.at));
+    this.go(isPauseNearer ? this.stops.momentAt(pause) : previous);
   }
 
   goForward() {
-    this.goToStop(this.stops.reached(this.now) + 1);
+    const next = this.stops.all.at(this.stops.reached(this.now) + 1);
+    const pause = this.host?.pauses?.find((at) => at > this.now.at);
+    if (pause !== undefined && pause < (next?.at ?? Infinity)) this.go(this.stops.momentAt(pause));
+    else this.go(next ?? this.now);
+  }
+
+  goToEnd() {
+    const pause = this.host?.pauses?.at(-1);
+    this.go(pause === undefined ? this.stops.momentOf(this.stops.last) : this.stops.momentAt(pause));
   }
 
   goToDifference() {
@@ -242,12 +254,12 @@ export class Viewer {
 
 /**
  * Replaces the contents of the page.
- * @param {RunData[]} data
+ * @param {(RunData | PackedRun)[]} data
  * @param {Host} [host]
  */
 export function showRuns(data, host) {
   showRuns.current?.close();
-  showRuns.current = new Viewer(data, host);
+  showRuns.current = new Viewer(data.map(unpack), host);
   return showRuns.current;
 }
 showRuns.current = /** @type {Viewer | null} */ (null);
