@@ -13,9 +13,9 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crate::cli::input::note;
-use sim_runner::runner::record::{CliStart, Record, Sink};
+use sim_runner::runner::record::{CliStart, Record, Sink, StepProgress};
 use sim_runner::runner::stopwatch::Stopwatch;
-use sim_scenario::plan::Plan;
+use sim_scenario::plan::{Plan, PlannedStep};
 use sim_store::time::Time;
 
 /// The time without output after which the progress line appears.
@@ -295,6 +295,10 @@ pub(super) struct ProgressSink<'a, S> {
 impl<S: Sink> Sink for ProgressSink<'_, S> {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         self.sink.record(record)
+    }
+
+    fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
+        self.sink.step_progress(at, step, progress);
     }
 
     fn cli_started(&mut self, start: &CliStart) {

@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::page::script::StepRecord;
+use crate::page::script::ScriptTimes;
 use crate::page::terminals::{Terminals, ToolRun};
 use sim_engine::network::NodeNo;
-use sim_runner::runner::record::{Record, RecordEvent};
-use sim_scenario::plan::Plan;
+use sim_runner::runner::record::{CliStart, Record, RecordEvent, StepProgress};
+use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{self, CliRunMode, Command, Context, Entry, RedisCli, Step};
 use sim_scenario::words::Line;
 use sim_store::shared_sort::SharedSort;
 use sim_store::slot::Slot;
 use sim_store::text::split_args::split_args;
+use sim_store::time::Time;
 
 /// Commands and replies are truncated to this many characters.
 const TEXT_MAX: usize = 80;
@@ -62,21 +63,35 @@ struct PageWrite {
 #[derive(Debug, Default)]
 pub(super) struct ClientActivity {
     pub(super) terminals: Terminals,
-    pub(super) steps: Vec<StepRecord>,
+    pub(super) script: ScriptTimes,
     switches: BTreeMap<String, Vec<(u64, bool)>>,
 }
 
 impl ClientActivity {
     pub(super) fn record(&mut self, record: &Record) {
-        let next_command = self.terminals.commands.len();
+        match &record.what {
+            RecordEvent::Command(_) => self.script.add_command(self.terminals.commands.len()),
+            RecordEvent::Step(text, took) => self.script.add_remark(text, took),
+            _ => {}
+        }
         self.terminals.record(record);
-        let starts_command = self.terminals.commands.len() > next_command;
-        self.steps.extend(StepRecord::of(record, starts_command.then_some(next_command)));
+    }
 
-        let RecordEvent::Step(text, _) = &record.what else { return };
-        let words: Vec<&str> = step::from_verb(text).collect();
-        if let [verb @ ("start" | "stop"), "workload", name, ..] = words[..] {
-            self.switches.entry(name.to_owned()).or_default().push((record.at.0, verb == "start"));
+    pub(super) fn cli_started(&mut self, start: &CliStart) {
+        if start.delayed_step.is_some() {
+            self.script.add_command(self.terminals.commands.len());
+        }
+        self.terminals.cli_started(start);
+    }
+
+    pub(super) fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
+        self.script.apply(at, step, progress);
+
+        let has_run = progress
+            == if step.after.is_some() { StepProgress::TimerEnds } else { StepProgress::Ends };
+        if has_run && let Step::StartWorkload(name) | Step::StopWorkload(name) = &step.step {
+            let is_running = matches!(step.step, Step::StartWorkload(_));
+            self.switches.entry(name.clone()).or_default().push((at.0, is_running));
         }
     }
 

@@ -4,12 +4,12 @@ use std::convert::Infallible;
 use std::ops::ControlFlow;
 
 use crate::page::clients::ClientActivity;
-use crate::page::{Data, Logged, PageRun, ScriptRow, ToolRun, script};
+use crate::page::{Data, Logged, PageRun, ScriptRow, ToolRun};
 use sim_engine::network::NodeNo;
-use sim_runner::runner::record::{Record, RecordEvent, Sink};
+use sim_runner::runner::record::{CliStart, Record, RecordEvent, Sink, StepProgress};
 use sim_runner::runner::{LiveLogs, Options};
 use sim_runner::story::{Story, Timeline};
-use sim_scenario::plan::Plan;
+use sim_scenario::plan::{Plan, PlannedStep};
 use sim_store::time::Time;
 
 /// A completed run, ready to be rendered.
@@ -36,6 +36,16 @@ impl Sink for Logs<'_> {
         }
         self.clients.record(record);
         self.sink.record(record)
+    }
+
+    fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
+        self.clients.step_progress(at, step, progress);
+        self.sink.step_progress(at, step, progress);
+    }
+
+    fn cli_started(&mut self, start: &CliStart) {
+        self.clients.cli_started(start);
+        self.sink.cli_started(start);
     }
 
     fn progress(&mut self, now: Time) {
@@ -78,7 +88,7 @@ impl<'a> RecordedRun<'a> {
     }
 
     pub(crate) fn script(&self) -> Vec<ScriptRow> {
-        script::rows(self.story.plan, self.story.began.0, &self.clients.steps, self.commands())
+        self.clients.script.rows(self.story.plan, self.commands())
     }
 
     pub(crate) fn commands(&self) -> &[ToolRun] {

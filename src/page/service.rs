@@ -8,6 +8,7 @@ use crate::page::event::{PageEvent, PageEventKind};
 use crate::page::initial_state::begin;
 use sim_engine::network::NodeNo;
 use sim_engine::service::Access;
+use sim_runner::report::phases::PhaseRecord;
 use sim_runner::story::narration::Names;
 use sim_runner::story::service_moment::ServiceMoment;
 use sim_runner::story::{Story, Timeline, service_text};
@@ -20,6 +21,7 @@ pub(super) struct PageOutcome {
     downtime_us: u64,
     summary: String,
     details: Vec<String>,
+    phases: Vec<PhaseRecord>,
 }
 
 impl PageOutcome {
@@ -28,6 +30,7 @@ impl PageOutcome {
             downtime_us: story.service.clients.downtime().total().as_micros(),
             summary: story.outcome(names).join(" "),
             details: service_text::details(&story.service, names),
+            phases: PhaseRecord::all(story, names),
         }
     }
 }

@@ -2,7 +2,8 @@
 
 use serde::Serialize;
 
-use sim_runner::runner::record::{Job, Record, RecordEvent};
+use sim_runner::runner::record::{CliStart, Job, Record, RecordEvent};
+use sim_scenario::step::CliRunMode;
 
 /// One invocation of redis-cli.
 #[derive(Debug, Default, Serialize)]
@@ -50,24 +51,20 @@ impl Terminals {
         command.line_times.extend(text.matches('\n').map(|_| at));
     }
 
+    pub(super) fn cli_started(&mut self, start: &CliStart) {
+        if let Some(line) = &start.delayed_step {
+            let index = self.begin(start.at.0, line);
+            self.beside.push(index);
+        } else if start.cli.manner == CliRunMode::Background {
+            self.background = self.foreground;
+        }
+    }
+
     /// Adds a record to the transcript of the command that it belongs to.
     pub(super) fn record(&mut self, record: &Record) {
         let at = record.at.0;
         match &record.what {
-            RecordEvent::Command(line) => {
-                let index = self.begin(at, line);
-                if line.ends_with(" &") {
-                    self.background = Some(index);
-                }
-                self.foreground = Some(index);
-            }
-            // A delayed command is recorded as a step, and runs beside the script.
-            RecordEvent::Step(line, _)
-                if ["redis-cli", "abort", "beside"].iter().any(|verb| line.starts_with(verb)) =>
-            {
-                let index = self.begin(at, line);
-                self.beside.push(index);
-            }
+            RecordEvent::Command(line) => self.foreground = Some(self.begin(at, line)),
             RecordEvent::Typed(line) => {
                 let prompting_job = self.last.unwrap_or(Job::Foreground);
                 self.print(at, prompting_job, &format!("{line}\n"));

@@ -110,7 +110,11 @@ export interface RunData {
     plain?: boolean;
     left_out?: boolean;
   }[];
-  outcome: { summary: string; details: string[] };
+  outcome: {
+    summary: string;
+    details: string[];
+    phases: { from_us: number; to_us: number; name: string; text: string; setting: string | null }[];
+  };
   opening: {
     nodes: { up: boolean; ok: boolean; master: number | null; epoch: number; slots: SlotRange[]; quorum: Quorum }[];
     otherwise: { [K in Kind]: { is: K } & Payloads[K] }[Kind][];

@@ -34,7 +34,23 @@ export function serviceLane(run) {
     if (at < (run.handoversAt(at)?.to ?? at)) note(changes, { at, is: "silent", text: "brief gaps" });
     else note(changes, hasOutage ? { at, is: "down", text: "outage" } : { at, is: "served", text: "all served" });
   }
-  return { name: "slots", changes };
+  return { name: "slots", changes: withPhases(changes, run) };
+}
+
+/**
+ * Divides each outage into its phases.
+ * @param {Change[]} changes
+ * @param {Run} run
+ * @returns {Change[]}
+ */
+function withPhases(changes, run) {
+  return changes.flatMap((change, index) => {
+    if (change.is !== "down") return change;
+    const end = changes[index + 1]?.at ?? Infinity;
+    const phases = run.data.outcome.phases.filter((phase) => phase.to_us > change.at && phase.from_us < end);
+    const parts = phases.map((phase) => ({ ...change, at: Math.max(phase.from_us, change.at), text: phase.name }));
+    return parts[0]?.at === change.at ? parts : [change, ...parts];
+  });
 }
 
 /**

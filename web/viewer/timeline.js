@@ -80,6 +80,7 @@ export class Timeline {
       // Stripes identify an outage without relying on colour.
       is === "down" &&
         shape("path", { "class": "stripes", "d": `M${rect.x} ${y}h${rect.width}`, "stroke-width": rect.height }),
+      is === "down" && rect.width > 4 && shape("path", { class: "divider", d: `M${rect.x} ${rect.y}v${rect.height}` }),
       fits && shape("text", { class: `on-${is}`, x: rect.x + 5, y }, text),
     );
   }

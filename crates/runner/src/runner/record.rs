@@ -9,6 +9,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::workload::{self, Cause, Loss};
 use sim_engine::world::{Stats, World};
 use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::RedisCli;
 use sim_store::id::NodeId;
 use sim_store::rng::Seed;
@@ -58,6 +59,10 @@ pub trait Sink {
     /// Inspects a workload at the end of the run, if it has stopped or an expectation has failed.
     #[doc(hidden)]
     fn look_at_unfinished(&mut self, _workload: &workload::Workload, _world: &World) {}
+
+    /// Called around the execution of each step.
+    #[doc(hidden)]
+    fn step_progress(&mut self, _at: Time, _step: &PlannedStep, _progress: StepProgress) {}
 
     /// Called when a step starts redis-cli. Unless the step is delayed, this follows the
     /// [`RecordEvent::Command`] that shows the command.
@@ -163,6 +168,17 @@ pub enum RecordEvent {
     },
     /// The end of the run.
     End(Box<Summary>),
+}
+
+/// A point in the execution of a step. A step that fails does not end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StepProgress {
+    /// The script begins the step with this index. If the step is delayed, it is only scheduled.
+    Begins(usize),
+    Ends,
+    /// A delayed step is due, and interrupts the script's current step.
+    TimerBegins,
+    TimerEnds,
 }
 
 /// The start of a redis-cli process.

@@ -2,11 +2,12 @@
 
 use std::ops::ControlFlow;
 
-use crate::runner::record::{CliStart, Record, Sink};
+use crate::runner::record::{CliStart, Record, Sink, StepProgress};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::Workload;
 use sim_engine::world::World;
 use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::plan::PlannedStep;
 use sim_store::id::NodeId;
 use sim_store::time::Time;
 
@@ -61,6 +62,10 @@ impl Sink for Collector<'_> {
 
     fn look_at_unfinished(&mut self, workload: &Workload, world: &World) {
         self.sink.look_at_unfinished(workload, world);
+    }
+
+    fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
+        self.sink.step_progress(at, step, progress);
     }
 
     fn cli_started(&mut self, start: &CliStart) {

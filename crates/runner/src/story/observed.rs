@@ -6,13 +6,13 @@
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 
-use crate::runner::record::{CliStart, Record, RecordEvent, Sink, Summary};
+use crate::runner::record::{CliStart, Record, RecordEvent, Sink, StepProgress, Summary};
 use crate::story::recorder::Recorder;
 use crate::story::{Act, Story};
 use sim_engine::network::NodeNo;
 use sim_engine::world::data::DataRecord;
 use sim_engine::world::observe::{RecordPayload, ServiceUpdate};
-use sim_scenario::plan::Plan;
+use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{self, Command, Context, Entry, Step};
 use sim_scenario::words::Line;
 use sim_store::id::Ids;
@@ -53,6 +53,10 @@ impl Sink for ScriptLog<'_> {
             self.records.push(ScriptEntry::Record(record.clone()));
         }
         self.sink.record(record)
+    }
+
+    fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
+        self.sink.step_progress(at, step, progress);
     }
 
     fn cli_started(&mut self, start: &CliStart) {

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use std::rc::Rc;
 
 use crate::runner;
-use crate::runner::record::{self, CliStart, Sink};
+use crate::runner::record::{self, CliStart, Sink, StepProgress};
 use crate::story::commands::RunningCommands;
 use crate::story::contents::KeyWatch;
 use crate::story::event::{Act, StoryEvent};
@@ -18,7 +18,7 @@ use sim_engine::workload;
 use sim_engine::world::{Observer, Record, RecordPayload, View, Wants, World};
 use sim_node::effect::notice::{FailEvidence, PromotionBasis};
 use sim_node::effect::{Exit, LinkId, Notice};
-use sim_scenario::plan::Plan;
+use sim_scenario::plan::{Plan, PlannedStep};
 use sim_store::id::{GroupIx, Ids, NodeId, NodeIx};
 use sim_store::time::{EventId, Span, Time};
 
@@ -279,6 +279,10 @@ impl Sink for ScriptRecorder<'_> {
         }
         self.recorder.borrow_mut().record_script_event(record);
         self.sink.record(record)
+    }
+
+    fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
+        self.sink.step_progress(at, step, progress);
     }
 
     fn cli_started(&mut self, start: &CliStart) {

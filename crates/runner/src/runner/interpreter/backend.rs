@@ -43,8 +43,8 @@ pub enum ScriptEvent<'a> {
 /// The default implementations assume that the backend cannot see node internals. No default
 /// passes an expectation.
 pub trait Backend<'p> {
-    /// Returns the sink for [`Sink::cli_started`], unless nothing would read the announcement.
-    fn cli_listener(&mut self) -> Option<&mut dyn Sink> {
+    /// Returns the sink for announcements of steps and commands, unless nothing would read them.
+    fn reading_sink(&mut self) -> Option<&mut dyn Sink> {
         None
     }
 

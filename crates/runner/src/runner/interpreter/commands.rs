@@ -54,7 +54,7 @@ impl dyn Backend<'_> + '_ {
     }
 
     pub(super) fn announce_cli(&mut self, cli: &RedisCli, delayed_step: Option<&str>) {
-        if self.cli_listener().is_none() {
+        if self.reading_sink().is_none() {
             return;
         }
         let target = cli.server_address().and_then(|address| self.listener_at(address));
@@ -64,7 +64,7 @@ impl dyn Backend<'_> + '_ {
             target,
             delayed_step: delayed_step.map(str::to_owned),
         };
-        if let Some(sink) = self.cli_listener() {
+        if let Some(sink) = self.reading_sink() {
             sink.cli_started(&start);
         }
     }

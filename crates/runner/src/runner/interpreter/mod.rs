@@ -54,7 +54,7 @@ pub use view::{ClusterView, KeyValue, PeerEntry, info_field};
 pub use waits::WaitGoal;
 pub use warnings::Doubt;
 
-use crate::runner::record::{Ending, LogLine, RecordEvent, StepDuration};
+use crate::runner::record::{Ending, LogLine, RecordEvent, StepDuration, StepProgress};
 use crate::runner::{Halt, RunResult};
 use active_faults::ActiveFaults;
 use always::StandingChecks;
@@ -282,13 +282,23 @@ impl dyn Backend<'_> + '_ {
         }
 
         self.script_mut().current_step = Some((index, self.now()));
+        self.announce(step, StepProgress::Begins(index));
         let outcome = if step.has_names {
             self.resolved(number, step).and_then(|step| self.reviewed_step(number, &step))
         } else {
             self.reviewed_step(number, step)
         };
         self.notify(ScriptEvent::Left)?;
-        self.skip_if_impossible(outcome, &step.text)
+        self.skip_if_impossible(outcome, &step.text)?;
+        self.announce(step, StepProgress::Ends);
+        Ok(())
+    }
+
+    fn announce(&mut self, step: &PlannedStep, progress: StepProgress) {
+        let now = self.now();
+        if let Some(sink) = self.reading_sink() {
+            sink.step_progress(now, step, progress);
+        }
     }
 
     fn reviewed_step(&mut self, number: u64, step: &PlannedStep) -> RunResult {

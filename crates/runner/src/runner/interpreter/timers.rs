@@ -13,7 +13,7 @@ use crate::runner::interpreter::faults::EffectCheck;
 use crate::runner::interpreter::patterns::RunningPatterns;
 use crate::runner::interpreter::pods::Replacement;
 use crate::runner::interpreter::{Backend, ScriptEvent, ScriptState};
-use crate::runner::record::{RecordEvent, StepDuration};
+use crate::runner::record::{RecordEvent, StepDuration, StepProgress};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
 use sim_engine::world::{Fault, ProcessStatus};
@@ -269,8 +269,11 @@ impl dyn Backend<'_> + '_ {
     fn fire_timer(&mut self, Timer { step, action }: Timer) -> RunResult {
         match action {
             TimerAction::Execute(number) => {
+                self.announce(&step, StepProgress::TimerBegins);
                 let outcome = self.step_without_waiting(number, &step);
-                self.skip_if_impossible(outcome, &step.text)
+                self.skip_if_impossible(outcome, &step.text)?;
+                self.announce(&step, StepProgress::TimerEnds);
+                Ok(())
             }
             TimerAction::Expire(id) => {
                 self.end_faults(&step, id)?;

@@ -74,7 +74,7 @@ impl<'a> Backend<'a> for Runner<'a> {
         true
     }
 
-    fn cli_listener(&mut self) -> Option<&mut dyn Sink> {
+    fn reading_sink(&mut self) -> Option<&mut dyn Sink> {
         if self.sink.reads() { Some(self.sink) } else { None }
     }
 

@@ -305,15 +305,20 @@ impl Tracer<'_> {
 mod tests {
     use super::Causes;
 
+    fn graph(direct: &[Vec<usize>]) -> Causes {
+        let starts = (0..=direct.len()).map(|event| direct[..event].concat().len()).collect();
+        Causes { causes: direct.concat(), starts }
+    }
+
     #[test]
     fn links_skip_hidden_events_and_stop_at_the_nearest_row() {
-        let causes = Causes { because: vec![vec![], vec![0], vec![1], vec![2]] };
+        let causes = graph(&[vec![], vec![0], vec![1], vec![2]]);
         assert_eq!(causes.links(&[&[0], &[2], &[3]]), [vec![], vec![0], vec![1]]);
     }
 
     #[test]
     fn links_pass_through_later_rows() {
-        let causes = Causes { because: vec![vec![], vec![], vec![0], vec![2]] };
+        let causes = graph(&[vec![], vec![], vec![0], vec![2]]);
         assert_eq!(causes.links(&[&[0], &[1, 3], &[2]]), [vec![], vec![0], vec![0]]);
     }
 }

@@ -69,7 +69,7 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
         true
     }
 
-    fn cli_listener(&mut self) -> Option<&mut dyn Sink> {
+    fn reading_sink(&mut self) -> Option<&mut dyn Sink> {
         if self.sink.reads() { Some(self.sink) } else { None }
     }
 
