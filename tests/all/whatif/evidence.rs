@@ -252,3 +252,9 @@ fn diagnose_does_not_fail_over_to_an_empty_or_stale_replica() {
         assert_eq!(text.contains("cluster failover"), fails_over, "{text}");
     }
 }
+
+#[test]
+fn a_count_of_victims_is_refused() {
+    let project = Project::with(&[("nodes.txt", include_str!("../../../examples/nodes.txt"))]);
+    project.sim("whatif nodes.txt kill 2 masters").assert(2, &["needs named nodes"]);
+}

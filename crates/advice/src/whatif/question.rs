@@ -8,10 +8,10 @@ use crate::trial;
 use crate::whatif::faults::{Extent, FAULT, stays_cut};
 use crate::whatif::{hints, together};
 use sim_engine::world::Fault;
-use sim_scenario::diagnostic::Rejected;
+use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::listing::{ListedCluster, ListedNode};
 use sim_scenario::plan::{ExtraStep, Plan, ScriptBuilder};
-use sim_scenario::step::{ProcessAction, Step, TimedStep};
+use sim_scenario::step::{NodeCount, ProcessAction, Step, TimedStep};
 use sim_scenario::{FileSource, Files};
 use sim_store::time::Span;
 
@@ -52,6 +52,20 @@ pub(super) struct Mitigation {
     pub(super) after: Vec<Action>,
     /// Additional scenario overrides in the form `key=value`.
     pub(super) set: Vec<String>,
+}
+
+/// Rejects a fault such as `kill 2 masters`. The report assumes that all runs have the same victims.
+fn reject_counts(plan: &Plan) -> Result<(), Box<Rejected>> {
+    let Some(step) = plan.steps.iter().find(|step| NodeCount::find(&step.text).is_some()) else {
+        return Ok(());
+    };
+    let error = Diagnostic::new(
+        "a prediction needs named nodes",
+        step.span.clone(),
+        "each run would choose other nodes",
+    )
+    .hint("name the nodes, or try them in turn with `kill each master`");
+    Err(Box::new(Rejected { source: plan.source.clone(), diagnostics: vec![error] }))
 }
 
 impl WhatifQuestion<'_> {
@@ -139,6 +153,7 @@ impl WhatifQuestion<'_> {
         // The meaning of `host 10.0.0.5` depends on the cluster, which a mitigation may have changed.
         let faults = self.faults.iter().map(|text| ExtraStep { place: FAULT, text });
         script.parse(&faults.collect::<Vec<_>>());
+        reject_counts(&script.plan)?;
         super::pods::start_in_background(&mut script);
 
         // Heal an open-ended partition, and give the cluster time to recover before any remedy.

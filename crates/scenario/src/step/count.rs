@@ -1,4 +1,4 @@
-//! A number of nodes that are chosen when a step runs, as in `kill 499 masters`.
+//! A number of nodes that are chosen when the script reaches a step, as in `kill 499 masters`.
 
 use std::ops::Range;
 
