@@ -83,6 +83,19 @@ fn a_failover_that_cannot_happen_is_not_blamed_on_a_timer() {
 }
 
 #[test]
+fn a_sleeping_master_is_not_reachable() {
+    let steps = ["kill 7003", "after 1ms on 7000 debug sleep 6", "wait 12s"];
+    assert!(millis(&phases(&plan(1_000, "", &steps)), "no replica") > 5_900);
+}
+
+#[test]
+fn a_forced_failover_does_not_wait_for_the_node_timeout() {
+    let steps = ["slow disk 7001 700ms", "kill 7000", "failover 7003 force", "wait 5s"];
+    let phases = phases(&plan(15_000, "", &steps));
+    assert!(millis(&phases, "votes") >= 700 && millis(&phases, "node timeout") < 250, "{phases:?}");
+}
+
+#[test]
 fn a_wait_that_exceeds_its_bound_is_unexplained() {
     let steps =
         ["delay 7001 <-> 7002 60s", "delay 7001 <-> 7003 60s", "kill 7004 7005 7000", "wait 20s"];
@@ -97,8 +110,13 @@ fn only_a_mass_failure_is_summarised() {
     };
     assert!(summarised(&common::load("scenarios/master_dies.toml", &[])).is_none());
 
-    let overrides = ["cluster.masters=18", "config.cluster-node-timeout=2000"];
+    let overrides = [
+        "cluster.masters=18",
+        "config.cluster-node-timeout=2000",
+        "config.cluster-require-full-coverage=no",
+    ];
     let lines = summarised(&common::load("examples/large-zone-failure.toml", &overrides)).unwrap();
     assert!(lines.len() < 15);
+    assert_eq!(lines.last().unwrap().served, 16_384);
     assert!(lines.iter().any(|line| line.text == "6 nodes are promoted to master [6 rows]"));
 }

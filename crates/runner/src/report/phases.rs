@@ -78,10 +78,8 @@ fn write_outage(
     let from = offset(outage.from, zero);
     let to =
         if outage.is_ongoing { "the end of the run".to_owned() } else { offset(outage.to, zero) };
-    let heading = format!(
-        "Some slots were not served for {}, from {from} to {to}:",
-        duration(outage.length())
-    );
+    let heading =
+        format!("From {from} to {to} ({}), not all slots were served:", duration(outage.length()));
     write!(out, "{}", width.paragraph(&heading))?;
 
     for row in rows(outage) {

@@ -21,6 +21,7 @@ pub(super) enum Series {
     Replacements(NodeIx),
     Promotions(NodeNo),
     ClockSteps(NodeNo),
+    Sleeps(NodeNo),
     /// A node's process starts, or finishes loading.
     Starts(NodeNo),
     /// The first node marks the second as FAIL.
@@ -90,7 +91,7 @@ impl<'s> Ledger<'s> {
             Act::Notice(observer, Notice::Role { of, .. }) => {
                 self.view.node(observer).id() == Some(of)
             }
-            Act::Notice(_, Notice::Settings(_)) => true,
+            Act::Notice(_, Notice::Settings(_) | Notice::Asleep(_) | Notice::Stalled(_)) => true,
             Act::Notice(
                 _,
                 Notice::Vote { .. }
@@ -117,9 +118,24 @@ impl<'s> Ledger<'s> {
         self.split(series).1.first().copied()
     }
 
-    /// Returns the node that has this ID, if it is running and not paused.
+    /// Returns the node that has this ID, if it is running and neither paused nor asleep.
     pub(super) fn responsive(&self, id: NodeIx) -> Option<NodeNo> {
-        self.view.named(id).filter(|&node| self.view.node(node).is_responsive())
+        self.view
+            .named(id)
+            .filter(|&node| self.view.node(node).is_responsive() && !self.is_asleep(node))
+    }
+
+    fn is_asleep(&self, node: NodeNo) -> bool {
+        let Some(&StoryEvent { at, act: Act::Notice(_, Notice::Asleep(span)), .. }) =
+            self.last(Series::Sleeps(node))
+        else {
+            return false;
+        };
+        self.now < at + span && !self.happened_since(Series::Starts(node), at)
+    }
+
+    pub(super) fn happened_since(&self, series: Series, since: Time) -> bool {
+        self.last(series).is_some_and(|event| event.at >= since)
     }
 
     /// Returns true if the peer is responsive, and no path between it and `node` is cut.
@@ -146,6 +162,8 @@ fn series_of(act: &Act) -> Vec<Series> {
             Notice::Promoted { over, .. } => {
                 vec![Series::Elections(node), Series::Replacements(over), Series::Promotions(node)]
             }
+            Notice::Asleep(_) => vec![Series::Disturbances, Series::Sleeps(node)],
+            Notice::Stalled(_) => vec![Series::Disturbances],
             Notice::Serving => vec![Series::Starts(node)],
             Notice::Fail { about, .. } => vec![Series::Failures(node, about)],
             Notice::FailCleared(about) | Notice::Slots { from: Some(about), .. } => {

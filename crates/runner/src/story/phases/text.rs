@@ -81,14 +81,14 @@ impl Wait {
             Wait::ElectionDelay { replica, .. } => {
                 format!("{} waited for a partly random time before requesting votes", name(replica))
             }
-            Wait::Votes { replica } => format!("{} waited for votes", name(replica)),
+            Wait::Votes { replica } => format!("{} requested and collected votes", name(replica)),
             Wait::ElectionRetry { replica, interval, .. } => format!(
                 "{} could not start an election until {} after its last one",
                 name(replica),
                 duration(interval)
             ),
             Wait::Announcement { node, winner } => {
-                format!("{} had yet to apply the promotion of {}", name(node), name(winner))
+                format!("{} had yet to learn of the promotion of {}", name(node), name(winner))
             }
             Wait::FailHold { node, master, hold } => format!(
                 "{} was reachable, but {} keeps FAIL on a master with slots for two node timeouts, or {}",
@@ -96,10 +96,9 @@ impl Wait {
                 name(node),
                 duration(hold)
             ),
-            Wait::Reconnection { node } => format!(
-                "{} clears a failure flag only when that node next answers its ping",
-                name(node)
-            ),
+            Wait::Reconnection { node } => {
+                format!("{} keeps flagging a peer until that peer answers a ping", name(node))
+            }
             Wait::StartupDelay { node, delay } => format!(
                 "{} refuses clients for {} after starting as a master",
                 name(node),
@@ -111,7 +110,7 @@ impl Wait {
                 duration(delay)
             ),
             Wait::NoReplica { master } => {
-                format!("{} had failed, and no replica was up to replace it", name(master))
+                format!("{} did not respond, and no replica was up to replace it", name(master))
             }
             Wait::NoMajority { node } => {
                 format!("too many masters were down or cut off from {}", name(node))

@@ -40,7 +40,7 @@ impl Ledger<'_> {
             return Wait::Obstacle(*service).into();
         };
         match (obstacle, self.view.node(node).id()) {
-            (Obstacle::Stopped | Obstacle::Frozen, Some(id))
+            (Obstacle::Stopped | Obstacle::Frozen | Obstacle::Blocked, Some(id))
                 if service.asked_by.is_none()
                     && self.responsive(id).is_none()
                     && self.successor(id).is_none() =>
@@ -93,7 +93,7 @@ impl Ledger<'_> {
         }
 
         // A clock that is set back prolongs either delay.
-        if self.last(Series::ClockSteps(node)).is_some() {
+        if self.happened_since(Series::ClockSteps(node), since) {
             return Wait::Unexplained.into();
         }
 
@@ -200,6 +200,9 @@ impl Ledger<'_> {
         let Some(marked) = self.last(Series::Failures(node, id)) else {
             return Wait::Unexplained.into();
         };
+        if self.happened_since(Series::ClockSteps(node), marked.at) {
+            return Wait::Unexplained.into();
+        }
         let hold = self.view.node(node).timing().fail_undo().span();
         if self.now < marked.at + hold {
             return self.bounded(Wait::FailHold { node, master, hold }, marked.at + hold);
@@ -250,6 +253,13 @@ impl Ledger<'_> {
         let Some(replica) = self.candidate(id, end) else {
             return Wait::NoReplica { master }.into();
         };
+        // A forced failover needs no FAIL flag.
+        if let Some(Notice::Promoted { by: PromotionBasis::Votes { .. }, .. }) =
+            notice_of(self.next(Series::Elections(replica)))
+        {
+            return Wait::Votes { replica }.into();
+        }
+
         let view = self.view.node(replica);
         if view.settings().replica_no_failover {
             return Wait::FailoverDisabled { replica }.into();
@@ -271,7 +281,10 @@ impl Ledger<'_> {
         let wait = if is_flagged {
             Wait::Quorum { master, replica }
         } else {
-            Wait::NodeTimeout { master, timeout: view.node_timeout().span() }
+            let running = self.view.nodes().filter(|(_, view)| view.is_responsive());
+            let shortest =
+                running.map(|(_, view)| view.node_timeout()).fold(view.node_timeout(), Ord::min);
+            Wait::NodeTimeout { master, timeout: shortest.span() }
         };
         self.awaiting_heartbeats(wait, replica, Time::ZERO)
     }
@@ -297,12 +310,6 @@ impl Ledger<'_> {
             }
             _ => None,
         };
-        if matches!(
-            notice_of(next),
-            Some(Notice::Promoted { by: PromotionBasis::Votes { .. }, .. })
-        ) {
-            return Wait::Votes { replica }.into();
-        }
 
         let interval = self.view.node(replica).timing().election_retry().span();
         if let Some(due) = due

@@ -85,10 +85,14 @@ fn merged(episode: &[Line], names: &Names) -> Vec<Line> {
         let first = &mut lines[group.position];
         first.until = first.until.max(line.until);
         for (cell, &later) in first.cells.iter_mut().zip(&line.cells) {
-            if matches!(later, Cell::Word(_)) {
+            if matches!((*cell, later), (Cell::Sign(_), Cell::Word(_))) {
                 *cell = later;
             }
         }
+
+        // The share of served slots is that just before the next row that is shown.
+        let shown = lines.last_mut().expect("the group has a row");
+        shown.served = line.served;
     }
 
     for (action, group) in groups.into_iter().filter(|(_, group)| group.rows > 1) {
