@@ -72,6 +72,7 @@ impl ClientActivity {
         match &record.what {
             RecordEvent::Command(_) => self.script.add_command(self.terminals.commands.len()),
             RecordEvent::Step(text, took) => self.script.add_remark(text, took),
+            RecordEvent::Workload(outcome) => self.switch(&outcome.summary.name, record.at, false),
             _ => {}
         }
         self.terminals.record(record);
@@ -89,10 +90,13 @@ impl ClientActivity {
 
         let has_run = progress
             == if step.after.is_some() { StepProgress::TimerEnds } else { StepProgress::Ends };
-        if has_run && let Step::StartWorkload(name) | Step::StopWorkload(name) = &step.step {
-            let is_running = matches!(step.step, Step::StartWorkload(_));
-            self.switches.entry(name.clone()).or_default().push((at.0, is_running));
+        if has_run && let Step::StartWorkload(name) = &step.step {
+            self.switch(name, at, true);
         }
+    }
+
+    fn switch(&mut self, workload: &str, at: Time, is_running: bool) {
+        self.switches.entry(workload.to_owned()).or_default().push((at.0, is_running));
     }
 
     /// Returns the location of each workload, and the times at which it starts and stops.
