@@ -246,7 +246,7 @@ mod wall_clock {
 
         let refused = client.call(&["CLUSTER", "REPLICATE", &id]);
         assert!(refused.error().unwrap().contains("is a real server"), "{refused:?}");
-        let jump = one.sim("redis-cli cluster nodes");
+        let jump = one.sim(&format!("redis-cli -p {first} cluster nodes"));
         assert!(jump.error().unwrap().contains("cannot follow"), "{jump:?}");
         assert_ok(one.sim("wait 100ms"));
         assert_ok(other.sim(&format!("kill {outside}")));
