@@ -7,8 +7,10 @@ use toml_edit::{Array, DocumentMut, Value};
 use crate::catalogue::Finding;
 use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink, Summary};
 use sim_runner::runner::{self, Options};
+use sim_scenario::condition::Condition;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::step::Step;
 use sim_servers::virtual_time::{self, RunError, Servers};
 use sim_store::rng::Seed;
 
@@ -116,7 +118,7 @@ impl Outcome {
             let expects_exit = plan
                 .steps
                 .iter()
-                .any(|step| is_expectation(&step.text) && step.text.ends_with(" stopped"));
+                .any(|step| matches!(step.step, Step::Expect(Condition::Running(_, false))));
             if expects_exit && finished.script_ending == Ending::Done {
                 return Ok(Outcome::Reproduced);
             }

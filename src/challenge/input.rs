@@ -7,6 +7,7 @@ use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::file::ScriptStep;
 use sim_scenario::plan::Plan;
 use sim_scenario::source::{ByteSpan, Source};
+use sim_scenario::step::detached::wait_duration;
 use sim_scenario::step::{Command, RedisCli, Step};
 use sim_scenario::units::{self, human};
 use sim_scenario::{load, parse, reject};
@@ -60,7 +61,7 @@ pub(super) fn added_steps(
         let text =
             std::iter::once(step.text.clone()).chain(input_lines).collect::<Vec<_>>().join("\n");
         // A `wait` only delays the steps that follow it.
-        if let Some(pause) = wait_duration(&text) {
+        if let Some(pause) = step.step.fixed_wait() {
             clock = clock + pause;
             continue;
         }
@@ -68,11 +69,6 @@ pub(super) fn added_steps(
         added.push(PlayerStep { at, text, span: step.span.clone() });
     }
     Ok(added)
-}
-
-/// Returns the duration of a plain `wait` step, or `None` for any other step.
-pub(crate) fn wait_duration(text: &str) -> Option<Span> {
-    units::positive(text.strip_prefix("wait ")?.trim()).ok()
 }
 
 /// Parses one step per line, skipping blank lines and comments.

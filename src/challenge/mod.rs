@@ -18,9 +18,9 @@ pub(crate) use attempt::AttemptReview;
 pub use attempt::{AttemptResult, ChallengeSolution};
 pub use link::{BadLink, ChallengeLink};
 pub(crate) use start::ChallengeStart;
-pub use tool::PlayerTool;
 #[cfg(feature = "terminal")]
-pub(crate) use {input::wait_duration, start::describe_nodes};
+pub(crate) use start::describe_nodes;
+pub use tool::PlayerTool;
 
 use include_dir::{Dir, include_dir};
 use serde::Deserialize;
@@ -243,7 +243,7 @@ fn durations(plan: &Plan) -> (Span, Option<Span>) {
     let mut clock = Span::ZERO;
     let mut last = None;
     for step in &plan.steps {
-        match input::wait_duration(&step.text) {
+        match step.step.fixed_wait() {
             Some(pause) => clock = clock + pause,
             None => last = last.max(Some(clock + step.after.unwrap_or(Span::ZERO))),
         }

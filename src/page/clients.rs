@@ -9,8 +9,7 @@ use crate::page::terminals::{Terminals, ToolRun};
 use sim_engine::network::NodeNo;
 use sim_runner::runner::record::{CliStart, Record, RecordEvent, StepProgress};
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::step::{self, CliRunMode, Command, Context, Entry, RedisCli, Step};
-use sim_scenario::words::Line;
+use sim_scenario::step::{CliRunMode, RedisCli, Step};
 use sim_store::shared_sort::SharedSort;
 use sim_store::slot::Slot;
 use sim_store::text::split_args::split_args;
@@ -136,14 +135,14 @@ impl ClientActivity {
 /// Reads the requests of one redis-cli invocation from its transcript. Returns `None` if the
 /// transcript does not consist of plain replies, as with `--cluster` or filtered output.
 fn requests_of(plan: &Plan, run: &ToolRun) -> Option<Vec<PageRequest>> {
-    let cli = parse_cli(plan, &run.line)?;
+    let CliStart { cli, target, .. } = run.start.as_ref()?;
     if cli.is_cluster_manager() || !cli.filters.is_empty() {
         return None;
     }
 
     let mut requests = Vec::new();
     if !cli.is_session() {
-        requests.push(PageRequest::new(&cli, run.at, addressed_node(plan, &cli)?, cli.command()));
+        requests.push(PageRequest::new(cli, run.at, (*target)?, cli.command()));
     }
 
     // In a session, each prompt starts a request. Other lines are part of the latest reply.
@@ -152,7 +151,7 @@ fn requests_of(plan: &Plan, run: &ToolRun) -> Option<Vec<PageRequest>> {
         if cli.is_session()
             && let Some((node, words)) = parse_prompt(plan, line)
         {
-            requests.push(PageRequest::new(&cli, time, node, &words));
+            requests.push(PageRequest::new(cli, time, node, &words));
         } else if !is_cli_message && let Some(request) = requests.last_mut() {
             request.add_reply_line(time, line);
         }
@@ -187,18 +186,6 @@ impl PageRequest {
     }
 }
 
-fn parse_cli(plan: &Plan, shown: &str) -> Option<RedisCli> {
-    let text = match shown.rsplit_once(" # beside ") {
-        Some((command, node)) => format!("beside {node}: {command}"),
-        None => shown.trim_end_matches(" &").to_owned(),
-    };
-    let context = Context { roster: &plan.roster, start: plan.header.start };
-    match step::parse(&Line::detached(&text), context).ok()? {
-        Entry::Step { step: Step::Command(Command::RedisCli(cli)), .. } => Some(cli),
-        _ => None,
-    }
-}
-
 /// Parses a line of a session, such as `127.0.0.1:7000> get b`.
 fn parse_prompt(plan: &Plan, line: &str) -> Option<(NodeNo, Vec<String>)> {
     let (prompt, command) = line.split_once("> ")?;
@@ -209,15 +196,6 @@ fn parse_prompt(plan: &Plan, line: &str) -> Option<(NodeNo, Vec<String>)> {
 
 fn options(cli: &RedisCli) -> &[String] {
     &cli.words[..cli.words.len() - cli.command().len()]
-}
-
-fn addressed_node(plan: &Plan, cli: &RedisCli) -> Option<NodeNo> {
-    let options = options(cli);
-    let option =
-        |name: &str| options.windows(2).rfind(|pair| pair[0] == name).map(|pair| &*pair[1]);
-    let port = option("-p").unwrap_or("6379");
-    let Some(host) = option("-h") else { return plan.roster.find(port).ok() };
-    plan.roster.find(&format!("{host}:{port}")).or_else(|_| plan.roster.find(host)).ok()
 }
 
 fn write_of(words: &[String]) -> Option<PageWrite> {

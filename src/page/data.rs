@@ -4,16 +4,20 @@ use serde::Serialize;
 
 use crate::page::clients::{ClientActivity, PageRequest, PageWriter};
 use crate::page::initial_state::{InitialPageState, opening};
+use crate::page::narration::{PageNarration, Source};
 use crate::page::packing::PageHistory;
 use crate::page::reader::events;
 use crate::page::selection::ShownNodes;
 use crate::page::service::{self, PageOutcome, PageService};
+use crate::page::write_outages;
 use crate::page::{Logged, PageRun, stalls};
 use sim_engine::network::NodeNo;
 use sim_engine::workload;
 use sim_runner::report::json::clock;
 use sim_runner::report::stats::fingerprint;
+use sim_runner::story::phases::Outage;
 use sim_scenario::roster::GroupKind;
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::Span;
 
 /// The top-level object. Nodes are identified by index, and times are in microseconds since the
@@ -41,6 +45,7 @@ pub(crate) struct Data<'a> {
     service: PageService,
     #[serde(flatten)]
     history: PageHistory<'a>,
+    narration: PageNarration,
     workloads: Vec<PageWorkload<'a>>,
     writers: Vec<PageWriter<'a>>,
     requests: Vec<PageRequest>,
@@ -91,26 +96,10 @@ struct PageWorkload<'a> {
 
 impl<'a> PageWorkload<'a> {
     fn of(summary: &'a workload::Summary) -> PageWorkload<'a> {
-        let mut periods: Vec<_> = summary
-            .outages
+        let outages = write_outages::merged(std::slice::from_ref(summary))
             .iter()
-            .map(|outage| (outage.from.0, outage.to.0, outage.recovered))
+            .map(|outage| (outage.from, outage.to, outage.is_over))
             .collect();
-        periods.sort_unstable();
-
-        // Merge overlapping periods. The one that ends last determines whether writes recovered.
-        let mut outages: Vec<(u64, u64, bool)> = Vec::new();
-        for (start, end, recovered) in periods {
-            match outages.last_mut() {
-                Some((_, merged_end, merged_recovered)) if start <= *merged_end => {
-                    if end >= *merged_end {
-                        *merged_end = end;
-                        *merged_recovered = recovered;
-                    }
-                }
-                _ => outages.push((start, end, recovered)),
-            }
-        }
         PageWorkload { name: &summary.name, outages, lost: lost(summary) }
     }
 }
@@ -137,6 +126,20 @@ impl<'a> Data<'a> {
         let mut events = events(story, timeline, &selected);
         stalls::add(run, &mut events);
         let service = service::add(story, timeline, &opening.columns(&selected), &mut events);
+        let write_outages = write_outages::add(story, timeline.zero, &mut events);
+        events.shared_sort_by_key(|event| (event.at, event.what.rank()));
+
+        let outages = Outage::all(story);
+        let narration = PageNarration::of(&Source {
+            story,
+            timeline,
+            selected: &selected,
+            opening: &opening,
+            service: &service,
+            events: &events,
+            outages: &outages,
+            write_outages: &write_outages,
+        });
         let log = logs
             .iter()
             .filter(|logged| logged.at >= timeline.zero && selected.has(logged.line.node))
@@ -154,10 +157,11 @@ impl<'a> Data<'a> {
             zero: timeline.zero.0,
             ended: story.ended.0,
             nodes: plan.roster.all().map(|node| PageNode::new(run, node, &selected)).collect(),
-            outcome: PageOutcome::of(story, &timeline.names),
+            outcome: PageOutcome::of(story, &outages, &timeline.names),
             opening,
             service,
             history: PageHistory::Plain { events, log },
+            narration,
             workloads: story.workloads.iter().map(PageWorkload::of).collect(),
             writers: clients.writers(plan),
             requests: clients.requests(plan),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use crate::page::event::PageEventKind;
+use crate::page::event::{PageEventKind, RoleCause};
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::Notice;
@@ -27,6 +27,12 @@ impl PageQuorum {
         let defects = story.plan.nodes[node.index()].config.defects;
         let Quorum { masters, needed, counts_itself } = Quorum::of(view.node(node), defects);
         PageQuorum { masters, needed, counts_itself }
+    }
+}
+
+impl From<PageQuorum> for Quorum {
+    fn from(PageQuorum { masters, needed, counts_itself }: PageQuorum) -> Quorum {
+        Quorum { masters, needed, counts_itself }
     }
 }
 
@@ -98,11 +104,11 @@ impl Decisions {
     }
 
     /// Returns the reason why a node has just switched to another master.
-    pub(super) fn switch_cause(&self, node: NodeNo) -> Option<&'static str> {
+    pub(super) fn switch_cause(&self, node: NodeNo) -> Option<RoleCause> {
         Some(match self.pending_switches.get(&node)? {
-            SwitchCause::Claim => "claim",
-            SwitchCause::SubReplica => "sub-replica",
-            SwitchCause::Reassigned => "reassigned",
+            SwitchCause::Claim => RoleCause::Claim,
+            SwitchCause::SubReplica => RoleCause::SubReplica,
+            SwitchCause::Reassigned => RoleCause::Reassigned,
         })
     }
 

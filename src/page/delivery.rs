@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::iter::Peekable;
 use std::slice::Iter;
 
-use crate::page::event::{PageEvent, PageEventKind};
+use crate::page::event::{Heartbeat, PageEvent, PageEventKind};
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::wire::packet::MessageType;
@@ -52,7 +52,7 @@ impl<'a> DeliveryTracker<'a> {
             let Some(suspect) = self.story.node(about) else { continue };
             if self.counts(&report) && self.emitted.insert((to, by, about)) {
                 let what = PageEventKind::Unheard { node: to.0, about: suspect.0, by: by.0 };
-                unheard.push(PageEvent { at: sent.0, found: false, sent: None, what });
+                unheard.push(PageEvent::new(sent.0, what));
             }
         }
         unheard
@@ -96,18 +96,14 @@ impl<'a> DeliveryTracker<'a> {
 
     /// Returns whether the ping or the pong was blocked, or `None` if the suspected node really is
     /// unresponsive.
-    pub(super) fn blocked_direction(
-        &self,
-        event: &StoryEvent,
-        about: NodeIx,
-    ) -> Option<&'static str> {
+    pub(super) fn blocked_direction(&self, event: &StoryEvent, about: NodeIx) -> Option<Heartbeat> {
         let suspect = self.story.node(about)?;
         if !self.view.node(suspect).is_responsive() {
             return None;
         }
         match self.story.deliveries.lost_half(event.event, event.act.node()?, about)? {
-            Half::Ping => Some("ping"),
-            Half::Pong => Some("pong"),
+            Half::Ping => Some(Heartbeat::Ping),
+            Half::Pong => Some(Heartbeat::Pong),
         }
     }
 

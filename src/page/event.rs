@@ -9,6 +9,7 @@ use crate::page::decisions::PageQuorum;
 use crate::page::selection::ShownNodes;
 use crate::page::service::PageService;
 use sim_engine::network::NodeNo;
+use sim_engine::workload::Cause;
 
 #[derive(Serialize)]
 pub(super) struct PageEvent {
@@ -20,6 +21,9 @@ pub(super) struct PageEvent {
     /// The send time of the message that caused this event, if the message was delayed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) sent: Option<u64>,
+    /// The index of the event in the story, unless this one is derived from several.
+    #[serde(skip)]
+    pub(super) source: Option<usize>,
     #[serde(flatten)]
     pub(super) what: PageEventKind,
 }
@@ -27,11 +31,11 @@ pub(super) struct PageEvent {
 impl PageEvent {
     /// Creates an event that has a caption, and that no delayed message caused.
     pub(super) fn new(at: u64, what: PageEventKind) -> PageEvent {
-        PageEvent { at, found: false, sent: None, what }
+        PageEvent { at, found: false, sent: None, source: None, what }
     }
 
     pub(super) fn without_caption(at: u64, what: PageEventKind) -> PageEvent {
-        PageEvent { at, found: true, sent: None, what }
+        PageEvent { at, found: true, sent: None, source: None, what }
     }
 }
 
@@ -45,6 +49,21 @@ pub(super) enum FailBasis {
     /// Another ID replied at the peer's address.
     OtherId,
     Unknown,
+}
+
+#[derive(Serialize, Clone, Copy)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum RoleCause {
+    Claim,
+    SubReplica,
+    Reassigned,
+}
+
+#[derive(Serialize, Clone, Copy, PartialEq, Eq)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Heartbeat {
+    Ping,
+    Pong,
 }
 
 /// The network paths that a fault blocks or restores.
@@ -102,12 +121,12 @@ pub(super) enum PageEventKind {
         quorum: PageQuorum,
     },
     /// The node flagged a peer as PFAIL. `silent` is when the unanswered ping was sent, and
-    /// `broken` is the blocked direction (`ping` or `pong`).
+    /// `broken` is the blocked direction.
     Suspect {
         node: u32,
         about: u32,
         silent: Option<u64>,
-        broken: Option<&'static str>,
+        broken: Option<Heartbeat>,
     },
     /// The node sent a ping whose reply will be noticeably late or never arrive.
     Silent {
@@ -215,7 +234,7 @@ pub(super) enum PageEventKind {
         node: u32,
         to: u32,
         epoch: u64,
-        why: &'static str,
+        why: String,
     },
     /// The candidate received a vote.
     Voted {
@@ -265,7 +284,7 @@ pub(super) enum PageEventKind {
         master: Option<u32>,
         /// The recorded reason for a change of the node's own master.
         #[serde(skip_serializing_if = "Option::is_none")]
-        cause: Option<&'static str>,
+        cause: Option<RoleCause>,
     },
     Epoch {
         node: u32,
@@ -301,6 +320,10 @@ pub(super) enum PageEventKind {
         /// The replaced master, if the writes were `Missing` until it dropped its data.
         dropped_by: Option<u32>,
     },
+    /// The workloads can write to all slots again, after an outage that began at `since`.
+    Writable {
+        since: u64,
+    },
 }
 
 /// The acknowledged writes that share a cause of loss.
@@ -314,9 +337,103 @@ pub(super) struct PageLoss {
     pub(super) how: &'static str,
     /// The node that had the writes, or the one that replaced `node`.
     pub(super) other: Option<u32>,
+    #[serde(skip)]
+    pub(super) cause: Cause,
 }
 
 impl PageEventKind {
+    /// Returns the node that acts or observes.
+    pub(super) fn node(&self) -> Option<NodeNo> {
+        match *self {
+            Self::Suspect { node, .. }
+            | Self::Silent { node, .. }
+            | Self::Answered { node, .. }
+            | Self::Relieved { node, .. }
+            | Self::Fail { node, .. }
+            | Self::Cleared { node, .. }
+            | Self::Reported { node, .. }
+            | Self::Unheard { node, .. }
+            | Self::ReportOver { node, .. }
+            | Self::Known { node, .. }
+            | Self::Forgotten { node, .. }
+            | Self::Role { node, .. }
+            | Self::Epoch { node, .. }
+            | Self::Down { node, .. }
+            | Self::Up { node, .. }
+            | Self::Quorum { node, .. }
+            | Self::State { node, .. }
+            | Self::Candidate { node, .. }
+            | Self::TooOld { node, .. }
+            | Self::Election { node, .. }
+            | Self::Expired { node, .. }
+            | Self::Vote { node, .. }
+            | Self::Denied { node, .. }
+            | Self::Voted { node, .. }
+            | Self::Promoted { node, .. }
+            | Self::Yields { node, .. }
+            | Self::Migrated { node, .. }
+            | Self::MovesAtOnce { node, .. }
+            | Self::Slots { node, .. }
+            | Self::Observed { node, .. }
+            | Self::Key { node, .. } => Some(NodeNo(node)),
+            Self::Missing(ref loss) | Self::Lost { ref loss, .. } => Some(NodeNo(loss.node)),
+            Self::Typed { .. }
+            | Self::Fault { .. }
+            | Self::Partition { .. }
+            | Self::Cut(_)
+            | Self::Mend(_)
+            | Self::Heal
+            | Self::Stall { .. }
+            | Self::Service(_)
+            | Self::Writable { .. } => None,
+        }
+    }
+
+    /// Returns the peer whose entry in the node's table the event concerns.
+    pub(super) fn about(&self) -> Option<NodeNo> {
+        match *self {
+            Self::Suspect { about, .. }
+            | Self::Silent { about, .. }
+            | Self::Answered { about, .. }
+            | Self::Relieved { about, .. }
+            | Self::Fail { about, .. }
+            | Self::Cleared { about, .. }
+            | Self::Reported { about, .. }
+            | Self::Unheard { about, .. }
+            | Self::ReportOver { about, .. }
+            | Self::Known { about, .. }
+            | Self::Forgotten { about, .. }
+            | Self::Role { about, .. }
+            | Self::Epoch { about, .. } => Some(NodeNo(about)),
+            _ => None,
+        }
+    }
+
+    /// Returns the sender of the message behind the event.
+    pub(super) fn sender(&self) -> Option<NodeNo> {
+        match *self {
+            Self::Fail { by, .. } => by.map(NodeNo),
+            Self::Reported { by, .. } | Self::Unheard { by, .. } => Some(NodeNo(by)),
+            _ => None,
+        }
+    }
+
+    pub(super) fn is_like(&self, other: &PageEventKind) -> bool {
+        std::mem::discriminant(self) == std::mem::discriminant(other)
+    }
+
+    /// Orders simultaneous events. Failure reports precede the events that they cause, which keeps the
+    /// reports of one message together. The effects on clients come last.
+    pub(super) fn rank(&self) -> u8 {
+        match self {
+            Self::Fault { .. } | Self::Up { .. } | Self::Down { .. } => 0,
+            Self::Reported { .. } => 1,
+            Self::Service(_) => 3,
+            Self::Missing(_) | Self::Lost { .. } | Self::Writable { .. } => 4,
+            _ => 2,
+        }
+    }
+
     /// Returns true if the event is relevant to the selected nodes. This includes failure detection
     /// by a hidden node about a visible one, which keeps the failure report counts correct.
     pub(super) fn is_visible(&self, selected: &ShownNodes) -> bool {
@@ -334,6 +451,7 @@ impl PageEventKind {
             | PageEventKind::Service(_)
             | PageEventKind::Quorum { .. }
             | PageEventKind::Missing(_)
+            | PageEventKind::Writable { .. }
             | PageEventKind::Lost { .. }
             | PageEventKind::State { .. } => true,
             PageEventKind::Silent { node, about } | PageEventKind::Answered { node, about } => {

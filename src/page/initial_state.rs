@@ -23,21 +23,21 @@ use sim_store::time::Time;
 #[derive(Serialize)]
 pub(super) struct InitialPageState {
     /// Each node's view of itself.
-    nodes: Vec<InitialNodeState>,
+    pub(super) nodes: Vec<InitialNodeState>,
     /// The rest of the initial state, expressed as events: differing views, failure flags and keys.
-    otherwise: Vec<PageEventKind>,
+    pub(super) otherwise: Vec<PageEventKind>,
 }
 
 #[derive(Serialize)]
-struct InitialNodeState {
-    up: bool,
-    ok: bool,
+pub(super) struct InitialNodeState {
+    pub(super) up: bool,
+    pub(super) ok: bool,
     /// The node's master, or `None` if it is a master itself.
-    master: Option<u32>,
-    epoch: u64,
+    pub(super) master: Option<u32>,
+    pub(super) epoch: u64,
     /// The owned slots as inclusive ranges.
-    slots: Vec<(u16, u16)>,
-    quorum: PageQuorum,
+    pub(super) slots: Vec<(u16, u16)>,
+    pub(super) quorum: PageQuorum,
 }
 
 impl InitialPageState {

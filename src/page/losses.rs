@@ -112,6 +112,7 @@ fn page_loss(cause: Cause, workloads: BTreeMap<String, u64>) -> PageLoss {
         workloads,
         how,
         other: other.map(|NodeNo(other)| other),
+        cause,
     }
 }
 

@@ -12,6 +12,7 @@ mod event;
 mod initial_state;
 mod keys;
 mod losses;
+mod narration;
 mod packing;
 mod reader;
 mod recorded_run;
@@ -23,6 +24,7 @@ mod slot_moves;
 mod stalls;
 mod terminals;
 mod unanswered_pings;
+mod write_outages;
 
 use std::io::{self, Write};
 

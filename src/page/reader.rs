@@ -13,8 +13,9 @@ use crate::page::unanswered_pings;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{Coverage, Denial, FailEvidence, PromotionBasis, Suspicion};
+use sim_node::effect::notice::{Coverage, FailEvidence, PromotionBasis, Suspicion};
 use sim_node::wire::packet::MessageType;
+use sim_runner::story::narrator::Narrator;
 use sim_runner::story::playback::how_ended;
 use sim_runner::story::timeline::{RowContent, was_never_linked};
 use sim_runner::story::{Act, Story, StoryEvent, Timeline};
@@ -98,7 +99,7 @@ impl StoryReader<'_> {
     fn event(&self, number: usize, event: &StoryEvent) -> Option<PageEvent> {
         let what = self.read(number, event)?;
         let sent = self.deliveries.sent_late(event, &what);
-        Some(PageEvent { at: event.at.0, found: event.is_found, sent, what })
+        Some(PageEvent { at: event.at.0, found: event.is_found, sent, source: Some(number), what })
     }
 
     /// Converts the event with this index in the run. Returns `None` if the page does not show it.
@@ -308,7 +309,7 @@ impl StoryReader<'_> {
                 node,
                 to: self.index_of(to)?,
                 epoch: epoch.0,
-                why: denial(why),
+                why: Narrator::new(&self.timeline.names, self.story).denial(why, None, 1),
             },
             Notice::VoteReceived { from, votes, needed, .. } => {
                 PageEventKind::Voted { node, by: self.index_of(from)?, votes, needed }
@@ -378,19 +379,4 @@ fn paths(directions: &[(Site, Site)]) -> PagePaths {
         }
     }
     paths
-}
-
-/// Describes why a master denied its vote, as a clause to append to "7001 refuses to vote for
-/// 7003".
-fn denial(why: Denial) -> &'static str {
-    match why {
-        Denial::OldRequest(_) => "the request is for an old epoch",
-        Denial::AlreadyVoted => "it has already voted in this epoch",
-        Denial::IsMaster => "the candidate is a master",
-        Denial::MasterUnknown => "the candidate's master is unknown",
-        Denial::MasterUp => "it has not marked the candidate's master as FAIL",
-        Denial::JustStarted => "it has only just started",
-        Denial::TooSoon(_) => "it recently voted for a replica of the same master",
-        Denial::OldSlot(..) => "another node owns the slots with a newer config epoch",
-    }
 }

@@ -66,8 +66,7 @@ mod tests {
 
     fn emitted_counts(events: Vec<PageEventKind>) -> Vec<usize> {
         let mut surplus = RedundantReports::default();
-        let events =
-            events.into_iter().map(|what| PageEvent { at: 0, found: false, sent: None, what });
+        let events = events.into_iter().map(|what| PageEvent::new(0, what));
         events.map(|event| surplus.filter(event).len()).collect()
     }
 

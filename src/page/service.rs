@@ -10,6 +10,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::service::Access;
 use sim_runner::report::phases::PhaseRecord;
 use sim_runner::story::narration::Names;
+use sim_runner::story::phases::Outage;
 use sim_runner::story::service_moment::ServiceMoment;
 use sim_runner::story::{Story, Timeline, service_text};
 use sim_store::shared_sort::SharedSort;
@@ -25,12 +26,12 @@ pub(super) struct PageOutcome {
 }
 
 impl PageOutcome {
-    pub(super) fn of(story: &Story<'_>, names: &Names) -> PageOutcome {
+    pub(super) fn of(story: &Story<'_>, outages: &[Outage], names: &Names) -> PageOutcome {
         PageOutcome {
             downtime_us: story.service.clients.downtime().total().as_micros(),
             summary: story.outcome(names).join(" "),
             details: service_text::details(&story.service, names),
-            phases: PhaseRecord::all(story, names),
+            phases: PhaseRecord::all(outages, names),
         }
     }
 }
@@ -39,19 +40,19 @@ impl PageOutcome {
 #[derive(Serialize, Clone, Default, PartialEq)]
 pub(super) struct PageService {
     #[serde(flatten)]
-    texts: ServiceTexts,
+    pub(super) texts: ServiceTexts,
     /// The state of each shard that clients use, by its initial master. An event lists only the
     /// shards that change, with `None` for one that clients stop using.
     shards: BTreeMap<u32, Option<PageShard>>,
 }
 
 #[derive(Serialize, Clone, Default, PartialEq)]
-struct ServiceTexts {
-    has_outage: bool,
-    headline: String,
-    causes: Vec<String>,
+pub(super) struct ServiceTexts {
+    pub(super) has_outage: bool,
+    pub(super) headline: String,
+    pub(super) causes: Vec<String>,
     /// Doomed writes and the sides of a partition.
-    divisions: Vec<String>,
+    pub(super) divisions: Vec<String>,
 }
 
 #[derive(Serialize, Clone, PartialEq)]
@@ -66,6 +67,11 @@ struct PageShard {
 }
 
 impl PageService {
+    /// Returns true if a listed shard is anything but served.
+    pub(super) fn has_affected_shard(&self) -> bool {
+        self.shards.values().flatten().any(|shard| shard.is != Access::Served.name())
+    }
+
     /// Returns true if the two differ at most in which shard serves which slots.
     fn is_alike(&self, other: &PageService) -> bool {
         let is_served = |shard: &Option<PageShard>| {
@@ -134,7 +140,7 @@ pub(super) fn add(
         let omits_caption = service.texts.headline == last_shown.texts.headline
             && service.texts.causes == last_shown.texts.causes;
         let what = PageEventKind::Service(Box::new(service.changes_since(&last_shown)));
-        events.push(PageEvent { at: at.0, found: omits_caption, sent: None, what });
+        events.push(PageEvent { found: omits_caption, ..PageEvent::new(at.0, what) });
         last_shown = service;
     }
     events.shared_sort_by_key(|event| event.at);

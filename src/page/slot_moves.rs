@@ -133,7 +133,7 @@ mod tests {
         for &Move { at, seen_by, from, to, ref slots } in moves {
             let runs = slots.iter().map(|range| (*range.start(), *range.end())).collect();
             let what = PageEventKind::Slots { node: seen_by, runs, from: Some(from), to: Some(to) };
-            all.add(PageEvent { at: at.0, found: false, sent: None, what });
+            all.add(PageEvent::new(at.0, what));
         }
         all.events().into_iter().map(to_move).collect()
     }

@@ -16,6 +16,9 @@ pub(crate) struct ToolRun {
     /// The time at which each line of `printed` was completed.
     #[serde(skip)]
     pub(super) line_times: Vec<u64>,
+    /// `None` for another program.
+    #[serde(skip)]
+    pub(super) start: Option<CliStart>,
 }
 
 #[derive(Debug, Default)]
@@ -57,6 +60,9 @@ impl Terminals {
             self.beside.push(index);
         } else if start.cli.manner == CliRunMode::Background {
             self.background = self.foreground;
+        }
+        if let Some(command) = self.commands.last_mut() {
+            command.start = Some(start.clone());
         }
     }
 

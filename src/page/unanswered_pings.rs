@@ -26,5 +26,14 @@ pub(super) fn add(
             events.push(PageEvent::new(end.0, PageEventKind::Answered { node, about }));
         }
     }
+
+    // A node that cannot connect behaves as if it had sent a ping, which only its PFAIL flag reveals.
+    let mut implied = Vec::new();
+    for event in events.iter() {
+        if let PageEventKind::Suspect { node, about, silent: Some(since), .. } = event.what {
+            implied.push(PageEvent::new(since.max(zero.0), PageEventKind::Silent { node, about }));
+        }
+    }
+    events.extend(implied);
     events.shared_sort_by_key(|event| event.at);
 }

@@ -5,6 +5,7 @@ use toml_edit::{Array, Decor, Document, DocumentMut, Item, Value};
 use crate::playground::PageErrors;
 use crate::playground::error::{self, PageError};
 use sim_scenario::source::Source;
+use sim_scenario::step::detached::wait_duration;
 use sim_scenario::units::{self, human};
 use sim_scenario::{load, parse};
 use sim_store::time::Span;
@@ -91,8 +92,7 @@ fn insert(steps: &mut Array, place: usize, step: &str) {
 /// Extends the script's final `wait`, or appends one if there is none.
 fn wait_longer(steps: &mut Array, more: Span) {
     let last = steps.len().checked_sub(1);
-    let waits = last.and_then(|last| steps.get(last)?.as_str()?.strip_prefix("wait "));
-    let already = waits.and_then(|time| units::positive(time.trim()).ok());
+    let already = last.and_then(|last| wait_duration(steps.get(last)?.as_str()?));
     match (last, already) {
         (Some(last), Some(already)) => {
             let line = format!("wait {}", human(already + more));

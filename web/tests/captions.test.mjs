@@ -18,10 +18,10 @@ after(() => rmSync(directory, { recursive: true }));
 // For each kind of event, `pattern` matches the caption and `does` is the action in `sim timeline`.
 // `logs` matches the log line, if the event is always logged.
 const FACTS = {
-  "is the new master": { pattern: /^(\S+) is the new master of/, does: "wins" },
-  "requests votes": { pattern: /^(\S+) requests votes from the masters/, does: "asks", logs: /Starting a failover election for epoch/ },
+  "is the new master": { pattern: /^(\S+) (?:is promoted to master of|takes over)/, does: "wins" },
+  "requests votes": { pattern: /^(\S+) requests votes in epoch/, does: "asks", logs: /Starting a failover election for epoch/ },
   // Valkey logs a quorum even if the reason is another ID at the peer's address.
-  "decides on FAIL": { pattern: /^(\S+) marks .* as FAIL(?:: \d+ of|\. Another node ID)/, does: "FAIL", logs: /Marking node .* as failing \(quorum reached\)/ },
+  "decides on FAIL": { pattern: /^(\S+) marks .* as FAIL\. (?:\d+ of|Another node ID)/, does: "FAIL", logs: /Marking node .* as failing \(quorum reached\)/ },
 };
 // Tolerances in microseconds. Similar events within one second are merged into a step, and saving
 // nodes.conf can delay an event slightly.
@@ -73,12 +73,12 @@ async function read(page, scenario) {
 const isNear = (at, { from, to }) => at >= from - BEFORE && at <= to + AFTER;
 
 // The summaries that stand for many actions of one kind.
-const SUMMARIES = { wins: /took over/, asks: /requested votes/, FAIL: /marked .* as FAIL/, down: /refuse clients/ };
+const SUMMARIES = { wins: /promoted/, asks: /requests? votes/, FAIL: /marks? .* as FAIL/, down: /refuse clients/ };
 
 const isSummarised = (steps, { does, from, to }) =>
   steps.some(({ at, what }) => {
-    const [, length, unit] = /^Within ([\d.]+) (\S+),/.exec(what) ?? [];
-    const since = at - length * { µs: 1, ms: 1e3, s: 1e6 }[unit];
+    const [, length, unit] = /\(over ([\d.]+) (\S+)\)/.exec(what) ?? [];
+    const since = at - length * { us: 1, ms: 1e3, s: 1e6 }[unit];
     return SUMMARIES[does].test(what) && since - BEFORE <= to && from <= at + BEFORE;
   });
 

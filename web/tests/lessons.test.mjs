@@ -39,7 +39,7 @@ const LESSONS = [
   },
   {
     guess: "CLUSTERDOWN",
-    shows: [/7000 and 7003/, /"hello"$/, /\bFAIL/, /CLUSTERDOWN The cluster is down$/],
+    shows: [/7000 \(master.* and 7003/, /"hello"$/, /\bFAIL/, /CLUSTERDOWN The cluster is down$/],
     check: ["Kill 7003", "Kill 7004"],
     explored: /7003=replica/,
   },
@@ -51,7 +51,7 @@ const LESSONS = [
   },
   {
     guess: "no, the cluster goes down and stays so",
-    shows: [/7001 and 7003/, /PFAIL.*7000=replica/, /7000=replica.*7004=replica/],
+    shows: [/7001.* and 7003/, /PFAIL.*7000=replica/, /7000=replica.*7004=replica/],
     check: ["7000> cluster failover", FIVE, "kill zone m2"],
     explored: SERVED,
   },
@@ -81,7 +81,7 @@ const LESSONS = [
   },
   {
     guess: "no",
-    shows: [/7006=replica/, /wait 1 1000 \(integer\) 1 /, /7000 and 7003/, /7006=master/, /"old"$/],
+    shows: [/7006=replica/, /wait 1 1000 \(integer\) 1 /, /7000 \(master.* and 7003/, /7006=master/, /"old"$/],
     check: "yes",
     explored: /wait 2 1000 \(integer\) 1 /,
   },

@@ -171,7 +171,7 @@ test("a node that refuses clients does not hide that all slots are served", asyn
     },
   ] = await screensAt(page, [(await page.evaluate(readScreen)).at + 500_000]);
   assert.equal(what, "All slots are served.");
-  assert.equal(why, "7000 is refusing clients. In the view of 7000, no master owns slots 0–5460.");
+  assert.equal(why, "7000 is refusing clients. In the view of 7000, no master owns slots 0-5460.");
 });
 
 test("the checker rejects any part of the screen that shows another moment", async (t) => {
@@ -179,7 +179,7 @@ test("the checker rejects any part of the screen that shows another moment", asy
   await toggleDetails(page);
   const runs = await page.evaluate(readRuns);
   const steps = await atEveryStep(page, readScreen);
-  const event = steps.find(({ runs: [{ what }] }) => /mark 7000 as FAIL after a broadcast/.test(what));
+  const event = steps.find(({ runs: [{ what }] }) => /mark 7000 as FAIL/.test(what));
   const [before, after] = await screensAt(page, [event.at - 500_000, event.at + 10_000_000]);
   const mixed = (screen, other, field) => ({ ...screen, runs: [{ ...screen.runs[0], [field]: other.runs[0][field] }] });
   for (const screen of [before, event, after]) assert.deepEqual(momentErrors(screen, runs), []);
@@ -196,7 +196,7 @@ test("the checker rejects any part of the screen that shows another moment", asy
 test("the log does not run ahead of a step with the same timestamp", async (t) => {
   const page = await open(t, masterDies);
   await toggleDetails(page);
-  await stepTo(page, /marks 7000 as FAIL:/);
+  await stepTo(page, /marks 7000 as FAIL/);
   assert.match(await page.locator(".log").textContent(), /quorum reached/);
   await page.keyboard.press("ArrowLeft");
   assert.match(await headline(page), /a failure report/);
@@ -258,7 +258,7 @@ test("a healthy reshard is one step, and its gaps are not separate outages", asy
   const page = await open(t, writeSteps("reshard", [`redis-cli --cluster reshard 127.0.0.1:7000 ${move}`, "wait 2s"]));
   const steps = await atEveryStep(page, readScreen, 5);
   assert.equal(steps.length, 3);
-  assert.equal(await headline(page), "7001 gets slots 0–99 from 7000.");
+  assert.equal(await headline(page), "Slots 0-99 move from 7000 to 7001.");
   assert.match(steps[2].runs[0].why, /unserved for up to [\d.]+ ms/);
   assert.equal(await page.locator(".bar.down").count(), 0);
   await page.keyboard.press("Home");
@@ -276,8 +276,29 @@ test("a mass failure is packed, and is summarised truthfully", async (t) => {
   await page.addStyleTag({ content: "main { display: none !important; }" });
   const steps = await atEveryStep(page, readScreen, 40);
   assert.ok(steps.length < 40, `${steps.length} steps`);
-  for (const summary of [/84 nodes marked 26 nodes as FAIL/, /nodes took over as master/]) {
+  for (const summary of [/84 nodes mark 26 nodes as FAIL/, /nodes are promoted to master/]) {
     const screen = steps.find(({ runs: [{ what }] }) => summary.test(what));
     assert.deepEqual(momentErrors(screen, runs), []);
   }
+});
+
+test("the details list the steps behind a summary", async (t) => {
+  const page = await open(t, write("@partition", "series"));
+  await toggleDetails(page);
+  const [, nodes] = await stepTo(page, /(\d+) nodes flag .* \(over /);
+  const items = await page.locator(".series li").allTextContents();
+  assert.equal(new Set(items.flatMap((item) => /: (.*) flags? /.exec(item)[1].split(/, | and /))).size, Number(nodes));
+  await page.keyboard.press("Home");
+  assert.ok(await page.locator(".series").isHidden());
+});
+
+test("a wait is explained while it lasts", async (t) => {
+  const page = await open(t, write("@node_down", "hold"));
+  const runs = await page.evaluate(readRuns);
+  const hold = runs[0].outcome.phases.find(({ name }) => name === "FAIL hold");
+  const [during, after] = await screensAt(page, [hold.to_us - 1, hold.to_us + 1]);
+  assert.match(during.runs[0].why, /FAIL hold: 7002 is reachable, but \d+ keeps FAIL .* two node timeouts/);
+  assert.deepEqual(momentErrors(during, runs), []);
+  after.runs[0].why = during.runs[0].why;
+  assert.notDeepEqual(momentErrors(after, runs), []);
 });

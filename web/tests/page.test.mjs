@@ -17,12 +17,12 @@ test("the arrow keys step from the kill to the promotion", async (t) => {
   const headlines = [
     /^7000 is killed/,
     /^5 nodes flag 7000 as PFAIL/,
-    /sends 70\d\d a failure report for 7000/,
-    /marks 7000 as FAIL:/,
-    /mark 7000 as FAIL after a broadcast/,
+    /gets a failure report for 7000 from/,
+    /marks 7000 as FAIL/,
+    /mark 7000 as FAIL/,
     /^7003 requests votes/,
     /votes for 7003/,
-    /^7003 is the new master of slots 0–5460/,
+    /^7003 is promoted to master of 0-5460/,
   ];
   for (const what of headlines) await stepTo(page, what);
   assert.deepEqual(await tags(page, "7003"), ["slots 0–5460", "epoch 7"]);
@@ -36,7 +36,7 @@ test("the arrow keys step from the kill to the promotion", async (t) => {
 test("a link restores the moment, even between simultaneous events", async (t) => {
   const page = await open(t, masterDies);
   // The last failure report and the resulting FAIL have the same timestamp.
-  await stepTo(page, /marks 7000 as FAIL:/);
+  await stepTo(page, /marks 7000 as FAIL/);
   for (const key of ["ArrowLeft", "ArrowRight"]) {
     await page.keyboard.press(key);
     const other = await open(t, await page.locator("#link").evaluate((link) => link.href));
@@ -72,18 +72,18 @@ test("time is drawn to scale, and a long idle period is a marked break", async (
 
 test("milestones can be reached by clicking and with the page keys", async (t) => {
   const page = await open(t, masterDies);
-  const moments = { "first PFAIL": /flags? 7000 as PFAIL/, "marked FAIL": /marks 7000 as FAIL:/, "new master": /^7003 is the new master/ };
+  const moments = { "first PFAIL": /flags? 7000 as PFAIL/, "marked FAIL": /marks 7000 as FAIL/, "new master": /^7003 is promoted/ };
   for (const [name, pattern] of Object.entries(moments)) {
     await page.locator(".names").getByRole("button", { name, exact: true }).click();
     assert.match(await headline(page), pattern, name);
   }
   await page.keyboard.press("Home");
-  for (const pattern of [/^7000 is killed/, ...Object.values(moments).slice(0, 2), /requests votes/, /new master/, /serve clients again/]) {
+  for (const pattern of [/^7000 is killed/, ...Object.values(moments).slice(0, 2), /requests votes/, /is promoted/, /serve clients again/]) {
     await page.keyboard.press("PageDown");
     assert.match(await headline(page), pattern);
   }
   await page.keyboard.press("PageUp");
-  assert.match(await headline(page), /new master/);
+  assert.match(await headline(page), /is promoted/);
 });
 
 test("a caption announces every shard that starts refusing clients", async (t) => {
@@ -116,7 +116,7 @@ test("lost writes get a milestone, a count and a cause", async (t) => {
   await page.locator(".names").getByRole("button", { name: "writes lost" }).click();
   const [, writes] = /^(\d+) acknowledged writes are lost/.exec(await headline(page));
   assert.ok(Number(writes) > 100);
-  assert.match(await page.locator(".why").textContent(), /7003 was promoted before 7000 had replicated them/);
+  assert.match(await page.locator(".why").textContent(), /7003 was promoted without them/);
   const shares = await page.locator(".client .write.fail").allTextContents();
   assert.equal(shares.reduce((sum, text) => sum + Number(/\d+/.exec(text)), 0), Number(writes));
   await toggleDetails(page);
@@ -145,9 +145,9 @@ script.steps = ["wait 3s", "kill 7000", "wait 20s"]`,
 
 test("a partition shows unsafe writes and the service on each side", async (t) => {
   const page = await open(t, write("@minority_with_clients", "sides"));
-  await stepTo(page, /^The network splits/);
+  await stepTo(page, /^The network is partitioned:/);
   assert.match(await page.locator(".client").first().textContent(), /not safe: 7000 has no majority/);
-  await stepTo(page, /^7003 is the new master/);
+  await stepTo(page, /^7003 is promoted/);
   assert.ok((await tags(page, "7000")).includes("not served"));
   assert.ok(!(await tags(page, "7003")).includes("not served"));
   await toggleDetails(page);
@@ -155,7 +155,7 @@ test("a partition shows unsafe writes and the service on each side", async (t) =
 });
 
 test("an election without a delay is only called manual if it was requested", async (t) => {
-  for (const [name, pattern] of [["master_dies", /^This automatic election/], ["manual_failover", /^A manual failover/]]) {
+  for (const [name, pattern] of [["master_dies", /an automatic failover/], ["manual_failover", /A manual failover/]]) {
     const page = await open(t, write(`@${name}`, `${name}-valkey`, "--as", "valkey-9.1"));
     await stepTo(page, /schedules an election/);
     assert.match(await page.locator(".why").textContent(), pattern);
@@ -202,7 +202,7 @@ test("an unanswered ping is shown even if it never leads to PFAIL", async (t) =>
 test("the caption explains that a replica has never synced", async (t) => {
   const page = await open(t, write("scenarios/replica_died_first.toml", "no-data"));
   await stepTo(page, /^7003 cannot fail over/);
-  assert.equal(await page.locator(".why").textContent(), "It has not synced since it started or got this master.");
+  assert.match(await headline(page), /it has not synced since it started or got this master/);
 });
 
 test("a seed above 2^53 is displayed exactly", async (t) => {
@@ -220,7 +220,7 @@ test("playback continues until it is stopped", async (t) => {
 
 test("the matrix, log and CLUSTER NODES show the node's current view", async (t) => {
   const page = await open(t, masterDies);
-  const [, name] = await stepTo(page, /^(\d+) marks 7000 as FAIL:/);
+  const [, name] = await stepTo(page, /^(\d+) marks 7000 as FAIL/);
   await toggleDetails(page);
   assert.equal(await page.locator(`td[title="${name} has FAIL set for 7000"]`).textContent(), "✕");
   await page.getByRole("button", { name, exact: true }).click();
@@ -247,7 +247,7 @@ steps = ["redis-cli -p 7000 set '<script>window.obeyed=1</script>' 1", "kill 700
 `,
   );
   const page = await open(t, write(scenario, "text"));
-  await stepTo(page, /marks 7000 as FAIL:/);
+  await stepTo(page, /marks 7000 as FAIL/);
   assert.equal(await page.title(), title);
   assert.equal(await page.evaluate(() => window.obeyed), undefined);
 });
@@ -271,9 +271,9 @@ test("a blocked message stops at the partition and is later shown as delayed", a
   const wall = await page.locator(".boundary .gap").boundingBox();
   const tip = await page.locator(".message.stuck .arrowhead").first().boundingBox();
   assert.ok(Math.abs(tip.x + tip.width / 2 - wall.x) < 60, "the tip should be next to the partition");
-  await stepTo(page, /marks 7000 and 7001 as FAIL:/);
+  await stepTo(page, /marks 7000 and 7001 as FAIL/);
   assert.match(await page.locator(".why").textContent(), /The message does not reach 7000 and 7001/);
-  await stepTo(page, /7000 marks 7001 as FAIL after a broadcast/);
+  await stepTo(page, /7000 marks 7001 as FAIL/);
   assert.match(await page.locator(".why").textContent(), /delayed by \d+ ms/);
   assert.deepEqual(await crossed(page), []);
 });
@@ -307,7 +307,7 @@ steps = ["kill 7000", "wait until cluster fail", "wait until cluster ok", "wait 
   );
   const page = await open(t, write(scenario, "large"));
   assert.match(await page.locator(".others").textContent(), /\d+ other nodes are left out of this page/);
-  for (const what of [/nodes flag 7000 as PFAIL/, /marks 7000 as FAIL:/, /votes? for 7150/, /^7150 is the new master/]) {
+  for (const what of [/nodes flag 7000 as PFAIL/, /marks 7000 as FAIL/, /votes? for 7150/, /^7150 is promoted/]) {
     await stepTo(page, what);
   }
 });
@@ -345,16 +345,16 @@ test("a master blocked by a command is replaced, and the command is the first st
   writeFileSync(scenario, `[config]\ncluster-node-timeout = 2000\n[cluster]\nmasters = 3\nreplicas-per-master = 1\nformed = true\n[script]\nsteps = ${JSON.stringify(steps)}\n`);
   const page = await open(t, write(scenario, "asleep"));
   await page.keyboard.press("ArrowRight");
-  assert.match(await page.locator(".why").textContent(), /debug sleep 6/);
-  await stepTo(page, /^7003 is the new master/);
+  assert.match(await headline(page), /debug sleep 6/);
+  await stepTo(page, /^7003 is promoted/);
 });
 
 test("a partition is drawn, and five shards fit a phone screen", async (t) => {
   const address = write("scenarios/partition.toml", "partition");
   const desk = await open(t, address);
-  await stepTo(desk, /network splits/);
+  await stepTo(desk, /network is partitioned:/);
   assert.equal(await desk.locator(".boundary").count(), 1);
   const phone = await open(t, address, { viewport: { width: 390, height: 844 } });
-  await stepTo(phone, /marks 7000.* as FAIL:/);
+  await stepTo(phone, /marks 7000.* as FAIL/);
   assert.ok(await phone.evaluate(() => document.documentElement.scrollWidth <= innerWidth));
 });

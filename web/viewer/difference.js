@@ -15,10 +15,10 @@ const TOLERANCE = 100_000;
 function firstUnmatched(here, there) {
   /** @type {Map<string, number[]>} */
   const times = new Map();
-  there.headlines().forEach((what, index) => times.set(what, [...(times.get(what) ?? []), there.steps[index].at]));
+  for (const { what, at } of there.steps) times.set(what, [...(times.get(what) ?? []), at]);
 
-  for (const [index, what] of here.headlines().entries()) {
-    const step = here.steps[index];
+  for (const step of here.steps) {
+    const { what } = step;
     const others = times.get(what) ?? [];
     if (others.some((time) => Math.abs(time - step.at) <= TOLERANCE)) continue;
 

@@ -5,7 +5,7 @@ import { plural } from "#web/viewer/util.js";
 
 /** @import { MeterCard } from "../picture/cards.js" */
 /** @import { Context } from "./clients.js" */
-/** @import { Step } from "./steps.js" */
+/** @import { Step } from "./headline.js" */
 /** @typedef {{ text: string, tone: "pfail" | "fail", isOpinion: boolean }} FlagTag */
 
 const STYLES = /** @type {const} */ ([

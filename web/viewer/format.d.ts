@@ -56,7 +56,6 @@ interface Payloads {
   "key": { node: number; key: string; value: string | null };
   "missing": Loss;
   "lost": Loss & { dropped_by: number | null };
-  /** The end of a write outage that began at `since`. The viewer derives this event from the workloads. */
   "writable": { since: number };
 }
 
@@ -91,6 +90,15 @@ export interface Request {
   write: Write | null;
 }
 
+export interface StepData {
+  at: number;
+  events: number[];
+  end: number;
+  what: string;
+  why: string;
+  series?: [at: number, what: string][];
+}
+
 export interface RunData {
   title: string;
   scenario: string;
@@ -121,6 +129,14 @@ export interface RunData {
   };
   service: Service;
   events: RunEvent[];
+  narration: {
+    is_large: boolean;
+    steps: StepData[];
+    milestones: { step: number; text: string }[];
+    handovers: { from: number; to: number }[];
+    situations: { what: string; why: string; since?: number; is_unnoticed?: boolean }[];
+    changes: [at: number, count: number, situation: number][];
+  };
   workloads: Workload[];
   writers: Writer[];
   requests: Request[];

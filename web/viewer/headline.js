@@ -1,40 +1,26 @@
-// Chooses the text above the stage. An event is the headline only at the instant when it happens,
-// or while it is a fault that no node has noticed. At any other time, the headline describes the
-// state, and the last event is shown below it with its time.
+// Looks up the text above the stage, which `src/page/narration` has prepared for every moment. An event is the headline
+// only at the instant when it happens, or while it is a fault that no node has noticed. At any other time, the headline
+// describes the situation, and the last event is shown below it with its time.
 
-import { caption, undetectedDetail } from "#web/viewer/captions.js";
-import { findMilestones } from "#web/viewer/milestones.js";
-import { situation } from "#web/viewer/situation.js";
-import { State } from "#web/viewer/state.js";
-import { findSteps } from "#web/viewer/steps.js";
 import { elapsedText, firstWhere } from "#web/viewer/util.js";
 
+/** @import { Kind, RunEvent, StepData } from "./format.d.ts" */
 /** @import { Run } from "./run.js" */
-/** @import { Step } from "./steps.js" */
-
-/**
- * Returns true if a step is a fault that is still in effect and has not led to any failure flag.
- * @param {Step} step
- * @param {State} state
- */
-function isUnnoticed(step, state) {
-  if (!["down", "partition", "cut"].includes(step.is) || state.applied > step.until) return false;
-  if (step.is !== "down") return state.network.hasCuts && state.running().length > 1;
-  /** @param {number} about */
-  const isFlagged = (about) =>
-    state.running().some((node) => ["suspect", "fail"].includes(state.peer({ node, about }).health));
-  return state.running().length > 0 && step.nodes.every((node) => state.run.members.includes(node) && !isFlagged(node));
-}
+/** @import { State } from "./state.js" */
+/** @typedef {Omit<StepData, "events"> & { is: Kind, begin: number, events: RunEvent[], nodes: number[] }} Step */
 
 export class Narrator {
-  /** @type {string[] | undefined} */
-  #headlines;
-
   /** @param {Run} run */
   constructor(run) {
+    const { steps, milestones } = run.data.narration;
     this.run = run;
-    this.steps = findSteps(run);
-    this.milestones = findMilestones(run, this.steps);
+    /** @type {Step[]} */
+    this.steps = steps.map((step) => {
+      const events = step.events.map((index) => run.events[index]);
+      const nodes = events.flatMap(({ node }) => node ?? []);
+      return { ...step, is: events[0].is, begin: step.events[0], events, nodes };
+    });
+    this.milestones = milestones.map(({ step, text }) => ({ step, text, at: this.steps[step].events[0].at }));
   }
 
   /**
@@ -45,40 +31,30 @@ export class Narrator {
     return firstWhere(this.steps, (step) => step.end > state.applied) - 1;
   }
 
+  /** @param {State} state */
+  situation({ time, applied }) {
+    const { changes, situations } = this.run.data.narration;
+    const next = firstWhere(changes, ([at, count]) => at > time || count > applied);
+    const [, , index] = changes[Math.max(0, next - 1)];
+    return situations[index];
+  }
+
   /**
-   * Returns the step that the headline describes, or undefined if it describes the state.
+   * Returns the step that the headline describes, or undefined if it describes the situation.
    * @param {State} state
    */
   currentStep(state) {
     const step = this.steps[this.lastStep(state)];
-    return step && (step.at === state.time || isUnnoticed(step, state)) ? step : undefined;
-  }
-
-  /** Returns the headline of every step, each worded for the state at that time. */
-  headlines() {
-    if (this.#headlines) return this.#headlines;
-
-    const state = new State(this.run);
-    this.#headlines = this.steps.map((step) => {
-      state.advance(step.end);
-      return caption(step, state)[0];
-    });
-    return this.#headlines;
+    return step && (step.at === state.time || this.situation(state).is_unnoticed) ? step : undefined;
   }
 
   /** @param {State} state */
   describe(state) {
-    const step = this.currentStep(state);
-    if (step) {
-      const [what, why] = caption(step, state);
-      if (!isUnnoticed(step, state)) return { what, why, earlier: "" };
-      return { what: `${what} No node has noticed yet.`, why: undetectedDetail(state), earlier: "" };
-    }
-
-    const last = this.lastStep(state);
-    const [what, why] = situation(state, last < 0);
-    if (last < 0) return { what, why, earlier: "" };
-    const time = elapsedText(this.steps[last].at - this.run.data.zero);
-    return { what, why, earlier: `Earlier, at ${time}: ${this.headlines()[last]}` };
+    const step = this.steps[this.lastStep(state)];
+    const { what, why: template, since = 0, is_unnoticed: isUnnoticed } = this.situation(state);
+    const why = template.replace("{waited}", `${((state.time - since) / 1e6).toFixed(1)} s`);
+    if (!step || isUnnoticed) return { what, why, earlier: "" };
+    if (step.at === state.time) return { what: step.what, why: step.why, earlier: "" };
+    return { what, why, earlier: `Earlier, at ${elapsedText(step.at - this.run.data.zero)}: ${step.what}` };
   }
 }

@@ -3,7 +3,7 @@
 import { element } from "#web/viewer/dom.js";
 
 /** @import { State } from "./state.js" */
-/** @import { Step } from "./steps.js" */
+/** @import { Step } from "./headline.js" */
 
 /** The maximum number of lines. A real server's crash report needs more room. */
 const LINES_MAX = { model: 200, real: 1000 };

@@ -8,7 +8,7 @@ import { duration, slotsText } from "#web/viewer/util.js";
 /** @import { Context } from "./clients.js" */
 /** @import { RunEvent } from "./format.d.ts" */
 /** @import { State } from "./state.js" */
-/** @import { Step } from "./steps.js" */
+/** @import { Step } from "./headline.js" */
 /** @typedef {{ from: number, to: number, isStuck: boolean }} Arrow */
 
 /** More arrows than this would hide the nodes. */

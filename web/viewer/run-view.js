@@ -6,13 +6,16 @@ import { logLines } from "#web/viewer/log.js";
 import { MATRIX_MAX, drawMatrix } from "#web/viewer/matrix.js";
 import { Stage } from "#web/viewer/stage.js";
 import { State } from "#web/viewer/state.js";
+import { elapsedText } from "#web/viewer/util.js";
 
-/** @import { Narrator } from "./headline.js" */
+/** @import { Narrator, Step } from "./headline.js" */
 /** @import { Viewer } from "./viewer.js" */
 
 export class RunView {
   /** @type {number | null} */
   chosen = null;
+  /** @type {Step["series"]} */
+  series;
 
   /**
    * @param {HTMLElement} box
@@ -92,6 +95,19 @@ export class RunView {
     return texts;
   }
 
+  /** Lists the steps behind the latest summary. */
+  drawSeries() {
+    const series = this.narrator.steps[this.narrator.lastStep(this.state)]?.series;
+    if (series === this.series) return;
+    this.series = series;
+
+    const items = (series ?? []).map(([at, what]) =>
+      element("li", {}, `${elapsedText(at - this.run.data.zero)}: ${what}`),
+    );
+    part(this.box, ".series").hidden = !series;
+    part(this.box, ".series ol").replaceChildren(...items);
+  }
+
   drawDetails() {
     const { box, state, narrator, run, logSelect } = this;
     const acting = narrator.steps[narrator.lastStep(state)]?.nodes.find((node) => run.members.includes(node));
@@ -99,6 +115,7 @@ export class RunView {
     setText(logSelect.options[0], `auto: ${run.name(automatic)}`);
     setText(part(box, ".divisions"), state.service.divisions.join(" "));
     part(box, ".matrix").replaceChildren(drawMatrix(state));
+    this.drawSeries();
 
     const log = part(box, ".log");
     log.replaceChildren(
@@ -124,7 +141,7 @@ export class RunView {
     if (isDetailed() && this.run.members.length) this.drawDetails();
     this.inspector.draw(state, chosen);
     const step = this.narrator.currentStep(state);
-    this.stage.draw(state, { step: step?.at === at && !step.summary ? step : undefined, chosen });
+    this.stage.draw(state, { step: step?.at === at && !step.series ? step : undefined, chosen });
     this.stage.animate(state, this.viewer.isPlaying());
     return texts;
   }

@@ -1,6 +1,5 @@
-// The parts of a run that do not depend on the displayed moment: its nodes and its sorted events.
+// The parts of a run that do not depend on the displayed moment: its nodes and its events.
 
-import { findHandovers } from "#web/viewer/handovers.js";
 import { SlotMap } from "#web/viewer/slots.js";
 import { firstWhere, plural, unique } from "#web/viewer/util.js";
 
@@ -8,16 +7,6 @@ import { firstWhere, plural, unique } from "#web/viewer/util.js";
 
 /** Longer lists of nodes are replaced by a count. */
 const NAMED_MAX = 4;
-/** Above this many nodes, votes, reports and other similar events are merged into one step. */
-const UNGROUPED_MAX = 15;
-
-/**
- * On equal timestamps, failure reports sort before the events they cause. This keeps all the reports from one
- * message in a single step. The effects on clients come last.
- * @type {Partial<Record<Kind, number>>}
- */
-const RANKS = { fault: 0, up: 0, down: 0, reported: 1, service: 3, missing: 4, lost: 4, writable: 4 };
-const DEFAULT_RANK = 2;
 
 /**
  * @template {Kind} K
@@ -39,38 +28,6 @@ export function named(events, field) {
   return unique(events.flatMap((event) => event[field] ?? []));
 }
 
-/**
- * Merges the write outages of all workloads into periods that do not overlap.
- * @param {RunData} data
- */
-function mergeOutages({ workloads, zero }) {
-  const all = workloads.flatMap(({ outages }) => outages).filter(([, to]) => to > zero);
-  /** @type {{ from: number, to: number, isOver: boolean }[]} */
-  const merged = [];
-  for (const [from, to, isOver] of all.sort((a, b) => a[0] - b[0])) {
-    const last = merged.at(-1);
-    if (!last || from > last.to) merged.push({ from, to, isOver });
-    else if (to >= last.to) Object.assign(last, { to, isOver });
-  }
-  return merged;
-}
-
-/**
- * Adds the pings that led to PFAIL and the ends of outages to the recorded events, and sorts them.
- * @param {RunData} data
- * @param {ReturnType<typeof mergeOutages>} outages
- */
-function allEvents(data, outages) {
-  const events = [...data.events];
-  for (const { silent, node, about } of ofKind(data.events, "suspect")) {
-    if (silent !== null) events.push({ at: Math.max(silent, data.zero), is: "silent", node, about });
-  }
-  for (const { from, to, isOver } of outages) {
-    if (isOver) events.push({ at: to, is: "writable", since: from });
-  }
-  return events.sort((a, b) => a.at - b.at || (RANKS[a.is] ?? DEFAULT_RANK) - (RANKS[b.is] ?? DEFAULT_RANK));
-}
-
 export class Run {
   /** @param {RunData} data */
   constructor(data) {
@@ -79,10 +36,8 @@ export class Run {
     this.cluster = [...data.nodes.keys()].filter((node) => !data.nodes[node].plain);
     /** The part of the cluster that is displayed. */
     this.members = this.cluster.filter((node) => !data.nodes[node].left_out);
-    this.isLarge = this.cluster.length > UNGROUPED_MAX;
-    this.outages = mergeOutages(data);
-    this.events = allEvents(data, this.outages);
-    this.handovers = findHandovers(this.events);
+    this.isLarge = data.narration.is_large;
+    this.events = data.events;
 
     this.openingSlots = new SlotMap();
     data.opening.nodes.forEach(({ slots }, node) => this.openingSlots.with(slots, node));
@@ -103,34 +58,11 @@ export class Run {
   }
 
   /**
-   * Lists the peers that events are about. A plain list would imply that each node's action applies to all of them.
-   * @param {RunEvent[]} events
+   * Returns the period of slot handovers that contains a time, if any.
+   * @param {number} at
    */
-  listPeers(events) {
-    const pairs = events.filter((event) => "about" in event);
-    const peers = named(pairs, "about");
-    const distinct = new Set(pairs.map(({ node, about }) => node * this.data.nodes.length + about));
-    const isUniform = distinct.size === named(pairs, "node").length * peers.length;
-    if (isUniform) return this.list(peers);
-    return `${peers.length > NAMED_MAX ? "a total of" : "one or more of"} ${this.list(peers)}`;
-  }
-
-  /**
-   * Returns the period of slot handovers that overlaps a time range, if any.
-   * @param {number} from
-   */
-  handoversAt(from, to = from) {
-    return this.handovers.find((period) => period.from <= to && from <= period.to);
-  }
-
-  /**
-   * Formats a list of nodes with a verb, such as "7001 votes" or "7001 and 7002 vote".
-   * @param {number[]} nodes
-   * @param {string} single
-   * @param {string} several
-   */
-  withVerb(nodes, single, several) {
-    return `${this.list(nodes)} ${plural(unique(nodes).length, single, several)}`;
+  handoversAt(at) {
+    return this.data.narration.handovers.find(({ from, to }) => from <= at && at <= to);
   }
 
   /**
@@ -177,5 +109,26 @@ export function aligned(data, zero) {
     if (request.reply) request.reply.at += shift;
   }
   for (const entry of [...copy.log, ...copy.writers.flatMap(({ switches }) => switches)]) entry[0] += shift;
+  for (const phase of copy.outcome.phases) {
+    phase.from_us += shift;
+    phase.to_us += shift;
+  }
+  shiftNarration(copy.narration, shift);
   return copy;
+}
+
+/**
+ * @param {RunData["narration"]} narration
+ * @param {number} shift
+ */
+function shiftNarration({ steps, handovers, situations, changes }, shift) {
+  for (const step of steps) step.at += shift;
+  for (const entry of [...changes, ...steps.flatMap(({ series }) => series ?? [])]) entry[0] += shift;
+  for (const situation of situations) {
+    if (situation.since !== undefined) situation.since += shift;
+  }
+  for (const period of handovers) {
+    period.from += shift;
+    period.to += shift;
+  }
 }

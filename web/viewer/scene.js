@@ -15,7 +15,7 @@ import { downLabel, duration, plural, slotsText } from "#web/viewer/util.js";
 /** @import { FlagTag } from "./flags.js" */
 /** @import { Run } from "./run.js" */
 /** @import { State } from "./state.js" */
-/** @import { Step } from "./steps.js" */
+/** @import { Step } from "./headline.js" */
 
 /**
  * @typedef {object} Form

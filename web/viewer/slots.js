@@ -45,13 +45,6 @@ export class SlotMap {
     return this.found;
   }
 
-  unassigned() {
-    return new SlotMap()
-      .with([[0, SLOTS - 1]], 0)
-      .with([...this.all.values()].flat(), null)
-      .of(0);
-  }
-
   /** @param {number} owner */
   of(owner) {
     return this.all.get(owner) ?? [];

@@ -15,7 +15,7 @@ import { shardsOf } from "#web/viewer/sides.js";
 /** @import { Run } from "./run.js" */
 /** @import { Form } from "./scene.js" */
 /** @import { State } from "./state.js" */
-/** @import { Step } from "./steps.js" */
+/** @import { Step } from "./headline.js" */
 
 /**
  * The forms, with the units that each needs for a shard, for a replica and vertically. At `scaleMin`, a port

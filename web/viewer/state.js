@@ -21,7 +21,6 @@ import { SlotMap } from "#web/viewer/slots.js";
  * @property {"waits" | "asks" | "won"} phase
  * @property {number} until
  * @property {number} [epoch]
- * @property {Set<number>} given The masters that have voted.
  * @property {Set<number>} got The masters whose votes have arrived, or are about to.
  */
 
@@ -79,8 +78,6 @@ export class State {
       how: own.up ? "" : "not started",
       ok: own.ok,
       quorum: own.quorum,
-      // The number of times that the cluster state has become `ok` on this node.
-      timesOk: own.ok ? 1 : 0,
       slots: run.openingSlots,
       peers: new PeerTable(agreed),
       /** @type {Election | null} */
@@ -247,7 +244,6 @@ function applyToCluster(state, event) {
       break;
     case "vote": {
       const { election } = state.nodes[event.to];
-      election?.given.add(event.node);
       if (election?.epoch === event.epoch && !event.missed) election.got.add(event.node);
       break;
     }
@@ -312,7 +308,7 @@ function applyKey(state, { node, key, value }) {
 function applyToNode(self, event) {
   switch (event.is) {
     case "down":
-      if (self.up) self.how = event.how;
+      if (self.up || self.how === "paused") self.how = event.how;
       self.up = false;
       break;
     case "up":
@@ -331,19 +327,17 @@ function applyToNode(self, event) {
       self.quorum = event.quorum;
       break;
     case "state":
-      if (event.ok && !self.ok) self.timesOk += 1;
       if (event.ok) self.isStarting = false;
       self.ok = event.ok;
       break;
     case "candidate":
-      self.election = { phase: "waits", until: event.at + event.delay * 1000, given: new Set(), got: new Set() };
+      self.election = { phase: "waits", until: event.at + event.delay * 1000, got: new Set() };
       break;
     case "election":
       self.election = {
         phase: "asks",
         epoch: event.epoch,
         until: event.at + event.timeout * 1000,
-        given: new Set(),
         got: new Set(),
       };
       break;

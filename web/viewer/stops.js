@@ -2,8 +2,7 @@
 
 import { firstWhere } from "#web/viewer/util.js";
 
-/** @import { Narrator } from "./headline.js" */
-/** @import { Step } from "./steps.js" */
+/** @import { Narrator, Step } from "./headline.js" */
 /** @typedef {{ at: number, counts: number[] }} Moment A time, and the number of events applied in each run. */
 
 export class Stops {

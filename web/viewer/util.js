@@ -54,9 +54,6 @@ export function duration(us) {
  */
 export const elapsedText = (us) => `${(us / 1e6).toFixed(3)} s`;
 
-/** @param {number} ms */
-export const seconds = (ms) => `${Number((ms / 1000).toFixed(1))} s`;
-
 /** @param {SlotRange[]} runs */
 const slotCount = (runs) => runs.reduce((sum, [first, last]) => sum + last - first + 1, 0);
 
@@ -67,6 +64,3 @@ export function slotsText(runs) {
   const ranges = runs.map(([first, last]) => (first === last ? `${first}` : `${first}–${last}`));
   return `${plural(count, "slot", "slots")} ${ranges.join(", ")}`;
 }
-
-/** @param {string} text */
-export const capitalise = (text) => `${text[0].toUpperCase()}${text.slice(1)}`;

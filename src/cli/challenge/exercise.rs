@@ -1,6 +1,6 @@
 //! Plays a challenge at the prompt.
 
-use crate::challenge::{AttemptResult, AttemptReview, Challenge, wait_duration};
+use crate::challenge::{AttemptResult, AttemptReview, Challenge};
 use crate::cli::challenge::print_verdict;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::prompt::{Exercise, PRESENT_MARKER, StepRefusal, current_attempt};
@@ -8,6 +8,7 @@ use sim_runner::lesson::{line, to_toml};
 use sim_runner::report::lesson::LessonWriter;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
+use sim_scenario::step::detached::wait_duration;
 use sim_scenario::{load, parse};
 use sim_store::time::Span;
 

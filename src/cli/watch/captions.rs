@@ -1,9 +1,12 @@
-//! The text of `sim watch`: the headline, the latest event and its cause, and earlier events.
+//! Lays out the text of `sim watch`: the headline, the latest event and its cause, and earlier events.
 
 use crate::cli::watch::frame::{FrameSize, Viewport, WatchedRun};
 use crate::cli::watch::line::{FAINT, PLAIN, STRONG, StyledLine, truncate};
+use sim_runner::report::phases;
 use sim_runner::report::width::Width;
 use sim_runner::story::narration::duration;
+use sim_runner::story::narrator::{self, Narrator, Status};
+use sim_runner::story::phases::Outage;
 use sim_runner::story::playback::Playback;
 use sim_runner::story::service_text;
 use sim_scenario::visible::Visible;
@@ -99,6 +102,14 @@ impl WatchedRun<'_> {
         line.with(&clock, STRONG)
     }
 
+    fn sentence(&self, clause: &str) -> String {
+        narrator::sentence(clause, &self.timeline.names)
+    }
+
+    fn status(&self, status: Status<'_>) -> String {
+        Narrator::new(&self.timeline.names, self.story).status(status)
+    }
+
     fn title(&self) -> String {
         let plan = self.story.plan;
         let about = format!("seed {}, {}", plan.header.seed.0, plan.servers());
@@ -106,10 +117,13 @@ impl WatchedRun<'_> {
         if title.is_empty() { about } else { format!("{title} · {about}") }
     }
 
-    /// Renders the causes of the present outages, doomed writes and the sides of a partition.
+    /// Renders the causes and the phase of an outage, doomed writes and the sides of a partition.
     pub(super) fn service_notes(&self, playback: &Playback<'_>, columns: usize) -> Vec<StyledLine> {
         let service = playback.service_moment();
         let mut sentences = service.causes(&self.timeline.names);
+        if let Some(wait) = Outage::wait_at(&self.outages, playback.now()) {
+            sentences.push(self.status(Status::Phase(wait)));
+        }
         sentences.extend(service.divisions(&self.timeline.names));
         bullets(&sentences, columns)
     }
@@ -122,6 +136,21 @@ impl WatchedRun<'_> {
 
         let mut lines: Vec<_> = summary.iter().map(|line| StyledLine::of(line, STRONG)).collect();
         lines.extend(bullets(&service_text::details(record, &self.timeline.names), columns));
+
+        let mut account = Vec::new();
+        let width = Width::of_terminal(columns);
+        phases::write_longest(
+            self.outages.clone(),
+            &self.timeline.names,
+            self.zero(),
+            width,
+            &mut account,
+        )
+        .expect("writing to a vector cannot fail");
+        for line in String::from_utf8_lossy(&account).lines() {
+            lines.push(StyledLine::of(&truncate(&Visible(line).to_string(), columns), PLAIN));
+        }
+
         lines
     }
 
@@ -154,7 +183,7 @@ impl WatchedRun<'_> {
         let now = playback.now();
         let latest = self.latest_event(viewport);
         let event = match &latest {
-            Some(event) => Caption::new(now.since(event.at), sentence(event.text)),
+            Some(event) => Caption::new(now.since(event.at), self.sentence(event.text)),
             None => self.caption_without_event(now),
         };
 
@@ -166,8 +195,8 @@ impl WatchedRun<'_> {
     fn caption_without_event(&self, now: Time) -> Caption {
         // A command or a setting can cause an outage without any event in the protocol.
         match self.timeline.lines.iter().rfind(|line| line.at <= now && line.told.is_empty()) {
-            Some(line) => Caption::new(now.since(line.at), sentence(&line.text)),
-            None => Caption::new(Span::ZERO, "Nothing has happened yet.".to_owned()),
+            Some(line) => Caption::new(now.since(line.at), self.sentence(&line.text)),
+            None => Caption::new(Span::ZERO, self.status(Status::NothingYet)),
         }
     }
 
@@ -181,7 +210,7 @@ impl WatchedRun<'_> {
         if *cause_time < event.at {
             text += &format!(", {} before", duration(event.at.since(*cause_time)));
         }
-        Some(Caption { age: String::new(), text: sentence(&text) })
+        Some(Caption { age: String::new(), text: self.sentence(&text) })
     }
 
     fn unanswered_ping_caption(&self, playback: &Playback<'_>) -> Option<Caption> {
@@ -191,13 +220,9 @@ impl WatchedRun<'_> {
             return None;
         }
 
-        let text = format!(
-            "{} has had no answer from {} for {}; the node timeout is {}.",
-            self.name(node),
-            self.name(peer),
-            duration(waited),
-            duration(playback.node(node).node_timeout().span())
-        );
+        let timeout = playback.node(node).node_timeout().span();
+        let text =
+            self.status(Status::UnansweredPing { node, peer, waited: &duration(waited), timeout });
         Some(Caption::new(Span::ZERO, text))
     }
 
@@ -245,15 +270,4 @@ fn wrap(text: &str, width: Width) -> Vec<String> {
         glued += word;
     }
     width.lines(&glued).iter().map(|line| line.replace(GLUE, " ")).collect()
-}
-
-/// Capitalises text and adds a full stop. Commands are left as typed.
-fn sentence(text: &str) -> String {
-    let is_command = ["redis-cli", "sim "].iter().any(|program| text.starts_with(program));
-    let mut letters = text.chars();
-    match letters.next() {
-        None => String::new(),
-        _ if is_command => text.to_owned(),
-        Some(first) => format!("{}{}.", first.to_uppercase(), letters.as_str()),
-    }
 }

@@ -10,6 +10,7 @@ use crate::cli::watch::line::{FAINT, PLAIN, STRONG, StyledLine, truncate};
 use crate::cli::watch::pace::{PlaybackPace, PlaybackPosition};
 use crate::cli::watch::timing::visible_moments;
 use sim_engine::network::NodeNo;
+use sim_runner::story::phases::Outage;
 use sim_runner::story::playback::Playback;
 use sim_runner::story::timeline::{Shard, Timeline};
 use sim_runner::story::{Moment, Story};
@@ -34,6 +35,7 @@ pub(in crate::cli) struct WatchedRun<'s> {
     pub(super) story: &'s Story<'s>,
     pub(super) timeline: Timeline,
     pub(super) moments: Vec<Moment>,
+    pub(super) outages: Vec<Outage>,
     pub(super) pace: PlaybackPace,
     /// Indices into the timeline's shards. Shards with events come first.
     order: Vec<usize>,
@@ -89,7 +91,7 @@ impl<'s> WatchedRun<'s> {
 
         let busy = busy_shards.len();
         let order = [busy_shards, idle_shards].concat();
-        WatchedRun { story, timeline, moments, pace, order, busy }
+        WatchedRun { story, timeline, moments, outages: Outage::all(story), pace, order, busy }
     }
 
     /// Returns the time axis for a frame of the given width.

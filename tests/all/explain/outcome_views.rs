@@ -151,3 +151,74 @@ fn master_without_slots_counts_itself_only_in_older_versions() {
         assert_eq!(last["quorum"], expected, "{version}");
     }
 }
+
+fn headlines(page: &Value) -> Vec<&str> {
+    let steps = page["narration"]["steps"].as_array().unwrap();
+    steps.iter().map(|step| step["what"].as_str().unwrap()).collect()
+}
+
+#[test]
+fn the_page_describes_events_in_the_words_of_the_timeline() {
+    let steps = ["kill 7000", "wait 30s", "start 7000", "wait 5s", "failover 7000", "wait 5s"];
+    let scenario = Scenario::new("words", "", &steps);
+    let page = scenario.page(&[]);
+    let headlines: Vec<_> =
+        headlines(&page).iter().map(|text| text.trim_end_matches('.')).collect();
+
+    // The other rows group nodes differently.
+    let kinds = ["gone", "back", "typed", "waits", "asks", "takes-over", "follows", "yields"];
+    let json = scenario.output("timeline", &["--format", "json"]);
+    let rows: Vec<Value> = json.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    for kind in kinds {
+        let row = rows.iter().find(|row| row["what"] == kind).expect(kind);
+        assert!(headlines.contains(&row["text"].as_str().unwrap()), "{row}: {headlines:?}");
+    }
+}
+
+#[test]
+fn captions_use_the_node_timeout_in_effect() {
+    let steps = ["on all config set cluster-node-timeout 1000", "wait 1s", "kill 7000", "wait 5s"];
+    let narration = Scenario::new("timeout", "", &steps).page(&[])["narration"].to_string();
+    assert!(narration.contains("no reply for 1 s") && !narration.contains(" 15 s"), "{narration}");
+}
+
+#[test]
+fn an_earlier_outage_is_not_counted_as_ongoing() {
+    let config = "cluster-node-timeout = 2000";
+    let steps = ["kill 7000", "wait 10s", "kill 7003", "wait 1s"];
+    let twice = unwrapped(&Scenario::new("twice", config, &steps).output("timeline", &[]));
+    assert!(twice.contains(" s in total (the last 1 s at the end of the run)"), "{twice}");
+
+    let once = Scenario::new("once", config, &["kill 7000", "wait 1s"]).output("timeline", &[]);
+    assert!(once.contains("slots 0-5460 for 1 s (until the end of the run)"), "{once}");
+}
+
+#[test]
+fn a_caption_claims_no_more_than_the_run_shows() {
+    let mixed = "on 7000 config set cluster-node-timeout 9000, kill 7001";
+    for (steps, options, present, absent) in [
+        ("kill 7001", &["--nodes", "7000"][..], "7001 is down. All", "No running node has"),
+        ("pause 7003, wait 100ms, kill 7003", &[], "7003 is killed.", "7003 is paused."),
+        ("isolate 7000, wait 5s, isolate 7004", &[], "7004 | ", "7005. No node has noticed"),
+        ("kill 7000, wait 100ms, restart 7004", &[], "only after 2 s", "only after 0"),
+        (mixed, &[], "unanswered for its node timeout", "unanswered for 9 s"),
+    ] {
+        let steps: Vec<_> = steps.split(", ").chain(["wait 6s"]).collect();
+        let page = Scenario::new("claims", "cluster-node-timeout = 2000", &steps).page(options);
+        let narration = page["narration"].to_string();
+        assert!(
+            narration.contains(present) && !narration.contains(absent),
+            "{steps:?}: {narration}"
+        );
+    }
+}
+
+#[test]
+fn only_a_partition_has_sides_that_flag_each_other() {
+    for (fault, has_sides) in [("isolate 7000", true), ("cut 7000 <-> 7001", false)] {
+        let scenario =
+            Scenario::new("sides-flag", "cluster-node-timeout = 500", &[fault, "wait 3s"]);
+        let timeline = unwrapped(&scenario.output("timeline", &[]));
+        assert_eq!(timeline.contains("each side flags"), has_sides, "{timeline}");
+    }
+}

@@ -1,8 +1,11 @@
 //! The phases of outages, and the summary of a long timeline.
 
+use std::collections::BTreeMap;
+
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
 use sim_runner::story::phases::{Outage, Phase};
+use sim_runner::story::timeline::RowContent;
 use sim_runner::story::{Story, Timeline};
 use sim_scenario::plan::Plan;
 
@@ -119,4 +122,54 @@ fn only_a_mass_failure_is_summarised() {
     assert!(lines.len() < 15);
     assert_eq!(lines.last().unwrap().served, 16_384);
     assert!(lines.iter().any(|line| line.text == "6 nodes are promoted to master [6 rows]"));
+}
+
+#[test]
+fn a_retry_waits_for_four_node_timeouts() {
+    let steps = ["drop 1 AUTH-REQ 7003 -> 7001", "kill 7000", "wait 90s"];
+    for timeout in [500, 2_000, 15_000] {
+        let phases = phases(&plan(timeout, "", &steps));
+        let retry = phases.iter().find(|phase| phase.wait.name() == "election retry").unwrap();
+        assert!(retry.length().as_millis().abs_diff((4 * timeout).max(4_000)) < 200, "{retry:?}");
+        assert_eq!(retry.wait.setting().is_some(), timeout > 1_000);
+    }
+}
+
+#[test]
+fn changing_the_named_setting_removes_the_phase() {
+    let stale = ["cut 7000 <-> 7003", "wait 90s", "kill 7000", "wait 10s"];
+    let killed = ["kill 7000", "wait 10s"];
+    let cases: [(&str, &str, &[&str], &str); 2] = [
+        ("data too old", "", &stale, "0"),
+        ("failover disabled", "cluster-replica-no-failover = true", &killed, "false"),
+    ];
+    for (name, config, steps, value) in cases {
+        let before = phases(&plan(1_000, config, steps));
+        let wait = before.last().unwrap().wait;
+        assert_eq!(wait.name(), name);
+
+        let after = phases(&plan(1_000, &format!("{} = {value}", wait.setting().unwrap()), steps));
+        assert!(millis(&after, name) == 0 && millis(&after, "votes") > 0, "{after:?}");
+    }
+}
+
+#[test]
+fn every_election_starts_when_the_timeline_last_announced_it() {
+    let overrides = ["cluster.masters=18", "config.cluster-node-timeout=5000"];
+    let plan = common::load("examples/large-zone-failure.toml", &overrides);
+    let lines = Timeline::of(&Story::of(&plan, &Options::default(), &mut Silence)).lines;
+    assert!(lines.iter().any(|line| line.text.contains("brings its election forward")));
+
+    let mut pending = BTreeMap::new();
+    for line in &lines {
+        if let RowContent::Waits { node, delay, .. } = line.plot {
+            let earlier = pending.insert(node, line.at + delay.span());
+            assert_eq!(line.text.contains("schedules"), earlier.is_none(), "{}", line.text);
+        }
+        if let RowContent::Asks(node, _) = line.plot
+            && let Some(due) = pending.remove(&node)
+        {
+            assert!(line.at.0.abs_diff(due.0) < 150_000, "{}", line.text);
+        }
+    }
 }

@@ -228,7 +228,7 @@ fn state_fail_has_a_reason_only_if_the_snapshot_shows_one() {
     let suspected = [(1, "master,fail?", 2, SLOTS[1]), (2, "master,fail?", 3, SLOTS[2])];
     let cases: [(&[_], &str); 3] = [
         (&suspected, "7000 refuses clients: it reaches 1 of 3 masters"),
-        (&[(1, "master", 2, "5461-10920")], "7000 refuses clients: 2 slots are unassigned"),
+        (&[(1, "master", 2, "5461-10920")], "7000 refuses clients: it knows no owner for 2 slots"),
         (&[], "7000 refuses clients"),
     ];
     for (changes, expected) in cases {
@@ -244,11 +244,11 @@ fn vote_denials_are_read_in_both_wordings() {
     let cases = [
         (": reqEpoch (6) < curEpoch(7)", "the request is outdated (epoch 6)"),
         (" (): already voted for epoch 7", "it has already voted in this epoch"),
-        (": it is a master node", "it is a master"),
-        (" () for epoch 7: it is a primary node", "it is a master"),
-        (" () for epoch 7: I don't know its primary", "its master is unknown"),
-        (": its master is up", "its master is not marked as FAIL"),
-        (" () for epoch 7: its primary is up", "its master is not marked as FAIL"),
+        (": it is a master node", "the candidate is a master"),
+        (" () for epoch 7: it is a primary node", "the candidate is a master"),
+        (" () for epoch 7: I don't know its primary", "the candidate has no master"),
+        (": its master is up", "not marked the candidate's master as FAIL"),
+        (" () for epoch 7: its primary is up", "not marked the candidate's master as FAIL"),
         (" : can't vote about this master before 1500 milliseconds", "must wait 1.5 s"),
         (" (): slot 9 epoch (8) > reqConfigEpoch (1)", "with a higher config epoch (8)"),
     ];

@@ -16,12 +16,17 @@ function isExactly(world, list, nodes) {
   return count === new Set(nodes).size && isAmong(world, list, nodes);
 }
 
-// Returns true if a text such as "3.3 ms" is a rounded form of this many microseconds.
+// Returns true if a text such as "3.3 ms" is a truncated form of this many microseconds.
 function isRounded(text, us) {
   const [number, unit] = text.split(" ");
-  const error = Math.abs(us / { µs: 1, ms: 1e3, s: 1e6, min: 6e7 }[unit] - number);
-  return error <= 0.501 / 10 ** (number.split(".")[1]?.length ?? 0);
+  const error = us - Math.round(number * { us: 1, ms: 1e3, s: 1e6 }[unit]);
+  return error >= 0 && error < { us: 1, ms: number < 10 ? 100 : 1e3, s: 1e4 }[unit];
 }
+
+// Matches the nodes that stop, with the slots of those that are masters.
+const STOPS = /^(.+?) (?:(?:is|are) (?:killed|paused by)|crash(?:es)?|loses? power|shuts? down|exits?)\b[^.]*\.$/;
+const CUTS = /^The network is partitioned: |(?:cannot reach each other|cut off from [^.]*|[Tt]raffic .* is cut)\.$/;
+const withoutSlots = (list) => list.replace(/ \(master of .*\)/, "");
 
 // Returns the claims about the state at the displayed time.
 export function stateClaims(world) {
@@ -48,7 +53,7 @@ export function stateClaims(world) {
         isExactly(
           world,
           list,
-          where(({ up }) => !up),
+          [...nodes.keys()].filter((node) => !nodes[node].up && !run.nodes[node].plain),
         ),
     ],
     [
@@ -61,16 +66,16 @@ export function stateClaims(world) {
         ),
     ],
     [
-      /^(.+) (?:is killed|are killed|crash|crashes|loses? power|shuts? down|exits?)\.$/,
+      STOPS,
       (list) =>
         isAmong(
           world,
-          list,
+          withoutSlots(list),
           [...nodes.keys()].filter((node) => !nodes[node].up),
         ),
     ],
-    [/^The network (?:is partitioned|splits into .*)\.$|^Part of the network is cut\.$/, () => cuts.size > 0],
-    [/cannot reach each other\.$|[Tt]raffic .* is blocked\.$/, () => cuts.size > 0],
+    [/^The network is partitioned\.$|^Part of the network is cut\.$/, () => cuts.size > 0],
+    [CUTS, () => cuts.size > 0],
     [/^No node has noticed yet\.$/, () => !past.slice(past.findLastIndex(isFault)).some(({ is }) => is === "suspect")],
     [
       /^((?:(?:All|No|\d+) slots are|Slots? \d|Writes (?:to|held|refused)|Down \().*)$/,
@@ -87,7 +92,7 @@ export function stateClaims(world) {
         return changes.some(({ at, has_outage }, index) => has_outage && isRounded(text, changes[index + 1]?.at - at));
       },
     ],
-    [/^The run starts\.$/, () => !past.length],
+    [/^Nothing has happened yet\.$/, () => !past.length],
     [
       /^(.+) (?:is|are) flagged as (P?FAIL) by (.+)\.$/,
       (peers, flag, by) => {
@@ -122,12 +127,12 @@ export function stateClaims(world) {
         ),
     ],
     [
-      /^In the view of (\S+), no master owns (?:slots? (.+)|(\d+) slots)\.$/,
+      /^In the view of (\S+), no master owns (?:slots? (.+)|(\d+|any) slots)\.$/,
       (name, slots, total) => {
         const { assigned } = nodes[nodeOf(name)];
         return slots
           ? everySlot(slots, (slot) => !assigned[slot])
-          : assigned.filter((is) => !is).length === Number(total);
+          : assigned.filter((is) => !is).length === (Number(total) || assigned.length);
       },
     ],
     [/^(.+) (?:is|are) waiting for votes\.$/, (list) => isElecting(list, "election")],
@@ -142,6 +147,13 @@ export function stateClaims(world) {
           );
         }),
     ],
+    [
+      new RegExp(`^(${run.outcome.phases.map(({ name }) => name).join("|")}): (.*)\\.$`, "i"),
+      (_, text) =>
+        service.has_outage &&
+        run.outcome.phases.some((phase) => phase.text === text && phase.from_us <= world.at && world.at < phase.to_us),
+    ],
+    [/^Nodes that are not shown/, () => run.nodes.some((node) => node.left_out)],
     // These sentences hold at any time.
     [/^Its node timeout is|^A node flags a peer as PFAIL once|^Each master serves|^A replica copies/, () => true],
     [/^Select a node|^This run used/, () => true],
@@ -151,73 +163,75 @@ export function stateClaims(world) {
 // The headlines of events, by kind. The group, if any, lists the nodes in the event's `node` field,
 // or in the given field.
 const HEADLINES = [
-  ["typed", /^A command is run in the terminal\.$/],
-  ["down", /^(.+) (?:is killed|are killed|crash|crashes|is paused|are paused|loses? power|shuts? down|exits?)\.$/],
-  ["up", /^(.+) (?:starts?|resumes?)\.$/],
-  ["partition", /^The network splits into \w+ partitions\.$/],
-  ["cut", /cannot reach each other\.$|[Tt]raffic .* is blocked\.$/],
-  ["mend", /^The link is restored\.$/],
+  ["down", STOPS],
+  ["up", /^(.+) (?:starts?|restarts?|resumes? \(SIGCONT\))\.$/],
+  ["partition", CUTS],
+  ["cut", CUTS],
+  ["mend", /^The network is healed\.$| reconnected to | is restored\b/],
   ["heal", /^The network is healed\.$/],
-  ["suspect", /^(.+) flags? .* as PFAIL/],
-  ["relieved", /^(.+) clears? PFAIL for /],
-  ["reported", /^(.+) sends? .* failure reports? for /, "by"],
-  ["unheard", /^The failure report .* does not reach (.+)\.$/],
-  ["fail", /^(.+) marks? .* as FAIL/],
-  ["cleared", /^(.+) clears? FAIL for /],
-  ["state", /^(.+) serves? clients/, "node", ({ ok }) => ok],
-  ["state", /^(.+) refuses? clients\.$/, "node", ({ ok }) => !ok],
+  ["suspect", /^(.+) flags? .* as PFAIL[.:]/],
+  ["relieved", /^(.+) reach(?:es)? .* again\.$/],
+  ["reported", /^\S+ gets (?:a )?failure reports? for .* from (.+): /, "by"],
+  ["reported", /^(?:Between them, )?(.+) gets? failure reports for [^:(]*$/],
+  ["unheard", /^(?:Between them, )?(.+) miss(?:es)? failure reports for [^(]*$/],
+  ["fail", /^(?:Between them, )?(.+) marks? .* as FAIL\.$/],
+  ["cleared", /^(?:Between them, )?(.+) clears? FAIL for [^(]*$/],
+  ["state", /^(.+) (?:serves? clients again|starts? serving clients)\.$/, "node", ({ ok }) => ok],
+  ["state", /^(.+) refuses? clients[.:]/, "node", ({ ok }) => !ok],
   ["missing", /^[\d,]+ acknowledged writes? (?:is|are) missing from the new master\.$/],
   ["lost", /^[\d,]+ acknowledged writes? (?:is|are) lost\.$/],
-  ["candidate", /^(.+) schedules an election/],
-  ["too-old", /^(.+) cannot fail over\.$/],
-  ["election", /^(.+) requests votes/],
-  ["vote", /^(.+) votes? for /],
+  ["candidate", /^(.+) (?:schedules an|postpones its|brings its) election/],
+  ["too-old", /^(.+) cannot fail over: /],
+  ["election", /^(.+) requests votes in epoch/],
+  ["vote", /^(?:Between them, )?(.+) votes? for [^(]*$/],
   ["denied", /^(.+) refuses to vote/],
   ["expired", /^(.+) loses the election/],
-  ["promoted", /^(.+) is the new master of /],
+  ["promoted", /^(.+) (?:is promoted to master of|takes over) /],
   ["yields", /^(.+) pauses writes until /],
   ["migrated", /^(.+) migrates from /],
   ["moves-at-once", /^(.+) (?:starts importing|fails to import) /, "to"],
   ["role", /^(.+) becomes a replica of /],
   ["slots", /^(.+) gets .*slots? ?/],
+  ["slots", / moves? from \S+ to (\S+)\.$/],
 ];
 // The predicates of summaries, by kind. The group, if any, lists the peers.
 const SUMMARIES = [
-  ["suspect", "flagged (.+) as PFAIL"],
-  ["reported", "received failure reports for (.+)"],
-  ["unheard", "missed failure reports for (.+)"],
-  ["fail", "marked (.+) as FAIL"],
-  ["relieved", "cleared PFAIL for (.+)"],
-  ["cleared", "cleared FAIL for (.+)"],
-  ["state", "started to serve clients", ({ ok }) => ok],
-  ["state", "started to refuse clients", ({ ok }) => !ok],
-  ["candidate", "scheduled an election"],
-  ["too-old", "could not fail over"],
-  ["election", "requested votes"],
-  ["vote", "granted votes"],
-  ["denied", "refused votes"],
-  ["expired", "lost an election"],
-  ["promoted", "took over as master"],
-  ["role", "started to replicate a new master", ({ node, about, master }) => node === about && master !== null],
+  ["suspect", "flags? (.+) as PFAIL"],
+  ["reported", "gets? failure reports for (.+?)"],
+  ["unheard", "miss(?:es)? failure reports for (.+?)"],
+  ["fail", "marks? (.+) as FAIL"],
+  ["relieved", "reach(?:es)? (.+) again"],
+  ["cleared", "clears? FAIL for (.+?)"],
+  ["state", "starts? serving clients", ({ ok }) => ok],
+  ["state", "refuses? clients", ({ ok }) => !ok],
+  ["candidate", "schedules? elections"],
+  ["too-old", "ha(?:s|ve) data too old for an election"],
+  ["election", "requests? votes"],
+  ["vote", "votes? for (.+?)"],
+  ["denied", "den(?:y|ies) votes to (.+?)"],
+  ["expired", "loses? elections for lack of votes"],
+  ["promoted", "(?:is|are) promoted to master"],
+  ["role", "starts? replicating (.+?)", ({ node, about, master }) => node === about && master !== null],
 ];
 
 // A summary must name exactly the nodes and peers of the events in its period.
 function summaryClaim(world, at, [kind, predicate, test = () => true]) {
-  const holds = (period = "0 µs", nodes, peers) => {
+  const holds = (isPartial, nodes, ...groups) => {
+    const [period = "0 us", list] = groups.reverse();
     const all = world.past.filter((event) => event.is === kind && !event.found && event.at <= at && test(event));
-    const [, isPartial, list] = /^(a total of |one or more of )?(.*)$/.exec(peers ?? "");
+    const peerOf = ({ to, master, about }) => to ?? master ?? about;
     return all.some((first, index) => {
       if (!isRounded(period, at - first.at)) return false;
 
       const distinct = (key) => new Set(all.slice(index).map(key));
       const actors = distinct(({ node }) => node);
-      const subjects = distinct(({ about }) => about);
-      const isUniform = distinct(({ node, about }) => `${node} ${about}`).size === actors.size * subjects.size;
+      const subjects = distinct(peerOf);
+      const isUniform = distinct((event) => `${event.node} ${peerOf(event)}`).size === actors.size * subjects.size;
       if (list && !(isExactly(world, list, [...subjects]) && (isUniform || isPartial))) return false;
       return isExactly(world, nodes, [...actors]);
     });
   };
-  return [new RegExp(`^(?:Within ([^,]+)|Simultaneously), (.+) ${predicate}\\.$`), holds];
+  return [new RegExp(`^(Between them, )?(.+) ${predicate}(?: \\(over (.+)\\))?\\.$`), holds];
 }
 
 // A step ends at its last event. It may include the consequences of its main event, which follow
@@ -239,7 +253,7 @@ export function eventClaims(world, at) {
         list === undefined ||
         isAmong(
           world,
-          list,
+          withoutSlots(list),
           events.map((event) => event[field]),
         )
       );
@@ -251,6 +265,7 @@ export function eventClaims(world, at) {
     ...SUMMARIES.map((summary) => summaryClaim(world, at, summary)),
     [/^All clients can write again\.$/, () => world.outages.some(([, end, isOver]) => isOver && end === at)],
     [/^(.*)$/s, (sentence) => now.some(({ headline, found }) => !found && headline === sentence)],
+    [/^(redis-cli .*?)(?: \.\.\.)?$/, (start) => now.some(({ is, text }) => is === "typed" && text.startsWith(start))],
     // Faults and the observations of real servers bring their own text.
     [/^(.*)\.$/s, isQuoted],
   ];

@@ -36,7 +36,7 @@ function apply(world, event) {
   const groupOf = (node) => event.groups.findIndex((group) => group.includes(node));
   switch (event.is) {
     case "down":
-      return Object.assign(self, { up: false, how: self.up ? event.how : self.how });
+      return Object.assign(self, { up: false, how: self.up || self.how === "paused" ? event.how : self.how });
     case "up":
       if (event.how === "resumed") return (self.up = true);
       self.owned.fill(0);
@@ -98,8 +98,8 @@ export function* replay(run, at) {
 
 // Returns true if every slot in a text such as "0–5460, 6000" passes the test.
 export const everySlot = (text, test) =>
-  text.split(", ").every((range) => {
-    const [first, last = first] = range.split("–").map(Number);
+  text.split(/, | and /).every((range) => {
+    const [first, last = first] = range.split(/[-–]/).map(Number);
     for (let slot = first; slot <= last; slot++) if (!test(slot)) return false;
     return true;
   });

@@ -26,7 +26,7 @@ use crate::causes::planted;
 use crate::causes::triage::FailureClass;
 use crate::causes::{RuleChange, ViolationCause};
 use crate::exhaustive::{InvalidSearch, Numbering, ScheduleSpace, SearchBounds};
-use crate::faults::kind::{FaultKind, Kinds};
+use crate::faults::kind::Kinds;
 use crate::generate::{self, TestCase};
 use crate::profile::Profile;
 use crate::shrink::Shrunk;
@@ -233,7 +233,7 @@ impl Campaign {
         let LoggedTrial { mut result, log, .. } = trial::judge_and_log(&plan);
         self.drop_violations_of_other_version(seed, &plan, &mut result.broken);
 
-        let kinds: Kinds = plan.steps.iter().filter_map(|step| FaultKind::of(&step.text)).collect();
+        let kinds = Kinds::of_plan(&plan);
         let mut tally = self.tally_of(seed, kinds, &result);
 
         // An exhaustive search must not vouch for a schedule that did not run to its end.

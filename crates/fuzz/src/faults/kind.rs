@@ -3,7 +3,6 @@
 use std::fmt;
 
 use crate::trial::names::serde_by_name;
-use sim_scenario::file::{ScenarioFile, ScriptStep};
 
 /// The source of a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -164,66 +163,6 @@ impl FaultKind {
             other => other,
         }
     }
-
-    /// Classifies a script line, or returns `None` if the line is not a fault.
-    #[must_use]
-    pub fn of(line: &str) -> Option<FaultKind> {
-        let words: Vec<&str> = line.split(' ').collect();
-        let words = match &words[..] {
-            ["after", _, tail @ ..] => tail,
-            all => all,
-        };
-        Some(match words {
-            ["partition", ..] => FaultKind::Partition,
-            // A bridged partition is written as a cut in each direction.
-            ["cut", paths @ ..] if paths.contains(&"and") => FaultKind::Partition,
-            ["cut", ..] => FaultKind::OneWay,
-            ["flap", ..] => FaultKind::Flap,
-            ["swizzle", ..] => FaultKind::Swizzle,
-            ["drop", share, ..] if share.ends_with('%') => FaultKind::LossyPath,
-            ["drop", ..] => FaultKind::LoseMessage,
-            ["hold", ..] => FaultKind::HoldMessage,
-            ["delay", ..] => FaultKind::SlowPath,
-            ["kill", .., "for", _] => FaultKind::Kill,
-            ["kill", ..] => FaultKind::KillForGood,
-            ["segfault", ..] => FaultKind::Segfault,
-            ["crash", ..] | ["power-off", _, "before" | "after" | "at", ..] => {
-                FaultKind::CrashPoint
-            }
-            ["power-off", ..] => FaultKind::Power,
-            ["pause", ..] => FaultKind::Pause,
-            ["slow", ..] => FaultKind::SlowDisk,
-            ["lose", "disk", ..] => FaultKind::LoseDisk,
-            ["lose", ..] => FaultKind::LoseConfig,
-            ["tear", ..] => FaultKind::TearConfig,
-            ["move", ..] => FaultKind::ReuseAddress,
-            ["clock", ..] => FaultKind::Clock,
-            ["restart", ..] => FaultKind::RollingRestart,
-            ["upgrade", ..] => FaultKind::Upgrade,
-            ["redis-cli", "--cluster", "add-node", _, _, "--cluster-slave", ..] => {
-                FaultKind::AddReplica
-            }
-            ["redis-cli", "--cluster", "add-node", ..] => FaultKind::AddMaster,
-            ["redis-cli", "--cluster", "del-node", ..] => FaultKind::RemoveNode,
-            ["redis-cli", "--cluster", "reshard", ..] => FaultKind::Reshard,
-            ["abort", ..] => FaultKind::AbortReshard,
-            ["redis-cli", "-p", _, "cluster", command @ ..]
-            | ["redis-cli", "-h", _, "-p", _, "cluster", command @ ..] => match command {
-                ["failover"] => FaultKind::Failover,
-                ["failover", "force"] => FaultKind::Force,
-                ["failover", ..] => FaultKind::Takeover,
-                ["setslot", ..] => FaultKind::SetSlot,
-                ["bumpepoch"] => FaultKind::BumpEpoch,
-                ["replicate", ..] => FaultKind::Replicate,
-                ["forget", ..] => FaultKind::Forget,
-                ["meet", ..] => FaultKind::Meet,
-                ["reset", ..] => FaultKind::Reset,
-                ["migration" | "migrateslots", ..] => FaultKind::MoveSlots,
-                _ => return None,
-            },
-            _ => return None,
-        })
-    }
 }
 
 impl fmt::Display for FaultKind {
@@ -237,16 +176,6 @@ impl fmt::Display for FaultKind {
 pub struct Kinds(u64);
 
 impl Kinds {
-    /// Returns the fault kinds used in a scenario's script.
-    #[must_use]
-    pub fn of(file: &ScenarioFile) -> Kinds {
-        let kind = |step: &ScriptStep| match step {
-            ScriptStep::Line(line) => FaultKind::of(line),
-            ScriptStep::Repeat(_) => None,
-        };
-        file.script.value.steps.iter().filter_map(|step| kind(&step.value)).collect()
-    }
-
     #[must_use]
     pub fn len(self) -> u32 {
         self.0.count_ones()

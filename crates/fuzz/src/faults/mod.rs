@@ -1,4 +1,5 @@
 //! The faults from which test cases are built.
 
+mod classify;
 pub(crate) mod cut;
 pub mod kind;

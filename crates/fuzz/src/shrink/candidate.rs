@@ -79,10 +79,7 @@ impl ParsedStep {
 
     /// Returns the length of a wait, unless it is random.
     pub(super) fn fixed_wait(&self) -> Option<Span> {
-        match self.step()? {
-            Step::Wait(range) if range.low == range.high => Some(range.low),
-            _ => None,
-        }
+        self.step()?.fixed_wait()
     }
 
     /// Returns the line as it was written, or an empty string for a `repeat` block.

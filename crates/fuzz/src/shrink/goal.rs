@@ -167,7 +167,7 @@ impl Goal for PredicateGoal<'_> {
         let is_required = |step: &&ParsedStep| match self.scope {
             ShrinkScope::Script => false,
             ShrinkScope::Schedule => matches!(step.step(), Some(Step::Wait(_))),
-            ShrinkScope::Faults => FaultKind::of(step.text()).is_none(),
+            ShrinkScope::Faults => step.entry.as_ref().and_then(FaultKind::of_entry).is_none(),
         };
         candidate.steps.iter().filter(is_required).count()
             == current.steps.iter().filter(is_required).count()

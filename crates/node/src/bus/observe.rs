@@ -52,9 +52,10 @@ pub(super) fn fail_by_quorum(bus: &Bus, ctx: &mut Ctx<'_>, peer: PeerIx) {
     ctx.out.notice(Notice::Fail { about: table.node(peer), by });
 }
 
-/// Reports that this replica has scheduled or postponed its election.
+/// Reports that this replica has scheduled or rescheduled its election.
 pub(super) fn election_scheduled(bus: &Bus, ctx: &mut BusCtx<'_>) {
-    let delay = bus.election.time - ctx.now.millis();
+    let now = ctx.now.millis();
+    let delay = bus.election.time.max(now) - now;
     let offset = ctx.replication().rank_offset;
     ctx.out.notice(Notice::Candidate { delay, rank: bus.election.rank, offset });
 }

@@ -22,7 +22,7 @@ const PHASES_MAX: usize = 12;
 const SHORTEST_SHOWN: Span = Span::millis(1);
 
 /// Writes the phases of the longest outages, in chronological order.
-pub(super) fn write_longest(
+pub fn write_longest(
     mut outages: Vec<Outage>,
     names: &Names,
     zero: Time,
@@ -91,7 +91,8 @@ fn write_outage(
         if let Some(setting) = row.wait.setting()
             && !text.contains(setting)
         {
-            text += &format!(" ({setting})");
+            let relation = if row.wait.grows_with_setting() { "grows with " } else { "" };
+            text += &format!(" ({relation}{setting})");
         }
         write!(out, "{}", width.hanging(&format!("{:>10}  ", duration(row.length)), &text))?;
     }
@@ -137,8 +138,8 @@ pub struct PhaseRecord {
 impl PhaseRecord {
     /// Returns the phases of all outages.
     #[must_use]
-    pub fn all(story: &Story<'_>, names: &Names) -> Vec<PhaseRecord> {
-        let phases = Outage::all(story).into_iter().flat_map(|outage| outage.phases);
+    pub fn all(outages: &[Outage], names: &Names) -> Vec<PhaseRecord> {
+        let phases = outages.iter().flat_map(|outage| &outage.phases);
         phases
             .map(|phase| PhaseRecord {
                 from_us: phase.from.0,

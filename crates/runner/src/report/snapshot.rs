@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 
 use crate::report::stable::{self, StableNames, StableRecords};
 use crate::report::transcript::Transcript;
-use crate::runner::record::{Channel, Job, Record, RecordEvent, Sink, Summary};
+use crate::runner::record::{Channel, CliStart, Job, Record, RecordEvent, Sink, Summary};
 use crate::runner::{self, Options};
 use sim_engine::network::NodeNo;
 use sim_scenario::diagnostic::Diagnostic;
@@ -193,9 +193,6 @@ impl<'p> Selection<'p> {
     fn begin_command(&mut self, record: &Record, line: &str) {
         self.is_selected = self.match_phrases(line);
         self.move_running_to_background();
-        if line.contains("redis-cli") {
-            self.is_running_selected = Some(self.is_selected);
-        }
 
         // A phrase can still select individual lines of the input.
         self.session = if self.is_selected {
@@ -247,6 +244,14 @@ impl Sink for Selection<'_> {
         self.sink.identify_nodes(id_of);
     }
 
+    fn cli_started(&mut self, start: &CliStart) {
+        if start.delayed_step.is_some() {
+            self.is_delayed_selected |= self.is_selected;
+        } else {
+            self.is_running_selected = Some(self.is_selected);
+        }
+    }
+
     fn pipe_input(&self, output: &[u8]) -> Option<Vec<u8>> {
         self.sink.pipe_input(output)
     }
@@ -269,10 +274,6 @@ impl Sink for Selection<'_> {
             }
             RecordEvent::Step(line, _) => {
                 self.is_selected = self.match_phrases(line);
-                // A delayed redis-cli is reported as a step, not as a command.
-                if self.is_selected && line.contains("redis-cli") {
-                    self.is_delayed_selected = true;
-                }
                 self.is_selected
             }
             RecordEvent::Pod(event) => self.match_phrases(&event.text),

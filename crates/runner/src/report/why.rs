@@ -12,6 +12,7 @@ use crate::report::table::{Column, padded_row};
 use crate::report::timeline::SHOWN_SPREAD;
 use crate::report::width::Width;
 use crate::report::write_json_line;
+use crate::story::narrator::sentence;
 use crate::story::why::{Answer, Prompt, Reason};
 use sim_scenario::durations::offset;
 use sim_scenario::visible::Visible;
@@ -245,11 +246,7 @@ impl WhyReport<'_> {
             text += &format!(" (last at {})", offset(reason.until, self.answer.zero));
         }
 
-        let is_command = reason.text.starts_with("redis-cli");
-        if !is_command {
-            text.push('.');
-        }
-        capitalise(&text)
+        sentence(&text, &self.answer.names)
     }
 
     /// Writes the answer as one line of JSON.

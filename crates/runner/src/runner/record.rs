@@ -227,6 +227,22 @@ pub struct StepDuration {
     pub already: Option<String>,
 }
 
+// The fields are released, so a prefix of `already` marks a skipped step.
+impl StepDuration {
+    const SKIPPED: &str = "skipped: ";
+
+    /// Returns the value of `already` for a step that was skipped.
+    #[must_use]
+    pub fn skip_note(reason: &str) -> String {
+        format!("{}{reason}", Self::SKIPPED)
+    }
+
+    #[must_use]
+    pub fn is_skipped(&self) -> bool {
+        self.already.as_ref().is_some_and(|note| note.starts_with(Self::SKIPPED))
+    }
+}
+
 impl From<Span> for StepDuration {
     fn from(time: Span) -> StepDuration {
         StepDuration { time, already: None }

@@ -1,14 +1,21 @@
 //! Tracks the running redis-cli processes, to find the one that caused an event.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
+use std::sync::Arc;
 
 use crate::runner::record::{CliStart, Job};
 use crate::story::Act;
 use sim_engine::network::NodeNo;
-use sim_node::effect::notice::AdminCommand;
 use sim_node::effect::{Exit, Notice};
 use sim_scenario::step::{CliRunMode, RedisCli};
-use sim_store::id::NodeIx;
+
+/// The origins of a story's [`Act::Typed`] events, by index. The released variant has only a text.
+#[derive(Debug, Default)]
+pub(super) struct ScriptInputs {
+    pub(super) clis: BTreeMap<usize, Arc<RedisCli>>,
+    pub(super) pod_events: BTreeSet<usize>,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct RunningCommands {
@@ -21,7 +28,7 @@ pub(super) struct RunningCommands {
 pub(super) struct RunningCommand {
     job: Job,
     target: Option<NodeNo>,
-    pub(super) cli: RedisCli,
+    pub(super) cli: Arc<RedisCli>,
     /// The index of the event that shows the command line.
     pub(super) first_event: usize,
     /// The same, or in a session, the index of the latest line of input.
@@ -42,7 +49,7 @@ impl RunningCommands {
         self.running.push(RunningCommand {
             job,
             target: start.target,
-            cli: start.cli.clone(),
+            cli: Arc::new(start.cli.clone()),
             first_event: event,
             event,
         });
@@ -88,13 +95,10 @@ impl RunningCommand {
             return true;
         }
         match act {
-            Act::Notice(_, Notice::Ordered(order)) => {
-                let args: Vec<_> =
-                    self.cli.command().iter().map(|word| word.clone().into_bytes()).collect();
-                // Only the kind of command is compared, so any node will do for an ID.
-                let sent = AdminCommand::parse(&args, |_| Some(NodeIx(0)));
-                sent.is_some_and(|sent| discriminant(&sent) == discriminant(order))
-            }
+            Act::Notice(_, Notice::Ordered(order)) => self
+                .cli
+                .admin_command()
+                .is_some_and(|sent| discriminant(&sent) == discriminant(order)),
             Act::Notice(_, Notice::Asleep(_)) => self.is_named("debug"),
             Act::Ended(_, Some(Exit::Shutdown)) => {
                 self.is_named("shutdown") || self.is_named("debug")

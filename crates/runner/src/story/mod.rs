@@ -13,11 +13,13 @@ mod causes;
 pub mod clients;
 mod commands;
 pub mod contents;
+pub mod cuts;
 pub mod data_loss;
 pub mod deliveries;
 mod event;
 mod moments;
 pub mod narration;
+pub mod narrator;
 mod observation;
 pub mod observed;
 pub mod phases;
@@ -25,6 +27,8 @@ pub mod playback;
 pub mod quorum;
 mod recorder;
 mod report_index;
+mod rescheduling;
+mod row;
 pub mod service_moment;
 pub mod service_text;
 mod stale_addresses;
@@ -39,11 +43,13 @@ pub use crate::story::causes::Causes;
 pub use crate::story::event::{Act, StoryEvent};
 pub use crate::story::moments::{Moment, moments};
 pub use crate::story::observation::{AbortStatus, Observation};
+pub use crate::story::rescheduling::Rescheduling;
 pub use crate::story::timeline::Timeline;
 
 use crate::runner::record::{Sink, Summary};
 use crate::runner::{self, Options};
 use crate::story::clients::ClientTraffic;
+use crate::story::commands::ScriptInputs;
 use crate::story::contents::{KeySample, KeyWatch};
 use crate::story::deliveries::{Deliveries, WithDeliveries};
 use crate::story::recorder::{Recorder, ScriptRecorder};
@@ -56,6 +62,7 @@ use sim_engine::world::{Observer, Record, View, Wants, World};
 use sim_scenario::condition::Condition;
 use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::Plan;
+use sim_scenario::step::RedisCli;
 use sim_store::id::{GroupIx, Ids, NodeId, NodeIx};
 use sim_store::slot::Slot;
 use sim_store::time::Time;
@@ -103,6 +110,8 @@ pub struct Story<'a> {
     /// Lists of nodes that notices refer to.
     groups: BTreeMap<GroupIx, Vec<NodeIx>>,
     real_servers: Option<String>,
+    inputs: ScriptInputs,
+    reschedulings: BTreeMap<usize, Rescheduling>,
 }
 
 /// Extra information to record in addition to the nodes' notices.
@@ -262,6 +271,8 @@ impl<'a> Story<'a> {
             ids: recorder.ids,
             groups: recorder.groups,
             real_servers: None,
+            inputs: recorder.inputs,
+            reschedulings: recorder.reschedulings.by_event,
         }
     }
 
@@ -283,6 +294,23 @@ impl<'a> Story<'a> {
     #[must_use]
     pub fn servers(&self) -> String {
         self.real_servers.clone().unwrap_or_else(|| self.plan.servers())
+    }
+
+    /// Returns the redis-cli that the [`Act::Typed`] with this index starts, or is typed into.
+    #[must_use]
+    pub fn cli(&self, event: usize) -> Option<&RedisCli> {
+        self.inputs.clis.get(&event).map(AsRef::as_ref)
+    }
+
+    /// Returns how the event with this index moves a pending election, if it does.
+    #[must_use]
+    pub fn rescheduling(&self, event: usize) -> Option<Rescheduling> {
+        // The logs of real servers lack some of the events that cancel an election.
+        self.reschedulings.get(&event).copied().filter(|_| !self.is_real())
+    }
+
+    fn is_pod_event(&self, event: usize) -> bool {
+        self.inputs.pod_events.contains(&event)
     }
 
     /// Returns the node that has or had this ID, if any.

@@ -3,14 +3,12 @@
 //! A timeline row summarises a series of actions by several nodes. A `Moment` uses the same wording
 //! as its row, but describes only the actions that have happened so far.
 
-use crate::story::narration::{Names, count, verb};
+use crate::story::narration::Names;
+use crate::story::narrator::milestones::{self, FIRST_SUSPICION, SLOTS_MOVE};
+use crate::story::narrator::{describe_loss, lost_writes};
 use crate::story::timeline::annotations::Hindsight;
 use crate::story::timeline::builder::{Draft, TimelineBuilder};
-use crate::story::timeline::sentence::RowFormatter;
-use crate::story::timeline::{RowContent, StartKind, StopCause};
-use crate::story::why::describe_loss;
 use crate::story::{Causes, Story, data_loss};
-use sim_engine::world::Fault;
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::{Span, Time};
 
@@ -92,7 +90,6 @@ pub fn moments(story: &Story<'_>) -> Vec<Moment> {
 
 /// Builds the timeline event by event, and captures the wording of each row as it grows.
 fn group_events(story: &Story<'_>, hindsight: &Hindsight, names: &Names) -> Vec<OpenMoment> {
-    let formatter = RowFormatter::new(names, story);
     let is_large = story.plan.roster.members().count() > SMALL_CLUSTER_MAX;
     let merge_window = if is_large { LARGE_CLUSTER_MERGE_WINDOW } else { MERGE_WINDOW };
 
@@ -102,7 +99,7 @@ fn group_events(story: &Story<'_>, hindsight: &Hindsight, names: &Names) -> Vec<
         builder.push(index, event);
         let Some(line) = row_describing(&builder.drafts, index) else { continue };
         let row = &builder.drafts[line];
-        let text = formatter.sentence(row);
+        let text = row.text(story, names);
 
         // Events of the same row that are close in time form one moment.
         if let Some(last_group) = groups.last_mut()
@@ -114,7 +111,7 @@ fn group_events(story: &Story<'_>, hindsight: &Hindsight, names: &Names) -> Vec<
         }
 
         let starts_row = row.described.len() == 1;
-        let name = if starts_row { name(&row.content) } else { None };
+        let name = if starts_row { milestones::label(&row.content) } else { None };
         let moment = Moment { at: event.at, text, because: None, name, before: Vec::new() };
         groups.push(OpenMoment { moment, line, described: vec![index] });
     }
@@ -145,39 +142,6 @@ fn link_causes(story: &Story<'_>, groups: &mut [OpenMoment]) {
     }
 }
 
-/// Returns a short label if the row is a key event. Only the row's first `Moment` is labelled.
-fn name(content: &RowContent) -> Option<&'static str> {
-    Some(match content {
-        RowContent::Typed(_) => "command",
-        RowContent::Gone(how, _) => match how {
-            StopCause::Killed => "kill",
-            StopCause::Crashed | StopCause::Aborted => "crash",
-            StopCause::PowerLost => "power failure",
-            StopCause::ShutDown => "shutdown",
-            StopCause::Failed => "end",
-            StopCause::Paused => "pause",
-        },
-        RowContent::Back(StartKind::Resumed, _) => "end of the pause",
-        RowContent::Back(..) => "start",
-        RowContent::Disturbed(faults) => match faults.first()? {
-            Fault::Partition(_) | Fault::Cut(_) => "cut",
-            Fault::Heal | Fault::Mend(_) => "heal",
-            _ => "fault",
-        },
-        RowContent::Suspects { .. } => FIRST_SUSPICION,
-        RowContent::Decides { .. } => "marked FAIL",
-        RowContent::Asks(..) => "election",
-        RowContent::Wins { .. } => "new master",
-        RowContent::Moves { .. } => SLOTS_MOVE,
-        RowContent::MovesAtOnce { begins: true, .. } => "keys move",
-        RowContent::Migrates { .. } => "new replica",
-        _ => return None,
-    })
-}
-
-const FIRST_SUSPICION: &str = "first PFAIL";
-const SLOTS_MOVE: &str = "slots move";
-
 /// Removes repeated PFAIL and slot migration labels, which are common in long runs. After each
 /// external action, only the first label of each kind is kept.
 fn remove_repeated_labels(moments: &mut [Moment]) {
@@ -205,14 +169,12 @@ fn losses(story: &Story<'_>, names: &Names, timeline_start: Time) -> Vec<Moment>
             continue;
         }
 
-        let lost = usize::try_from(event.lost).unwrap_or(usize::MAX);
-        let writes_are = verb(lost, "write is", "writes are");
-        let pronoun = verb(lost, "it", "them");
+        let pronoun = if event.lost == 1 { "it" } else { "them" };
         moments.push(Moment {
             at: event.at,
-            text: format!("{} acknowledged {writes_are} lost", count(event.lost)),
+            text: lost_writes(event.lost),
             because: Some((event.at, describe_loss(names, event.cause, pronoun))),
-            name: Some("writes lost"),
+            name: Some(milestones::WRITES_LOST),
             before: Vec::new(),
         });
     }

@@ -40,6 +40,10 @@ impl Names {
         self.names.get(node.index()).map_or("?", String::as_str)
     }
 
+    pub(super) fn contains(&self, word: &str) -> bool {
+        self.names.iter().any(|name| name == word)
+    }
+
     /// Formats a list such as `7000, 7001 and 7002`, or a count such as `27 nodes` if the list is
     /// long.
     #[must_use]

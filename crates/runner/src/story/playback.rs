@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use crate::story::cuts::Cuts;
 use crate::story::deliveries::Unanswered;
 use crate::story::quorum::Quorum;
 use crate::story::service_moment::{ServiceMoment, ShardState};
 use crate::story::timeline::Shard;
 use crate::story::timeline::annotations::slots_of;
-use crate::story::timeline::cuts::Cuts;
 use crate::story::{Act, Observation, Story};
 use sim_engine::network::NodeNo;
 use sim_engine::service::Access;

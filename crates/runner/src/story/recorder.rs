@@ -4,12 +4,14 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use crate::runner;
 use crate::runner::record::{self, CliStart, Sink, StepProgress};
-use crate::story::commands::RunningCommands;
+use crate::story::commands::{RunningCommands, ScriptInputs};
 use crate::story::contents::KeyWatch;
 use crate::story::event::{Act, StoryEvent};
+use crate::story::rescheduling::Reschedulings;
 use crate::story::stale_addresses::AddressWatch;
 use crate::story::{Change, RecordingOptions};
 use sim_engine::network::{NodeNo, Site};
@@ -46,6 +48,8 @@ pub(super) struct Recorder {
     refusals: bool,
     commands: BTreeMap<LinkId, String>,
     running: RunningCommands,
+    pub(super) inputs: ScriptInputs,
+    pub(super) reschedulings: Reschedulings,
     /// Detects stale addresses after nodes have moved.
     watch: AddressWatch,
 }
@@ -65,6 +69,7 @@ impl Recorder {
             self.awaited = 0;
         }
         if self.awaited == 0 {
+            self.reschedulings.apply(self.events.len(), &event);
             self.events.push(event);
             return;
         }
@@ -135,6 +140,7 @@ impl Recorder {
             }
             // The start has rows of its own.
             record::RecordEvent::Pod(event) if event.change != record::PodChange::Started => {
+                self.inputs.pod_events.insert(self.events.len());
                 self.record_external_event(record.at, Act::Typed(event.text.clone()));
             }
             record::RecordEvent::Typed(text) => self.record_repl_input(record.at, text),
@@ -149,7 +155,9 @@ impl Recorder {
         if let Some(text) = &start.delayed_step {
             self.record_external_event(start.at, Act::Typed(text.clone()));
         }
-        self.running.start(start, self.events.len() - 1);
+        let event = self.events.len() - 1;
+        self.inputs.clis.insert(event, Arc::new(start.cli.clone()));
+        self.running.start(start, event);
     }
 
     /// Records a line typed into redis-cli, unless it answers a `--cluster` prompt.
@@ -159,6 +167,7 @@ impl Recorder {
             && let Act::Typed(program) = &self.events[command.first_event].act
         {
             command.event = self.events.len();
+            self.inputs.clis.insert(command.event, Arc::clone(&command.cli));
             self.record_external_event(at, Act::Typed(format!("{program}> {line}")));
         }
     }

@@ -42,7 +42,7 @@ pub fn summary(history: &ServiceHistory) -> String {
         return format!("Not served for at least {time}: {}.", the_slots(&longest.slots));
     }
     if is_only_held(&downtime) {
-        let ongoing = if downtime.lasts() { " (until the end of the run)" } else { "" };
+        let ongoing = ongoing_note(&downtime, longest.time);
         let up_to = if groups.len() > 1 { "up to " } else { "" };
         let slots = slots(&downtime.slots());
         return format!(
@@ -52,7 +52,7 @@ pub fn summary(history: &ServiceHistory) -> String {
     if !downtime.lasts() && longest.time < LONG_STALL {
         return format!("No slot was unavailable for more than {time}.");
     }
-    format!("Not served: {}.", slot_times(&downtime, " (until the end of the run)"))
+    format!("Not served: {}.", slot_times(&downtime, true))
 }
 
 /// Returns a sentence for each cause of downtime, each master that accepted doomed writes, and each
@@ -200,16 +200,31 @@ pub fn obstacle_clause(obstacle: Obstacle, who: &str, was: &str) -> String {
     format!("{who} {predicate}")
 }
 
-/// Lists the downtime of each group of slots. `ongoing` follows an outage that has not ended.
-fn slot_times(downtime: &Downtime, ongoing: &str) -> String {
+/// Says how much of the `total` downtime reaches the end of the run. The result may be empty.
+fn ongoing_note(downtime: &Downtime, total: Span) -> String {
+    match downtime.intervals().last() {
+        Some(&(from, to)) if downtime.lasts() && to.since(from) < total => {
+            format!(" in total (the last {} at the end of the run)", duration(to.since(from)))
+        }
+        _ if downtime.lasts() => " (until the end of the run)".to_owned(),
+        _ => String::new(),
+    }
+}
+
+/// Lists the downtime of each group of slots.
+fn slot_times(downtime: &Downtime, ends_with_run: bool) -> String {
     let groups = downtime.by_slots();
     let affected = downtime.slots().len();
     let mut parts = Vec::new();
-    for (index, group) in groups.iter().enumerate() {
+    for (index, group) in groups.iter().enumerate().take(GROUPS_MAX) {
         let is_rest = affected == SLOTS && index > 0 && index + 1 == groups.len();
         let slots = if is_rest { "all others".to_owned() } else { the_slots(&group.slots) };
-        let ongoing = if group.lasts { ongoing } else { "" };
-        parts.push(format!("{slots} for {}{ongoing}", duration(group.time)));
+        let mut part = format!("{slots} for {}", duration(group.time));
+        if group.lasts && ends_with_run {
+            let own = downtime.filter(|period| group.slots.touches(period.first, period.last));
+            part += &ongoing_note(&own, group.time);
+        }
+        parts.push(part);
     }
 
     if groups.len() > GROUPS_MAX {
@@ -259,7 +274,7 @@ fn sides(record: &ServiceRecord, names: &Names) -> Vec<String> {
         let outcome = if downtime.periods().is_empty() {
             "all slots were served".to_owned()
         } else {
-            format!("not served: {}", slot_times(&downtime, ""))
+            format!("not served: {}", slot_times(&downtime, false))
         };
         let side = side_name(nodes, names);
         let text = format!("On the side of {side} (split for {}), {outcome}.", duration(length));

@@ -28,6 +28,7 @@ mod build;
 mod client;
 mod conjunction;
 mod count;
+pub mod detached;
 mod direct;
 mod faults;
 mod misread;
@@ -183,6 +184,15 @@ impl Step {
     #[must_use]
     pub fn is_about_workload(&self) -> bool {
         matches!(self, Step::StartWorkload(_) | Step::StopWorkload(_) | Step::ExpectWorkload(..))
+    }
+
+    /// Returns the length of a `wait`, unless it is random.
+    #[must_use]
+    pub fn fixed_wait(&self) -> Option<Span> {
+        match self {
+            Step::Wait(range) if range.low == range.high => Some(range.low),
+            _ => None,
+        }
     }
 
     /// Returns true if the step is an assertion, a wait for a condition, or `ask`.

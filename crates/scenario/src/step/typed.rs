@@ -18,6 +18,8 @@ use sim_engine::admin::tools::resolve;
 use sim_engine::admin::{initial_addresses, is_simulated, unsimulated_mode};
 use sim_engine::network::NodeNo;
 use sim_node::clients::command;
+use sim_node::effect::notice::AdminCommand;
+use sim_store::id::NodeIx;
 
 /// The port that redis-cli uses without `-p`.
 const DEFAULT_PORT: u16 = 6379;
@@ -128,6 +130,18 @@ impl RedisCli {
             Some(at) if !self.is_cluster_manager() => &self.words[at..],
             _ => &[],
         }
+    }
+
+    /// Returns the CLUSTER command to send, if it changes the cluster. Node IDs are not resolved,
+    /// and a placeholder counts as one.
+    #[must_use]
+    pub fn admin_command(&self) -> Option<AdminCommand> {
+        let to_argument = |word: &String| {
+            let is_placeholder = word.starts_with('{');
+            if is_placeholder { vec![b'0'; 40] } else { word.clone().into_bytes() }
+        };
+        let args: Vec<_> = self.command().iter().map(to_argument).collect();
+        AdminCommand::parse(&args, |_| Some(NodeIx(0)))
     }
 
     /// Returns the subcommand of `--cluster`, if that option is present.

@@ -274,7 +274,8 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
 
     /// This backend is only used for comparisons, which leave out the invariants.
     fn expect_invariants(&mut self, _: &[Invariant], text: &str) -> RunResult {
-        let already = Some("skipped: invariants cannot be checked on the wall clock".to_owned());
+        let already =
+            Some(StepDuration::skip_note("invariants cannot be checked on the wall clock"));
         self.emit(RecordEvent::Step(text.to_owned(), StepDuration { time: Span::ZERO, already }))
     }
 

@@ -286,6 +286,8 @@ fn filler_words_are_ignored() {
         ("why is my data gone?", "lost"),
         ("please, why is my cluster still down now?", "outage"),
         ("why is redis down?", "outage"),
+        ("why was there no outage?", "outage"),
+        ("why was there no downtime?", "outage"),
         ("why does my cluster not work anymore?", "outage"),
         ("why did our replica take over?", "failover"),
         ("why did my replica fail to take over?", "no failover"),

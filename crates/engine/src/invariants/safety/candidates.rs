@@ -57,9 +57,10 @@ impl CandidateChecks {
         offset: u64,
     ) {
         let now = ctx.record.at;
-        // A replica postpones its election when it learns of a better sibling.
+        // A replica postpones its election when it learns of a better sibling, up to the cron tick
+        // that would start it.
         let since = match self.scheduled.get(node) {
-            Some(postponed) if now <= postponed.due => postponed.since,
+            Some(postponed) if now <= postponed.due + CRON_SLACK.span() => postponed.since,
             _ => now,
         };
         let role = ctx.view(node).role();

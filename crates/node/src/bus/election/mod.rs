@@ -261,7 +261,13 @@ impl Bus {
     /// Postpones the election if this replica's rank has worsened (§8.2.5).
     fn update_rank(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
         if later::staggers_elections(self) {
-            return later::update_staggered_election(self, ctx, master);
+            let now = ctx.now.millis();
+            let planned = self.election.time.max(now);
+            later::update_staggered_election(self, ctx, master);
+            if self.election.time.max(now) != planned {
+                observe::election_scheduled(self, ctx);
+            }
+            return;
         }
 
         let rank = self.rank(ctx, master);

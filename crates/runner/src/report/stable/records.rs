@@ -40,7 +40,7 @@ impl Sink for StableRecords<'_> {
             }
             RecordEvent::Step(_, took) => {
                 // Whether a wait was already over is a matter of timing, but a skipped step is not.
-                let skip_reason = took.already.take().filter(|why| why.starts_with("skipped"));
+                let skip_reason = if took.is_skipped() { took.already.take() } else { None };
                 *took = StepDuration { already: skip_reason, ..StepDuration::default() };
             }
             RecordEvent::Pod(event) => event.text = mask_durations(&event.text),

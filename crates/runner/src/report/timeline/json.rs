@@ -13,6 +13,7 @@ use crate::report::stats::fingerprint;
 use crate::report::timeline::TimelineReport;
 use crate::report::write_json_line;
 use crate::story::Causes;
+use crate::story::phases::Outage;
 use crate::story::timeline::{Cell, Line, NodeSymbol};
 use sim_store::time::Span;
 
@@ -121,7 +122,7 @@ impl TimelineReport<'_> {
             data: Box::new(DataJson::new(&self.story.data, plan)),
             not_served,
             service: Box::new(ServiceJson::new(&self.story.service, plan)),
-            phases: PhaseRecord::all(self.story, &self.timeline.names),
+            phases: PhaseRecord::all(&Outage::all(self.story), &self.timeline.names),
         }
     }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::runner::interpreter::active_faults::{FaultId, Setting, Target};
 use crate::runner::interpreter::{Already, Backend, ScriptEvent};
-use crate::runner::record::Ending;
+use crate::runner::record::{Ending, StepDuration};
 use crate::runner::{Halt, RunResult};
 use sim_engine::stage::NEVER;
 use sim_engine::world::schedule::NetworkBaseline;
@@ -87,7 +87,7 @@ impl dyn Backend<'_> + '_ {
             match self.reject_redundant(&faults) {
                 // A timed fault inside a longer one is an ordinary overlap, not a mistake.
                 Err(Halt::Failed(Ending::Impossible, why)) if covered_until != Some(NEVER) => {
-                    return Ok(Some(format!("skipped: {}", why.label)));
+                    return Ok(Some(StepDuration::skip_note(&why.label)));
                 }
                 outcome => outcome?,
             }

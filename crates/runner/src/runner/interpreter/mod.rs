@@ -319,7 +319,7 @@ impl dyn Backend<'_> + '_ {
     fn skip_if_impossible(&mut self, outcome: RunResult, text: &str) -> RunResult {
         match outcome {
             Err(Halt::Failed(Ending::Impossible, why)) if !self.plan().strict => {
-                let already = Some(format!("skipped: {}", why.label));
+                let already = Some(StepDuration::skip_note(&why.label));
                 self.emit(RecordEvent::Step(
                     text.to_owned(),
                     StepDuration { time: Span::ZERO, already },

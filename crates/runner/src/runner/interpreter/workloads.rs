@@ -56,7 +56,8 @@ impl dyn Backend<'_> + '_ {
                 label: "this counter is not available on real servers".to_owned(),
                 hint: format!("write `expect workload {name} lost …`, or set `test.model-only`"),
             }));
-            let already = Some("skipped: this backend cannot count this statistic".to_owned());
+            let already =
+                Some(record::StepDuration::skip_note("this backend cannot count this statistic"));
             let took = record::StepDuration { time: Span::ZERO, already };
             return self.emit(RecordEvent::Step(text.to_owned(), took));
         }

@@ -41,6 +41,7 @@ impl Causes {
         let mut starts = vec![0];
         for (at, event) in story.turns.iter().enumerate() {
             let mut found = tracer.causes(event);
+            found.extend(story.rescheduling(at).map(|moved| moved.original));
             found.sort_unstable();
             found.dedup();
             causes.append(&mut found);

@@ -5,7 +5,6 @@
 //! after each one finds what those slots are waiting for.
 
 mod ledger;
-mod text;
 mod waits;
 
 use std::cmp::Reverse;
@@ -154,6 +153,18 @@ impl Outage {
     #[must_use]
     pub fn length(&self) -> Span {
         self.to.since(self.from)
+    }
+
+    /// Returns the wait of the protocol that is in progress at a time. Other obstacles are omitted,
+    /// because the record of service describes them.
+    #[must_use]
+    pub fn wait_at(outages: &[Outage], at: Time) -> Option<Wait> {
+        let phases = &outages.get(outages.partition_point(|outage| outage.to <= at))?.phases;
+        let phase = phases.get(phases.partition_point(|phase| phase.to <= at))?;
+        if at < phase.from || matches!(phase.wait, Wait::Obstacle(_) | Wait::Unexplained) {
+            return None;
+        }
+        Some(phase.wait)
     }
 
     /// Appends the phases of one period.

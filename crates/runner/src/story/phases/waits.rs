@@ -281,7 +281,11 @@ impl Ledger<'_> {
         let wait = if is_flagged {
             Wait::Quorum { master, replica }
         } else {
-            let running = self.view.nodes().filter(|(_, view)| view.is_responsive());
+            // A node that is starting has not reported its settings yet.
+            let running = self
+                .view
+                .nodes()
+                .filter(|(_, view)| view.is_responsive() && view.node_timeout() > Millis(0));
             let shortest =
                 running.map(|(_, view)| view.node_timeout()).fold(view.node_timeout(), Ord::min);
             Wait::NodeTimeout { master, timeout: shortest.span() }

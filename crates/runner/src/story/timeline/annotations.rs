@@ -44,7 +44,7 @@ impl Hindsight {
                 hindsight.commands.insert(command);
             }
             match event.act {
-                Act::Typed(ref text) if text.starts_with("pod ") => {
+                Act::Typed(_) if story.is_pod_event(index) => {
                     hindsight.commands.insert(index);
                 }
                 Act::Notice(node, Notice::Reported { about, by }) => {

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::story::cuts::Cuts;
 use crate::story::narration::{Names, duration};
+use crate::story::narrator::{Narrator, PathChange, Sides};
+use crate::story::row::{Occupant, RowContent, StartKind, StopCause};
 use crate::story::timeline::annotations::{Hindsight, slots_of};
-use crate::story::timeline::cuts::Cuts;
-use crate::story::timeline::partitions::Sides;
-use crate::story::timeline::row::{Occupant, RowContent, StartKind, StopCause};
 use crate::story::{Act, Observation, Story, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, View};
@@ -36,12 +36,33 @@ pub(in crate::story) struct Draft {
     pub(in crate::story) at: Time,
     pub(in crate::story) until: Time,
     pub(in crate::story) content: RowContent,
-    /// For a row of faults, the sides of the network afterwards, if its cuts form a partition.
+    /// The sides of the network after the last event, if its cuts form a partition.
     pub(super) sides: Option<Sides>,
     /// The indices of the events that the row describes.
     pub(in crate::story) described: Vec<usize>,
     /// The indices of the row's own events and of any background events up to the next row.
     pub(in crate::story) events: Vec<usize>,
+}
+
+impl Draft {
+    pub(in crate::story) fn text(&self, story: &Story<'_>, names: &Names) -> String {
+        let narrator = Narrator::new(names, story);
+        if let RowContent::Waits { node, delay, .. } = self.content
+            && let Some(moved) = story.rescheduling(self.described[0])
+        {
+            return narrator.election_moved(node, moved, delay);
+        }
+        if let (RowContent::Suspects { pairs, .. }, Some(sides)) = (&self.content, &self.sides)
+            && let Some(text) = Narrator::flags_across(sides, pairs)
+        {
+            return text.to_owned();
+        }
+        match &self.content {
+            RowContent::Typed(text) if story.is_pod_event(self.described[0]) => text.clone(),
+            RowContent::Disturbed(faults) => narrator.disturbed(faults, self.sides.as_ref()),
+            content => narrator.event(content),
+        }
+    }
 }
 
 /// Builds timeline rows from a sequence of events.
@@ -63,6 +84,7 @@ pub(in crate::story) struct TimelineBuilder<'s> {
     /// but it is shown only once.
     failed_migrations: BTreeSet<(NodeIx, NodeIx)>,
     cuts: Cuts,
+    sides: Option<Sides>,
     /// If set, rows are built from exactly these events, including events that would normally be
     /// omitted.
     pub(super) selected_events: Option<&'s BTreeSet<usize>>,
@@ -90,6 +112,7 @@ impl<'s> TimelineBuilder<'s> {
             votes: BTreeMap::new(),
             migrated: None,
             cuts: Cuts::default(),
+            sides: None,
             promotions: BTreeMap::new(),
             selected_events,
         }
@@ -120,10 +143,7 @@ impl<'s> TimelineBuilder<'s> {
             RowContent::Disturbed(_) => Span::ZERO,
             _ => WINDOW,
         };
-        let sides = match content {
-            RowContent::Disturbed(_) => Sides::of(self.cuts.paths(), &self.story.plan.roster),
-            _ => None,
-        };
+        let sides = self.sides.clone();
 
         // Search backwards, as far as the time window and the order of rows allow. `join` gives the
         // content back if it does not fit the row.
@@ -208,6 +228,9 @@ impl<'s> TimelineBuilder<'s> {
         }
 
         let is_healed = self.cuts.apply(fault, self.story.plan.roster.all());
+        if PathChange::of(fault).is_some() {
+            self.sides = Sides::of(self.cuts.paths(), &self.story.plan.roster);
+        }
         if is_healed {
             return Some(RowContent::Disturbed(vec![Fault::Heal]));
         }
@@ -283,7 +306,9 @@ impl<'s> TimelineBuilder<'s> {
             }
             Notice::State { ok, why } => self.state_change(index, event, node, ok, why),
 
-            Notice::Candidate { delay, rank, .. } if delay.0 > 0 => {
+            Notice::Candidate { delay, rank, .. }
+                if delay.0 > 0 || story.rescheduling(index).is_some() =>
+            {
                 Some(RowContent::Waits { node, delay, rank })
             }
             Notice::DataTooOld { age, allowed } => {

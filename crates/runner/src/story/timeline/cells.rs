@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::story::Observation;
-use crate::story::timeline::row::{RowContent, StartKind, StopCause};
+use crate::story::row::{RowContent, StartKind, StopCause};
 use sim_engine::network::NodeNo;
 use sim_engine::world::view::NodeView;
 use sim_node::wire::packet::Epoch;

@@ -1,7 +1,7 @@
 //! Builds the timeline rows for failure detection.
 
+use crate::story::row::{MasterCount, RowContent};
 use crate::story::timeline::builder::{MESSAGE_WINDOW, TimelineBuilder};
-use crate::story::timeline::row::{MasterCount, RowContent};
 use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;

@@ -1,7 +1,7 @@
 //! Merges rows in which several nodes take the same action.
 
 use crate::story::Observation;
-use crate::story::timeline::row::RowContent;
+use crate::story::row::RowContent;
 use sim_engine::network::NodeNo;
 use sim_node::effect::notice::Coverage;
 

@@ -3,24 +3,19 @@
 //!
 //! Similar events on several nodes are merged into one row. Rows are built after the run, because
 //! only then is it known which events mattered. The `annotations` module finds the failure reports
-//! that were counted, `builder` selects and merges events, and `sentence` describes each row.
+//! that were counted, and `builder` selects and merges events.
 
 pub(super) mod annotations;
 pub(super) mod builder;
 mod cells;
-pub(super) mod cuts;
 mod failure;
-mod faults;
 mod fold;
 mod outages;
-mod partitions;
-mod row;
-pub(super) mod sentence;
 mod summary;
 
+pub use crate::story::narrator::was_never_linked;
+pub use crate::story::row::{MasterCount, Occupant, RowContent, StartKind, StopCause};
 pub use cells::{Activity, Cell, NodeSymbol};
-pub use row::{MasterCount, Occupant, RowContent, StartKind, StopCause};
-pub use sentence::was_never_linked;
 pub use sim_engine::service::SlotsOutage;
 
 use crate::story::Story;
@@ -30,7 +25,6 @@ use crate::story::narration::Names;
 use crate::story::service_text::is_only_held;
 use crate::story::timeline::annotations::Hindsight;
 use crate::story::timeline::builder::TimelineBuilder;
-use crate::story::timeline::sentence::RowFormatter;
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::notice::NodeRole;
@@ -156,7 +150,6 @@ fn lines(
     mut view: View,
     builder: &TimelineBuilder<'_>,
 ) -> Vec<Line> {
-    let formatter = RowFormatter::new(names, story);
     let mut lines = Vec::with_capacity(builder.drafts.len());
     for draft in &builder.drafts {
         for &index in &draft.events {
@@ -174,7 +167,7 @@ fn lines(
         lines.push(Line {
             at: draft.at,
             until: draft.until,
-            text: formatter.sentence(draft),
+            text: draft.text(story, names),
             plot: draft.content.clone(),
             cells,
             // `count_served_slots` fills this in later.

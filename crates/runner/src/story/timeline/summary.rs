@@ -1,8 +1,9 @@
 //! Shortens the timeline of a mass failure, in which the same events happen on many nodes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use crate::story::narration::{Names, count, verb};
+use crate::story::narration::{Names, count};
+use crate::story::narrator::{Action, Participants};
 use crate::story::timeline::{Cell, Line, RowContent, Timeline};
 use sim_engine::network::NodeNo;
 use sim_store::time::Span;
@@ -11,21 +12,6 @@ use sim_store::time::Span;
 const ROWS_MAX: usize = 30;
 /// A silence of this length ends an episode.
 const EPISODE_GAP: Span = Span::secs(10);
-
-/// An action that can be summarised.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Action {
-    /// The verb, in the singular and the plural.
-    verb: (&'static str, &'static str),
-    /// The rest of the sentence, in which `{}` stands for the peers.
-    rest: &'static str,
-}
-
-/// The nodes that act in one or more rows, and the peers that they act on.
-struct Participants {
-    nodes: BTreeSet<NodeNo>,
-    peers: BTreeSet<NodeNo>,
-}
 
 struct Group {
     /// The position of the merged row.
@@ -96,26 +82,10 @@ fn merged(episode: &[Line], names: &Names) -> Vec<Line> {
     }
 
     for (action, group) in groups.into_iter().filter(|(_, group)| group.rows > 1) {
-        let line = &mut lines[group.position];
-        line.text = sentence(action, group, names);
+        let clause = action.describe(&group.participants, names);
+        lines[group.position].text = format!("{clause} [{} rows]", count(group.rows));
     }
     lines
-}
-
-fn sentence(action: Action, group: Group, names: &Names) -> String {
-    let nodes = Vec::from_iter(group.participants.nodes);
-    let peers = Vec::from_iter(group.participants.peers);
-    let (singular, plural) = action.verb;
-
-    // Not every node need act on every peer.
-    let in_all = if nodes.len() > 1 && peers.len() > 1 { "between them, " } else { "" };
-    let rest = action.rest.replace("{}", &names.list(&peers));
-    format!(
-        "{in_all}{} {} {rest} [{} rows]",
-        names.list(&nodes),
-        verb(nodes.len(), singular, plural),
-        count(group.rows)
-    )
 }
 
 fn action_of(content: &RowContent) -> Option<(Action, Participants)> {
@@ -127,34 +97,32 @@ fn action_of(content: &RowContent) -> Option<(Action, Participants)> {
     let of = |nodes: &[NodeNo], peers: &[NodeNo]| Participants {
         nodes: nodes.iter().copied().collect(),
         peers: peers.iter().copied().collect(),
+        is_uniform: false,
     };
     let of_pairs = |pairs: &[(NodeNo, NodeNo)]| {
         let (nodes, peers) = pairs.iter().copied().unzip();
-        Participants { nodes, peers }
+        Participants { nodes, peers, is_uniform: false }
     };
-    let (verb, rest, participants) = match content {
-        Suspects { pairs, .. } => (("flags", "flag"), "{} as PFAIL", of_pairs(pairs)),
-        Relieved { pairs } => (("reaches", "reach"), "{} again", of_pairs(pairs)),
-        Tells { to, about, .. } => (("gets", "get"), "failure reports for {}", of(&[*to], about)),
-        Decides { node, about, .. } => {
-            (("is", "are"), "first to mark {} as FAIL", of(&[*node], about))
-        }
-        Hears { nodes, about, .. } => (("also marks", "also mark"), "{} as FAIL", of(nodes, about)),
-        Refuses(nodes, _) => (("refuses", "refuse"), "clients", of(nodes, &[])),
-        Serves(nodes) => (("serves", "serve"), "clients again", of(nodes, &[])),
-        Waits { node, .. } => (("schedules", "schedule"), "elections", of(&[*node], &[])),
-        TooOld { node, .. } => (("has", "have"), "data too old for an election", of(&[*node], &[])),
-        Asks(node, _) => (("requests", "request"), "votes", of(&[*node], &[])),
-        Votes { to, from, .. } => (("votes", "vote"), "for {}", of(from, &[*to])),
-        Denies { to, from, .. } => (("denies", "deny"), "votes to {}", of(from, &[*to])),
-        GivesUp { nodes, .. } => (("loses", "lose"), "elections for lack of votes", of(nodes, &[])),
-        Wins { node, .. } => (("is", "are"), "promoted to master", of(&[*node], &[])),
-        Follows(nodes, master) => (("starts", "start"), "replicating {}", of(nodes, &[*master])),
-        Clears { nodes, about } => (("clears", "clear"), "FAIL for {}", of(nodes, about)),
-        Epoch(node, _) => (("gets", "get"), "new config epochs", of(&[*node], &[])),
-        Meets(pairs) => (("learns", "learn"), "of {}", of_pairs(pairs)),
-        Forgets(pairs) => (("forgets", "forget"), "{}", of_pairs(pairs)),
+    Some(match content {
+        Suspects { pairs, .. } => (Action::FlagPfail, of_pairs(pairs)),
+        Relieved { pairs } => (Action::ClearPfail, of_pairs(pairs)),
+        Tells { to, about, .. } => (Action::GetReports, of(&[*to], about)),
+        Decides { node, about, .. } => (Action::MarkFailFirst, of(&[*node], about)),
+        Hears { nodes, about, .. } => (Action::AlsoMarkFail, of(nodes, about)),
+        Refuses(nodes, _) => (Action::RefuseClients, of(nodes, &[])),
+        Serves(nodes) => (Action::ServeAgain, of(nodes, &[])),
+        Waits { node, .. } => (Action::ScheduleElection, of(&[*node], &[])),
+        TooOld { node, .. } => (Action::FindDataTooOld, of(&[*node], &[])),
+        Asks(node, _) => (Action::RequestVotes, of(&[*node], &[])),
+        Votes { to, from, .. } => (Action::Vote, of(from, &[*to])),
+        Denies { to, from, .. } => (Action::DenyVote, of(from, &[*to])),
+        GivesUp { nodes, .. } => (Action::LoseElection, of(nodes, &[])),
+        Wins { node, .. } => (Action::BecomeMaster, of(&[*node], &[])),
+        Follows(nodes, master) => (Action::Replicate, of(nodes, &[*master])),
+        Clears { nodes, about } => (Action::ClearFail, of(nodes, about)),
+        Epoch(node, _) => (Action::ChangeEpoch, of(&[*node], &[])),
+        Meets(pairs) => (Action::Discover, of_pairs(pairs)),
+        Forgets(pairs) => (Action::Forget, of_pairs(pairs)),
         _ => return None,
-    };
-    Some((Action { verb, rest }, participants))
+    })
 }

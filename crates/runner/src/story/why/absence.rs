@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::story::timeline::cuts::Cuts;
+use crate::story::cuts::Cuts;
 use crate::story::{Act, Story};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;

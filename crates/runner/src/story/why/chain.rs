@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use crate::story::timeline::RowContent;
 use crate::story::timeline::builder::{Draft, TimelineBuilder};
-use crate::story::timeline::sentence::RowFormatter;
 use crate::story::why::Explainer;
 use sim_store::time::Time;
 
@@ -81,7 +80,7 @@ impl<'i, 's> Chain<'i, 's> {
     }
 
     fn text(&self, draft: &Draft) -> String {
-        RowFormatter::new(&self.explainer.names, self.explainer.story).sentence(draft)
+        draft.text(self.explainer.story, &self.explainer.names)
     }
 
     pub(super) fn reasons(&self) -> Vec<Reason> {

@@ -1,7 +1,7 @@
 //! Explains lost writes, based on the causes recorded by the audits of workloads and other clients.
 
 use crate::story::clients::ClientLoss;
-use crate::story::narration::Names;
+use crate::story::narrator::describe_loss;
 use crate::story::why::target::last_notice;
 use crate::story::why::{Answer, Explainer, MAX_SUGGESTIONS, NoAnswer, Reason, suggest};
 use crate::story::{Act, StoryEvent};
@@ -199,28 +199,5 @@ impl Explainer<'_> {
         suggestions.dedup();
         suggestions.truncate(MAX_SUGGESTIONS);
         NoAnswer { message, hint: suggest(&suggestions, caveat) }
-    }
-}
-
-/// Describes the cause of a loss. `pronoun` is the pronoun for the lost writes.
-pub(in crate::story) fn describe_loss(names: &Names, cause: Cause, pronoun: &str) -> String {
-    let name = |node: NodeNo| names.of_node(node);
-    match cause {
-        Cause::Failover { heir, .. } => format!("{} was promoted without {pronoun}", name(heir)),
-        Cause::Merge { master, heir, over: true, .. } => {
-            let master = name(master);
-            format!(
-                "{} had taken the slot from {master}, and {master} then dropped its data",
-                name(heir)
-            )
-        }
-        Cause::Merge { master, heir, over: false, .. } => {
-            format!("{} has replaced {}", name(heir), name(master))
-        }
-        Cause::Restart(node) => format!("{} restarted with older data or none", name(node)),
-        Cause::Flush(node) => format!("{} deleted all its keys", name(node)),
-        Cause::Unseen(node) => {
-            format!("{} does not have {pronoun}, for an unknown reason", name(node))
-        }
     }
 }

@@ -31,7 +31,6 @@ mod votes;
 
 pub use chain::Reason;
 pub use incident::Incident;
-pub(in crate::story) use loss::describe_loss;
 pub use question::{FORMS, Question};
 pub use subject::Subject;
 pub use suggestions::{Prompt, prompts};

@@ -162,9 +162,10 @@ fn take_slot(words: &mut Vec<String>) -> Option<Slot> {
 fn is_about_outage(topics: &[QuestionTopic], is_negated: bool) -> bool {
     use QuestionTopic::{Cluster, Data, Delay, Failure, Refusal, Service, Slots};
     match topics {
-        [Cluster | Slots, Failure | Refusal | Delay]
-        | [Refusal | Delay]
-        | [Refusal, Cluster | Slots]
+        // The answer to "why was there no outage?" has to say if there was one.
+        [Refusal] | [Cluster | Slots, Refusal] | [Refusal, Cluster | Slots] => true,
+        [Cluster | Slots, Failure | Delay]
+        | [Delay]
         | [Data, Delay]
         | [Data, Slots, Failure | Refusal | Delay] => !is_negated,
         [Cluster | Slots, Service] | [Service] | [Data, Slots] => is_negated,

@@ -2,8 +2,8 @@
 
 use crate::story::Act;
 use crate::story::narration::{millis, the_slots, verb};
+use crate::story::narrator::was_never_linked;
 use crate::story::timeline::annotations::slots_of;
-use crate::story::timeline::sentence::was_never_linked;
 use crate::story::why::Explainer;
 use crate::story::why::chain::Chain;
 use sim_engine::network::NodeNo;

@@ -2,7 +2,7 @@
 
 use crate::story::why::Explainer;
 use crate::story::why::addresses::MASTER_LINK;
-use crate::story::{Act, RecordingOptions, StoryEvent};
+use crate::story::{Act, RecordingOptions};
 use sim_node::effect::Notice;
 use sim_scenario::condition::Condition;
 use sim_scenario::inquiry::{ClientQuery, QueryTarget, ReplyCheck};
@@ -72,7 +72,8 @@ impl Explainer<'_> {
     }
 
     /// Returns true if an event could have changed the reply to a query.
-    pub(super) fn may_change(&self, inquiry: &ClientQuery, event: &StoryEvent) -> bool {
+    pub(super) fn may_change(&self, inquiry: &ClientQuery, index: usize) -> bool {
+        let event = &self.story.turns[index];
         let is_queried = event.act.node().is_some_and(|node| match &inquiry.asked {
             QueryTarget::Nodes(nodes) => nodes.contains(&node),
             QueryTarget::Cluster(_) | QueryTarget::Running | QueryTarget::AnyNode => true,
@@ -85,7 +86,7 @@ impl Explainer<'_> {
             (Some("master_link_status"), Act::Notice(_, notice)) => {
                 is_queried && matches!(notice, Notice::MasterLink { .. } | Notice::Loaded)
             }
-            (_, Act::Typed(text)) => text.starts_with("redis-cli"),
+            (_, Act::Typed(_)) => self.story.cli(index).is_some(),
             _ => is_queried,
         }
     }

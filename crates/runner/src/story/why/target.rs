@@ -59,7 +59,7 @@ pub(super) fn triggering_event(
         Subject::Condition(condition) => {
             could_cause(story, condition, interval.holds, &events[index])
         }
-        Subject::Reply(inquiry) => explainer.may_change(inquiry, &events[index]),
+        Subject::Reply(inquiry) => explainer.may_change(inquiry, index),
     };
 
     // Prefer the latest relevant event at the very moment of the change.

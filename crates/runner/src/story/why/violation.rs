@@ -3,7 +3,7 @@
 //! A violation is a decision of a node, a lost write, or a state that outlasts its deadline.
 
 use crate::story::Act;
-use crate::story::why::loss::describe_loss;
+use crate::story::narrator::describe_loss;
 use crate::story::why::no_failover::Blocker;
 use crate::story::why::views::ViewEvidence;
 use crate::story::why::{Answer, Explainer, Reason, UNKNOWN_CAUSE};

@@ -1,28 +1,31 @@
 //! Describes cuts and repairs by the groups that they separate, rather than path by path.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
+use crate::story::cuts::Cuts;
 use crate::story::narration::{join, verb};
-use crate::story::timeline::cuts::Cuts;
-use crate::story::timeline::sentence::RowFormatter;
-use sim_engine::network::Site;
+use crate::story::narrator::Narrator;
+use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
 use sim_scenario::roster::Roster;
 use sim_store::shared_sort::SharedSort;
 
 /// A side with more nodes than this is called "the others", if it is the largest.
 const NAMED_MAX: usize = 4;
+/// Of a group with more nodes than this, only the first is named.
+const LISTED_MAX: usize = 12;
 
 type PathSet = BTreeSet<(Site, Site)>;
 
 /// The sides of a partition, smallest first.
 #[derive(Debug, Clone)]
-pub(in crate::story) struct Sides(Vec<Vec<Site>>);
+pub(in crate::story) struct Sides(Arc<[Vec<Site>]>);
 
 impl Sides {
     /// Returns `None` unless `cut` consists of exactly the paths between some groups. The clients
     /// belong to no side if they can reach every node.
-    pub(super) fn of(cut: &PathSet, roster: &Roster) -> Option<Sides> {
+    pub(in crate::story) fn of(cut: &PathSet, roster: &Roster) -> Option<Sides> {
         let mut sites: BTreeSet<Site> = roster.all().map(Site::Node).collect();
         sites.extend(cut.iter().flat_map(|&(from, to)| [from, to]));
 
@@ -37,7 +40,7 @@ impl Sides {
             return None;
         }
         sides.shared_sort_by_key(|side| (side.len(), side[0]));
-        Some(Sides(sides))
+        Some(Sides(sides.into()))
     }
 }
 
@@ -65,13 +68,13 @@ fn bundles(paths: &PathSet) -> Vec<Bundle> {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum PathChange {
+pub(in crate::story) enum PathChange {
     Cut,
     Restored,
 }
 
 impl PathChange {
-    pub(super) fn of(fault: &Fault) -> Option<PathChange> {
+    pub(in crate::story) fn of(fault: &Fault) -> Option<PathChange> {
         match fault {
             Fault::Partition(_) | Fault::Cut(_) => Some(PathChange::Cut),
             Fault::Mend(_) | Fault::Heal => Some(PathChange::Restored),
@@ -80,7 +83,7 @@ impl PathChange {
     }
 }
 
-impl RowFormatter<'_> {
+impl Narrator<'_> {
     /// Describes simultaneous cuts. `result` is the partition that all cuts so far add up to.
     pub(super) fn cuts(&self, faults: &[Fault], result: Option<&Sides>) -> String {
         let mut cuts = Cuts::default();
@@ -91,6 +94,21 @@ impl RowFormatter<'_> {
             Some(sides) => format!("the network is partitioned: {}", self.sides(&sides)),
             None => self.paths(cuts.paths(), PathChange::Cut),
         }
+    }
+
+    /// Describes PFAIL flags if they all cross a partition, and in both directions.
+    pub(in crate::story) fn flags_across(
+        Sides(sides): &Sides,
+        pairs: &[(NodeNo, NodeNo)],
+    ) -> Option<&'static str> {
+        let [first, _] = &sides[..] else { return None };
+        let is_in_first = |node| first.binary_search(&Site::Node(node)).is_ok();
+        let directions: BTreeSet<_> =
+            pairs.iter().map(|&(node, peer)| (is_in_first(node), is_in_first(peer))).collect();
+        if directions != BTreeSet::from([(true, false), (false, true)]) {
+            return None;
+        }
+        Some("each side flags the other as PFAIL")
     }
 
     /// Describes simultaneous repairs. `result` is the partition that remains.
@@ -109,7 +127,7 @@ impl RowFormatter<'_> {
 
     fn sides(&self, Sides(sides): &Sides) -> String {
         let mut names: Vec<String> = sides.iter().map(|side| self.sites(side)).collect();
-        if let [.., second, largest] = sides.as_slice()
+        if let [.., second, largest] = &sides[..]
             && largest.len() > second.len().max(NAMED_MAX)
         {
             let name = match (second.as_slice(), largest.contains(&Site::Clients)) {
@@ -164,11 +182,21 @@ impl RowFormatter<'_> {
     }
 
     fn sites(&self, sites: &[Site]) -> String {
-        let names = sites.iter().map(|&site| match site {
-            Site::Node(node) => self.name(node).to_owned(),
-            Site::Clients => "the clients".to_owned(),
-            Site::Beside(node) => format!("the clients beside {}", self.name(node)),
-        });
-        join(names.collect(), "and")
+        let nodes = sites.iter().filter(|site| matches!(site, Site::Node(_))).count();
+        let mut names = Vec::new();
+        let mut is_counted = false;
+        for &site in sites {
+            match site {
+                Site::Node(_) if is_counted => {}
+                Site::Node(node) if nodes > LISTED_MAX => {
+                    names.extend([self.name(node).to_owned(), format!("{} more nodes", nodes - 1)]);
+                    is_counted = true;
+                }
+                Site::Node(node) => names.push(self.name(node).to_owned()),
+                Site::Clients => names.push("the clients".to_owned()),
+                Site::Beside(node) => names.push(format!("the clients beside {}", self.name(node))),
+            }
+        }
+        join(names, "and")
     }
 }

@@ -7,15 +7,11 @@ use sim_engine::world::Fault;
 
 /// The set of directed paths that are currently cut.
 #[derive(Debug, Default)]
-pub(in crate::story) struct Cuts(BTreeSet<(Site, Site)>);
+pub struct Cuts(BTreeSet<(Site, Site)>);
 
 impl Cuts {
     /// Applies a fault. Returns true if it healed the last remaining cut.
-    pub(in crate::story) fn apply(
-        &mut self,
-        fault: &Fault,
-        nodes: impl Iterator<Item = NodeNo>,
-    ) -> bool {
+    pub fn apply(&mut self, fault: &Fault, nodes: impl Iterator<Item = NodeNo>) -> bool {
         let was_cut = !self.0.is_empty();
         match fault {
             Fault::Partition(groups) => self.partition(groups, nodes),
@@ -41,12 +37,30 @@ impl Cuts {
         }
     }
 
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns true if `nodes` fall into groups between which no traffic flows in either direction.
+    pub fn splits(&self, nodes: impl Iterator<Item = NodeNo>) -> bool {
+        let mut unreached: Vec<Site> = nodes.map(Site::Node).collect();
+        let mut frontier = Vec::from_iter(unreached.pop());
+        while let Some(site) = frontier.pop() {
+            let is_linked = |other: &mut Site| {
+                !self.0.contains(&(site, *other)) || !self.0.contains(&(*other, site))
+            };
+            frontier.extend(unreached.extract_if(.., is_linked));
+        }
+        !unreached.is_empty()
+    }
+
     pub(super) fn paths(&self) -> &BTreeSet<(Site, Site)> {
         &self.0
     }
 
     /// Returns true if any path between the node and another node is cut.
-    pub(in crate::story) fn is_cut_off_from_a_peer(&self, node: NodeNo) -> bool {
+    pub(super) fn is_cut_off_from_a_peer(&self, node: NodeNo) -> bool {
         self.0.iter().any(|path| match *path {
             (Site::Node(from), Site::Node(to)) => from == node || to == node,
             _ => false,
@@ -54,7 +68,7 @@ impl Cuts {
     }
 
     /// Returns true if any path to or from the node is cut.
-    pub(in crate::story) fn is_cut_off(&self, node: NodeNo) -> bool {
+    pub(super) fn is_cut_off(&self, node: NodeNo) -> bool {
         let node = Site::Node(node);
         self.0.iter().any(|&(from, to)| from == node || to == node)
     }

@@ -1,4 +1,4 @@
-//! Describes the phases of an outage. All reports use these sentences.
+//! Describes the phases of an outage.
 
 use crate::story::narration::{Names, duration};
 use crate::story::phases::Wait;
@@ -63,6 +63,11 @@ impl Wait {
         }
     }
 
+    /// Returns true if a lower value of the setting would shorten the phase.
+    pub(crate) fn grows_with_setting(&self) -> bool {
+        !matches!(self, Wait::Obstacle(_)) && self.setting() == Some(NODE_TIMEOUT)
+    }
+
     /// Returns the reason as a clause.
     #[must_use]
     pub fn reason(&self, names: &Names) -> String {
@@ -79,19 +84,19 @@ impl Wait {
                 name(master)
             ),
             Wait::ElectionDelay { replica, .. } => {
-                format!("{} waited for a partly random time before requesting votes", name(replica))
+                format!("{} waits for a partly random time before requesting votes", name(replica))
             }
-            Wait::Votes { replica } => format!("{} requested and collected votes", name(replica)),
+            Wait::Votes { replica } => format!("{} requests and collects votes", name(replica)),
             Wait::ElectionRetry { replica, interval, .. } => format!(
-                "{} could not start an election until {} after its last one",
+                "{} cannot start an election until {} after its last one",
                 name(replica),
                 duration(interval)
             ),
             Wait::Announcement { node, winner } => {
-                format!("{} had yet to learn of the promotion of {}", name(node), name(winner))
+                format!("{} has yet to learn of the promotion of {}", name(node), name(winner))
             }
             Wait::FailHold { node, master, hold } => format!(
-                "{} was reachable, but {} keeps FAIL on a master with slots for two node timeouts, or {}",
+                "{} is reachable, but {} keeps FAIL on a master with slots for two node timeouts, or {}",
                 name(master),
                 name(node),
                 duration(hold)
@@ -110,16 +115,16 @@ impl Wait {
                 duration(delay)
             ),
             Wait::NoReplica { master } => {
-                format!("{} did not respond, and no replica was up to replace it", name(master))
+                format!("{} does not respond, and no replica is up to replace it", name(master))
             }
             Wait::NoMajority { node } => {
-                format!("too many masters were down or cut off from {}", name(node))
+                format!("too many masters are down or cut off from {}", name(node))
             }
             Wait::Partition { node, master } => {
-                format!("{} was cut off from {}", name(node), name(master))
+                format!("{} is cut off from {}", name(node), name(master))
             }
             Wait::DataTooOld { replica } => {
-                format!("{} found its data too old to start an election", name(replica))
+                format!("{} finds its data too old to start an election", name(replica))
             }
             Wait::FailoverDisabled { replica } => {
                 format!("{} is configured not to fail over", name(replica))
@@ -127,8 +132,8 @@ impl Wait {
             Wait::Obstacle(service) => {
                 service_text::reason(&service, service.node.as_slice(), names)
             }
-            Wait::Unassigned { node } => format!("{} knew no owner for some slots", name(node)),
-            Wait::ConfigSave { node } => format!("{} was writing nodes.conf", name(node)),
+            Wait::Unassigned { node } => format!("{} knows no owner for some slots", name(node)),
+            Wait::ConfigSave { node } => format!("{} is writing nodes.conf", name(node)),
             Wait::Unexplained => "no recorded decision accounts for this time".to_owned(),
         }
     }

@@ -1,45 +1,28 @@
-//! Turns the content of a timeline row into a sentence.
+//! Describes an event, or the same action of several nodes.
 
-use crate::story::Story;
-use crate::story::narration::{Names, count, millis, slots, the_slots, verb};
-use crate::story::timeline::builder::Draft;
-use crate::story::timeline::row::{MasterCount, RowContent, StartKind};
+use std::collections::BTreeSet;
+
+use crate::story::Rescheduling;
+use crate::story::narration::{count, millis, slots, the_slots, verb};
+use crate::story::narrator::Narrator;
+use crate::story::row::{MasterCount, RowContent, StartKind};
 use sim_engine::network::NodeNo;
 use sim_node::effect::notice::{AdminCommand, Coverage, Denial};
-use sim_scenario::roster::Roster;
 use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
 
-/// Formats timeline rows using the display names of the nodes.
-pub(in crate::story) struct RowFormatter<'a> {
-    pub(in crate::story) names: &'a Names,
-    pub(in crate::story) roster: &'a Roster,
-    /// True for a run on real servers, where only the observed state can serve as a reason.
-    is_real: bool,
-}
-
-impl<'a> RowFormatter<'a> {
-    pub(in crate::story) fn new(names: &'a Names, story: &'a Story<'_>) -> RowFormatter<'a> {
-        RowFormatter { names, roster: &story.plan.roster, is_real: story.is_real() }
-    }
-}
-
-impl RowFormatter<'_> {
-    pub(super) fn name(&self, node: NodeNo) -> &str {
-        self.names.of_node(node)
-    }
-
-    /// Returns the description of a row.
-    pub(in crate::story) fn sentence(&self, row: &Draft) -> String {
+impl Narrator<'_> {
+    /// Describes an event as a clause.
+    #[must_use]
+    pub fn event(&self, content: &RowContent) -> String {
         let list = |nodes: &[NodeNo]| self.names.list(nodes);
-        match &row.content {
-            RowContent::Typed(event) if event.starts_with("pod ") => event.clone(),
+        match content {
             RowContent::Typed(command) => shortened(command),
             RowContent::Told(nodes, order) => {
                 let receive = verb(nodes.len(), "receives", "receive");
                 format!("{} {receive} CLUSTER {}", list(nodes), command(*order))
             }
-            RowContent::Disturbed(faults) => self.disturbed(faults, row.sides.as_ref()),
+            RowContent::Disturbed(faults) => self.disturbed(faults, None),
             RowContent::Gone(how, nodes) => self.stopped(*how, nodes),
             RowContent::Back(kind, nodes) => self.started(*kind, nodes),
 
@@ -159,16 +142,26 @@ impl RowFormatter<'_> {
 
     fn suspects(&self, pairs: &[(NodeNo, NodeNo)], allowed: Option<Millis>) -> String {
         let (nodes, about) = unzip_unique(pairs);
-        if pairs.iter().any(|&(one, other)| pairs.contains(&(other, one))) {
-            return "each side flags the other as PFAIL".to_owned();
-        }
-        let flag = verb(nodes.len(), "flags", "flag");
+        let distinct: BTreeSet<_> = pairs.iter().copied().collect();
         let why = allowed.map(|allowed| format!(": no reply for {}", millis(allowed)));
-        let about = match about.len() {
-            0..=4 => self.names.all(&about, if nodes.len() == 1 { "and" } else { "or" }),
-            others => format!("{others} nodes"),
+        let subject = self.subject(&nodes, "flags", "flag");
+        let is_mutual = distinct.len() == nodes.len() * (nodes.len() - 1)
+            && about.iter().all(|peer| nodes.contains(peer));
+        let peers = if is_mutual {
+            "each other".to_owned()
+        } else {
+            self.peers(&about, distinct.len() == nodes.len() * about.len())
         };
-        format!("{} {flag} {about} as PFAIL{}", self.names.list(&nodes), why.unwrap_or_default())
+        format!("{subject} {peers} as PFAIL{}", why.unwrap_or_default())
+    }
+
+    /// Lists the objects of an action. `is_uniform` means that every node acts on all of them.
+    fn peers(&self, peers: &[NodeNo], is_uniform: bool) -> String {
+        match peers.len() {
+            _ if is_uniform => self.names.list(peers),
+            0..=4 => self.names.all(peers, "or"),
+            count => format!("a total of {count} nodes"),
+        }
     }
 
     /// Describes further `nodes` that mark peers as FAIL. Those in `refusing` also stop serving.
@@ -198,32 +191,39 @@ impl RowFormatter<'_> {
 
     /// Explains why nodes are in `cluster_state:fail`.
     fn reason(&self, why: Coverage, nodes: usize) -> String {
+        let they_know = verb(nodes, "it knows", "they know");
+        let they_have = verb(nodes, "it has", "they have");
         match why {
-            Coverage::Served { .. } => "it has just started".to_owned(),
-            Coverage::Minority { masters: 0, .. } => "no master has slots".to_owned(),
+            Coverage::Served { .. } => format!("{they_have} just started"),
+            Coverage::Minority { masters: 0, .. } => format!("{they_know} of no master with slots"),
             Coverage::Minority { reachable, masters } if nodes == 1 => {
                 format!("it reaches {reachable} of {masters} masters")
             }
             Coverage::Minority { masters, .. } => {
                 format!("they cannot reach a majority of the {masters} masters")
             }
-            Coverage::Unassigned(count) => format!("{count} slots are unassigned"),
-            Coverage::OwnerFailed(_) => "a master is marked as FAIL".to_owned(),
+            Coverage::Unassigned(count) => {
+                let slots = verb(count.into(), "slot", "slots");
+                format!("{they_know} no owner for {count} {slots}")
+            }
+            Coverage::OwnerFailed(_) => format!("{they_have} marked a master as FAIL"),
         }
     }
 
     /// Explains why masters refused to vote.
-    fn denial(&self, why: Denial, rival: Option<NodeNo>, voter_count: usize) -> String {
+    #[must_use]
+    pub fn denial(&self, why: Denial, rival: Option<NodeNo>, voter_count: usize) -> String {
         let they_have = verb(voter_count, "it has", "they have");
+        let their = verb(voter_count, "its", "their");
         match why {
             Denial::OldRequest(epoch) => format!("the request is outdated (epoch {epoch})"),
             Denial::AlreadyVoted => match rival {
                 Some(rival) => format!("{they_have} already voted for {}", self.name(rival)),
                 None => format!("{they_have} already voted in this epoch"),
             },
-            Denial::IsMaster => "it is a master".to_owned(),
-            Denial::MasterUnknown => "its master is unknown".to_owned(),
-            Denial::MasterUp => "its master is not marked as FAIL".to_owned(),
+            Denial::IsMaster => format!("in {their} view, the candidate is a master"),
+            Denial::MasterUnknown => format!("in {their} view, the candidate has no master"),
+            Denial::MasterUp => format!("{they_have} not marked the candidate's master as FAIL"),
             Denial::JustStarted => format!("{they_have} only just started"),
             Denial::TooSoon(remaining_wait) => {
                 format!(
@@ -232,7 +232,9 @@ impl RowFormatter<'_> {
                 )
             }
             Denial::OldSlot(slot, epoch) => {
-                format!("slot {slot} belongs to a master with a higher config epoch ({epoch})")
+                format!(
+                    "in {their} view, slot {slot} belongs to a master with a higher config epoch ({epoch})"
+                )
             }
         }
     }
@@ -304,7 +306,8 @@ impl RowFormatter<'_> {
             return format!("{subject} reach each other again");
         }
         let reach = verb(nodes.len(), "reaches", "reach");
-        format!("{subject} {reach} {} again", self.names.all(&peers, "or"))
+        let is_uniform = BTreeSet::from_iter(pairs).len() == nodes.len() * peers.len();
+        format!("{subject} {reach} {} again", self.peers(&peers, is_uniform))
     }
 
     fn deciding_report(&self, reporter: NodeNo, tally: MasterCount, is_repeated: bool) -> String {
@@ -319,8 +322,31 @@ impl RowFormatter<'_> {
             1 => " (1 replica goes first)".to_owned(),
             _ => format!(" ({rank} replicas go first)"),
         };
+        let when = if delay.0 > 0 {
+            format!("in {}", millis(delay))
+        } else {
+            "without a delay".to_owned()
+        };
+        format!("{} schedules an election {when}, rank {rank}{ahead}", self.name(node))
+    }
+
+    /// Describes a change to a pending election, which is now due after `delay`.
+    #[must_use]
+    pub fn election_moved(&self, node: NodeNo, moved: Rescheduling, delay: Millis) -> String {
+        let node = self.name(node);
+        if delay.0 == 0 {
+            return format!(
+                "{node} brings its election forward to now: it no longer waits for other replicas"
+            );
+        }
+
+        let (moves, change) = if moved.is_later {
+            ("postpones its election", "worsened")
+        } else {
+            ("brings its election forward", "improved")
+        };
         let delay = millis(delay);
-        format!("{} schedules an election in {delay}, rank {rank}{ahead}", self.name(node))
+        format!("{node} {moves} to {delay} from now: its own or its shard's rank has {change}")
     }
 
     fn data_too_old(&self, node: NodeNo, age: Millis, limit: Millis) -> String {
@@ -355,6 +381,9 @@ impl RowFormatter<'_> {
 /// Formats the progress towards the quorum, such as `2 of 3 needed, including itself`.
 fn tally_text(tally: MasterCount, suffix: &str) -> String {
     let itself = if tally.with_itself { ", including itself" } else { "" };
+    if tally.count > tally.needed {
+        return format!("{} masters{itself}, with {} needed", tally.count, tally.needed);
+    }
     format!("{} of {}{suffix}{itself}", tally.count, tally.needed)
 }
 

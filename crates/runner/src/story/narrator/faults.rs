@@ -3,9 +3,10 @@
 use std::net::SocketAddr;
 
 use crate::story::narration::{duration, slots, verb};
-use crate::story::timeline::partitions::{PathChange, Sides};
-use crate::story::timeline::row::{Occupant, StopCause};
-use crate::story::timeline::sentence::{RowFormatter, unzip_unique};
+use crate::story::narrator::Narrator;
+use crate::story::narrator::events::unzip_unique;
+use crate::story::narrator::partitions::{PathChange, Sides};
+use crate::story::row::{Occupant, StopCause};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_scenario::step::Step;
@@ -24,7 +25,7 @@ fn stop_verb(cause: StopCause, nodes: usize) -> &'static str {
     }
 }
 
-impl RowFormatter<'_> {
+impl Narrator<'_> {
     /// Describes nodes that stopped for the same cause, with the slots that they owned.
     pub(super) fn stopped(&self, cause: StopCause, stopped: &[(NodeNo, SlotSet)]) -> String {
         // List masters first, so that the slot ranges are attributed to the right nodes.
@@ -47,13 +48,23 @@ impl RowFormatter<'_> {
         if has_one_master && nodes.len() > 1 {
             let others = self.names.list(&nodes[1..]);
             format!("{} {ownership} and {others} {stop_phrase}", self.name(nodes[0]))
+        } else if !others.is_empty() {
+            format!(
+                "{} {stop_phrase}, including the masters of {}",
+                self.names.list(&nodes),
+                slots(&owned_slots)
+            )
         } else {
             format!("{} {stop_phrase} {ownership}", self.names.list(&nodes))
         }
     }
 
     /// Describes simultaneous faults. `sides` is the partition after all of them, if there is one.
-    pub(super) fn disturbed(&self, faults: &[Fault], mut sides: Option<&Sides>) -> String {
+    pub(in crate::story) fn disturbed(
+        &self,
+        faults: &[Fault],
+        mut sides: Option<&Sides>,
+    ) -> String {
         let mut clauses = Vec::new();
         // Go backwards, because the sides belong to the last change of the network.
         for group in faults.chunk_by(|a, b| PathChange::of(a) == PathChange::of(b)).rev() {

@@ -1,0 +1,66 @@
+//! The sentences about the events of a run.
+//!
+//! `sim timeline`, `sim why`, `sim watch`, the lessons and the browser select and group events at
+//! different levels of detail. They all pass the result to a [`Narrator`] as typed values, so an
+//! event reads the same everywhere.
+
+mod events;
+mod explanations;
+mod faults;
+mod losses;
+pub mod milestones;
+mod partitions;
+mod phases;
+mod status;
+mod summaries;
+
+pub use events::was_never_linked;
+pub use explanations::Explanation;
+pub use losses::{describe_loss, lost_writes, missing_writes};
+pub(in crate::story) use partitions::{PathChange, Sides};
+pub use status::Status;
+pub use summaries::{Action, Participants};
+
+use crate::story::Story;
+use crate::story::narration::{Names, capitalize, verb};
+use sim_engine::network::NodeNo;
+use sim_scenario::roster::Roster;
+
+/// Describes events and states, using the display names of the nodes.
+#[derive(Debug, Clone, Copy)]
+pub struct Narrator<'a> {
+    names: &'a Names,
+    roster: &'a Roster,
+    /// True for a run on real servers, where only the observed state can serve as a reason.
+    is_real: bool,
+}
+
+impl<'a> Narrator<'a> {
+    #[must_use]
+    pub fn new(names: &'a Names, story: &'a Story<'_>) -> Narrator<'a> {
+        Narrator { names, roster: &story.plan.roster, is_real: story.is_real() }
+    }
+
+    fn name(&self, node: NodeNo) -> &str {
+        self.names.of_node(node)
+    }
+
+    /// Lists nodes with the form of a verb that agrees with them.
+    fn subject(&self, nodes: &[NodeNo], one: &'static str, several: &'static str) -> String {
+        format!("{} {}", self.names.list(nodes), verb(nodes.len(), one, several))
+    }
+}
+
+/// Capitalises a clause and adds a full stop. Node names keep their case, and a command line is left
+/// as it is, so that it can be copied.
+#[must_use]
+pub fn sentence(clause: &str, names: &Names) -> String {
+    let first_word = clause.split([' ', ',']).next().unwrap_or_default();
+    if ["", "redis-cli", "valkey-cli", "sim"].contains(&first_word) {
+        return clause.to_owned();
+    }
+    if names.contains(first_word) {
+        return format!("{clause}.");
+    }
+    format!("{}.", capitalize(clause))
+}

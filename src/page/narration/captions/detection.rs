@@ -1,0 +1,222 @@
+//! The captions of failure detection and of the cluster state.
+
+use std::mem::discriminant;
+
+use crate::page::event::{FailBasis, Heartbeat, PageEvent, PageEventKind as Kind};
+use crate::page::narration::captions::CaptionWriter;
+use crate::page::narration::distinct;
+use crate::page::narration::series::participants;
+use sim_engine::network::NodeNo;
+use sim_node::effect::Notice;
+use sim_node::effect::notice::Coverage;
+use sim_runner::story::Act;
+use sim_runner::story::narrator::{Action, Explanation, milestones};
+use sim_runner::story::timeline::{MasterCount, RowContent};
+
+impl CaptionWriter<'_> {
+    pub(super) fn suspicion(&mut self) {
+        let node = self.nodes[0];
+        let timeout = self.run.timeout(node, self.at);
+        let is_timeout = self
+            .events
+            .iter()
+            .all(|event| matches!(event.what, Kind::Suspect { silent: Some(_), .. }))
+            && self.nodes.iter().all(|&other| self.run.timeout(other, self.at) == timeout);
+        self.headline(&RowContent::Suspects {
+            pairs: self.pairs(),
+            allowed: is_timeout.then_some(timeout),
+        });
+
+        let state = self.state.node(node);
+        let quorum = state.quorum;
+        if self.nodes.len() > 1 {
+            let mut masters = self.nodes.to_vec();
+            masters.retain(|&node| self.state.node(node).quorum.counts_itself);
+            self.explain(Explanation::CountedSuspicions(&masters, quorum));
+        } else if let Some(MasterCount { count, needed, .. }) = self.tally()
+            && count >= needed
+        {
+            self.explain(Explanation::ReportCount { node, count, needed });
+        } else {
+            self.explain(Explanation::SingleSuspicion {
+                quorum,
+                is_master: state.master.is_none(),
+            });
+        }
+
+        let lost = lost_heartbeat(self.first);
+        match lost {
+            _ if self.events.iter().any(|event| lost_heartbeat(event) != lost) => {}
+            Some(Heartbeat::Ping) => self.explain(Explanation::PingLost),
+            Some(Heartbeat::Pong) => self.explain(Explanation::PongLost),
+            None => {}
+        }
+    }
+
+    pub(super) fn pfail_cleared(&mut self) {
+        self.headline(&RowContent::Relieved { pairs: self.pairs() });
+        self.state_rule();
+    }
+
+    pub(super) fn reports(&mut self) {
+        let Some(tally) = self.tally() else {
+            self.summary_headline();
+            return self.state_rule();
+        };
+        let node = self.nodes[0];
+        self.headline(&RowContent::Tells {
+            to: node,
+            by: self.senders(),
+            about: self.peers.to_vec(),
+            tally,
+        });
+
+        let MasterCount { count, needed, .. } = tally;
+        if count < needed {
+            self.state_rule();
+        } else if self.peers.iter().any(|&peer| self.state.node(node).health(peer).is_flagged()) {
+            self.explain(Explanation::ReportCount { node, count, needed });
+        } else {
+            self.explain(Explanation::NoOwnSuspicion(node));
+        }
+        self.note_delay();
+    }
+
+    pub(super) fn missed_reports(&mut self) {
+        self.summary_headline();
+        self.explain(Explanation::ReportsMissedFrom(&self.senders()));
+        if let Some(MasterCount { count, needed, .. }) = self.tally() {
+            self.explain(Explanation::ReportCount { node: self.nodes[0], count, needed });
+        }
+    }
+
+    pub(super) fn failure(&mut self, basis: &FailBasis, reporters: &[u32]) {
+        self.summary_headline();
+        let senders = self.senders();
+        if senders.is_empty() && (self.run.source.story.is_real() || !reporters.is_empty()) {
+            self.caption.label = Some(milestones::MARKED_FAIL);
+        }
+
+        let node = self.nodes[0];
+        let reporters = &distinct(reporters.iter().copied().map(NodeNo));
+        let masters = self.state.node(node).quorum.masters;
+        self.explain(match basis {
+            FailBasis::Quorum if reporters.is_empty() => Explanation::QuorumLogged,
+            FailBasis::Quorum => Explanation::QuorumReached { node, reporters, masters },
+            FailBasis::Message if !senders.is_empty() => Explanation::FailBroadcastBy(&senders),
+            FailBasis::Inherited => Explanation::FailInherited,
+            FailBasis::OtherId => Explanation::FailForOtherId,
+            FailBasis::Message | FailBasis::Unknown => Explanation::UnknownCause,
+        });
+        if !senders.is_empty() {
+            self.note_delay();
+        }
+        self.note_missed();
+
+        let mut refusals = self.consequences.to_vec();
+        refusals.retain(|event| matches!(event.what, Kind::State { ok: false, .. }));
+        if !refusals.is_empty() {
+            self.remark(&self.refusal(&refusals));
+        }
+    }
+
+    pub(super) fn fail_cleared(&mut self, node: NodeNo, peer: NodeNo) {
+        self.summary_headline();
+        self.explain(Explanation::PongReceived { node, peer });
+
+        let has_slots = !self.state.node(node).slots_of(|owner| owner == peer).is_empty();
+        if has_slots && self.run.source.selected.has(node) {
+            let timeout = self.run.timeout(node, self.at).span();
+            self.explain(Explanation::FailHeldFor(timeout + timeout));
+        }
+    }
+
+    pub(super) fn serving(&mut self) {
+        if self.nodes.iter().all(|&node| self.state.node(node).times_ok > 1) {
+            self.headline(&RowContent::Serves(self.nodes.to_vec()));
+        } else {
+            self.headline(&RowContent::Begins(self.nodes.to_vec()));
+        }
+        self.explain(Explanation::SlotsCovered(self.nodes));
+    }
+
+    pub(super) fn refusing(&mut self) {
+        self.caption.what = self.refusal(self.events);
+        if self.coverage(self.first).is_some() {
+            self.state_rule();
+        } else {
+            self.explain(Explanation::UnknownCause);
+        }
+    }
+
+    /// Describes nodes that start to refuse clients, with the reason if they all have the same.
+    fn refusal(&self, events: &[&PageEvent]) -> String {
+        let refusing = participants(events.iter().copied());
+        if let Some(reason) = self.coverage(events[0])
+            && events
+                .iter()
+                .all(|event| self.coverage(event).is_some_and(|other| read_alike(reason, other)))
+        {
+            let content = RowContent::Refuses(distinct(refusing.nodes), reason);
+            return self.run.sentence(&self.run.narrator.event(&content));
+        }
+        self.run
+            .sentence(&Action::RefuseClients.describe(&refusing, &self.run.source.timeline.names))
+    }
+
+    /// Returns the recorded reason for the cluster state `fail`.
+    fn coverage(&self, event: &PageEvent) -> Option<Coverage> {
+        match *self.run.act(event)? {
+            Act::Notice(_, Notice::State { why, .. })
+                if !matches!(why, Coverage::Served { .. }) =>
+            {
+                Some(why)
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the count of failure reports, if the step has one node and the same count for all
+    /// peers. The reports of real servers and hidden nodes are unknown.
+    fn tally(&self) -> Option<MasterCount> {
+        let &[node] = self.nodes else { return None };
+        if self.run.source.story.is_real() || !self.run.source.selected.has(node) {
+            return None;
+        }
+
+        let state = self.state.node(node);
+        let mut tallies = self.peers.iter().map(|&peer| MasterCount {
+            count: state.report_count(peer),
+            needed: state.quorum.needed,
+            with_itself: state.counts_own_flag(peer),
+        });
+        let first = tallies.next()?;
+        tallies.all(|other| other == first).then_some(first)
+    }
+
+    fn pairs(&self) -> Vec<(NodeNo, NodeNo)> {
+        self.events.iter().filter_map(|event| event.what.node().zip(event.what.about())).collect()
+    }
+
+    fn senders(&self) -> Vec<NodeNo> {
+        distinct(self.events.iter().filter_map(|event| event.what.sender()))
+    }
+}
+
+/// Returns true if one sentence can give both reasons.
+fn read_alike(one: Coverage, other: Coverage) -> bool {
+    match (one, other) {
+        (Coverage::Minority { masters, .. }, Coverage::Minority { masters: others, .. }) => {
+            masters == others
+        }
+        (Coverage::Unassigned(_), _) => one == other,
+        _ => discriminant(&one) == discriminant(&other),
+    }
+}
+
+fn lost_heartbeat(event: &PageEvent) -> Option<Heartbeat> {
+    match event.what {
+        Kind::Suspect { broken, .. } => broken,
+        _ => None,
+    }
+}

@@ -1,0 +1,275 @@
+//! Selects the headline of each step, and the remarks that explain it.
+
+mod detection;
+mod topology;
+
+use crate::page::event::{PageEvent, PageEventKind as Kind};
+use crate::page::narration::replay::Replay;
+use crate::page::narration::series::{action_of, participants};
+use crate::page::narration::steps::{Caption, Step};
+use crate::page::narration::{Run, distinct};
+use sim_engine::network::NodeNo;
+use sim_engine::workload::Cause;
+use sim_engine::world::Fault;
+use sim_node::effect::Exit;
+use sim_runner::story::Act;
+use sim_runner::story::narrator::{self, Explanation, Participants, Status, milestones};
+use sim_runner::story::timeline::{RowContent, StartKind, StopCause};
+use sim_store::time::Span;
+
+pub(super) fn write(run: &Run<'_>, steps: &mut [Step]) {
+    let mut state = Replay::new(run);
+    for step in steps {
+        state.advance(step.end);
+
+        let first = run.first(step);
+        let (events, consequences): (Vec<_>, Vec<_>) = step
+            .events
+            .iter()
+            .map(|&index| &run.events[index])
+            .partition(|event| event.what.is_like(&first.what));
+        let participants = participants(events.iter().copied());
+        let mut writer = CaptionWriter {
+            run,
+            state: &state,
+            at: step.at,
+            first,
+            events: &events,
+            consequences: &consequences,
+            nodes: &distinct(participants.nodes.iter().copied()),
+            peers: &distinct(participants.peers.iter().copied()),
+            participants: &participants,
+            caption: Caption::default(),
+        };
+        writer.describe();
+        step.caption = writer.caption;
+    }
+}
+
+struct CaptionWriter<'a> {
+    run: &'a Run<'a>,
+    /// The state just after the step.
+    state: &'a Replay<'a>,
+    at: u64,
+    first: &'a PageEvent,
+    /// The events of the same kind as the first.
+    events: &'a [&'a PageEvent],
+    consequences: &'a [&'a PageEvent],
+    nodes: &'a [NodeNo],
+    peers: &'a [NodeNo],
+    participants: &'a Participants,
+    caption: Caption,
+}
+
+impl CaptionWriter<'_> {
+    fn describe(&mut self) {
+        match self.first.what {
+            Kind::Typed { ref text } => {
+                self.quote_timeline();
+                if self.caption.what != self.run.sentence(text) {
+                    self.remark(text);
+                }
+            }
+            Kind::Partition { .. } | Kind::Cut(_) => self.quote_timeline(),
+            Kind::Mend(_) | Kind::Heal => {
+                self.quote_timeline();
+                self.explain(Explanation::FlagsKept);
+            }
+            Kind::Fault { ref text } => {
+                self.caption.what = self.run.sentence(text);
+                if let Some(row) = self.run.row(self.first)
+                    && let RowContent::Disturbed(faults) = &row.plot
+                {
+                    self.caption.label = milestones::network_label(faults);
+                }
+            }
+            Kind::Observed { ref text, ref log, .. } => {
+                self.caption.what = self.run.sentence(text);
+                let messages: Vec<&str> = log.iter().map(|line| log_message(line)).collect();
+                self.remark(&messages.join(" · "));
+            }
+            Kind::Down { .. } => self.stopped(),
+            Kind::Up { .. } => self.started(),
+
+            Kind::Suspect { .. } => self.suspicion(),
+            Kind::Relieved { .. } => self.pfail_cleared(),
+            Kind::Reported { .. } => self.reports(),
+            Kind::Unheard { .. } => self.missed_reports(),
+            Kind::Fail { ref basis, ref reporters, .. } => self.failure(basis, reporters),
+            Kind::Cleared { node, about } => self.fail_cleared(NodeNo(node), NodeNo(about)),
+            Kind::State { ok: true, .. } => self.serving(),
+            Kind::State { ok: false, .. } => self.refusing(),
+
+            Kind::Service(_) => {
+                self.caption.what.clone_from(&self.state.service.headline);
+                self.remark(&self.state.service.causes.join(" "));
+            }
+            Kind::Writable { since } => {
+                self.caption.what = self.run.narrator.status(Status::Writable);
+                self.explain(Explanation::WorkloadsBlockedFor(Span(self.first.at - since)));
+            }
+            Kind::Missing(_) => self.losses(narrator::missing_writes, milestones::WRITES_MISSING),
+            Kind::Lost { .. } => self.losses(narrator::lost_writes, milestones::WRITES_LOST),
+
+            _ => self.topology(),
+        }
+    }
+
+    fn headline(&mut self, content: &RowContent) {
+        self.caption.what = self.run.sentence(&self.run.narrator.event(content));
+        self.caption.label = milestones::label(content);
+    }
+
+    /// Sets a headline without the details, for events that differ in them.
+    fn summary_headline(&mut self) {
+        let action = action_of(&self.first.what).expect("only actions are summarised");
+        let clause = action.describe(self.participants, &self.run.source.timeline.names);
+        self.caption.what = self.run.sentence(&clause);
+    }
+
+    fn quote_timeline(&mut self) {
+        let row = self.run.row(self.first).expect("a command or fault without a row is no step");
+        self.caption.what = self.run.sentence(&row.text);
+        self.caption.label = milestones::label(&row.plot);
+    }
+
+    /// Appends to the explanation, unless that would repeat it.
+    fn remark(&mut self, text: &str) {
+        let why = &mut self.caption.why;
+        if why.contains(text) {
+            return;
+        }
+        if !why.is_empty() {
+            why.push(' ');
+        }
+        why.push_str(text);
+    }
+
+    fn explain(&mut self, explanation: Explanation<'_>) {
+        self.remark(&self.run.narrator.explain(explanation));
+    }
+
+    fn state_rule(&mut self) {
+        if let Some(rule) = action_of(&self.first.what).and_then(narrator::Action::rule) {
+            self.remark(rule);
+        }
+    }
+
+    /// Mentions a message that arrived late.
+    fn note_delay(&mut self) {
+        if let Some(sent) = self.first.sent {
+            self.explain(Explanation::MessageDelayed(Span(self.first.at - sent)));
+        }
+    }
+
+    /// Mentions the nodes that do not receive the step's messages.
+    fn note_missed(&mut self) {
+        let mut nodes = Vec::new();
+        for event in self.events {
+            if let Kind::Fail { missed, .. }
+            | Kind::Election { missed, .. }
+            | Kind::Vote { missed, .. } = &event.what
+            {
+                nodes.extend(missed.iter().copied().map(NodeNo));
+            }
+        }
+        if !nodes.is_empty() {
+            self.explain(Explanation::MessageMissedBy(&distinct(nodes)));
+        }
+    }
+
+    fn stopped(&mut self) {
+        let cause = match self.run.act(self.first) {
+            Some(Act::Fault(Fault::Pause(_))) => StopCause::Paused,
+            Some(Act::Fault(Fault::PowerOff(_))) => StopCause::PowerLost,
+            Some(Act::Crashed(_)) => StopCause::Crashed,
+            Some(Act::Ended(_, None)) => StopCause::Killed,
+            Some(Act::Ended(_, Some(Exit::Shutdown))) => StopCause::ShutDown,
+            Some(Act::Ended(_, Some(Exit::Crash))) => StopCause::Aborted,
+            _ => StopCause::Failed,
+        };
+
+        // The page does not follow the slots of hidden nodes.
+        let are_shown = self.nodes.iter().all(|&node| self.run.source.selected.has(node));
+        let mut stopped = Vec::new();
+        for &node in self.nodes {
+            let state = self.state.node(node);
+            stopped.push((
+                node,
+                state.slots_of(|owner| are_shown && owner == node && state.master.is_none()),
+            ));
+        }
+        self.headline(&RowContent::Gone(cause, stopped));
+    }
+
+    fn started(&mut self) {
+        let kind = match self.run.act(self.first) {
+            Some(Act::Fault(Fault::Resume(_))) => StartKind::Resumed,
+            _ if self.nodes.iter().all(|&node| self.state.node(node).starts > 1) => {
+                StartKind::Restarted
+            }
+            _ => StartKind::Started,
+        };
+        self.headline(&RowContent::Back(kind, self.nodes.to_vec()));
+
+        match kind {
+            _ if !self.run.source.story.plan.roster.is_member(self.nodes[0]) => {}
+            StartKind::Resumed => self.explain(Explanation::ViewKept),
+            StartKind::Restarted => self.explain(Explanation::ViewLoaded),
+            StartKind::Started => {}
+        }
+    }
+
+    fn losses(&mut self, headline: fn(u64) -> String, label: &'static str) {
+        let losses = self.events.iter().filter_map(|event| match &event.what {
+            Kind::Missing(loss) | Kind::Lost { loss, .. } => Some(loss),
+            _ => None,
+        });
+        let writes = losses.clone().map(|loss| loss.writes).sum();
+        self.caption.what = self.run.sentence(&headline(writes));
+        self.caption.label = Some(label);
+
+        let source = self.run.source;
+        let pronoun = if writes == 1 { "it" } else { "them" };
+        for loss in losses {
+            match loss.cause {
+                Cause::Unseen(node) if source.story.is_real() => {
+                    self.explain(Explanation::LossFoundLater(node))
+                }
+                cause => {
+                    let clause = narrator::describe_loss(&source.timeline.names, cause, pronoun);
+                    self.remark(&self.run.sentence(&clause));
+                }
+            }
+        }
+        for event in self.events {
+            if let Kind::Lost { dropped_by: Some(node), .. } = event.what {
+                let node = NodeNo(node);
+                self.explain(Explanation::LastCopyGone {
+                    node,
+                    is_up: self.state.node(node).is_up(),
+                });
+            }
+        }
+    }
+}
+
+/// Removes the process ID, date, time and level from a line of a server's log.
+fn log_message(line: &str) -> &str {
+    let fields: Vec<&str> = line.splitn(7, ' ').collect();
+    match fields[..] {
+        [_, _, _, _, time, "-" | "." | "*" | "#", message] if time.contains(':') => message,
+        _ => line,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_prefix_of_a_log_line_is_removed() {
+        assert_eq!(log_message("12:M 01 May 2021 08:00:05.575 # Out of memory"), "Out of memory");
+        assert_eq!(log_message("a line of a crash - report"), "a line of a crash - report");
+    }
+}

@@ -1,0 +1,175 @@
+//! The captions of elections, and of changes to roles and slots.
+
+use crate::page::event::{PageEventKind as Kind, RoleCause};
+use crate::page::narration::captions::CaptionWriter;
+use crate::page::narration::distinct;
+use crate::page::narration::replay::ranges;
+use sim_engine::network::NodeNo;
+use sim_node::effect::Notice;
+use sim_node::wire::packet::Epoch;
+use sim_runner::story::Act;
+use sim_runner::story::narrator::Explanation;
+use sim_runner::story::timeline::RowContent;
+use sim_store::slot::SlotSet;
+use sim_store::time::{Millis, Span};
+
+impl CaptionWriter<'_> {
+    pub(super) fn topology(&mut self) {
+        let node = self.nodes[0];
+        match self.first.what {
+            Kind::Candidate { delay, rank, manual, .. } => {
+                self.candidacy(Millis(delay), rank, manual)
+            }
+            Kind::TooOld { age, allowed, .. } => {
+                let age = Millis(age.unwrap_or(i64::MAX));
+                self.headline(&RowContent::TooOld { node, age, allowed: Millis(allowed) });
+                self.state_rule();
+            }
+            Kind::Election { epoch, .. } => {
+                self.headline(&RowContent::Asks(node, Epoch(epoch)));
+                self.explain(Explanation::VotesNeeded(self.state.node(node).quorum));
+                self.note_missed();
+            }
+            Kind::Vote { to, epoch, .. } => self.votes(NodeNo(to), epoch),
+            Kind::Denied { to, .. } => self.denial(node, NodeNo(to)),
+            Kind::Expired { votes, needed, .. } => {
+                self.headline(&RowContent::GivesUp { nodes: vec![node], votes, needed });
+                self.state_rule();
+            }
+            Kind::Promoted { over, epoch, ref voters, unexplained, .. } => {
+                self.promotion(NodeNo(over), Epoch(epoch), voters, unexplained);
+            }
+            Kind::Yields { to, .. } => {
+                self.headline(&RowContent::Yields(node, NodeNo(to)));
+                self.explain(Explanation::WritesPaused);
+            }
+
+            Kind::Role { master: Some(master), cause, .. } => self.role(NodeNo(master), cause),
+            Kind::Migrated { from, to, .. } => {
+                let [from, to] = [from, to].map(NodeNo);
+                self.headline(&RowContent::Migrates { node, from, to });
+                self.explain(Explanation::SpareReplica { from, to });
+            }
+            Kind::MovesAtOnce { from, to, slots, begins, .. } => {
+                let [from, to] = [from, to].map(NodeNo);
+                self.headline(&RowContent::MovesAtOnce { from, to, slots, begins });
+                self.explain(if begins {
+                    Explanation::AtomicMigrationFrom(from)
+                } else {
+                    Explanation::MigrationFailed
+                });
+            }
+            Kind::Slots { from, .. } => self.slots(node, from),
+            _ => unreachable!("no other kind of event starts a step"),
+        }
+    }
+
+    fn candidacy(&mut self, delay: Millis, rank: u32, is_manual: Option<bool>) {
+        let node = self.nodes[0];
+        let story = self.run.source.story;
+        if let Some(moved) = self.first.source.and_then(|event| story.rescheduling(event)) {
+            self.caption.what =
+                self.run.sentence(&self.run.narrator.election_moved(node, moved, delay));
+            return self.state_rule();
+        }
+
+        self.headline(&RowContent::Waits { node, delay, rank });
+        if let Some(master) = self.state.node(node).master {
+            self.explain(Explanation::ElectionDelay {
+                master,
+                is_immediate: delay.0 == 0,
+                is_manual,
+            });
+        }
+    }
+
+    /// Describes all votes of the election so far, as a row of the timeline does.
+    fn votes(&mut self, to: NodeNo, epoch: u64) {
+        if self.peers.len() == 1 {
+            let from = distinct(self.state.votes[&(to.0, epoch)].iter().copied());
+            let needed = self.state.node(to).quorum.needed;
+            self.headline(&RowContent::Votes { to, epoch: Epoch(epoch), from, needed });
+        } else {
+            self.summary_headline();
+        }
+        self.state_rule();
+        self.note_missed();
+    }
+
+    fn denial(&mut self, node: NodeNo, to: NodeNo) {
+        match self.run.act(self.first) {
+            Some(&Act::Notice(_, Notice::VoteRefused { epoch, why, .. }))
+                if self.peers.len() == 1 =>
+            {
+                self.headline(&RowContent::Denies {
+                    to,
+                    epoch,
+                    from: vec![node],
+                    why,
+                    rival: None,
+                });
+            }
+            _ => self.summary_headline(),
+        }
+        self.state_rule();
+        self.note_delay();
+    }
+
+    fn promotion(
+        &mut self,
+        old_master: NodeNo,
+        epoch: Epoch,
+        voters: &[u32],
+        is_unexplained: bool,
+    ) {
+        // The slot change is only reported once nodes.conf is saved.
+        let node = self.nodes[0];
+        let slots =
+            Box::new(self.state.node(node).slots_of(|owner| owner == node || owner == old_master));
+        let elected = is_unexplained || !voters.is_empty();
+        self.headline(&RowContent::Wins { node, slots, epoch, elected });
+
+        if is_unexplained {
+            self.explain(Explanation::NoVotesLogged);
+        } else if elected {
+            self.explain(Explanation::ElectedBy(&distinct(voters.iter().copied().map(NodeNo))));
+        } else {
+            self.state_rule();
+        }
+    }
+
+    fn role(&mut self, master: NodeNo, cause: Option<RoleCause>) {
+        self.headline(&RowContent::Follows(self.nodes.to_vec(), master));
+        if matches!(cause, Some(RoleCause::Claim)) && self.run.source.selected.has(master) {
+            self.explain(Explanation::ConfigEpoch(master, self.state.node(master).epoch));
+        }
+        self.explain(match cause {
+            Some(RoleCause::Claim) => Explanation::HigherEpochWins,
+            Some(RoleCause::SubReplica) => Explanation::MasterFollowed(master),
+            Some(RoleCause::Reassigned) => Explanation::Reassigned,
+            None => Explanation::UnknownCause,
+        });
+    }
+
+    fn slots(&mut self, node: NodeNo, mut source: Option<u32>) {
+        let mut slots = Box::new(SlotSet::default());
+        for event in self.events {
+            let Kind::Slots { ref runs, from, .. } = event.what else { continue };
+            for (first, last) in ranges(runs) {
+                slots.insert_run(first, last);
+            }
+            if from != source {
+                source = None;
+            }
+        }
+        self.headline(&RowContent::Moves { from: source.map(NodeNo), to: Some(node), slots });
+
+        self.explain(Explanation::OwnSlots(
+            node,
+            &self.state.node(node).slots_of(|owner| owner == node),
+        ));
+        if let Some(period) = self.run.handovers_in(self.first.at, self.at) {
+            self.explain(Explanation::HandoverGap(Span(period.longest_gap)));
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! Selects the steps that the time bar names.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+
+use crate::page::event::PageEventKind as Kind;
+use crate::page::narration::Run;
+use crate::page::narration::steps::Step;
+use sim_runner::story::narrator::milestones::{
+    ALL_SERVED, FIRST_SUSPICION, MARKED_FAIL, SLOTS_MOVE,
+};
+
+#[derive(Serialize)]
+pub(super) struct Milestone {
+    step: usize,
+    text: String,
+}
+
+pub(super) fn find(run: &Run<'_>, steps: &[Step]) -> Vec<Milestone> {
+    // Clients may still be unable to write for a while after the masters have recovered.
+    let mut waits = Vec::new();
+    for step in steps {
+        if let Kind::Writable { since } = run.first(step).what {
+            waits.push(since..step.at);
+        }
+    }
+    let lasting = run.source.write_outages.iter().filter(|outage| !outage.is_over);
+    waits.extend(lasting.map(|outage| outage.from..u64::MAX));
+
+    let mut milestones = Vec::new();
+    let mut seen = BTreeSet::new();
+    let mut was_available = true;
+    for (index, step) in steps.iter().enumerate() {
+        let has_begun = !milestones.is_empty();
+        let event = run.first(step);
+        if let Some(label) = step.caption.label
+            && !seen.contains(label)
+        {
+            // These labels appear only once after each fault or command.
+            if [FIRST_SUSPICION, MARKED_FAIL, SLOTS_MOVE].contains(&label) {
+                seen.insert(label);
+            } else if run.row(event).is_some() || matches!(event.what, Kind::Down { .. }) {
+                seen.clear();
+            }
+
+            let manager =
+                event.source.and_then(|source| run.source.story.cli(source)?.cluster_command());
+            milestones.push(Milestone { step: index, text: manager.unwrap_or(label).to_owned() });
+        }
+
+        let is_available = !step.has_outage && !waits.iter().any(|wait| wait.contains(&step.at));
+        if has_begun && is_available && !was_available {
+            milestones.push(Milestone { step: index, text: ALL_SERVED.to_owned() });
+        }
+        was_available = is_available;
+    }
+    milestones
+}

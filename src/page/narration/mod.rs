@@ -1,0 +1,159 @@
+//! Chooses the caption for every moment of a page. The viewer only looks it up.
+//!
+//! At the instant of a step, the caption describes that step. At any other time, it describes the
+//! situation. This module selects the facts, and [`Narrator`] supplies the words.
+
+mod captions;
+mod flags;
+mod handovers;
+mod milestones;
+mod replay;
+mod series;
+mod situations;
+mod steps;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+
+use crate::page::event::PageEvent;
+use crate::page::initial_state::InitialPageState;
+use crate::page::narration::handovers::Handovers;
+use crate::page::narration::milestones::Milestone;
+use crate::page::narration::situations::Situations;
+use crate::page::narration::steps::Step;
+use crate::page::selection::ShownNodes;
+use crate::page::service::PageService;
+use crate::page::write_outages::WriteOutage;
+use sim_engine::network::NodeNo;
+use sim_node::effect::Notice;
+use sim_runner::story::narrator::{self, Narrator};
+use sim_runner::story::phases::Outage;
+use sim_runner::story::timeline::{Line, RowContent};
+use sim_runner::story::{Act, Story, Timeline};
+use sim_store::time::Millis;
+
+/// Above this many nodes, votes, reports and other similar events are merged into one step.
+const UNGROUPED_MAX: usize = 15;
+
+pub(super) struct Source<'a> {
+    pub(super) story: &'a Story<'a>,
+    pub(super) timeline: &'a Timeline,
+    pub(super) selected: &'a ShownNodes,
+    pub(super) opening: &'a InitialPageState,
+    /// The service before the first event.
+    pub(super) service: &'a PageService,
+    pub(super) events: &'a [PageEvent],
+    pub(super) outages: &'a [Outage],
+    pub(super) write_outages: &'a [WriteOutage],
+}
+
+#[derive(Serialize)]
+pub(super) struct PageNarration {
+    is_large: bool,
+    steps: Vec<Step>,
+    milestones: Vec<Milestone>,
+    handovers: Vec<Handovers>,
+    #[serde(flatten)]
+    situations: Situations,
+}
+
+impl PageNarration {
+    pub(super) fn of(source: &Source<'_>) -> PageNarration {
+        let run = Run::new(source);
+        let mut steps = steps::find(&run);
+        captions::write(&run, &mut steps);
+        let steps = series::summarise(&run, steps);
+
+        PageNarration {
+            is_large: run.is_large,
+            milestones: milestones::find(&run, &steps),
+            situations: Situations::of(&run, &steps),
+            steps,
+            handovers: run.handovers,
+        }
+    }
+}
+
+/// The parts of a run that do not depend on the moment.
+struct Run<'a> {
+    source: &'a Source<'a>,
+    events: &'a [PageEvent],
+    narrator: Narrator<'a>,
+    /// The displayed nodes.
+    members: Vec<NodeNo>,
+    hides_nodes: bool,
+    is_large: bool,
+    handovers: Vec<Handovers>,
+    /// The timeline's row for each command and fault, by the index of its event in the story.
+    rows: BTreeMap<usize, &'a Line>,
+    /// The changes of the node timeout, by node and time.
+    timeouts: BTreeMap<(NodeNo, u64), Millis>,
+}
+
+impl<'a> Run<'a> {
+    fn new(source: &'a Source<'a>) -> Run<'a> {
+        let mut rows = BTreeMap::new();
+        for line in &source.timeline.lines {
+            if matches!(line.plot, RowContent::Typed(_) | RowContent::Disturbed(_)) {
+                rows.extend(line.told.iter().map(|&event| (event, line)));
+            }
+        }
+
+        let mut timeouts = BTreeMap::new();
+        for event in &source.story.turns {
+            if let Act::Notice(node, Notice::Settings(settings)) = event.act {
+                timeouts.insert((node, event.at.0), settings.node_timeout);
+            }
+        }
+
+        let roster = &source.story.plan.roster;
+        Run {
+            source,
+            events: source.events,
+            narrator: Narrator::new(&source.timeline.names, source.story),
+            members: roster.members().filter(|&node| source.selected.has(node)).collect(),
+            hides_nodes: roster.members().any(|node| !source.selected.has(node)),
+            is_large: roster.members().count() > UNGROUPED_MAX,
+            handovers: handovers::find(source.events),
+            rows,
+            timeouts,
+        }
+    }
+
+    fn row(&self, event: &PageEvent) -> Option<&'a Line> {
+        self.rows.get(&event.source?).copied()
+    }
+
+    fn act(&self, event: &PageEvent) -> Option<&'a Act> {
+        Some(&self.source.story.turns[event.source?].act)
+    }
+
+    /// Returns the event that gives a step its kind.
+    fn first(&self, step: &Step) -> &'a PageEvent {
+        &self.events[step.events[0]]
+    }
+
+    /// Returns the first period of slot handovers that overlaps a range of times.
+    fn handovers_in(&self, from: u64, to: u64) -> Option<&Handovers> {
+        let index = self.handovers.partition_point(|period| period.to < from);
+        self.handovers.get(index).filter(|period| period.from <= to)
+    }
+
+    /// Returns the node timeout in effect at a time.
+    fn timeout(&self, node: NodeNo, at: u64) -> Millis {
+        match self.timeouts.range((node, 0)..=(node, at)).next_back() {
+            Some((_, &timeout)) => timeout,
+            None => self.source.story.plan.nodes[node.index()].config.node_timeout,
+        }
+    }
+
+    fn sentence(&self, clause: &str) -> String {
+        narrator::sentence(clause, &self.source.timeline.names)
+    }
+}
+
+/// Sorts nodes and removes duplicates.
+fn distinct(nodes: impl IntoIterator<Item = NodeNo>) -> Vec<NodeNo> {
+    BTreeSet::from_iter(nodes).into_iter().collect()
+}

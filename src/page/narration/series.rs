@@ -1,0 +1,166 @@
+//! Shortens a series of like steps, even if other steps lie between them. The first step stays as
+//! an example with its explanation, and the last one becomes a summary of the whole series.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::page::event::{PageEvent, PageEventKind as Kind};
+use crate::page::narration::Run;
+use crate::page::narration::steps::{Caption, Step};
+use sim_engine::network::NodeNo;
+use sim_runner::story::narrator::{Action, Explanation, Participants};
+use sim_store::time::Span;
+
+const SERIES_MIN: usize = 4;
+/// A pause of more than this many microseconds ends a series.
+const PAUSE_MAX: u64 = 2_000_000;
+/// A small cluster keeps every step that leads from the quorum to a new master.
+const SMALL_CLUSTER_ACTIONS: [Action; 5] = [
+    Action::FlagPfail,
+    Action::GetReports,
+    Action::ClearPfail,
+    Action::ClearFail,
+    Action::StartServing,
+];
+
+/// Returns the steps without the middle of each long series.
+pub(super) fn summarise(run: &Run<'_>, mut steps: Vec<Step>) -> Vec<Step> {
+    let mut omitted = if run.is_large { slots_of_promotions(run, &steps) } else { BTreeSet::new() };
+    for series in find_series(run, &steps) {
+        let [first, ref middle @ .., last] = series[..] else { continue };
+        omitted.extend(middle);
+
+        // The caption of the service already describes all slots.
+        let Some(action) = action_of(&run.first(&steps[first]).what) else { continue };
+        steps[last].series = series
+            .iter()
+            .map(|&index| (steps[index].at, steps[index].caption.what.clone()))
+            .collect();
+        steps[last].caption = summary(run, action, &steps[first], &steps[last]);
+    }
+
+    // The start and the end of an outage always have a step.
+    omitted.retain(|&index| steps[index].has_outage == steps[index - 1].has_outage);
+    steps
+        .into_iter()
+        .enumerate()
+        .filter(|(index, _)| !omitted.contains(index))
+        .map(|(_, step)| step)
+        .collect()
+}
+
+/// Returns the indices of the steps in each series.
+fn find_series(run: &Run<'_>, steps: &[Step]) -> Vec<Vec<usize>> {
+    let mut all = Vec::new();
+    // Changes of the service have no action.
+    let mut open: BTreeMap<Option<Action>, Vec<usize>> = BTreeMap::new();
+    for (index, step) in steps.iter().enumerate() {
+        // The effects of a fault or command are not mixed with earlier ones.
+        let event = run.first(step);
+        if run.row(event).is_some()
+            || matches!(event.what, Kind::Fault { .. } | Kind::Down { .. } | Kind::Up { .. })
+        {
+            all.extend(std::mem::take(&mut open).into_values());
+        }
+
+        let action = action_of(&event.what);
+        let next = steps.get(index + 1).map(|next| run.first(next));
+        let completes_quorum =
+            next.is_some_and(|next| next.at == step.at && matches!(next.what, Kind::Fail { .. }));
+        let is_repetitive = match action {
+            Some(action) => {
+                run.is_large || !completes_quorum && SMALL_CLUSTER_ACTIONS.contains(&action)
+            }
+            None => run.is_large && matches!(event.what, Kind::Service(_)),
+        };
+        if !is_repetitive {
+            continue;
+        }
+
+        let series = open.entry(action).or_default();
+        if series.last().is_some_and(|&last| event.at - steps[last].at > PAUSE_MAX) {
+            all.push(std::mem::take(series));
+        }
+        series.push(index);
+    }
+
+    all.extend(open.into_values());
+    all.retain(|series| series.len() >= SERIES_MIN);
+    all
+}
+
+fn summary(run: &Run<'_>, action: Action, first: &Step, last: &Step) -> Caption {
+    let since = run.events[*first.events.iter().min().expect("a step has an event")].at;
+    let begin = run.events.partition_point(|event| event.at < since);
+    let events = run.events[begin..last.end]
+        .iter()
+        .filter(|event| !event.found && action_of(&event.what) == Some(action));
+    let clause = action.describe_over(
+        Span(last.at - since),
+        &participants(events),
+        &run.source.timeline.names,
+    );
+
+    let mut why = Vec::from_iter(action.rule().map(str::to_owned));
+    if run.hides_nodes {
+        why.push(run.narrator.explain(Explanation::PartialCount));
+    }
+    Caption { what: run.sentence(&clause), why: why.join(" "), label: None }
+}
+
+/// Returns the slot changes that only complete a promotion. They are steps of their own if another
+/// node acts in between.
+fn slots_of_promotions(run: &Run<'_>, steps: &[Step]) -> BTreeSet<usize> {
+    let mut promotions = BTreeMap::new();
+    let mut found = BTreeSet::new();
+    for (index, step) in steps.iter().enumerate() {
+        let event = run.first(step);
+        if let Kind::Promoted { node, over, .. } = event.what {
+            promotions.insert((node, over), event.at);
+        }
+        if let Kind::Slots { node, from: Some(from), .. } = event.what
+            && promotions.get(&(node, from)).is_some_and(|at| step.at - at <= PAUSE_MAX)
+        {
+            found.insert(index);
+        }
+    }
+    found
+}
+
+pub(super) fn action_of(event: &Kind) -> Option<Action> {
+    Some(match *event {
+        Kind::Suspect { .. } => Action::FlagPfail,
+        Kind::Relieved { .. } => Action::ClearPfail,
+        Kind::Reported { .. } => Action::GetReports,
+        Kind::Unheard { .. } => Action::MissReports,
+        Kind::Fail { .. } => Action::MarkFail,
+        Kind::Cleared { .. } => Action::ClearFail,
+        Kind::State { ok: true, .. } => Action::StartServing,
+        Kind::State { ok: false, .. } => Action::RefuseClients,
+        Kind::Candidate { .. } => Action::ScheduleElection,
+        Kind::TooOld { .. } => Action::FindDataTooOld,
+        Kind::Election { .. } => Action::RequestVotes,
+        Kind::Vote { .. } => Action::Vote,
+        Kind::Denied { .. } => Action::DenyVote,
+        Kind::Expired { .. } => Action::LoseElection,
+        Kind::Promoted { .. } => Action::BecomeMaster,
+        Kind::Role { node, about, master: Some(_), .. } if node == about => Action::Replicate,
+        _ => return None,
+    })
+}
+
+pub(super) fn participants<'a>(events: impl Iterator<Item = &'a PageEvent>) -> Participants {
+    let mut all = Participants::default();
+    let mut pairs = BTreeSet::new();
+    for event in events {
+        let peer = match event.what {
+            Kind::Vote { to, .. } | Kind::Denied { to, .. } => Some(NodeNo(to)),
+            Kind::Role { master, .. } => master.map(NodeNo),
+            _ => event.what.about(),
+        };
+        all.nodes.extend(event.what.node());
+        all.peers.extend(peer);
+        pairs.extend(event.what.node().zip(peer));
+    }
+    all.is_uniform = pairs.len() == all.nodes.len() * all.peers.len();
+    all
+}

@@ -1,0 +1,335 @@
+//! Describes the moments between steps. Every sentence is derived from the state at that moment, so
+//! it cannot outlive the facts.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+
+use crate::page::event::PageEventKind as Kind;
+use crate::page::narration::flags::{FlagsByPeer, Health, Silence};
+use crate::page::narration::replay::{NodeState, Process, Replay};
+use crate::page::narration::steps::Step;
+use crate::page::narration::{Run, distinct};
+use sim_engine::network::NodeNo;
+use sim_runner::story::Act;
+use sim_runner::story::cuts::Cuts;
+use sim_runner::story::narrator::{Explanation, Status};
+use sim_runner::story::phases::{Outage, Wait};
+use sim_store::slot::SlotSet;
+use sim_store::time::{Span, Time};
+
+/// An unanswered ping is described once it has been pending for this many microseconds.
+const SILENCE_MIN: u64 = 50_000;
+/// The viewer replaces this with the time since [`Situation::since`].
+const WAITED: &str = "{waited}";
+const DETAILS_MAX: usize = 2;
+
+#[derive(Serialize, Default)]
+pub(super) struct Situations {
+    /// The distinct situations.
+    situations: Vec<Situation>,
+    /// Each change, as (time, number of events so far, index into `situations`).
+    changes: Vec<(u64, usize, usize)>,
+}
+
+#[derive(Serialize, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Situation {
+    what: String,
+    why: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    since: Option<u64>,
+    /// True if the last step is a fault that no node has noticed, and so remains the headline.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_unnoticed: bool,
+}
+
+impl Situations {
+    pub(super) fn of(run: &Run<'_>, steps: &[Step]) -> Situations {
+        let mut pending = change_points(run, steps);
+        let mut moment =
+            Moment { run, state: Replay::new(run), cuts: Cuts::default(), network: None, now: 0 };
+        let mut indices = BTreeMap::new();
+        let mut all = Situations::default();
+
+        while let Some((at, count)) = pending.pop_first() {
+            moment.advance(at, count);
+            pending.extend(moment.next_deadline().map(|at| point_at(run, at)));
+
+            let completed = &steps[..steps.partition_point(|step| step.end <= count)];
+            let situation = moment.describe(completed.last());
+            let index = *indices.entry(situation.clone()).or_insert(all.situations.len());
+            if index == all.situations.len() {
+                all.situations.push(situation);
+            }
+            if all.changes.last().is_none_or(|&(.., last)| last != index) {
+                all.changes.push((at, count, index));
+            }
+        }
+        all
+    }
+}
+
+/// Returns the moments at which the situation may change, as (time, number of events so far).
+fn change_points(run: &Run<'_>, steps: &[Step]) -> BTreeSet<(u64, usize)> {
+    let zero = run.source.timeline.zero.0;
+    let mut times = BTreeSet::new();
+    for event in run.events {
+        // Failure reports are most of a large run, and no situation mentions them.
+        if !matches!(event.what, Kind::Reported { .. } | Kind::ReportOver { .. }) {
+            times.insert(event.at);
+        }
+    }
+    times.extend(run.handovers.iter().map(|period| period.to + 1));
+    times.extend(run.timeouts.keys().map(|&(_, at)| at));
+    for phase in run.source.outages.iter().flat_map(|outage| &outage.phases) {
+        times.extend([phase.from.0, phase.to.0]);
+    }
+
+    let mut points = BTreeSet::from([(zero, 0)]);
+    points.extend(times.range(zero..).map(|&at| point_at(run, at)));
+    points.extend(steps.iter().map(|step| (step.at, step.end)));
+    points
+}
+
+fn point_at(run: &Run<'_>, at: u64) -> (u64, usize) {
+    (at, run.events.partition_point(|event| event.at <= at))
+}
+
+struct Moment<'a> {
+    run: &'a Run<'a>,
+    state: Replay<'a>,
+    cuts: Cuts,
+    /// The state of the network, if any path is cut.
+    network: Option<Status<'static>>,
+    now: u64,
+}
+
+impl Moment<'_> {
+    fn advance(&mut self, now: u64, count: usize) {
+        let roster = &self.run.source.story.plan.roster;
+        let mut has_fault = false;
+        for event in &self.run.events[self.state.applied..count] {
+            if let Some(Act::Fault(fault)) = self.run.act(event) {
+                self.cuts.apply(fault, roster.members());
+                has_fault = true;
+            }
+        }
+        if self.cuts.is_empty() {
+            self.network = None;
+        } else if has_fault {
+            let is_split = self.cuts.splits(roster.members());
+            self.network = Some(if is_split { Status::Partitioned } else { Status::PartlyCut });
+        }
+
+        self.state.advance(count);
+        self.now = now;
+    }
+
+    /// Returns the next time at which the situation changes even without an event.
+    fn next_deadline(&self) -> Option<u64> {
+        let elections = self.run.members.iter().filter_map(|&node| self.state.node(node).election);
+        let silence = self.state.flags.silences.first().map(|silence| silence.since + SILENCE_MIN);
+        elections
+            .map(|election| election.until + 1)
+            .chain(silence)
+            .filter(|&at| at > self.now)
+            .min()
+    }
+
+    fn describe(&self, last_step: Option<&Step>) -> Situation {
+        if self.run.members.is_empty() {
+            return situation(&self.text(Status::NoCluster), String::new());
+        }
+
+        let mut situation = self.describe_shown_nodes(last_step);
+        if self.run.hides_nodes && last_step.is_some() {
+            let caveat = self.run.narrator.explain(Explanation::PartialCount);
+            situation.why = format!("{} {caveat}", situation.why).trim_start().to_owned();
+        }
+        situation
+    }
+
+    fn describe_shown_nodes(&self, last_step: Option<&Step>) -> Situation {
+        if let Some(step) = last_step
+            && self.is_unnoticed(step)
+        {
+            let what = format!("{} {}", step.caption.what, self.text(Status::Unnoticed));
+            return Situation { is_unnoticed: true, ..self.awaiting_pong(what) };
+        }
+
+        let fault = self.fault();
+        if let Some(period) = self.run.handovers_in(self.now, self.now) {
+            let why = self.run.narrator.explain(Explanation::HandoverGap(Span(period.longest_gap)));
+            return situation(&format!("{fault} {}", self.text(Status::SlotsMoving)), why);
+        }
+
+        let service = self.state.service;
+        let mut details = self.details();
+        if !fault.is_empty() || !details.is_empty() || service.has_outage {
+            if details.is_empty() && !self.run.hides_nodes {
+                details.push(self.text(Status::NoFlags));
+            }
+            if fault.is_empty() && service.headline.is_empty() {
+                return situation(&self.text(Status::NothingYet), details.join(" "));
+            }
+            return situation(&format!("{fault} {}", service.headline), details.join(" "));
+        }
+
+        // A node can stop responding without being down, for example during a slow command.
+        if !self.state.flags.silences.is_empty() {
+            return self.awaiting_pong(service.headline.clone());
+        }
+        let why = match last_step {
+            Some(_) => service.headline.clone(),
+            None => self.text(Status::Introduction(&self.run.source.story.servers())),
+        };
+        situation(&self.text(Status::Healthy), why)
+    }
+
+    /// Returns true if a step is a fault that is still in effect and has not led to any flag.
+    fn is_unnoticed(&self, step: &Step) -> bool {
+        if step.next_event.is_some_and(|next| self.state.applied > next) {
+            return false;
+        }
+        match self.run.first(step).what {
+            Kind::Partition { .. } | Kind::Cut(_) => {
+                let running = self.select(NodeState::is_up);
+                self.network.is_some()
+                    && running.len() > 1
+                    && !running.iter().any(|&node| self.state.flags.is_flagged(node))
+            }
+            Kind::Down { .. } => {
+                let mut nodes =
+                    step.events.iter().filter_map(|&index| self.run.events[index].what.node());
+                !self.select(NodeState::is_up).is_empty()
+                    && nodes.all(|node| {
+                        self.run.source.selected.has(node) && !self.state.flags.is_flagged(node)
+                    })
+            }
+            _ => false,
+        }
+    }
+
+    /// Explains a headline with the oldest unanswered ping.
+    fn awaiting_pong(&self, what: String) -> Situation {
+        let timeout = |node| self.run.timeout(node, self.now).span();
+        match self.state.flags.silences.first() {
+            Some(&Silence { since, node, peer }) if self.now >= since + SILENCE_MIN => {
+                let why = self.text(Status::UnansweredPing {
+                    node,
+                    peer,
+                    waited: WAITED,
+                    timeout: timeout(node),
+                });
+                Situation { what, why, since: Some(since), is_unnoticed: false }
+            }
+            _ => {
+                let mut timeouts = self.select(NodeState::is_up).into_iter().map(timeout);
+                let common = timeouts.next().filter(|&first| timeouts.all(|other| other == first));
+                situation(&what, self.text(Status::NodeTimeout(common)))
+            }
+        }
+    }
+
+    /// Describes the nodes that are down, or else the paths that are cut. The result may be empty.
+    fn fault(&self) -> String {
+        let members = self.run.source.story.plan.roster.members();
+        let down: Vec<_> = members.filter(|&node| !self.state.node(node).is_up()).collect();
+        if down.is_empty() {
+            return self.network.map(|status| self.text(status)).unwrap_or_default();
+        }
+        if down.iter().all(|&node| self.state.node(node).process == Process::Paused) {
+            return self.text(Status::Paused(&down));
+        }
+        self.text(Status::Down(&down))
+    }
+
+    /// Returns the most important sentences about an unhealthy cluster.
+    fn details(&self) -> Vec<String> {
+        let mut details = Vec::from_iter(self.state.service.causes.first().cloned());
+        details.extend(self.election().or_else(|| self.phase()));
+        for (flags, is_fail) in [(&self.state.flags.fail, true), (&self.state.flags.pfail, false)] {
+            if details.len() < DETAILS_MAX {
+                details.extend(self.flags(flags, is_fail));
+            }
+        }
+        details.extend(self.refusal());
+        details.truncate(DETAILS_MAX);
+        details
+    }
+
+    fn election(&self) -> Option<String> {
+        let asking = self.select(|node| {
+            node.is_up()
+                && node
+                    .election
+                    .is_some_and(|election| election.has_started && self.now <= election.until)
+        });
+        if !asking.is_empty() {
+            return Some(self.text(Status::AwaitingVotes(&asking)));
+        }
+
+        let waiting = self.select(|node| {
+            let Some(election) = node.election else { return false };
+            let is_needed = node.master.is_some_and(|master| node.health(master) == Health::Fail);
+            node.is_up() && !election.has_started && (is_needed || self.now <= election.until)
+        });
+        if waiting.is_empty() {
+            return None;
+        }
+        Some(self.text(Status::AwaitingElection(&waiting)))
+    }
+
+    fn phase(&self) -> Option<String> {
+        match Outage::wait_at(self.run.source.outages, Time(self.now))? {
+            // The outage may begin with a later event of this instant.
+            _ if !self.state.service.has_outage => None,
+            // The flags show this phase better.
+            Wait::Quorum { .. } => None,
+            wait => Some(self.text(Status::Phase(wait))),
+        }
+    }
+
+    fn flags(&self, flags: &FlagsByPeer, is_fail: bool) -> Vec<String> {
+        let describe = |peers: &[NodeNo], nodes: Option<&BTreeSet<NodeNo>>| {
+            let nodes = nodes.map(|nodes| Vec::from_iter(nodes.iter().copied()));
+            self.text(Status::Flagged { peers, is_fail, by: nodes.as_deref() })
+        };
+        let Some(first) = flags.values().next() else { return Vec::new() };
+
+        // "A and B are flagged by C and D" implies that each of them flags both.
+        let is_uniform = flags.values().all(|nodes| nodes == first);
+        if is_uniform || flags.len() > DETAILS_MAX {
+            return vec![describe(&distinct(flags.keys().copied()), is_uniform.then_some(first))];
+        }
+        flags.iter().map(|(&peer, nodes)| describe(&[peer], Some(nodes))).collect()
+    }
+
+    fn refusal(&self) -> Option<String> {
+        let nodes = self.select(|node| node.is_up() && !node.is_ok);
+        let state = self.state.node(*nodes.first()?);
+        let text = self.text(Status::Refusing(&nodes));
+        if nodes.len() > 1 || state.process == Process::Starting {
+            return Some(text);
+        }
+
+        // The view of one node can have a gap even though the slots are served.
+        let gaps = SlotSet::full().without(&state.slots_of(|_| true));
+        if gaps.is_empty() {
+            return Some(text);
+        }
+        Some(format!("{text} {}", self.text(Status::Unassigned(nodes[0], &gaps))))
+    }
+
+    fn select(&self, matches: impl Fn(&NodeState) -> bool) -> Vec<NodeNo> {
+        self.run.members.iter().copied().filter(|&node| matches(self.state.node(node))).collect()
+    }
+
+    fn text(&self, status: Status<'_>) -> String {
+        self.run.narrator.status(status)
+    }
+}
+
+fn situation(what: &str, why: String) -> Situation {
+    Situation { what: what.trim().to_owned(), why, ..Situation::default() }
+}
