@@ -28,45 +28,67 @@ pub(super) struct Silence {
     pub(super) peer: NodeNo,
 }
 
-/// The nodes that have set one kind of flag, by peer. No set is empty.
-pub(super) type FlagsByPeer = BTreeMap<NodeNo, BTreeSet<NodeNo>>;
+/// The flags of one kind. Neither map has empty entries.
+#[derive(Default)]
+pub(super) struct Flags {
+    pub(super) by_peer: BTreeMap<NodeNo, BTreeSet<NodeNo>>,
+    by_node: BTreeMap<NodeNo, BTreeSet<NodeNo>>,
+}
+
+impl Flags {
+    /// Returns true if the same nodes flag every peer.
+    pub(super) fn are_uniform(&self) -> bool {
+        self.by_peer.values().all(|nodes| nodes.len() == self.by_node.len())
+    }
+
+    fn insert(&mut self, node: NodeNo, peer: NodeNo) {
+        self.by_peer.entry(peer).or_default().insert(node);
+        self.by_node.entry(node).or_default().insert(peer);
+    }
+
+    fn remove(&mut self, node: NodeNo, peer: NodeNo) {
+        for (map, key, value) in [(&mut self.by_peer, peer, node), (&mut self.by_node, node, peer)]
+        {
+            let Some(values) = map.get_mut(&key) else { continue };
+            values.remove(&value);
+            if values.is_empty() {
+                map.remove(&key);
+            }
+        }
+    }
+}
 
 #[derive(Default)]
 pub(super) struct FlagIndex {
     pub(super) silences: BTreeSet<Silence>,
-    pub(super) pfail: FlagsByPeer,
-    pub(super) fail: FlagsByPeer,
+    pub(super) pfail: Flags,
+    pub(super) fail: Flags,
 }
 
 impl FlagIndex {
     pub(super) fn insert(&mut self, node: NodeNo, peer: NodeNo, health: Health) {
         match health {
-            Health::Well => return,
-            Health::Silent(since) => self.silences.insert(Silence { since, node, peer }),
-            Health::Pfail => self.pfail.entry(peer).or_default().insert(node),
-            Health::Fail => self.fail.entry(peer).or_default().insert(node),
-        };
+            Health::Well => {}
+            Health::Silent(since) => {
+                self.silences.insert(Silence { since, node, peer });
+            }
+            Health::Pfail => self.pfail.insert(node, peer),
+            Health::Fail => self.fail.insert(node, peer),
+        }
     }
 
     pub(super) fn remove(&mut self, node: NodeNo, peer: NodeNo, health: Health) {
-        let flags = match health {
-            Health::Well => return,
+        match health {
+            Health::Well => {}
             Health::Silent(since) => {
                 self.silences.remove(&Silence { since, node, peer });
-                return;
             }
-            Health::Pfail => &mut self.pfail,
-            Health::Fail => &mut self.fail,
-        };
-
-        let Some(nodes) = flags.get_mut(&peer) else { return };
-        nodes.remove(&node);
-        if nodes.is_empty() {
-            flags.remove(&peer);
+            Health::Pfail => self.pfail.remove(node, peer),
+            Health::Fail => self.fail.remove(node, peer),
         }
     }
 
     pub(super) fn is_flagged(&self, peer: NodeNo) -> bool {
-        self.pfail.contains_key(&peer) || self.fail.contains_key(&peer)
+        self.pfail.by_peer.contains_key(&peer) || self.fail.by_peer.contains_key(&peer)
     }
 }

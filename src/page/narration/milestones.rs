@@ -25,8 +25,7 @@ pub(super) fn find(run: &Run<'_>, steps: &[Step]) -> Vec<Milestone> {
             waits.push(since..step.at);
         }
     }
-    let lasting = run.source.write_outages.iter().filter(|outage| !outage.is_over);
-    waits.extend(lasting.map(|outage| outage.from..u64::MAX));
+    let endless_wait = run.source.write_outages.iter().find(|outage| !outage.is_over);
 
     let mut milestones = Vec::new();
     let mut seen = BTreeSet::new();
@@ -49,7 +48,10 @@ pub(super) fn find(run: &Run<'_>, steps: &[Step]) -> Vec<Milestone> {
             milestones.push(Milestone { step: index, text: manager.unwrap_or(label).to_owned() });
         }
 
-        let is_available = !step.has_outage && !waits.iter().any(|wait| wait.contains(&step.at));
+        let next_wait = waits.get(waits.partition_point(|wait| wait.end <= step.at));
+        let is_available = !step.has_outage
+            && next_wait.is_none_or(|wait| step.at < wait.start)
+            && endless_wait.is_none_or(|wait| step.at < wait.from);
         if has_begun && is_available && !was_available {
             milestones.push(Milestone { step: index, text: ALL_SERVED.to_owned() });
         }

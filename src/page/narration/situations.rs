@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use crate::page::event::PageEventKind as Kind;
-use crate::page::narration::flags::{FlagsByPeer, Health, Silence};
+use crate::page::narration::Run;
+use crate::page::narration::flags::{Flags, Health, Silence};
 use crate::page::narration::replay::{NodeState, Process, Replay};
 use crate::page::narration::steps::Step;
-use crate::page::narration::{Run, distinct};
 use sim_engine::network::NodeNo;
 use sim_runner::story::Act;
 use sim_runner::story::cuts::Cuts;
@@ -290,19 +290,22 @@ impl Moment<'_> {
         }
     }
 
-    fn flags(&self, flags: &FlagsByPeer, is_fail: bool) -> Vec<String> {
+    fn flags(&self, flags: &Flags, is_fail: bool) -> Vec<String> {
         let describe = |peers: &[NodeNo], nodes: Option<&BTreeSet<NodeNo>>| {
             let nodes = nodes.map(|nodes| Vec::from_iter(nodes.iter().copied()));
             self.text(Status::Flagged { peers, is_fail, by: nodes.as_deref() })
         };
-        let Some(first) = flags.values().next() else { return Vec::new() };
+        let Some(first) = flags.by_peer.values().next() else { return Vec::new() };
 
         // "A and B are flagged by C and D" implies that each of them flags both.
-        let is_uniform = flags.values().all(|nodes| nodes == first);
-        if is_uniform || flags.len() > DETAILS_MAX {
-            return vec![describe(&distinct(flags.keys().copied()), is_uniform.then_some(first))];
+        let is_uniform = flags.are_uniform();
+        if is_uniform || flags.by_peer.len() > DETAILS_MAX {
+            return vec![describe(
+                &Vec::from_iter(flags.by_peer.keys().copied()),
+                is_uniform.then_some(first),
+            )];
         }
-        flags.iter().map(|(&peer, nodes)| describe(&[peer], Some(nodes))).collect()
+        flags.by_peer.iter().map(|(&peer, nodes)| describe(&[peer], Some(nodes))).collect()
     }
 
     fn refusal(&self) -> Option<String> {
