@@ -245,6 +245,7 @@ mod tests {
     use super::*;
     use crate::faults::kind::Kinds;
     use crate::trial;
+    use sim_scenario::file::ScriptStep;
     use sim_scenario::plan::Plan;
 
     fn compare_with_loaded_files(seeds: u64) {
@@ -290,6 +291,11 @@ mod tests {
                 if let Err(rejected) = trial::load(&file) {
                     panic!("{kind}: {}", rejected.render());
                 }
+                let by_line = file.script.value.steps.iter().filter_map(|step| match &step.value {
+                    ScriptStep::Line(line) => FaultKind::of(line),
+                    ScriptStep::Repeat(_) => None,
+                });
+                assert_eq!(by_line.collect::<Kinds>(), Kinds::of(&file), "{kind}");
                 seen = seen.iter().chain(Kinds::of(&file).iter()).collect();
             }
             assert!(seen.include(expected), "{kind}: {seen}");

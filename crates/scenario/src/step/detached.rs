@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use crate::roster::{GroupKind, Roster};
-use crate::source::Source;
 use crate::step::{self, Context, Entry};
 use crate::words::Line;
 use sim_store::time::{Span, Wall};
@@ -13,8 +12,7 @@ use sim_store::time::{Span, Wall};
 /// meaningless.
 #[must_use]
 pub fn parse(text: &str) -> Option<Entry> {
-    let source = Source::new("", text);
-    let line = step::normalise_line(Line::new(text.to_owned(), 0..text.len(), &source)).ok()?;
+    let line = step::normalise_line(Line::detached(text)).ok()?.without_source();
 
     // This node stands for the rest of the cluster.
     let mut roster = Roster::default();
@@ -24,7 +22,7 @@ pub fn parse(text: &str) -> Option<Entry> {
     loop {
         let rejected = match step::parse(&line, Context { roster: &roster, start: Wall(0) }) {
             Ok(entry) => return Some(entry),
-            Err(error) => text.get(error.span)?,
+            Err(error) => line.text.get(error.span)?,
         };
         let is_new = assumed.insert(rejected);
         if !is_new {

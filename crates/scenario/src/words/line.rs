@@ -75,6 +75,12 @@ impl Line {
         Line::new(text.to_owned(), 0..text.len(), &Source::new("", text))
     }
 
+    /// Returns a copy whose spans refer to its own text.
+    pub(crate) fn without_source(self) -> Line {
+        let length = self.text.len();
+        Line { span: 0..length, offsets: (0..=length).collect(), ..self }
+    }
+
     /// Creates a line from the TOML string at `span`.
     #[must_use]
     pub fn new(text: String, span: ByteSpan, source: &Source) -> Line {
