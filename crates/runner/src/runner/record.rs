@@ -233,11 +233,13 @@ impl StepDuration {
 
     /// Returns the value of `already` for a step that was skipped.
     #[must_use]
+    #[doc(hidden)]
     pub fn skip_note(reason: &str) -> String {
         format!("{}{reason}", Self::SKIPPED)
     }
 
     #[must_use]
+    #[doc(hidden)]
     pub fn is_skipped(&self) -> bool {
         self.already.as_ref().is_some_and(|note| note.starts_with(Self::SKIPPED))
     }
