@@ -11,7 +11,7 @@ use sim_store::shared_sort::SharedSort;
 use sim_store::time::{Span, Time};
 
 /// The window within which a node's slot changes are merged.
-const MERGE_WINDOW: Span = Span(250_000);
+pub(super) const MERGE_WINDOW: Span = Span(250_000);
 
 /// An event list that merges consecutive slot changes as they are added.
 #[derive(Default)]

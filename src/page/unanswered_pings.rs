@@ -27,7 +27,8 @@ pub(super) fn add(
         }
     }
 
-    // A node that cannot connect behaves as if it had sent a ping, which only its PFAIL flag reveals.
+    // A failed connection attempt also starts the node timeout. No ping is recorded for it, so take
+    // the start time from the PFAIL event.
     let mut implied = Vec::new();
     for event in events.iter() {
         if let PageEventKind::Suspect { node, about, silent: Some(since), .. } = event.what {

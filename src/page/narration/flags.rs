@@ -28,7 +28,7 @@ pub(super) struct Silence {
     pub(super) peer: NodeNo,
 }
 
-/// The flags of one kind. Neither map has empty entries.
+/// The PFAIL or the FAIL flags, indexed in both directions. Empty sets are removed.
 #[derive(Default)]
 pub(super) struct Flags {
     pub(super) by_peer: BTreeMap<NodeNo, BTreeSet<NodeNo>>,

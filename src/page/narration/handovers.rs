@@ -4,11 +4,12 @@
 use serde::Serialize;
 
 use crate::page::event::{PageEvent, PageEventKind};
+use crate::page::slot_moves;
 
 /// A longer gap is an outage of its own. All times are in microseconds.
 const GAP_MAX: u64 = 50_000;
 /// `slot_moves` merges the moves of this period into one event at its end.
-const MOVE_DELAY: u64 = 250_000;
+const MOVE_DELAY: u64 = slot_moves::MERGE_WINDOW.0;
 const PAUSE_MAX: u64 = 1_000_000;
 
 #[derive(Serialize)]

@@ -29,7 +29,7 @@ pub(super) fn summarise(run: &Run<'_>, mut steps: Vec<Step>) -> Vec<Step> {
         let [first, ref middle @ .., last] = series[..] else { continue };
         omitted.extend(middle);
 
-        // The caption of the service already describes all slots.
+        // Availability changes need no summary, because the last caption covers all slots.
         let Some(action) = action_of(&run.first(&steps[first]).what) else { continue };
         steps[last].series = series
             .iter()

@@ -17,7 +17,7 @@ function isExactly(world, list, nodes) {
 }
 
 // Returns true if a text such as "3.3 ms" is a truncated form of this many microseconds.
-function isRounded(text, us) {
+function isTruncated(text, us) {
   const [number, unit] = text.split(" ");
   const error = us - Math.round(number * { us: 1, ms: 1e3, s: 1e6 }[unit]);
   return error >= 0 && error < { us: 1, ms: number < 10 ? 100 : 1e3, s: 1e4 }[unit];
@@ -66,12 +66,12 @@ export function stateClaims(world) {
         ),
     ],
     [
-      STOPS,
-      (list) =>
+      new RegExp(`^(?=(.* paused by )?)${STOPS.source}`),
+      (isPause, list) =>
         isAmong(
           world,
           withoutSlots(list),
-          [...nodes.keys()].filter((node) => !nodes[node].up),
+          [...nodes.keys()].filter((node) => !nodes[node].up && (nodes[node].how === "paused") === Boolean(isPause)),
         ),
     ],
     [/^The network is partitioned\.$|^Part of the network is cut\.$/, () => cuts.size > 0],
@@ -89,7 +89,9 @@ export function stateClaims(world) {
       /^For clients, a slot is unserved for up to (.+) while it changes owner\.$/,
       (text) => {
         const changes = run.events.filter(({ is, found }) => is === "service" && !found);
-        return changes.some(({ at, has_outage }, index) => has_outage && isRounded(text, changes[index + 1]?.at - at));
+        return changes.some(
+          ({ at, has_outage }, index) => has_outage && isTruncated(text, changes[index + 1]?.at - at),
+        );
       },
     ],
     [/^Nothing has happened yet\.$/, () => !past.length],
@@ -221,7 +223,7 @@ function summaryClaim(world, at, [kind, predicate, test = () => true]) {
     const all = world.past.filter((event) => event.is === kind && !event.found && event.at <= at && test(event));
     const peerOf = ({ to, master, about }) => to ?? master ?? about;
     return all.some((first, index) => {
-      if (!isRounded(period, at - first.at)) return false;
+      if (!isTruncated(period, at - first.at)) return false;
 
       const distinct = (key) => new Set(all.slice(index).map(key));
       const actors = distinct(({ node }) => node);

@@ -296,7 +296,7 @@ impl<'a> Story<'a> {
         self.real_servers.clone().unwrap_or_else(|| self.plan.servers())
     }
 
-    /// Returns the redis-cli that the [`Act::Typed`] with this index starts, or is typed into.
+    /// Returns the redis-cli invocation for an [`Act::Typed`] event, if it has one.
     #[must_use]
     pub fn cli(&self, event: usize) -> Option<&RedisCli> {
         self.inputs.clis.get(&event).map(AsRef::as_ref)

@@ -3,6 +3,8 @@
 mod detection;
 mod topology;
 
+use std::borrow::Cow;
+
 use crate::page::event::{PageEvent, PageEventKind as Kind};
 use crate::page::narration::replay::Replay;
 use crate::page::narration::series::{action_of, participants};
@@ -12,6 +14,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::workload::Cause;
 use sim_engine::world::Fault;
 use sim_node::effect::Exit;
+use sim_runner::server_log;
 use sim_runner::story::Act;
 use sim_runner::story::narrator::{self, Explanation, Participants, Status, milestones};
 use sim_runner::story::timeline::{RowContent, StartKind, StopCause};
@@ -85,7 +88,7 @@ impl CaptionWriter<'_> {
             }
             Kind::Observed { ref text, ref log, .. } => {
                 self.caption.what = self.run.sentence(text);
-                let messages: Vec<&str> = log.iter().map(|line| log_message(line)).collect();
+                let messages: Vec<_> = log.iter().map(|line| log_message(line)).collect();
                 self.remark(&messages.join(" · "));
             }
             Kind::Down { .. } => self.stopped(),
@@ -128,7 +131,8 @@ impl CaptionWriter<'_> {
     }
 
     fn quote_timeline(&mut self) {
-        let row = self.run.row(self.first).expect("a command or fault without a row is no step");
+        let row =
+            self.run.row(self.first).expect("only commands and faults with a row become steps");
         self.caption.what = self.run.sentence(&row.text);
         self.caption.label = milestones::label(&row.plot);
     }
@@ -255,12 +259,8 @@ impl CaptionWriter<'_> {
 }
 
 /// Removes the process ID, date, time and level from a line of a server's log.
-fn log_message(line: &str) -> &str {
-    let fields: Vec<&str> = line.splitn(7, ' ').collect();
-    match fields[..] {
-        [_, _, _, _, time, "-" | "." | "*" | "#", message] if time.contains(':') => message,
-        _ => line,
-    }
+fn log_message(line: &str) -> Cow<'_, str> {
+    server_log::line::parse(line).map_or(line.into(), |parsed| parsed.message)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The sentences about the events of a run.
+//! Formats the events of a run as sentences.
 //!
 //! `sim timeline`, `sim why`, `sim watch`, the lessons and the browser select and group events at
 //! different levels of detail. They all pass the result to a [`Narrator`] as typed values, so an
