@@ -4,9 +4,9 @@
 //! Each input carries the node's wall-clock time, and every decision follows from the node's own
 //! state and the packets it has received.
 //!
-//! The modules form layers, lowest first: [`config`] and [`wire`], [`table`], [`effect`], [`bus`],
-//! [`persistence`], [`clients`], [`replication`], `slot_migration`, [`process`]. The bus has no
-//! access to [`Node`]: it returns decisions, which `process::bus_driver` applies. Data type
+//! The modules form layers, lowest first: [`config`], [`help`] and [`wire`], [`table`], [`effect`],
+//! [`bus`], [`persistence`], [`clients`], [`replication`], `slot_migration`, [`process`]. The bus has
+//! no access to [`Node`]: it returns decisions, which `process::bus_driver` applies. Data type
 //! commands are in [`sim_store::commands`].
 //!
 //! Comments cite protocol rules by number (`§6.3`). `docs/internals/rules.md` lists them.
@@ -30,6 +30,7 @@ pub mod clients;
 mod compat;
 pub mod config;
 pub mod effect;
+pub mod help;
 #[cfg(test)]
 mod lab;
 pub mod persistence;

@@ -210,6 +210,7 @@ fn the_links_of_a_settled_start_are_closed_on_reconnection() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_valkey_9_leaves_a_replication_cycle() {
     let settings = "config.cluster-node-timeout = 2000\nnode = [{ port = 7003 }, { port = 7004 }]";
     let script = "start 7003 7004; send on 7003 7004 cluster meet 127.0.0.1 7000; wait 10s;

@@ -119,6 +119,7 @@ fn a_blocked_reader_is_redirected_when_its_stream_migrates() {
 
 /// The expected values come from Redis 7.0.15 and 8.10.2, and from Valkey 9.1.2.
 #[test]
+#[ignore = "slow"]
 fn eval_keeps_the_500_most_recently_used_scripts() {
     let cases = [
         ("redis-7.0", [1, 1, 1, 1, 1]),

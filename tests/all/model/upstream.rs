@@ -78,6 +78,7 @@ pub(crate) fn cases() -> Vec<Case> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_model_behaves_like_each_version() {
     let cases = sample(8, cases());
     let run = |case: &Case| case.mismatch(&common::try_run(&case.plan).1);

@@ -23,7 +23,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
     (
         "crates/node/src",
         &[
-            &["config", "wire"],
+            &["config", "help", "wire"],
             &["table"],
             &["effect"],
             &["bus"],

@@ -69,3 +69,23 @@ fn flush(listing: &mut Vec<String>, text: &mut String) {
     listing.sort_by_key(|node| node.split_whitespace().nth(2).map(str::to_owned));
     text.extend(listing.drain(..));
 }
+
+/// Reduces a help text of redis-cli to the sorted names of its options and subcommands, because the
+/// descriptions differ from the real ones. Any other text is returned unchanged.
+pub fn help_names(text: &str) -> String {
+    if !text.contains("-cli [OPTIONS]") && !text.starts_with("Cluster Manager Commands:") {
+        return text.to_owned();
+    }
+
+    let mut names = Vec::new();
+    for line in text.lines() {
+        let entry = line.trim_start();
+        if line.len() - entry.len() == 2 || entry.starts_with("--cluster-") {
+            names.extend(entry.split(' ').next());
+        }
+    }
+    names.sort_unstable();
+
+    let title = text.lines().next().unwrap_or_default();
+    format!("{title}\n{}\n", names.join("\n"))
+}

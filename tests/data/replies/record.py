@@ -16,7 +16,7 @@ Replies that only RESP3 has begin as on the wire: "%" is a map, "~" a set, ">" a
 with its format; "null" is nothing.
 
 Each file gets a server of its own. Node ids are masked. A folder has the name of the version that its files were
-recorded from.
+recorded from. Prose is left out: a HELP reply keeps only its sorted syntax lines, and a DOCTOR reply only its type.
 """
 import os, re, select, shutil, socket, subprocess, sys, tempfile, time
 
@@ -118,6 +118,16 @@ def mask(line):
     return re.sub(r"\b[0-9a-f]{40}\b", "<id>", line)
 
 
+def without_prose(words: list[bytes], reply: list[str]) -> list[str]:
+    subcommand = words[1].upper() if len(words) == 2 else b""
+    if subcommand == b"DOCTOR":
+        return [re.sub(r'".*', '"<report>"', line) for line in reply]
+    if subcommand == b"HELP" and reply[0].startswith("*"):
+        # Redis 6.2 puts a few descriptions on the line of their syntax.
+        return sorted(line.split("    ")[0] for line in reply[1:] if not line.startswith("  + "))
+    return reply
+
+
 def collect(clients, me):
     quiet = 0.15 if me else 0.05
     out = {}
@@ -169,7 +179,7 @@ def record(binary, path):
                     clients[name] = Client()
                 out.append(line)
                 clients[name].send(split(command[2]))
-                answer = collect(clients, name)
+                answer = without_prose(split(command[2]), collect(clients, name))
                 known = [line for line in lines[number + 1 : number + 2] if line.startswith("~ ")]
                 out += known or answer
             elif line.startswith("wait "):

@@ -1,7 +1,8 @@
 //! Differences between releases of redis-cli and valkey-cli. The baseline is redis-cli 6.2.3.
 
+use sim_node::help;
+use sim_store::rules::Since;
 use sim_store::rules::version::Release;
-use sim_store::rules::{ByRelease, Since};
 
 /// valkey-cli prints "primary" and "replica" instead of "master" and "slave". Its options accept
 /// both the old and the new terms.
@@ -10,15 +11,6 @@ pub(super) const USES_PRIMARY: Since = Since::VALKEY;
 pub(super) const REMOVES_UNREACHABLE: Since = Since::valkey(8, 1);
 /// `reshard` and `rebalance` plan slot ranges, and can migrate them atomically.
 pub(super) const MOVES_SLOT_RANGES: Since = Since::valkey(9, 1);
-
-const USAGE: ByRelease<&str> = ByRelease(
-    include_str!("usage/redis-6.2.txt"),
-    &[
-        (Since::redis(7, 0), include_str!("usage/redis-7.0.txt")),
-        (Since::redis(8, 0), include_str!("usage/redis-8.10.txt")),
-        (Since::VALKEY, include_str!("usage/valkey.txt")),
-    ],
-);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ToolRelease(pub(super) Release);
@@ -71,7 +63,10 @@ impl ToolRelease {
 
     /// Returns the usage text that is printed for `--help` and for invalid options.
     pub(super) fn usage(self) -> String {
-        self.title() + "\n" + USAGE.get(self.0)
+        let title = self.title();
+        let tool = self.terms().tool;
+        let options = help::lines("redis-cli", self.0).join("\n  ");
+        format!("{title}\n\nUsage: {tool} [OPTIONS] [cmd [arg [arg ...]]]\n  {options}\n")
     }
 
     /// Returns the program name and version, as printed by `--version`.

@@ -68,7 +68,6 @@ fn lines_from_a_pipe_print_the_same_18() {
         ":set nosuch",
         ":nosuch",
         "restart",
-        "help",
         "help nosuchcommand",
         "cluster keyslot foo",
         "select 0",
@@ -79,7 +78,6 @@ fn lines_from_a_pipe_print_the_same_18() {
         "quit",
         "never reached",
     ];
-    let version = binaries.feed_cli(&["--version"], &[]).stdout;
     for format in [&[][..], &["--no-raw"], &["--csv"]] {
         let words = [&["-c", "-p", &first], format].concat();
         let forget = || {
@@ -88,8 +86,7 @@ fn lines_from_a_pipe_print_the_same_18() {
             }
         };
         forget();
-        let mut real = binaries.feed_cli(&words, &lines);
-        real.stdout = real.stdout.replace(version.trim(), "redis-cli 6.2.3");
+        let real = binaries.feed_cli(&words, &lines);
         forget();
         let ours = run_ours(&words, &Shell::default(), &lines);
         assert_same(&words, &ours, &real);

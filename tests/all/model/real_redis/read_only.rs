@@ -1,8 +1,10 @@
 //! Compares read-only subcommands and command-line errors.
 
-use super::{Comparison, three_masters};
+use super::{Comparison, run_ours, three_masters};
+use sim_engine::admin::Shell;
 use sim_servers::process::ports;
 
+use crate::support::masking::help_names;
 use crate::support::real::Binaries;
 
 #[test]
@@ -33,7 +35,6 @@ fn read_only_commands_print_the_same_2_11_13() {
         &["--cluster", "check", "nowhere"],
         &["--cluster", "check", "nowhere:at-all"],
         &["--cluster", "check"],
-        &["--cluster", "help"],
         &["--cluster", "nosuch", &first],
         &["--cluster", "-x", &first],
         &["--cluster", "create", &first],
@@ -60,6 +61,13 @@ fn read_only_commands_print_the_same_2_11_13() {
     ] {
         comparison.same(words);
     }
+
+    let words = ["--cluster", "help"];
+    let ours = run_ours(&words, &Shell::default(), &[]);
+    let real = binaries.run_cli(&words, &[]);
+    assert_eq!(help_names(&ours.stdout), help_names(&real.stdout));
+    assert_eq!(help_names(&ours.stderr), help_names(&real.stderr));
+    assert_eq!(ours.exit, real.exit);
 }
 
 #[test]

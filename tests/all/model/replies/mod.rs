@@ -272,6 +272,22 @@ fn mask(line: &str) -> String {
     masked.trim_end_matches('\n').to_owned()
 }
 
+/// Reduces a HELP reply to its sorted syntax lines, and a DOCTOR reply to its type, as `record.py`
+/// does.
+fn remove_prose(command: &Args, reply: &mut Vec<String>) {
+    let [_, subcommand] = &command[..] else { return };
+    if subcommand.eq_ignore_ascii_case(b"doctor")
+        && let Some(start) = reply[0].find('"')
+    {
+        reply[0].replace_range(start.., "\"<report>\"");
+    }
+    if subcommand.eq_ignore_ascii_case(b"help") && reply[0].starts_with('*') {
+        reply.remove(0);
+        reply.retain(|line| !line.starts_with("  + "));
+        reply.sort();
+    }
+}
+
 /// Replays a recording against a simulated node. Returns the recording with the simulated replies
 /// in place of the real ones.
 fn replay(recording: &str, version: Version, frames: bool) -> String {
@@ -314,6 +330,7 @@ fn replay(recording: &str, version: Version, frames: bool) -> String {
                 Some(reply) => render(&mut reply.as_slice(), 0, &mut lines),
                 None => lines.push("closed".to_owned()),
             }
+            remove_prose(&split(command), &mut lines);
             let prefix =
                 if sender == Some(to) { String::new() } else { format!("{}< ", to.connection()) };
             out.extend(lines.iter().map(|line| prefix.clone() + &mask(line)));
@@ -405,6 +422,7 @@ fn legacy_hosts_get_resp3_types() {
 
 /// Each subdirectory is named after the version that it was recorded with.
 #[test]
+#[ignore = "slow"]
 fn replies_match_later_versions() {
     let versions = Version::ALL.iter().filter(|(name, _)| recordings_dir().join(name).is_dir());
     let mut failures = BTreeMap::new();

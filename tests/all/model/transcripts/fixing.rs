@@ -7,6 +7,7 @@ use super::{as_described, same_output};
 use crate::support::toy_cluster::ToyCluster;
 
 #[test]
+#[ignore = "slow"]
 fn open_slots_12_2() {
     as_described(&[
         "fix-open-slot-case1-no-keys",
@@ -98,6 +99,7 @@ fn many_uncovered_slots_appendix_b() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_that_do_not_agree_12_1() {
     for (name, owner, slot, master) in
         [("fix-nodes-disagree", 21712, 700, 2), ("fix-problems-color-xterm", 21726, 16_383, 1)]

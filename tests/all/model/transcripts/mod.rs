@@ -12,6 +12,7 @@ mod rest;
 mod sessions;
 mod wire;
 
+use crate::support::masking::help_names;
 use crate::support::size::sample;
 use crate::support::toy_cluster::ToyCluster;
 use crate::support::transcript::Transcript;
@@ -67,7 +68,7 @@ fn compare(name: &str, transcript: &Transcript, toy: &mut ToyCluster) {
 }
 
 fn compare_texts(name: &str, printed: &str, transcript: &Transcript) {
-    let mut printed = printed.to_owned();
+    let mut printed = help_names(printed);
     // Recordings always have a newline before the exit code, even if the output lacks one.
     if !printed.is_empty() && !printed.ends_with('\n') {
         printed.push('\n');

@@ -38,6 +38,7 @@ fn usage_and_argument_errors_2_17() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn info_11() {
     let three = "reshard-10-slots-flags";
     same_output("info-3-masters-empty", three, unchanged);

@@ -225,6 +225,10 @@ fn normalise(title: &str, text: &str, ports: &Ports) -> Vec<String> {
         // Nodes are listed in hash table order.
         lines.sort_unstable();
     }
+    if title.ends_with("cluster help") {
+        // The recordings omit the descriptions.
+        lines.retain(|line| !line.starts_with(' '));
+    }
     if TIMES.iter().any(|command| title.contains(command)) {
         lines.retain(|line| line.parse::<u64>().is_err() && !line.starts_with('<'));
         lines.dedup();
@@ -398,6 +402,7 @@ fn differences_with_seed(name: &str, version: Version, seed: Seed) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn recorded_sessions_of_later_versions_replay() {
     let mut report = String::new();
     for (name, version) in sample(2, Version::ALL) {

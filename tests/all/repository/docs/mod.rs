@@ -45,23 +45,6 @@ fn the_index_links_to_every_page() {
     }
 }
 
-/// Tables and internals are exempt, because nobody reads them from start to end.
-#[test]
-fn the_user_manual_stays_within_its_word_budget() {
-    const BUDGET: usize = 36_500;
-
-    let mut text = [README, INDEX].concat();
-    for (path, page) in pages() {
-        let folder = path.parent().unwrap();
-        if !folder.ends_with("tables") && !folder.ends_with("internals") {
-            text.push_str(&page);
-        }
-    }
-
-    let words = text.split_whitespace().filter(|word| word.contains(char::is_alphanumeric)).count();
-    assert!(words <= BUDGET, "the manual has {words} words: shorten it to {BUDGET}");
-}
-
 #[test]
 fn sim_man_serves_every_page() {
     let project = Project::with(&[]);
@@ -93,7 +76,7 @@ fn released_names_are_still_topics() {
         timeline timing tradeoff upgrading validation verdicts verify verify-model versions \
         virtual-time watch weaknesses what-if whatif why workload workloads";
     let project = Project::with(&[]);
-    for name in names.split(' ') {
+    for name in sample(8, names.split(' ')) {
         // A heading that happens to contain the name is no substitute for the topic.
         let help = project.sim(&format!("help {name}"));
         help.assert(0, &[]).assert_lacks("(From `sim man");

@@ -21,17 +21,8 @@ use sim_store::resp::{Args, args};
 /// §18.4).
 const SLOW_MS: i64 = 500;
 
-const HELP: &str = "redis-cli 6.2.3\n\
-To get help about Redis commands type:\n\
-\x20     \"help @<group>\" to get a list of commands in <group>\n\
-\x20     \"help <command>\" for help on <command>\n\
-\x20     \"help <tab>\" to get a list of possible help topics\n\
-\x20     \"quit\" to exit\n\
-\n\
-To set redis-cli preferences:\n\
-\x20     \":set hints\" enable online hints\n\
-\x20     \":set nohints\" disable online hints\n\
-Set your preferences in ~/.redisclirc\n";
+const HELP: &str =
+    "Type a server command, or \"quit\" to leave. Help on single commands is not modelled.\n";
 
 pub(super) async fn run<H: Host>(
     host: &mut H,

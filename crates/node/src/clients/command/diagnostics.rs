@@ -7,29 +7,16 @@ use sim_store::keys::allocated;
 use sim_store::keys::keyspace::Value;
 use sim_store::keys::rdb;
 use sim_store::resp3::Reply;
-use sim_store::rules::version::Release;
-use sim_store::rules::{ByRelease, Since};
 
-/// The product name and the final sentence of the LATENCY DOCTOR report.
-const DOCTOR_TEXT: ByRelease<(&str, &str)> = ByRelease(
-    (
-        "Redis",
-        " If we weren't in a deep space mission I'd suggest to take a look at \
-             https://redis.io/topics/latency-monitor.",
-    ),
-    &[(Since::VALKEY, ("Valkey", ""))],
-);
+const MEMORY_REPORT: &str = "No report: the allocator and client buffers are not modelled.\n";
+const LATENCY_REPORT: &str = "No report: latency monitoring is not modelled.\n";
 
 pub(super) fn memory(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let subcommand = keyword(call.arg(1));
     match (subcommand.as_str(), call.args.len()) {
         ("help", 2) => Ok(call.help()),
         ("usage", 3..) => usage(call),
-        ("doctor", 2) => Ok(Reply::verbatim(
-            "Hi Sam, this instance is empty or is using very little memory, my issues detector can't be used in these \
-             conditions. Please, leave for your mission on Earth and fill it with some data. The new Sam and I will be \
-             back to our programming as soon as I finished rebooting.\n",
-        )),
+        ("doctor", 2) => Ok(Reply::verbatim(MEMORY_REPORT)),
         ("purge", 2) => Ok(Reply::ok()),
         ("malloc-stats", 2) => Ok(Reply::bulk("Stats not supported for the current allocator")),
         ("stats", 2) => Ok(statistics(call)),
@@ -140,7 +127,7 @@ pub(super) fn latency(call: &mut CommandCall<'_, '_>) -> CommandResult {
             let event = text(call.arg(2));
             Err(CommandError::err(format_args!("No samples available for event '{event}'")))
         }
-        ("doctor", 2) => Ok(Reply::verbatim(doctor(call.release()))),
+        ("doctor", 2) => Ok(Reply::verbatim(LATENCY_REPORT)),
         _ => Err(call.unknown_subcommand()),
     }
 }
@@ -163,14 +150,6 @@ fn histograms(call: &CommandCall<'_, '_>) -> Reply {
         histograms.push((name, Reply::map([("calls", calls), ("histogram_usec", buckets)])));
     }
     Reply::map(histograms)
-}
-
-fn doctor(release: Release) -> String {
-    let (product, more) = DOCTOR_TEXT.get(release);
-    format!(
-        "I'm sorry, Dave, I can't do that. Latency monitoring is disabled in this {product} instance. You may use \
-         \"CONFIG SET latency-monitor-threshold <milliseconds>.\" in order to enable it.{more}\n"
-    )
 }
 
 /// Implements LOLWUT, without the artwork.
