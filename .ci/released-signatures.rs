@@ -219,10 +219,12 @@ mod api_Fuzzer {
     fn _shape(value: &api::Fuzzer) { match value {
         api::Fuzzer { .. } => { }
     } }
-    fn _traits<T: std::fmt::Debug + std::marker::Send + std::marker::Sync>() { _traits::<api::Fuzzer>() }
+    fn _traits<T: std::fmt::Debug + std::marker::Send + std::marker::Sync + std::panic::RefUnwindSafe + std::panic::UnwindSafe>() { _traits::<api::Fuzzer>() }
     fn build(a0: api::Seed) -> api::FuzzerBuilder { api::Fuzzer::build(a0) }
     fn defects() -> impl std::iter::Iterator<Item = &'static str> { api::Fuzzer::defects() }
     fn run<'s>(a0: &'s mut api::Fuzzer, a1: u64) -> api::Result { api::Fuzzer::run(a0, a1) }
+    fn run_for<'s>(a0: &'s mut api::Fuzzer, a1: std::time::Duration) -> api::Result<std::vec::Vec<api::FuzzFinding>> { api::Fuzzer::run_for(a0, a1) }
+    fn save<'s>(a0: &'s api::Fuzzer) -> api::Result { api::Fuzzer::save(a0) }
     fn cases<'s>(a0: &'s api::Fuzzer) -> u64 { api::Fuzzer::cases(a0) }
     fn untested<'s>(a0: &'s api::Fuzzer) -> impl std::iter::Iterator<Item = &'static str> { api::Fuzzer::untested(a0) }
     fn findings<'s>(a0: &'s mut api::Fuzzer) -> std::vec::Vec<api::FuzzFinding> { api::Fuzzer::findings(a0) }
@@ -238,6 +240,7 @@ mod api_FuzzerBuilder {
     fn version(a0: api::FuzzerBuilder, a1: &str) -> api::FuzzerBuilder { api::FuzzerBuilder::version(a0, a1) }
     fn scenario(a0: api::FuzzerBuilder, a1: &str) -> api::FuzzerBuilder { api::FuzzerBuilder::scenario(a0, a1) }
     fn defect(a0: api::FuzzerBuilder, a1: &str) -> api::FuzzerBuilder { api::FuzzerBuilder::defect(a0, a1) }
+    fn directory(a0: api::FuzzerBuilder, a1: impl std::convert::Into<std::path::PathBuf>) -> api::FuzzerBuilder { api::FuzzerBuilder::directory(a0, a1) }
     fn start(a0: api::FuzzerBuilder) -> api::Result<api::Fuzzer> { api::FuzzerBuilder::start(a0) }
 }
 mod api_Measure {
@@ -274,8 +277,11 @@ mod api_Plan {
         api::Plan { source: f0, header: f1, roster: f2, nodes: f3, formation: f4, masters: f5, workloads: f6, strict: f7, lesson: f8, test: f9, recording: f10, steps: f11, notes: f12, directives: f13, unknown_directives: f14, nodes_confs: f15, model_keys: f16 } => { let _: *const bool = f7; let _: *const std::vec::Vec<std::string::String> = f12; }
     } }
     fn _traits<T: std::clone::Clone + std::fmt::Debug + std::marker::Send + std::marker::Sync>() { _traits::<api::Plan>() }
+    fn model_warnings<'s>(a0: &'s api::Plan) -> std::vec::Vec<api::errors::Diagnostic> { api::Plan::model_warnings(a0) }
     fn ignored_directives<'s>(a0: &'s api::Plan) -> std::vec::Vec<std::string::String> { api::Plan::ignored_directives(a0) }
     fn retired_rules<'s>(a0: &'s api::Plan) -> std::vec::Vec<std::string::String> { api::Plan::retired_rules(a0) }
+    fn warnings<'s>(a0: &'s api::Plan) -> std::vec::Vec<api::errors::Diagnostic> { api::Plan::warnings(a0) }
+    fn denies_warnings<'s>(a0: &'s api::Plan) -> bool { api::Plan::denies_warnings(a0) }
     fn name<'s>(a0: &'s api::Plan, a1: api::NodeNo) -> std::string::String { api::Plan::name(a0, a1) }
     fn servers<'s>(a0: &'s api::Plan) -> std::string::String { api::Plan::servers(a0) }
     fn absent<'s>(a0: &'s api::Plan) -> std::vec::Vec<api::NodeNo> { api::Plan::absent(a0) }

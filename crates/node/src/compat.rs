@@ -10,7 +10,7 @@ use crate::config::{Directive, Mode};
 use crate::effect::notice::Notice;
 use crate::effect::{Effect, Outbox};
 use crate::replication::history::History;
-use crate::table::{PeerCounts, PeerIx, Sampler, Table};
+use crate::table::{FailReport, PeerCounts, PeerIx, Sampler, Table};
 use crate::wire::packet::Epoch;
 use crate::wire::section::Gossip;
 
@@ -70,5 +70,24 @@ impl Table {
         fn is_calm(self: &Self, ix: crate::wire::names::PeerIx) -> bool = is_healthy;
         fn lottery(self: &Self, stream: &mut Stream) -> Sampler<'_> = sampler;
         fn pulse(self: &Self, ix: crate::wire::names::PeerIx) -> u32 = pong_secs;
+    }
+
+    /// Modifies the failure reports about a node. Only the last report of each reporter is kept.
+    #[doc(hidden)]
+    pub fn change_reports<T>(
+        &mut self,
+        ix: PeerIx,
+        change: impl FnOnce(&mut Vec<FailReport>) -> T,
+    ) -> T {
+        let mut reports = self.fail_reports(ix);
+        for report in &reports {
+            self.remove_report(ix, report.reporter);
+        }
+
+        let result = change(&mut reports);
+        for report in reports {
+            self.put_report(ix, report);
+        }
+        result
     }
 }

@@ -4,7 +4,8 @@
 //! The fixtures must not be regenerated. Those in format 1, which identifies violations by their
 //! message, were written by `sim fuzz --seeds 0..11 --shard N/2 --out shardN`. The one in format 2
 //! was written by `sim fuzz --seeds 10..11 --out format2`, and the one in format 3 by
-//! `sim fuzz --seeds 10..11 --out format3`. Format 6 has the first search of the guide to fuzzing.
+//! `sim fuzz --seeds 10..11 --out format3`. Formats 6 and 8 have the first search of the guide to
+//! fuzzing.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,7 +22,7 @@ const LABEL: &str = "stored results of an earlier version of sim";
 fn fixtures(name: &str) -> PathBuf {
     let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let _ = fs::remove_dir_all(&root);
-    for path in ["format1/shard0", "format1/shard1", "format2", "format3", "format6"] {
+    for path in ["format1/shard0", "format1/shard1", "format2", "format3", "format6", "format8"] {
         let source = common::path("tests/data/campaign").join(path);
         let copy = root.join(source.file_name().unwrap());
         fs::create_dir_all(&copy).unwrap();
@@ -150,4 +151,22 @@ fn stored_counterexample_keeps_its_id_and_its_steps() {
     assert_eq!(merged.status.code(), Some(1), "{merged:?}");
     assert!(screen.contains(LABEL) && screen.contains("--show 0-6156"), "{screen}");
     assert!(report(&root, "--out format6 --show 0-6156").contains("7000 7003 | rest for 5s"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_campaign_of_revision_3_reports_replays_and_resumes() {
+    let root = fixtures("format8");
+    let before = state(&root.join("format8"));
+    let merged = fuzz(&root, "merge format8");
+    let screen = String::from_utf8_lossy(&merged.stdout);
+    assert_eq!(merged.status.code(), Some(1), "{merged:?}");
+    assert!(screen.contains(LABEL) && screen.contains("18 of 81 test cases"), "{screen}");
+    assert!(report(&root, "--out format8 --show 0-6156").contains("7000 7003 | rest for 10s"));
+
+    let search = "--exhaustive 1 --shapes two-way --durations 5T";
+    let resumed = fuzz(&root, &format!("format8/ground.toml {search} --out format8"));
+    let screen = String::from_utf8_lossy(&resumed.stdout);
+    assert!(!screen.contains(LABEL) && screen.contains("of 81 test cases"), "{resumed:?}");
+    assert_eq!(state(&root.join("format8/earlier-checker")), before);
 }

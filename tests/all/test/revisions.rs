@@ -1,7 +1,7 @@
 //! Tests of snapshots and recordings from other revisions of the model.
 //!
 //! The snapshots in `tests/data/revisions` must not be regenerated. Revision 1 stored `pause.snap`,
-//! and revision 2 stored `stable.snap`.
+//! revision 2 `stable.snap`, and revision 3 `failover.snap`.
 
 use std::fs;
 
@@ -68,6 +68,15 @@ fn an_earlier_stable_form_passes_and_is_left_alone() {
     for noise in ["May 2021", "##"] {
         assert!(before.contains(noise) && !project.read(SNAPSHOT).contains(noise), "{noise}");
     }
+}
+
+#[test]
+fn an_exact_snapshot_of_revision_3_passes_and_is_left_alone() {
+    let project = stored("failover");
+    let before = project.read("snapshots/failover.snap");
+    assert!(before.contains("model_revision: 3"));
+    project.sim("test failover.toml --update").assert(0, &["... ok"]).assert_lacks("revision");
+    assert_eq!(project.read("snapshots/failover.snap"), before);
 }
 
 #[cfg(unix)]
