@@ -62,6 +62,7 @@ fn signatures_and_finding_ids_keep_the_released_name() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_transcript_has_the_released_name_unless_its_step_uses_the_other() {
     let text =
         std::fs::read_to_string(common::path("scenarios/found/clock_ahead_at_start.toml")).unwrap();

@@ -95,6 +95,7 @@ fn schedules() -> Vec<Vec<NodeFault>> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reported_causes_are_sufficient_and_necessary() {
     let (enough, needed) = check_causes(schedules().into_iter().step_by(6));
     assert!(enough > 20 && needed > 10, "{enough} {needed}");

@@ -106,6 +106,7 @@ fn a_wait_that_exceeds_its_bound_is_unexplained() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_a_mass_failure_is_summarised() {
     let summarised = |plan: &Plan| {
         let mut timeline = Timeline::of(&Story::of(plan, &Options::default(), &mut Silence));

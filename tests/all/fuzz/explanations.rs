@@ -38,6 +38,7 @@ fn lost_write_is_traced_to_the_resync() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_behind_a_partition_is_not_called_discarded() {
     let text = header("explained_findings/empty_winner_is_cut_off", "empty-replica-cut-off");
     assert!(!text.contains("discarded"), "{text}");

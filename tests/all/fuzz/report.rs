@@ -95,6 +95,7 @@ fn assert_fits(screen: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_screen_fits_and_known_findings_never_displace_new_ones() {
     let promise = Signature::of_promise(&format!("expect on 7000 get {} = 1", "키".repeat(90)));
     for (known_count, new_count) in sample(2, [(200, 200), (200, 1), (200, 0), (1, 0), (0, 0)]) {

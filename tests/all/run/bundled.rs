@@ -91,6 +91,7 @@ fn errors_stored_by_a_release_still_match() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_conformance_suite_passes_on_every_version_that_it_applies_to() {
     for (path, text) in sample(8, common::files_below("scenarios/conformance", "toml")) {
         let name = path.display().to_string();

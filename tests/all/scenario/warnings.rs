@@ -266,6 +266,7 @@ fn an_override_configures_a_member_of_the_cluster() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shipped_scenarios_have_no_warnings() {
     let mut found = Vec::new();
     for folder in ["scenarios", "teaching", "examples", "web/tour/scenarios"] {

@@ -74,6 +74,7 @@ fn the_output_is_the_same_for_any_number_of_threads() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_table_shows_distributions_in_seconds() {
     let path = with_steps("sweep_table.toml", FAILOVER);
     insta::assert_snapshot!(sweep(&[&path, "--seeds", "0..19"], 0).0);

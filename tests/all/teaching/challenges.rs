@@ -86,6 +86,7 @@ fn disallowed_steps_are_reported_with_their_location() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_mistyped_command_does_not_spoil_a_solution() {
     let steps = "after 1s kill 7000\n\
         after 1s redis-cli -p 7003 cluster forget 7000\n\

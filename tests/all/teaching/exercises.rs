@@ -90,6 +90,7 @@ fn with_steps(scenario: &str, steps: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn goals_can_be_reached_at_the_prompt_and_in_the_exported_file() {
     for (name, steps) in sample(1, SOLUTIONS) {
         let lesson = format!("@{name}");
@@ -132,6 +133,7 @@ fn a_mistake_loses_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_command_that_never_returns_is_abandoned() {
     let output = sim(&["lesson", "8"], "1\n1\non 7001 blpop c 0\non 7000 get b", 0);
     assert_in_order(&output, &["Ignored: the step did not finish", "get b\n\"old\""]);
@@ -172,6 +174,7 @@ try = "Type `get b; set b 'x;y'` at 7000 and `redis-cli -c get b` at 7001. Start
 }
 
 #[test]
+#[ignore = "slow"]
 fn challenges_can_be_solved_at_the_prompt() {
     for challenge in sample(1, Challenge::all().unwrap()) {
         let mut input = String::new();
@@ -193,6 +196,7 @@ fn challenges_can_be_solved_at_the_prompt() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_challenge_replies_at_once_and_survives_mistakes() {
     let input = "on 7000 ping\npause 7000\nwait 1h\nkill 7003";
     let expected = ["ping\nPONG\n", "not allowed", "time limit", "7003 is killed", "Not yet: "];

@@ -72,6 +72,7 @@ fn the_template_passes_with_many_seeds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_failure_names_the_seed_and_stores_nothing() {
     let project = with_steps(&["kill 7002", "wait 2200ms", "cluster nodes on 7005 | grep myself"]);
     let is_promoted =

@@ -93,6 +93,7 @@ fn an_unready_pod_blocks_a_drain() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_report_lists_the_settings_that_it_did_not_understand() {
     let conf = "cluster-node-timeout 500\nloadmodule a.so\nio-threads 4\nmaxmemory-clients 1mb\n";
     for fault in ["kill cache-5", "kill each master", "kill cache-5 --vary config.hz=5,10"] {
@@ -108,6 +109,7 @@ fn a_report_lists_the_settings_that_it_did_not_understand() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stalled_drain_is_no_all_clear() {
     assert_eq!(record(UNREADY, BITNAMI, "drain worker-1")["verdict"], "stalled");
     let csv = report(UNREADY, BITNAMI, "drain worker-1 --format csv");

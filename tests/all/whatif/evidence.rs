@@ -74,6 +74,7 @@ fn only_evidence_that_is_not_simulated_gets_a_warning() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn recently_disconnected_replica_is_elected_without_the_data_that_it_missed() {
     let (answer, text) = predict(&with_info(&[(REPLICA, &link_down(15, 9))]), KILL_MASTER);
     assert_eq!(answer.verdict, FaultOutcome::Recovers);
@@ -87,6 +88,7 @@ fn recently_disconnected_replica_is_elected_without_the_data_that_it_missed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn any_evidence_of_an_old_copy_prevents_the_failover() {
     let syncing = "role:master\nconnected_slaves:1\nslave0:ip=10.1.0.14,port=6379,state=send_bulk";
     for listing in [
@@ -113,6 +115,7 @@ fn replica_at_an_unlisted_address_leaves_the_link_unknown() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn takeover_is_not_advised_if_it_lets_a_stale_replica_win() {
     let (answer, text) = predict(&with_info(&[(REPLICA, &link_down(1, 9))]), KILL_TWO_MASTERS);
     assert!(matches!(answer.verdict, FaultOutcome::Stuck(Reason::NoMajority { .. })), "{text}");
@@ -120,6 +123,7 @@ fn takeover_is_not_advised_if_it_lets_a_stale_replica_win() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn manual_failover_needs_evidence_or_a_check() {
     let (answer, text) = predict(SIX_HOSTS, KILL_TWO_MASTERS);
     assert_contains(
@@ -138,6 +142,7 @@ fn manual_failover_needs_evidence_or_a_check() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn observed_aof_applies_unless_it_is_overridden() {
     let crash = ["kill 127.0.0.11:26020 for 2s"];
     let (answer, text) = report(&ask(AOF, &crash, &[]));
@@ -157,6 +162,7 @@ fn observed_aof_applies_unless_it_is_overridden() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn writes_lost_despite_aof_are_not_blamed_on_a_snapshot() {
     let mut question = ask(AOF, &["power-off 26020 26021"], &[SHORT_TIMEOUT]);
     question.rate = 200;

@@ -1,8 +1,8 @@
 //! Tests of whole simulated clusters that need neither the `sim` program nor the root package's
 //! test helpers.
 //!
-//! The binary has the same name as the root package's, so `cargo test --test all` runs both. It
-//! includes the tests that need only the engine, which saves a link step.
+//! The binary has the same name as the root package's, so `cargo test --workspace --test all` runs
+//! both. It includes the tests that need only the engine, which saves a link step.
 #![allow(unreachable_pub, reason = "a test program exports nothing")]
 
 // Shared helpers.

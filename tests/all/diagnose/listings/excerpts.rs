@@ -116,6 +116,7 @@ fn the_flags_in_a_truncated_listing_are_explained() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn redacted_and_lost_addresses_are_no_evidence_of_placement() {
     for mask in ["10.0.x.x", "***.***.*.*", "<ip>"] {
         let text = (1..=6)

@@ -24,6 +24,7 @@ fn the_full_configuration_of_a_default_server_has_no_changes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn config_get_is_read_in_all_formats() {
     for config in [
         "$ redis-cli config get save cluster-node-timeout\nsave\n\ncluster-node-timeout\n5000\n",

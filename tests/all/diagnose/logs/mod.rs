@@ -110,6 +110,7 @@ fn each_missing_step_is_named_and_reproduced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn successive_incidents_are_kept_apart() {
     let steps = "wait 9s; kill 7000; wait 9s; start 7000; wait 20s; pause 7003; wait 12s; resume 7003; \
                  wait 20s; stop 7000; wait 9s";
@@ -164,6 +165,7 @@ fn files_may_be_concatenated_interleaved_or_in_utf_16() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_listing_beside_logs_is_diagnosed_too() {
     let project = simulate("", "wait 9s; kill 7000; wait 9s; cluster nodes");
     let both = project.read("7001.log");

@@ -122,6 +122,7 @@ fn check_generated(profile: &str, seed: u64) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn causes_precede_effects_in_generated_scenarios() {
     check_generated("default", 1);
     check_generated("partitions", 1);

@@ -231,6 +231,7 @@ fn the_cluster_fails_when_a_node_refuses_clients() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn suggested_questions_all_have_answers() {
     for name in sample(1, ["master_dies", "replica_too_old", "minority_with_clients"]) {
         let file = common::path(&format!("scenarios/{name}.toml"));

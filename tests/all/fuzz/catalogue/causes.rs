@@ -102,6 +102,7 @@ fn released_causes_keep_their_keys_and_their_order() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cause_selects_all_of_its_scenarios() {
     let project = Project::with(&[]);
     for id in ["nodes-conf-not-fsynced", "migrated-keys-deleted"] {

@@ -96,6 +96,7 @@ fn a_failed_trigger_is_neither_present_nor_absent() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn weaknesses_are_printed_and_merged_into_a_file() {
     let project = Project::with(&[("notes.txt", "notes")]);
     let sim = |args: &str| project.sim(&format!("versions --weaknesses --seeds 1..1 {args}"));

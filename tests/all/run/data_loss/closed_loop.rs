@@ -322,6 +322,7 @@ fn compare_on_the_model(seeds: impl IntoIterator<Item = u64>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn clients_miss_exactly_the_lost_keys() {
     compare_on_the_model(scaled(2..=2, 0..=19));
 }

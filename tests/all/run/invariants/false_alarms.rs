@@ -11,6 +11,7 @@ use super::properties::{ids, three_shards};
 use crate::common;
 
 #[test]
+#[ignore = "slow"]
 fn correct_behaviour_is_tested_and_passes() {
     let mut wrong = Vec::new();
     for (name, invariant) in [

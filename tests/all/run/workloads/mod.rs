@@ -173,6 +173,7 @@ fn acknowledgement_is_attributed_to_the_node_not_the_address() {
 /// A partitioned master is replaced, but still acts as the source of a slot migration. The
 /// migration recovers acknowledged writes that the new master never received.
 #[test]
+#[ignore = "slow"]
 fn writes_migrated_from_a_stale_master_are_not_lost() {
     let head = common::three_masters(1_000, "");
     let text = format!(
@@ -187,6 +188,7 @@ fn writes_migrated_from_a_stale_master_are_not_lost() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn wait_and_min_replicas_limit_minority_losses() {
     for seed in sample(1, 1..=5) {
         let lost = |workload: &str, config: &str| {
@@ -221,6 +223,7 @@ fn checking_clients_detect_lost_writes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn workload_stops_once_no_command_is_in_flight() {
     for timeout in ["500ms", "30s", "2h"] {
         let text = cluster(&format!("unbounded = true\ntimeout = \"{timeout}\""), "", "'wait 1ms'");

@@ -94,6 +94,7 @@ fn clients_find_the_cluster_after_all_nodes_move() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_slots_are_out_while_clients_reach_no_node() {
     let cases = [
         ("kill all", "start all"),

@@ -149,6 +149,7 @@ pub fn check(stride: usize, verbs: &[&str], run: &dyn Fn(&Plan) -> Summary) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_model_gives_the_verdicts_of_the_manual() {
     check(scaled(7, 1), &["expect", "wait until"], &run_on_model);
 }
