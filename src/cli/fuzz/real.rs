@@ -106,6 +106,7 @@ fn replay(finding: &Finding, server: &RealServer) -> CliResult<String> {
     };
 
     let violation = &finding.signature;
+    #[cfg_attr(not(target_os = "linux"), allow(unused, reason = "only Linux has virtual time"))]
     if let RunBackend::VirtualTime(servers) = backend {
         let reproductions =
             FuzzedServer::new(servers.clone()).checked_reproductions(&plan, violation, runs);

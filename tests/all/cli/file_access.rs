@@ -8,6 +8,7 @@ use crate::common;
 #[cfg(unix)]
 use crate::support::process::clean_command;
 use crate::support::project::Project;
+#[cfg(unix)]
 use crate::support::size::sample;
 
 const SCRIPT: &str = "script.steps = ['redis-cli -p 7000 config get cluster-node-timeout']";

@@ -69,7 +69,7 @@ fn a_range_of_ports_is_the_same_as_their_list() {
 fn killed(seed: u64, steps: &[&str]) -> Vec<u16> {
     let (transcript, _) = common::run(&load(&format!("seed = {seed}\n{}", text("", steps))));
     let (_, line) = transcript.rsplit_once(" kill ").unwrap();
-    line.split_whitespace().map_while(|word| word.parse().ok()).collect()
+    line.split_whitespace().map_while(|word| word.parse::<u16>().ok()).collect()
 }
 
 #[test]

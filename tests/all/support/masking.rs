@@ -1,6 +1,7 @@
 //! Normalises output so that two clusters can be compared.
 
 /// Replaces node IDs with `<id>`, and abbreviated ones with `<id8>`.
+#[cfg(unix)]
 pub fn ids(text: &str) -> String {
     let mut masked = String::new();
     let mut word = String::new();

@@ -36,7 +36,7 @@ struct NumberRange {
 impl NumberRange {
     /// Parses `LOW..HIGH` or `LOW..HIGH..STEP`. The error is a label for a diagnostic.
     fn parse(text: &str) -> Result<NumberRange, String> {
-        let numbers: Result<Vec<u16>, _> = text.split("..").map(str::parse).collect();
+        let numbers: Result<Vec<u16>, _> = text.split("..").map(str::parse::<u16>).collect();
         match numbers.unwrap_or_default()[..] {
             [_, _, 0] => Err("the step must not be 0".to_owned()),
             [low, high, ..] if low > high => {

@@ -245,6 +245,7 @@ pub fn check_model(default_stride: usize, model: fn(&Plan, &mut dyn Sink)) {
 
 /// Runs the first `ADVICE_STATES` states, or else `default_count`, on real servers. The states
 /// take turns with the servers, inputs and paces.
+#[cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only real servers need it"))]
 pub fn check_servers(default_count: usize, servers: &[(&'static str, Backend<'_>)]) {
     let mut states = selection(1);
     states.retain(|(_, state)| state.has_running_node() && state.can_last());
