@@ -4,17 +4,24 @@
 # The process ID of each job that has started, or "finished".
 declare -A job_states=()
 
-# Runs a command, after printing it with the elapsed time.
+# Prints a command with the elapsed time, runs it, and prints its CPU time.
 run() {
     printf '[%d:%02d] %s\n' $((SECONDS / 60)) $((SECONDS % 60)) "$*"
-    "$@"
+    # In this shell, `time` would also count the jobs that end meanwhile.
+    (
+        TIMEFORMAT="CPU %0U s user, %0S s system: ${*//%/%%}"
+        time "$@" || exit
+    )
 }
 
-# Installs a program from conda-forge, unless it is already there.
-# Usage: conda_install PREFIX PROGRAM[=VERSION]
+# Installs packages from conda-forge, unless PROGRAM is already there.
+# Usage: conda_install PREFIX PROGRAM[=VERSION] [PACKAGE...], where the default package is the program
 conda_install() {
-    if [ ! -x "$1/bin/${2%%=*}" ]; then
-        run micromamba create --yes --quiet --prefix "$PWD/$1" --channel conda-forge --override-channels "$2"
+    local prefix=$1 program=$2
+    shift 2
+    if [ ! -x "$prefix/bin/${program%%=*}" ]; then
+        run micromamba create --yes --quiet --prefix "$PWD/$prefix" --channel conda-forge --override-channels \
+            "${@:-$program}"
     fi
 }
 
@@ -29,7 +36,7 @@ start() {
     (
         # This fails if the caller's priority is already lower.
         renice -n "$2" -p $BASHPID >/dev/null 2>&1 || true
-        TIMEFORMAT="$1: finished after %0U s of user and %0S s of system CPU time"
+        TIMEFORMAT="CPU %0U s user, %0S s system: the job $1"
         time "job_$1"
     ) </dev/null >"target/$1.log" 2>&1 &
     job_states[$1]=$!

@@ -1,4 +1,4 @@
-# Runs the default tests. `.ci/run` also has the slow ones and those that need real servers or a browser.
+# Runs the quick tests. `.ci/run` also has the slow ones and those that need real servers or a browser.
 name: test
 
 on:
@@ -29,14 +29,5 @@ jobs:
       - uses: actions/checkout@v5
         with:
           path: redis cluster sim
-      - run: cargo test --locked --no-fail-fast
+      - run: cargo test --locked --workspace --no-fail-fast
         working-directory: redis cluster sim
-
-  install-from-git:
-    runs-on: ubuntu-24.04
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          fetch-depth: 0
-      - run: cargo install --debug --locked --root "$RUNNER_TEMP" --git "file://$PWD" --rev "$GITHUB_SHA" redis-cluster-sim
-      - run: release/smoke-test "$RUNNER_TEMP/bin/sim"

@@ -5,6 +5,7 @@ import { test } from "node:test";
 
 import { NATIVE, assertFits, axeViolations, cluster, nodeButton } from "./browser.mjs";
 import { open as openPlayground, settle, textOf } from "./browser.mjs";
+import { firstFew } from "./size.mjs";
 import { assertOneMoment } from "./truth.mjs";
 
 const LAPTOP = { viewport: { width: 1280, height: 800 }, reducedMotion: "reduce" };
@@ -136,10 +137,12 @@ function watchVerdicts() {
 }
 
 for (const [device, options] of Object.entries({ laptop: LAPTOP, phone: PHONE })) {
-  test(`all challenges can be solved by clicking on a ${device}`, async (t) => {
+  test(`challenges can be solved by clicking on a ${device}`, async (t) => {
     const page = await open(t, "1.one-kill", options);
     await page.evaluate(watchVerdicts);
-    for (const [name, { tools, start, clicks, won }] of Object.entries(CHALLENGES)) {
+    const all = Object.entries(CHALLENGES);
+    const challenges = options === PHONE ? firstFew(3, all) : all;
+    for (const [name, { tools, start, clicks, won }] of challenges) {
       await opened(page, name);
       await assertOneMoment(page);
       await assertRoles(page, start, `${name} at the start`);
@@ -161,7 +164,7 @@ for (const [device, options] of Object.entries({ laptop: LAPTOP, phone: PHONE })
       const labels = (await cluster(page).locator(".scene .label").allTextContents()).join();
       if (name === "one-kill" || name === "two-seconds") assert.match(labels, /not served.*not served/);
       if (name === "lost-write") assert.match(labels, /\d\d writes lost/);
-      if (name !== "both-sides") await panel(page).getByRole("link", { name: "Next challenge" }).click();
+      if (name !== challenges.at(-1)[0]) await panel(page).getByRole("link", { name: "Next challenge" }).click();
     }
     assert.deepEqual(await page.evaluate(() => earlyVerdicts), []);
     assert.deepEqual(await axeViolations(page), []);

@@ -13,6 +13,7 @@ import { after, test } from "node:test";
 import { NATIVE, WASM, clickAction, cluster, freezeClock, headline, nodeButton, open, perform, pick } from "./browser.mjs";
 import { measureCpu, settle, textOf, withTool, write } from "./browser.mjs";
 import { servePlayground } from "./server.mjs";
+import { IS_EXTENDED, everyNth } from "./size.mjs";
 
 const { SIM, PLAYGROUND } = process.env;
 const directory = mkdtempSync(join(tmpdir(), "sim-playground-"));
@@ -403,7 +404,7 @@ test("fingerprints match the native binary", async (t) => {
   const page = await open(t, WASM);
   const names = execFileSync(SIM, ["examples"], { encoding: "utf8" }).match(/^@\S+/gm);
   let compared = 0;
-  for (const name of names.filter((name) => name !== "@antirez_partitions")) {
+  for (const name of everyNth(4, names.filter((name) => name !== "@antirez_partitions"))) {
     const here = await page.evaluate(async (name) => {
       window.direct ??= await engineOf(ENGINE.module);
       const open = JSON.parse(direct({ ask: "open", name }));
@@ -417,5 +418,5 @@ test("fingerprints match the native binary", async (t) => {
     compared++;
   }
   t.diagnostic(`${compared} scenarios`);
-  assert.ok(compared > 60, `${compared}`);
+  assert.ok(compared > (IS_EXTENDED ? 60 : 15), `${compared}`);
 });

@@ -8,6 +8,7 @@ use sim_scenario::file::ScenarioFile;
 use sim_store::rng::Seed;
 
 use crate::common;
+use crate::support::size::extended;
 
 pub(super) fn parse(path: &str, overrides: &[&str]) -> ScenarioFile {
     let bytes = std::fs::read(common::path(&format!("{path}.toml"))).unwrap();
@@ -118,6 +119,7 @@ fn competing_causes_are_told_apart() {
     );
     let named = CAUSES
         .iter()
+        .step_by(extended(4, 1))
         .map(|&(file, id)| (file, id, name(&format!("tests/data/finding_triggers/{file}"), &[])));
     let wrong: Vec<_> = named.filter(|(_, expected, actual)| expected != actual).collect();
     assert!(wrong.is_empty(), "{wrong:#?}");

@@ -4,6 +4,7 @@ use sim_fuzz::profile::Profile;
 use sim_store::rules::Defect;
 
 use super::first_new::first_new;
+use crate::support::size::extended;
 
 /// These defects can take hundreds of test cases. `examples/defects.rs` measures them.
 const RARE: [&str; 7] = [
@@ -19,7 +20,8 @@ const RARE: [&str; 7] = [
 #[test]
 #[ignore = "slow"]
 fn common_defects_are_reported_as_new() {
-    for &defect in Defect::ALL.iter().filter(|defect| !RARE.contains(&defect.name())) {
+    let common = Defect::ALL.iter().filter(|defect| !RARE.contains(&defect.name()));
+    for &defect in common.step_by(extended(4, 1)) {
         let mut profile = Profile::default();
         profile.defects = vec![defect];
         assert!(first_new(profile, 0).is_some(), "{defect:?}");

@@ -7,24 +7,25 @@ use sim_servers::virtual_time::{self, Servers};
 
 use crate::real_nodes::servers;
 use crate::scenario::assertions::{table, timing};
+use crate::support::size::extended;
 
 fn run(servers: &Servers, plan: &Plan) -> Summary {
     virtual_time::run(plan, servers, &Options::default(), &mut Silence).unwrap().summary
 }
 
-/// The table needs 700 runs, so only a quarter of it is checked unless `WHOLE_TABLE` is set.
+/// The table needs 700 runs, so only a sample is checked unless `WHOLE_TABLE` is set.
 #[test]
 #[ignore = "real servers"]
 fn a_server_gives_the_verdicts_of_the_manual() {
     let server = Servers::single(&servers()[0]).unwrap();
-    let stride = if std::env::var_os("WHOLE_TABLE").is_some() { 1 } else { 7 };
+    let stride = if std::env::var_os("WHOLE_TABLE").is_some() { 1 } else { extended(19, 4) };
     table::check(stride, &["expect"], &|plan| run(&server, plan));
 }
 
 #[test]
 #[ignore = "real servers"]
 fn every_outage_is_noticed() {
-    for path in servers() {
+    for path in servers().into_iter().step_by(extended(2, 1)) {
         let server = Servers::single(&path).unwrap();
         timing::check(&|plan| run(&server, plan));
     }

@@ -4,6 +4,7 @@ use crate::common;
 use crate::real_nodes::servers;
 use crate::support::process::sim_command;
 use crate::support::project::Finished;
+use crate::support::size::extended;
 
 fn sim(args: &[&str]) -> Finished {
     Finished::of(sim_command().args(args).current_dir(common::path("")))
@@ -12,7 +13,8 @@ fn sim(args: &[&str]) -> Finished {
 #[test]
 #[ignore = "real servers"]
 fn the_suite_passes() {
-    for server in servers() {
+    // The last server is the newest, to which the most scenarios apply.
+    for server in servers().iter().rev().step_by(extended(2, 1)) {
         sim(&["test", "scenarios/conformance", "--server", server.to_str().unwrap()])
             .assert(0, &["elections/one_vote_per_epoch.toml ... ok", " 0 failed"])
             .assert_lacks("ignored, line");

@@ -6,7 +6,7 @@ use sim_runner::runner::record::Ending;
 use crate::common;
 use crate::support::process::sim_command;
 use crate::support::project::Finished;
-use crate::support::size::sample;
+use crate::support::size::{extended, sample};
 
 fn names(directory: &str) -> Vec<String> {
     let files = std::fs::read_dir(common::path(directory)).unwrap();
@@ -50,7 +50,7 @@ fn sim_test_passes_without_arguments_and_finds_no_stale_snapshot() {
 #[ignore = "slow"]
 fn every_scenario_passes_with_any_seed() {
     for name in names("scenarios").into_iter().filter(|name| name != "antirez_partitions") {
-        for seed in 0..25 {
+        for seed in 0..extended(10, 50) {
             assert_passes_with_seed(&format!("scenarios/{name}.toml"), seed);
         }
     }

@@ -9,7 +9,7 @@ use sim_scenario::step::Step;
 use sim_store::time::{Span, Time};
 
 use crate::common;
-use crate::support::size::sample;
+use crate::support::size::{extended, sample};
 
 /// Runs `steps` on two masters with one replica each. Node 7001 owns the key `key`.
 fn run(steps: &[&str]) -> (String, Summary) {
@@ -393,7 +393,7 @@ fn expectations_do_not_affect_the_run() {
 #[test]
 #[ignore = "slow"]
 fn expectations_do_not_affect_any_scenario() {
-    for name in &scenarios() {
+    for name in scenarios().iter().step_by(extended(4, 1)) {
         assert_checks_have_no_effect(name);
     }
 }

@@ -1,7 +1,8 @@
 //! Scales tests to the build.
 //!
 //! A debug build simulates about ten times more slowly, so it runs only a sample of a long test's
-//! seeds or cases. An optimised build runs all of them, and CI runs both builds.
+//! seeds or cases. An optimised build runs all of them, and CI runs both builds. The slowest tests
+//! also have a larger sample for `.ci/run extended`.
 
 /// Whether tests run at their full size.
 pub const IS_FULL: bool = !cfg!(debug_assertions);
@@ -9,6 +10,11 @@ pub const IS_FULL: bool = !cfg!(debug_assertions);
 /// Returns `short` in a debug build, and `full` in an optimised one.
 pub fn scaled<T>(short: T, full: T) -> T {
     if IS_FULL { full } else { short }
+}
+
+/// Returns `large` if the variable `LARGE_SAMPLES` is set, and otherwise `usual`.
+pub fn extended<T>(usual: T, large: T) -> T {
+    if std::env::var_os("LARGE_SAMPLES").is_some() { large } else { usual }
 }
 
 /// Returns at most `count` evenly spaced cases in a debug build, and all in an optimised one.

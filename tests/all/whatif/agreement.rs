@@ -15,6 +15,7 @@ use sim_store::rng::{Purpose, Seed, SmallStream};
 use sim_store::time::{Span, Time};
 
 use super::{no_files, pool};
+use crate::support::size::extended;
 
 const TIMEOUT: &str = "config.cluster-node-timeout=1000";
 /// How much longer an outage is for the clients, in milliseconds. They notice it with their next
@@ -208,5 +209,5 @@ fn whatif_agrees_with_run() {
 #[test]
 #[ignore = "slow"]
 fn whatif_agrees_with_run_on_many_faults() {
-    compare_all(0..100, 3);
+    compare_all(0..extended(25, 100), 3);
 }

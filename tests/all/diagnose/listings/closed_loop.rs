@@ -8,7 +8,7 @@ use crate::support::operator::states::Data::{Current, Empty, Stale};
 use crate::support::operator::states::Node::{Down, Up};
 use crate::support::operator::states::{Shard, State};
 use crate::support::operator::{self, Backend, Meaning, enumeration};
-use crate::support::size::scaled;
+use crate::support::size::{extended, scaled};
 
 const HEALTHY: Shard = Shard { master: Up(Current), replica: Up(Current) };
 
@@ -52,7 +52,7 @@ fn keys_on_the_disk_of_a_forgotten_node_are_recovered() {
 #[test]
 #[ignore = "slow; set ADVICE_STRIDE=1 for all states"]
 fn enumerated_states_lose_no_key_unannounced() {
-    enumeration::check_model(scaled(2_000, 200), model);
+    enumeration::check_model(scaled(2_000, extended(600, 100)), model);
 }
 
 #[test]

@@ -18,7 +18,7 @@ use sim_store::time::{Span, Time};
 
 use super::plain;
 use super::questions::{CLUSTER, read};
-use crate::support::size::scaled;
+use crate::support::size::extended;
 
 const WORKLOAD: &str =
     "workload = [{ name = 'w', rate = 20, keys = 100, wait = 1, started = true }]\n";
@@ -132,7 +132,7 @@ fn causes_precede_effects_in_generated_scenarios() {
 #[ignore = "slow"]
 fn causes_precede_effects_in_many_generated_scenarios() {
     for profile in ["default", "partitions"] {
-        let seeds = (0..scaled(75, 150)).into_par_iter();
+        let seeds = (0..extended(75, 300)).into_par_iter();
         let violations: usize = seeds.map(|seed| check_generated(profile, seed)).sum();
         assert!(violations >= 10, "{profile}: only {violations} violations were checked");
     }

@@ -11,6 +11,7 @@ use sim_scenario::file::ScenarioFile;
 
 use crate::common;
 use crate::support::project::Project;
+use crate::support::size;
 
 /// The scenarios that violate no invariant, so the fuzzer has nothing to name. A unit test of the
 /// catalogue checks whether they set off a trigger of their cause.
@@ -84,7 +85,8 @@ fn the_fuzzer_names_each_scenario_after_its_entry() {
         };
         (!is_right).then(|| format!("{}: listed under {entry}, named {named:?}", finding.name))
     };
-    let mismatches: Vec<String> = Finding::all().par_iter().filter_map(mismatch).collect();
+    let mismatches: Vec<String> =
+        Finding::all().par_iter().step_by(size::extended(4, 1)).filter_map(mismatch).collect();
     assert!(mismatches.is_empty(), "{mismatches:#?}");
 }
 

@@ -20,7 +20,7 @@ use sim_store::resp::{Args, Reply, args};
 use sim_store::rng::{Purpose, Seed, SmallStream};
 use sim_store::time::Span;
 
-use crate::support::size::scaled;
+use crate::support::size::{extended, scaled};
 
 const VERSIONS: [&str; 7] =
     ["6.2.3", "redis-7.0", "redis-7.2", "redis-8.2", "redis-8.10", "valkey-8.1", "valkey-9.1"];
@@ -336,5 +336,5 @@ fn clients_find_stranded_keys_that_the_server_hides() {
 #[test]
 #[ignore = "slow"]
 fn clients_miss_exactly_the_lost_keys_in_many_runs() {
-    compare_on_the_model(seeds(20..=159));
+    compare_on_the_model(seeds(20..=extended(79, 299)));
 }

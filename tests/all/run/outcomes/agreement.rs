@@ -13,7 +13,7 @@ use sim_store::time::Span;
 
 use super::{record, scenario};
 use crate::support::project::Project;
-use crate::support::size::{sample, scaled};
+use crate::support::size::{extended, sample, scaled};
 
 fn first_line(json: &str) -> Value {
     serde_json::from_str(json.lines().next().unwrap()).unwrap()
@@ -91,7 +91,7 @@ fn commands_agree_on_generated_scenarios() {
 fn the_fuzzer_agrees_with_the_timeline() {
     let campaign = Campaign { profile: Profile::default(), ground: None };
     let mut wrong = Vec::new();
-    for seed in 0..scaled(40, 300) {
+    for seed in 0..extended(40, 300) {
         let plan = trial::load(&campaign.plan(Seed(seed))).unwrap();
         let harm = trial::judge(&plan).report.harm();
         let downtime =

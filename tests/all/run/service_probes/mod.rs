@@ -18,6 +18,7 @@ use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Options, Sampler};
 use sim_store::time::{Span, Time};
 
+use crate::support::size::extended;
 use clients::ProbingClients;
 use compare::Comparison;
 use scenario::ProbedScenario;
@@ -161,7 +162,7 @@ fn ask_to_an_address_that_the_target_has_left_is_an_outage() {
 #[test]
 #[ignore = "slow"]
 fn probes_match_the_record_of_many_random_scenarios() {
-    compare_seeds(seeds(0..=79));
+    compare_seeds(seeds(0..=extended(29, 149)));
 }
 
 #[test]
