@@ -26,6 +26,21 @@ fn an_error_only_satisfies_a_check_that_names_it() {
 }
 
 #[test]
+fn only_another_error_code_rules_one_out() {
+    for format in ["--no-raw", "--raw", "--csv", "--json"] {
+        let moved = format!("redis-cli -p 7000 {format} get foo");
+        assert!(passes(&moved, "expect not output contains CLUSTERDOWN"), "{format}");
+        assert!(!passes(&moved, "expect not output contains MOVED"), "{format}");
+    }
+    assert!(!passes("kill 7002; get foo", "expect not output contains CLUSTERDOWN"));
+    assert!(!passes("on 7000 get foo | wc -l", "expect not output contains MOVED"));
+    assert!(!passes("kill 7002", "expect not on 7002 get foo contains CLUSTERDOWN"));
+    for check in ["contains CLUSTERDOWN", "contains ':700'", "contains ':'", "!= bar"] {
+        assert!(!passes("ping", &format!("expect on 7000 get foo {check}")), "{check}");
+    }
+}
+
+#[test]
 fn the_name_of_a_channel_is_not_a_message() {
     let setup = "listen on 7000 subscribe 'big news' subscribers; wait 50ms";
     assert!(!passes(setup, "expect listeners heard 'big news'"));

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::runner::interpreter::printed_errors::message;
+use crate::runner::interpreter::printed_errors::{code, message};
 
 /// How clearly an expected text refers to an error message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,8 +40,10 @@ impl ErrorMatch {
             return ErrorMatch::Named;
         }
 
-        let is_whole_word = is_boundary(error[..place.start].chars().rev())
-            && is_boundary(error[place.end..].chars());
+        // The colon of an address is a boundary itself, so `:7002` is a whole port.
+        let starts_word = text.starts_with(':') || is_boundary(error[..place.start].chars().rev());
+        let ends_word = text.ends_with(':') || is_boundary(error[place.end..].chars());
+        let is_whole_word = starts_word && ends_word && text.contains(|c| c != ':');
         if !is_whole_word {
             return ErrorMatch::Accidental;
         }
@@ -52,6 +54,15 @@ impl ErrorMatch {
             return ErrorMatch::Named;
         }
         ErrorMatch::Word
+    }
+}
+
+/// Returns true if `excluded` starts with one error code, and the server has replied with another.
+/// Such a reply answers a check that rules out the first code.
+pub(super) fn has_other_code(error: &str, excluded: &str) -> bool {
+    match (code(message(error)), code(message(excluded))) {
+        (Some(actual), Some(excluded)) => actual != excluded,
+        _ => false,
     }
 }
 
@@ -87,6 +98,11 @@ mod tests {
             ("MOVED", Named),
             ("12182 127.0.0.1", Named),
             ("7002", Word),
+            (":7002", Word),
+            ("127.0.0.1:", Word),
+            (":700", Accidental),
+            ("1:", Accidental),
+            (":", Accidental),
             ("1", Accidental),
             ("127", Accidental),
             ("OVE", Accidental),

@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use crate::runner::interpreter::error_match::{ErrorMatch, name_of_error};
+use crate::runner::interpreter::error_match::{ErrorMatch, has_other_code, name_of_error};
 use crate::runner::interpreter::truth::Truth;
 use crate::runner::interpreter::warnings::Doubt;
 use crate::runner::interpreter::{ScriptState, printed_errors};
@@ -108,6 +108,9 @@ impl<'a> CheckedOutput<'a> {
             Search::Absent => Truth::False,
             // A command that replies with OK can only fail to do so through an error.
             Search::Failed(_) if expected == "OK" => Truth::False,
+            Search::Failed(_) if self.errors().all(|error| has_other_code(error, expected)) => {
+                Truth::False
+            }
             Search::Failed(_) | Search::NoOutput => Truth::Unanswered,
         }
     }
@@ -229,8 +232,19 @@ impl<'a> CheckedOutput<'a> {
         if output.is_error_expected || has_succeeded {
             return None;
         }
-        let shown = self.lines(&output.cli).into_iter().find(|line| line.kind == LineKind::Error);
-        shown.map(|line| &self.text[line.place]).or(output.piped_error.as_deref())
+        self.errors().next()
+    }
+
+    /// Returns the errors that redis-cli has shown, and then the first one that it has piped.
+    fn errors(self) -> impl Iterator<Item = &'a str> {
+        let mut errors = Vec::new();
+        if let OutputSource::RedisCli(output) = self.source {
+            let lines = self.lines(&output.cli).into_iter();
+            let shown = lines.filter(|line| line.kind == LineKind::Error);
+            errors.extend(shown.map(|line| &self.text[line.place]));
+            errors.extend(output.piped_error.as_deref());
+        }
+        errors.into_iter()
     }
 
     /// Returns each line that was typed into a session, with the first error of its reply.

@@ -69,6 +69,11 @@ pub(super) fn find(line: &str) -> Vec<Range<usize>> {
     errors
 }
 
+/// Returns the server's error code at the start of a message.
+pub(super) fn code(message: &str) -> Option<&str> {
+    message.split(' ').next().filter(|word| CODES.contains(word))
+}
+
 /// Returns the message of a printed error.
 pub(super) fn message(error: &str) -> &str {
     if let Some(quoted) = QUOTED_TAGS.into_iter().find_map(|tag| error.strip_prefix(tag)) {

@@ -3,7 +3,7 @@
 
 use std::cmp::Ordering;
 
-use crate::runner::interpreter::error_match::{ErrorMatch, name_of_error};
+use crate::runner::interpreter::error_match::{ErrorMatch, has_other_code, name_of_error};
 use crate::runner::interpreter::queries::QueryVerdict;
 use crate::runner::interpreter::truth::Truth;
 use crate::runner::interpreter::warnings::Doubt;
@@ -81,12 +81,16 @@ pub(super) fn check_round(query: &ClientQuery, replies: &[NamedReply], round: u6
         };
         if let Some(error) = reply.error() {
             match asks_for_error(query, error, round) {
-                ErrorMatch::Accidental => {
+                ErrorMatch::Accidental if !is_about_other_error(query, error, round) => {
                     return Round::Unanswered(format!("{node}: {}", shown(&text(reply))));
                 }
-                ErrorMatch::Word => {
+                ErrorMatch::Accidental | ErrorMatch::Word => {
                     let better_check = format!("contains {}", name_of_error(error));
-                    doubt = Some(Doubt::about_error(error, &better_check));
+                    let mut unnamed = Doubt::about_error(error, &better_check);
+                    if query.negated {
+                        unnamed.hint += " without `not`";
+                    }
+                    doubt = Some(unnamed);
                 }
                 ErrorMatch::Named => {}
             }
@@ -97,8 +101,10 @@ pub(super) fn check_round(query: &ClientQuery, replies: &[NamedReply], round: u6
         }
     }
 
-    if let Some(failure) = find_failure(query, &answers, round) {
-        return failure;
+    match find_failure(query, &answers, round) {
+        Some(Round::Mismatch { found, doubt: None }) => return Round::Mismatch { found, doubt },
+        Some(failure) => return failure,
+        None => {}
     }
     let described = answers.iter().take(if query.negated { REPLIES_MAX } else { 0 });
     let found = described.map(CheckedText::describe).collect::<Vec<_>>().join("; ");
@@ -171,6 +177,23 @@ fn asks_for_error(query: &ClientQuery, error: &str, round: u64) -> ErrorMatch {
         | ReplyCheck::Same
         | ReplyCheck::Different => ErrorMatch::Accidental,
     }
+}
+
+/// Returns true if a query tests for an error code, and this error has another.
+fn is_about_other_error(query: &ClientQuery, error: &str, round: u64) -> bool {
+    let (ReplyCheck::Equal(text)
+    | ReplyCheck::NotEqual(text)
+    | ReplyCheck::Contains(text)
+    | ReplyCheck::ContainsTimes(text, ..)
+    | ReplyCheck::Matches(text)) = &query.test
+    else {
+        return false;
+    };
+
+    // `ERR` occurs in `IOERR`, but only by accident.
+    let text = text.at(round);
+    let text = text.trim_matches('*');
+    query.field.is_none() && has_other_code(error, text) && !error.contains(text)
 }
 
 /// Converts a node's reply to the text that the query compares with its expected value.
