@@ -7,6 +7,7 @@ mod determinism;
 mod failure_causes;
 mod invariants;
 mod outcomes;
+mod recordings;
 pub mod service_probes;
 mod tutorial;
 mod workloads;

@@ -12,7 +12,7 @@ use crate::world::remote::{RemoteAction, RemoteLink};
 use crate::world::{ClientEvent, ClientOwner, World};
 use sim_store::connection_map::ConnectionMap;
 use sim_store::resp::Args;
-use sim_store::time::Time;
+use sim_store::time::{Span, Time};
 
 /// An action by an external client.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,6 +58,10 @@ pub struct RecordedAction {
 pub struct ExternalClients {
     /// The recorded actions that have not been replayed yet, in time order.
     pending: VecDeque<RecordedAction>,
+    /// How long after its recorded time each action is replayed.
+    delay: Span,
+    /// The recorded time after which actions wait for [`Self::resume`].
+    held_after: Option<Time>,
     open: ConnectionMap<u32, ClientNo>,
     /// Client events waiting to be consumed.
     events: VecDeque<(u32, ClientEvent)>,
@@ -123,11 +127,43 @@ impl ExternalClients {
     /// Returns the time of the last queued action.
     #[must_use]
     pub fn last(&self) -> Option<Time> {
-        self.pending.back().map(|last| last.at)
+        self.pending.back().map(|last| last.at + self.delay)
     }
 
     pub(super) fn next(&self) -> Option<Time> {
-        self.pending.front().map(|next| next.at)
+        let recorded = self.pending.front()?.at;
+        if self.held_after.is_some_and(|last| recorded > last) {
+            return None;
+        }
+        Some(recorded + self.delay)
+    }
+
+    /// Returns the recorded times of the remaining actions.
+    pub fn recorded_times(&self) -> impl Iterator<Item = Time> {
+        self.pending.iter().map(|action| action.at)
+    }
+
+    /// Holds the actions that were recorded after `time`.
+    pub fn hold_after(&mut self, time: Time) {
+        self.held_after = Some(time);
+    }
+
+    /// Replays the remaining actions `delay` after their recorded times, which must not put any of
+    /// them in the past.
+    pub fn resume(&mut self, delay: Span) {
+        self.held_after = None;
+        self.delay = delay;
+    }
+
+    /// Copies the connections, and the actions that were recorded up to `end`.
+    #[must_use]
+    pub fn fork_until(&self, end: Time) -> ExternalClients {
+        ExternalClients {
+            pending: self.pending.iter().take_while(|action| action.at <= end).cloned().collect(),
+            delay: self.delay,
+            open: self.open.clone(),
+            ..ExternalClients::default()
+        }
     }
 
     /// Replays the next recorded action.

@@ -560,9 +560,11 @@ impl<'a> LiveSession<'a> {
 fn run_script_and_recording(runner: &mut Runner<'_>, recording: &[RecordedAction]) -> RunResult {
     runner.start_and_run_script()?;
     runner.script.horizon = Time::ZERO + MAX_DURATION;
-    if let Some(last) = recording.last() {
-        runner.pass_until(last.at.max(runner.stage.now()))?;
+    if !recording.is_empty() {
+        runner.pass_until(runner.stage.external.last().unwrap_or(runner.stage.now()))?;
     }
+    // The actions of live clients are not delayed.
+    runner.stage.external.resume(Span::ZERO);
     Ok(())
 }
 

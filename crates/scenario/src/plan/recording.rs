@@ -16,7 +16,7 @@
 mod bytes;
 mod label;
 
-pub use label::{SESSION_END, revision_note, with_revision};
+pub use label::{SESSION_END, is_recorded_session, revision_note, with_revision};
 
 use std::fmt::Write as _;
 use std::sync::Arc;

@@ -76,6 +76,16 @@ pub trait Backend<'p> {
     /// polled.
     fn wait_for(&mut self, goal: &mut WaitGoal<'_>, deadline: Time) -> RunResult<bool>;
 
+    /// Holds the recorded client traffic that followed `step`. `next_step` is the recorded start of
+    /// the next step.
+    fn hold_recording(&mut self, _step: &PlannedStep, _next_step: Time) {}
+    /// Returns the recorded time of the next client action, even if it is held.
+    fn next_recorded_action(&self) -> Option<Time> {
+        None
+    }
+    /// Replays the remaining client traffic `delay` after its recorded times.
+    fn resume_recording(&mut self, _delay: Span) {}
+
     /// Returns the state of a node's process.
     fn status(&self, node: NodeNo) -> ProcessStatus;
     /// Returns the current state of the nodes.

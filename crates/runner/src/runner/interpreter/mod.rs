@@ -22,6 +22,7 @@ mod printed_errors;
 mod processes;
 mod queries;
 pub(crate) mod reasons;
+mod replay;
 mod replies;
 mod terminals;
 mod throughout;
@@ -65,6 +66,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
 use sim_engine::world::FaultError;
 use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::plan::recording::is_recorded_session;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{Command, ProcessAction, Step};
@@ -93,6 +95,8 @@ pub struct ScriptState {
     pub horizon: Time,
     /// The stop time that the user requested, if any.
     until: Option<Time>,
+    /// How far the replay of a recorded session is behind it, or `None` in any other script.
+    replay_delay: Option<Span>,
     /// True while a foreground command owns the terminal. Output from other programs is buffered
     /// during this time.
     pub(crate) terminal_is_taken: bool,
@@ -132,6 +136,7 @@ impl ScriptState {
             output_source: OutputSource::Missing,
             horizon: until.map_or(limit, |until| until.min(limit)),
             until,
+            replay_delay: None,
             terminal_is_taken: false,
             timers: Timers::default(),
             standing: StandingChecks::default(),
@@ -260,6 +265,10 @@ impl dyn Backend<'_> + '_ {
         for workload in plan.workloads.iter().filter(|workload| workload.started) {
             self.start_workload(&workload.settings.name);
         }
+        if self.has_virtual_time() && is_recorded_session(plan) {
+            self.script_mut().replay_delay = Some(Span::ZERO);
+        }
+
         // Each step's number is the seed for its random choices. Read-only steps are not numbered,
         // so adding one does not change the run.
         let mut number = 0;
@@ -269,6 +278,8 @@ impl dyn Backend<'_> + '_ {
                 number += 1;
             }
         }
+
+        self.script_mut().replay_delay = None;
         self.script_mut().report_early_checks();
         Ok(())
     }
@@ -278,8 +289,9 @@ impl dyn Backend<'_> + '_ {
         self.script_mut().span = step.span.clone();
         self.notify(ScriptEvent::Reached(index))?;
         if let Some(at) = step.at {
-            self.wait_for_date(at)?;
+            self.wait_for_date(self.script().replay_time(at))?;
         }
+        self.begin_replayed_step(index, step);
 
         self.script_mut().current_step = Some((index, self.now()));
         self.announce(step, StepProgress::Begins(index));
@@ -288,6 +300,7 @@ impl dyn Backend<'_> + '_ {
         } else {
             self.reviewed_step(number, step)
         };
+        self.end_replayed_step(index, step);
         self.notify(ScriptEvent::Left)?;
         self.skip_if_impossible(outcome, &step.text)?;
         self.announce(step, StepProgress::Ends);

@@ -20,7 +20,7 @@ use sim_engine::world::schedule::FaultPattern;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_scenario::files::NodeFile;
 use sim_scenario::inquiry::ClientQuery;
-use sim_scenario::plan::Plan;
+use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{RedisCli, Step};
 use sim_store::time::{Span, Time};
 
@@ -96,6 +96,19 @@ impl<'a> Backend<'a> for Runner<'a> {
         }
         debug_assert_eq!(is_reached, goal.is_reached(&*self.view()), "a change went unnoticed");
         Ok(is_reached)
+    }
+
+    fn hold_recording(&mut self, step: &PlannedStep, next_step: Time) {
+        let end = self.end_of_overlap(step, next_step);
+        self.stage.external.hold_after(end);
+    }
+
+    fn next_recorded_action(&self) -> Option<Time> {
+        self.stage.external.recorded_times().next()
+    }
+
+    fn resume_recording(&mut self, delay: Span) {
+        self.stage.external.resume(delay);
     }
 
     fn status(&self, node: NodeNo) -> ProcessStatus {

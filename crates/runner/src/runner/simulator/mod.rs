@@ -13,6 +13,7 @@ mod notes;
 mod output;
 mod pending_faults;
 pub(super) mod query;
+mod replay;
 mod time;
 pub(super) mod view;
 

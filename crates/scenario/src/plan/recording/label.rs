@@ -15,15 +15,18 @@ pub fn with_revision(scenario: &str) -> String {
     format!("{LABEL}{MODEL_REVISION}\n{scenario}")
 }
 
+/// Returns true if the plan has the client traffic or the last step of a recorded session.
+#[must_use]
+pub fn is_recorded_session(plan: &Plan) -> bool {
+    !plan.recording.is_empty() || plan.steps.iter().any(|step| step.text.starts_with(SESSION_END))
+}
+
 /// Returns a note if the plan replays a session that another revision has recorded.
 #[must_use]
 pub fn revision_note(plan: &Plan) -> Option<String> {
     let file = plan.source.file();
     let revision = file.text.lines().find_map(|line| line.strip_prefix(LABEL)?.trim().parse().ok());
-    let is_recorded = revision.is_some()
-        || !plan.recording.is_empty()
-        || plan.steps.iter().any(|step| step.text.starts_with(SESSION_END));
-    if !is_recorded {
+    if revision.is_none() && !is_recorded_session(plan) {
         return None;
     }
     describe_difference(&format!("the recording {}", file.name), revision)
