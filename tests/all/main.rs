@@ -23,6 +23,7 @@ mod serve;
 mod sweep;
 mod teaching;
 mod test;
+mod textbook;
 mod verify;
 mod whatif;
 

@@ -8,6 +8,7 @@ use sim_servers::virtual_time::{self, Servers};
 use crate::real_nodes::servers;
 use crate::scenario::assertions::{table, timing};
 use crate::support::size::extended;
+use crate::textbook;
 
 fn run(servers: &Servers, plan: &Plan) -> Summary {
     virtual_time::run(plan, servers, &Options::default(), &mut Silence).unwrap().summary
@@ -28,5 +29,16 @@ fn every_outage_is_noticed() {
     for path in servers().into_iter().step_by(extended(2, 1)) {
         let server = Servers::single(&path).unwrap();
         timing::check(&|plan| run(&server, plan));
+    }
+}
+
+#[test]
+#[ignore = "real servers"]
+fn ordinary_faults_match_the_specification() {
+    for program in servers().into_iter().step_by(extended(2, 1)) {
+        let server = Servers::single(&program).unwrap();
+        for case in textbook::a_few_cases() {
+            textbook::check_assertions(&case, &|plan| run(&server, plan));
+        }
     }
 }

@@ -1,0 +1,225 @@
+//! Ordinary clusters with one ordinary fault, at Redis's default settings. The expected outcomes come
+//! from the cluster specification.
+
+mod oracle;
+
+use std::collections::BTreeSet;
+
+use redis_cluster_sim::{Cluster, ErrorKind, Plan, Seed, Span};
+use serde_json::Value;
+use sim_runner::runner::record::{Ending, Summary};
+use sim_store::rng::Purpose;
+
+use crate::scenario::assertions::run_on_model;
+use crate::support::project::Project;
+use crate::support::size::{extended, sample};
+use oracle::{Domain, Layout, Outcome};
+
+const VERSIONS: [&str; 3] = ["6.2.3", "redis-8.10", "valkey-9.1"];
+const FAULTS: [&str; 4] = ["kill {}", "pause {}", "power-off {}", "partition {} | rest clients"];
+/// Long enough for several election retries.
+const PATIENCE_SECS: u64 = 300;
+/// These keys reach every shard.
+const WRITE: &str = "send 100 times via 7000 set key:{n} {n}";
+
+pub struct Case {
+    layout: Layout,
+    version: &'static str,
+    fault: String,
+    expected: Outcome,
+    survivors: Vec<u16>,
+}
+
+impl Case {
+    fn new(layout: &Layout, lost: &Domain, version: &'static str, fault: &str) -> Case {
+        let ports = layout.nodes.iter().map(|node| node.port);
+        Case {
+            layout: layout.clone(),
+            version,
+            fault: fault.replace("{}", &lost.name),
+            expected: layout.predict(lost),
+            survivors: ports.filter(|port| !lost.ports.contains(port)).collect(),
+        }
+    }
+
+    fn describe(&self) -> String {
+        let Case { layout, version, fault, expected, .. } = self;
+        format!("`{fault}` on {version} should give {expected:?} in\n{}", layout.listing())
+    }
+}
+
+fn zones(layout: &Layout) -> BTreeSet<usize> {
+    layout.nodes.iter().map(|node| node.zone).collect()
+}
+
+/// Returns a plan that writes the keys, lets them replicate, and then runs `steps`.
+fn plan(layout: &Layout, version: &str, steps: &[&str]) -> Plan {
+    let mut text = format!(
+        "cluster.nodes = {:?}\ncluster.version = '{version}'\n\
+         config.min-replicas-to-write = {}\nscript.steps = {:?}\n",
+        layout.listing(),
+        layout.min_replicas_to_write,
+        [&[WRITE, "wait 1s"], steps].concat(),
+    );
+    for zone in zones(layout) {
+        text += &format!("cluster.zone-hosts.z{zone} = ['10.0.{zone}.*']\n");
+    }
+    redis_cluster_sim::load("textbook.toml", text.as_bytes(), &[]).unwrap()
+}
+
+fn cases(layouts: &[Layout], versions: &[&'static str]) -> Vec<Case> {
+    let mut cases = Vec::new();
+    for layout in layouts {
+        for lost in layout.domains() {
+            for version in versions {
+                cases.extend(FAULTS.map(|fault| Case::new(layout, &lost, version, fault)));
+            }
+        }
+    }
+    cases
+}
+
+/// Returns a case for each outcome and for each fault.
+pub fn a_few_cases() -> [Case; 4] {
+    let table = oracle::table();
+    [0, 1, 2, 3]
+        .map(|row| Case::new(&table[row], &table[row].domains()[0], VERSIONS[0], FAULTS[3 - row]))
+}
+
+fn random_layout(seed: u64) -> Layout {
+    let mut stream = Seed(seed).small_stream(Purpose::Fault, 0, 0);
+    let mut pick = |low: u32, high: u32| (low + stream.below(high - low + 1)) as usize;
+    let zones = pick(2, 3);
+    Layout::new(pick(3, 5), pick(1, 2))
+        .on_hosts(std::iter::repeat_with(|| pick(1, 5)))
+        .in_zones(|node| node.host % zones)
+}
+
+/// Checks the verdicts of a scenario's assertions, with `run` as the backend.
+pub fn check_assertions(case: &Case, run: &dyn Fn(&Plan) -> Summary) {
+    let via = case.survivors[0];
+    let read = format!("100 times via {via} get key:{{n}} = {{n}}");
+    let checks = match case.expected {
+        Outcome::Recovers => [read, format!("100 times via {via} set key:{{n}} new = OK")],
+        Outcome::RefusesWrites => {
+            // These keys belong to the first, second and third of three shards.
+            let lost = case.layout.nodes.iter().find(|node| !case.survivors.contains(&node.port));
+            let key = ["b", "c", "a"][lost.unwrap().shard];
+            [read, format!("via {via} set {key} new contains NOREPLICAS")]
+        }
+        Outcome::Down | Outcome::LosesShard => {
+            [format!("on {via} get foo contains CLUSTERDOWN"), "not cluster is healthy".to_owned()]
+        }
+    };
+    let [first, second] = checks.map(|check| format!("expect {check}"));
+    // In the small clusters, no two elections compete.
+    let seconds = if case.layout.nodes.len() <= 6 { 45 } else { PATIENCE_SECS };
+    let wait = format!("wait {seconds}s");
+    let summary = run(&plan(&case.layout, case.version, &[&case.fault, &wait, &first, &second]));
+    assert_eq!(summary.ending, Ending::Done, "{:?}: {}", summary.failure, case.describe());
+}
+
+fn check_library(case: &Case) {
+    let mut cluster = Cluster::from_plan(&plan(&case.layout, case.version, &[])).unwrap();
+    cluster.step(&case.fault).unwrap();
+    let recovery = cluster.wait_until(Span::secs(PATIENCE_SECS), "cluster recovers");
+    // A master counts a silent replica until `min-replicas-max-lag` has passed.
+    cluster.run_for(Span::secs(15)).unwrap();
+
+    let mut errors = BTreeSet::new();
+    for key in 0..100 {
+        let reply =
+            cluster.command(case.survivors[0], ["SET", &format!("key:{key}"), "new"]).unwrap();
+        errors.extend(reply.error().and_then(|error| error.split(' ').next()).map(str::to_owned));
+    }
+    let expected_error = match case.expected {
+        Outcome::Recovers => "",
+        Outcome::RefusesWrites => "NOREPLICAS",
+        Outcome::Down | Outcome::LosesShard => "CLUSTERDOWN",
+    };
+    assert_eq!(String::from_iter(errors), expected_error, "{}", case.describe());
+
+    // `cluster recovers` does not look at refused writes, and also waits for the nodes behind a
+    // partition.
+    let error = recovery.err().map(|error| error.kind());
+    if expected_error == "CLUSTERDOWN" {
+        assert_eq!(error, Some(ErrorKind::TimedOut), "{}", case.describe());
+    } else if case.expected == Outcome::Recovers && !case.fault.starts_with("partition") {
+        assert_eq!(error, None, "{}", case.describe());
+    }
+}
+
+fn check_whatif(case: &Case) {
+    let project = Project::with(&[("nodes.txt", &case.layout.listing())]);
+    let mut command = format!(
+        "whatif nodes.txt {} --runs 1 --rate 10 --format json --as {} --set config.min-replicas-to-write={}",
+        case.fault, case.version, case.layout.min_replicas_to_write,
+    );
+    for zone in zones(&case.layout) {
+        command += &format!(" --zone z{zone}=10.0.{zone}.0/24");
+    }
+
+    let finished = project.sim(&command);
+    let report: Value = serde_json::from_str(&finished.stdout).expect(&finished.stderr);
+    let verdicts: &[&str] = match case.expected {
+        Outcome::Recovers => &["recovers", "unnoticed"],
+        Outcome::RefusesWrites => &["stuck"],
+        Outcome::Down | Outcome::LosesShard => &["no-majority", "no-replica"],
+    };
+    assert!(
+        verdicts.contains(&report["verdict"].as_str().unwrap()),
+        "{report}: {}",
+        case.describe()
+    );
+}
+
+/// Checks every case in the extended run, and otherwise a sample.
+fn check_everywhere(cases: Vec<Case>) {
+    // The stride shares no factor with the number of faults or versions.
+    for case in sample(12, cases.into_iter().step_by(extended(13, 1))) {
+        check_assertions(&case, &run_on_model);
+        check_library(&case);
+        check_whatif(&case);
+    }
+}
+
+#[test]
+fn each_outcome_matches_the_specification() {
+    for case in a_few_cases() {
+        check_assertions(&case, &run_on_model);
+        check_library(&case);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_ordinary_clusters_match_the_specification() {
+    check_everywhere(cases(&oracle::table(), &VERSIONS));
+}
+
+#[test]
+#[ignore = "slow"]
+fn random_placements_match_the_specification() {
+    let cases =
+        (0..9).flat_map(|seed| cases(&[random_layout(seed)], &[VERSIONS[seed as usize % 3]]));
+    check_everywhere(cases.collect());
+}
+
+#[test]
+fn routine_operations_keep_every_key() {
+    let reshard = "redis-cli --cluster reshard 10.0.0.1:7000 --cluster-from {7000.id} \
+                   --cluster-to {7001.id} --cluster-slots 200 --cluster-yes";
+    let operations = [
+        ("stop 7000 for 2s", "expect 7003 is replica"),
+        ("on 7003 cluster failover", "expect 7000 is replica"),
+        (reshard, "expect 7001 owns slots 0-199"),
+    ];
+    for version in sample(1, VERSIONS) {
+        for (operation, result) in operations {
+            let read = "expect 100 times via 7002 get key:{n} = {n}";
+            let steps = [operation, "wait 45s", result, "expect cluster is healthy", read];
+            let summary = run_on_model(&plan(&Layout::new(3, 1), version, &steps));
+            assert_eq!(summary.failure, None, "{operation} on {version}");
+        }
+    }
+}
