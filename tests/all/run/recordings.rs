@@ -72,6 +72,12 @@ fn a_session_that_continues_a_late_replay_keeps_its_times() {
 }
 
 #[test]
+fn a_late_wait_moves_the_limit_of_the_session() {
+    let session = late_session("", "'at +2s start 7002', 'at +2.5s # the end of the session'");
+    assert!(replay(&format!("limit = '3s'\n{session}")).contains("start 7002"));
+}
+
+#[test]
 fn a_late_step_is_still_an_error_in_a_written_scenario() {
     let plan = load("a.toml", late_session("", "'at +2s start 7002'").as_bytes(), &[]).unwrap();
     assert!(transcript(&plan).unwrap_err().to_string().contains("scheduled in the past"));

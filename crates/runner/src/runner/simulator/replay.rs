@@ -18,7 +18,7 @@ impl Runner<'_> {
         let Some(start) = step.at.filter(|_| is_wait) else { return next_step };
         let Some(silent_since) = self.long_silence(start, next_step) else { return next_step };
 
-        // A copy of the run has no workloads, tools or variables, so it would predict wrongly.
+        // A copy of the run has no workloads, tools or variables, which a timer may also need.
         let has_other_clients = !self.stage.crew.is_empty() || self.stage.tools.any_running();
         if has_other_clients || step.has_names || !self.script.timers.is_empty() {
             return next_step;
@@ -26,7 +26,7 @@ impl Runner<'_> {
 
         let is_on_time = self.would_end(step, next_step, self.script.replay_time(next_step));
         // A stop time that the user has requested must not change the run before it.
-        let limit = self.script.replay_time(Time::ZERO + self.plan.header.limit);
+        let limit = self.script.replay_limit(self.plan, Some(next_step));
         if is_on_time || !self.would_end(step, silent_since, limit) {
             return next_step;
         }
