@@ -46,16 +46,25 @@ pub(super) const TOPICS: &[(&str, &[Row])] = &[
         row(VALKEY_8_1, "IMPORT-SOURCE (ON|OFF)", "Lets this connection see expired keys in import mode."),
         row(V6_2, "INFO", "Prints this connection's line of CLIENT LIST."),
         row(V6_2, "KILL <ip:port>\nKILL <option> <value> [<option> <value> [...]]",
-            "Closes matching connections.\nFilters: ADDR LADDR ID TYPE USER SKIPME"),
+            "Closes matching connections.\n\
+             Filters: ADDR <ip:port>, LADDR <ip:port>, ID <client-id>, USER <username>,\n\
+             TYPE (NORMAL|MASTER|REPLICA|PUBSUB), SKIPME (YES|NO)"),
         row(V7_4, "KILL <ip:port>\nKILL <option> <value> [<option> <value> [...]]",
-            "Closes matching connections.\nFilters: ADDR LADDR ID TYPE USER SKIPME MAXAGE"),
+            "Closes matching connections.\n\
+             Filters: ADDR <ip:port>, LADDR <ip:port>, ID <client-id>, USER <username>,\n\
+             TYPE (NORMAL|MASTER|REPLICA|PUBSUB), SKIPME (YES|NO), MAXAGE <maxage>"),
         row(VALKEY_9, "KILL <ip:port>\nKILL <option> <value> [<option> <value> [...]]",
             "Closes matching connections. The filters are those of LIST."),
-        row(V6_2, "LIST [options ...]", "Describes the connections.\nFilters: ID TYPE"),
+        row(V6_2, "LIST [options ...]",
+            "Describes the connections.\n\
+             Filters: ID <client-id> ..., TYPE (NORMAL|MASTER|REPLICA|PUBSUB)"),
         row(VALKEY_8_1, "LIST [options ...]", "Describes the connections. The filters are those of KILL."),
         row(VALKEY_9, "LIST [options ...]",
-            "Describes the connections.\nFilters: ADDR LADDR ID TYPE USER SKIPME MAXAGE\n\
-             FLAGS NAME IDLE LIB-NAME LIB-VER DB CAPA IP"),
+            "Describes the connections.\n\
+             Filters: ADDR <ip:port>, LADDR <ip:port>, ID <client-id>, USER <username>,\n\
+             TYPE (NORMAL|PRIMARY|REPLICA|PUBSUB), SKIPME (YES|NO), MAXAGE <maxage>,\n\
+             FLAGS <flags>, NAME <client-name>, IDLE <idle>, LIB-NAME <lib-name>,\n\
+             LIB-VER <lib-version>, DB <db-id>, CAPA <capa>, IP <ip>"),
         row(V7_0, "NO-EVICT (ON|OFF)", "Exempts this connection from maxmemory-clients."),
         row(V7_2, "NO-TOUCH (ON|OFF)", "Keeps this connection's commands from counting as key accesses."),
         row(V6_2, "PAUSE <timeout> [WRITE|ALL]", "Holds commands for that many milliseconds."),
@@ -209,7 +218,8 @@ pub(super) const TOPICS: &[(&str, &[Row])] = &[
     ("xgroup", &[
         row(V6_2, "CREATE <key> <groupname> <id|$> [option]", "Adds a consumer group.\nOptions: MKSTREAM"),
         row(V7_0, "CREATE <key> <groupname> <id|$> [option]",
-            "Adds a consumer group.\nOptions: MKSTREAM, ENTRIESREAD entries_read"),
+            "Adds a consumer group.\n\
+             Options: MKSTREAM, ENTRIESREAD entries_read"),
         row(V6_2, "CREATECONSUMER <key> <groupname> <consumer>", "Adds a consumer."),
         row(V6_2, "DELCONSUMER <key> <groupname> <consumer>", "Drops a consumer and its pending entries."),
         row(V6_2, "DESTROY <key> <groupname>", "Drops a consumer group."),
@@ -280,41 +290,41 @@ pub(super) const TOPICS: &[(&str, &[Row])] = &[
         row(V6_2, "create host1:port1 ... hostN:portN",
             "Forms a cluster from empty nodes.\n\
              --cluster-replicas <arg>"),
-        row(V6_2, "check host:port",
+        row(V6_2, "check (host:port | host port)",
             "Looks for disagreements, open slots and slots without an owner.\n\
              --cluster-search-multiple-owners"),
-        row(V6_2, "info host:port", "Counts the keys, slots and replicas of each master."),
-        row(V6_2, "fix host:port",
+        row(V6_2, "info (host:port | host port)", "Counts the keys, slots and replicas of each master."),
+        row(V6_2, "fix (host:port | host port)",
             "Closes open slots, and assigns those without an owner.\n\
              --cluster-search-multiple-owners\n\
              --cluster-fix-with-unreachable-masters"),
-        row(VALKEY, "fix host:port",
+        row(VALKEY, "fix (host:port | host port)",
             "Closes open slots, and assigns those without an owner.\n\
              --cluster-search-multiple-owners\n\
              --cluster-fix-with-unreachable-primaries"),
-        row(V6_2, "reshard host:port",
+        row(V6_2, "reshard (host:port | host port)",
             "Moves slots to one master.\n\
              --cluster-from <arg>\n\
              --cluster-to <arg>\n\
              --cluster-slots <arg>\n\
              --cluster-yes\n\
-             --cluster-timeout <arg>\n\
+             --cluster-timeout <ms>\n\
              --cluster-pipeline <arg>\n\
              --cluster-replace"),
-        row(V6_2, "rebalance host:port",
+        row(V6_2, "rebalance (host:port | host port)",
             "Spreads the slots by weight.\n\
              --cluster-weight <node1=w1...nodeN=wN>\n\
              --cluster-use-empty-masters\n\
-             --cluster-timeout <arg>\n\
+             --cluster-timeout <ms>\n\
              --cluster-simulate\n\
              --cluster-pipeline <arg>\n\
              --cluster-threshold <arg>\n\
              --cluster-replace"),
-        row(VALKEY, "rebalance host:port",
+        row(VALKEY, "rebalance (host:port | host port)",
             "Spreads the slots by weight.\n\
              --cluster-weight <node1=w1...nodeN=wN>\n\
              --cluster-use-empty-primaries\n\
-             --cluster-timeout <arg>\n\
+             --cluster-timeout <ms>\n\
              --cluster-simulate\n\
              --cluster-pipeline <arg>\n\
              --cluster-threshold <arg>\n\
