@@ -161,8 +161,11 @@ fn check_whatif(case: &Case) {
 
     let finished = project.sim(&command);
     let report: Value = serde_json::from_str(&finished.stdout).expect(&finished.stderr);
+    let mut masters = case.layout.nodes.iter().filter(|node| node.is_master);
+    let loses_master = masters.any(|node| !case.survivors.contains(&node.port));
     let verdicts: &[&str] = match case.expected {
-        Outcome::Recovers => &["recovers", "unnoticed"],
+        Outcome::Recovers if loses_master => &["recovers"],
+        Outcome::Recovers => &["unnoticed"],
         Outcome::RefusesWrites => &["stuck"],
         Outcome::Down | Outcome::LosesShard => &["no-majority", "no-replica"],
     };
