@@ -79,10 +79,10 @@ const NEGATABLE: &[(&str, &str)] = &[
     ("? ? ? ? ?", "on 7000 7001 get foo same"),
     ("T T T T ?", "on all cluster myid different"),
     ("? ? ? ? ?", "on 7000 7002 get foo different"),
-    // Checks that ask for an error.
-    ("F T T T ?", "get foo contains CLUSTERDOWN"),
-    ("F ? ? ? T", "get foo matches 'NOAUTH *'"),
-    ("T ? ? ? ?", "on 7000 get foo = 'MOVED 12182 127.0.0.1:7002'"),
+    // Checks that ask for an error. Another error code answers one that names a code.
+    ("F T T T F", "get foo contains CLUSTERDOWN"),
+    ("F F F F T", "get foo matches 'NOAUTH *'"),
+    ("T F F F F", "on 7000 get foo = 'MOVED 12182 127.0.0.1:7002'"),
     ("F T T T ?", "get foo; output contains 'cluster is down'"),
     // Output.
     ("T ? ? ? ?", "get foo; output contains 1"),
