@@ -150,9 +150,14 @@ fn check_library(case: &Case) {
 }
 
 fn check_whatif(case: &Case) {
+    // `whatif` always heals a partition, so the question is whether the outage lasts until then.
+    let is_partition = case.fault.starts_with("partition");
+    let duration = if is_partition { format!("for {PATIENCE_SECS}s") } else { String::new() };
+
     let project = Project::with(&[("nodes.txt", &case.layout.listing())]);
     let mut command = format!(
-        "whatif nodes.txt {} --runs 1 --rate 10 --format json --as {} --set config.min-replicas-to-write={}",
+        "whatif nodes.txt {} {duration} --runs 1 --rate 10 --format json --as {} \
+         --set config.min-replicas-to-write={}",
         case.fault, case.version, case.layout.min_replicas_to_write,
     );
     for zone in zones(&case.layout) {
@@ -161,6 +166,18 @@ fn check_whatif(case: &Case) {
 
     let finished = project.sim(&command);
     let report: Value = serde_json::from_str(&finished.stdout).expect(&finished.stderr);
+    if is_partition {
+        let outage = Span::micros(report["outage_us"]["max"].as_u64().unwrap());
+        let ends_earlier = outage < Span::secs(PATIENCE_SECS - 30);
+        assert_eq!(
+            ends_earlier,
+            case.expected == Outcome::Recovers,
+            "{report}: {}",
+            case.describe()
+        );
+        return;
+    }
+
     let mut masters = case.layout.nodes.iter().filter(|node| node.is_master);
     let loses_master = masters.any(|node| !case.survivors.contains(&node.port));
     let verdicts: &[&str] = match case.expected {
@@ -192,6 +209,13 @@ fn each_outcome_matches_the_specification() {
         check_assertions(&case, &run_on_model);
         check_library(&case);
     }
+}
+
+/// The advice for this case tries a cluster with one more node.
+#[test]
+fn whatif_handles_the_loss_of_a_master_without_replicas() {
+    let layout = Layout::new(3, 0);
+    check_whatif(&Case::new(&layout, &layout.domains()[2], "redis-8.10", "power-off {}"));
 }
 
 #[test]

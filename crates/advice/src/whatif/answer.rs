@@ -125,7 +125,8 @@ impl Answer {
 
     /// Returns the state of a replica whose link is down before the fault.
     pub(crate) fn disconnection(&self, node: NodeNo) -> Option<Disconnection> {
-        self.start.disconnection(self.plan.roster.address(node))
+        // The trial of an added replica has one node more than the plan.
+        self.start.disconnection(self.plan.nodes.get(node.index())?.address)
     }
 
     /// Returns true if any run of `trial` promotes a replica whose link is down.
