@@ -167,7 +167,8 @@ fn check_whatif(case: &Case) {
     let finished = project.sim(&command);
     let report: Value = serde_json::from_str(&finished.stdout).expect(&finished.stderr);
     if is_partition {
-        let outage = Span::micros(report["outage_us"]["max"].as_u64().unwrap());
+        let longest = |field: &str| report[field]["max"].as_u64();
+        let outage = Span::micros(longest("outage_us").max(longest("others_outage_us")).unwrap());
         let ends_earlier = outage < Span::secs(PATIENCE_SECS - 30);
         assert_eq!(
             ends_earlier,
