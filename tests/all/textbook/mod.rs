@@ -212,7 +212,7 @@ fn each_outcome_matches_the_specification() {
     }
 }
 
-/// The advice for this case tries a cluster with one more node.
+/// `whatif` simulates an added replica here, whose node number is not in the original plan.
 #[test]
 fn whatif_handles_the_loss_of_a_master_without_replicas() {
     let layout = Layout::new(3, 0);

@@ -58,7 +58,7 @@ impl ErrorMatch {
 }
 
 /// Returns true if `excluded` starts with one error code, and the server has replied with another.
-/// Such a reply answers a check that rules out the first code.
+/// For example, a MOVED reply satisfies `not output contains CLUSTERDOWN`.
 pub(super) fn has_other_code(error: &str, excluded: &str) -> bool {
     match (code(message(error)), code(message(excluded))) {
         (Some(actual), Some(excluded)) => actual != excluded,

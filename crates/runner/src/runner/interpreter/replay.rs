@@ -1,4 +1,4 @@
-//! Keeps a recorded session in order when a step takes longer than it did in the session.
+//! Delays the rest of a replay when a step takes longer than it did in the recording.
 //!
 //! Steps and client traffic are recorded with absolute times, but a wait ends when its condition
 //! holds. A correction to the model, another seed or another version can make that later. The rest

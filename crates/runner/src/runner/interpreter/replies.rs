@@ -190,7 +190,7 @@ fn is_about_other_error(query: &ClientQuery, error: &str, round: u64) -> bool {
         return false;
     };
 
-    // `ERR` occurs in `IOERR`, but only by accident.
+    // `contains ERR` must not pass on `IOERR`, although it is a substring.
     let text = text.at(round);
     let text = text.trim_matches('*');
     query.field.is_none() && has_other_code(error, text) && !error.contains(text)

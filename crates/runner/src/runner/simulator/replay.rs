@@ -8,7 +8,7 @@ use sim_scenario::step::Step;
 use sim_store::time::Time;
 
 impl Runner<'_> {
-    /// Returns the recorded time after which traffic followed `step` instead of overlapping it.
+    /// Returns a cutoff time. Traffic that was recorded after it is held until `step` ends.
     ///
     /// A recording has only the start of each step, so traffic before `next_step` could be either.
     /// It keeps its time, unless the step is a wait that will end late, the clients were silent for
