@@ -7,6 +7,7 @@ use std::rc::Rc;
 use crate::api::arguments::check_fault;
 use crate::api::builder::ClusterBuilder;
 use crate::api::error::{ClusterError, Error, ErrorKind, Result};
+use crate::api::scenario::{check_warnings, explained};
 use crate::api::workload::WorkloadReport;
 use sim_engine::admin::tools::{Invocation, Status, TextSource};
 use sim_engine::codec::split_args;
@@ -18,6 +19,7 @@ use sim_node::bus::Bus;
 use sim_runner::report::StableOutput;
 use sim_runner::runner::Halt;
 use sim_runner::runner::open_run::{NoReply, OpenRun, Redirections};
+use sim_scenario::diagnostic::one_line;
 use sim_scenario::plan::continuation::END_OF_TIME;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_store::resp::{Args, Reply, args};
@@ -65,10 +67,11 @@ impl Cluster {
     /// state. Workloads and scheduled steps continue.
     ///
     /// # Errors
-    /// Returns an error if a step fails.
+    /// Returns an error if a step fails, or if the scenario has warnings and denies them.
     pub fn from_plan(plan: &Plan) -> Result<Cluster> {
         let mut cluster = Cluster::new(plan.clone())?;
-        cluster.run.run_script().map_err(|halt| Error::from_halt(halt, &plan.source))?;
+        cluster.run.run_script().map_err(|halt| explained(plan, halt))?;
+        check_warnings(plan, cluster.run.warnings())?;
         Ok(cluster)
     }
 
@@ -122,6 +125,7 @@ impl Cluster {
 
     /// Cuts the network between two groups of nodes, in both directions, until
     /// [`heal`](Cluster::heal). Clients, and nodes in neither group, still reach every node.
+    /// In contrast, the step `partition` also cuts off the nodes that it does not list.
     ///
     /// # Errors
     /// Returns an error if a node does not exist or is in both groups, or if a group is empty.
@@ -216,11 +220,13 @@ impl Cluster {
     /// | `7001 sees 7000 fail` | 7001 lists 7000 so; also `pfail`, `ok`, `master`, `replica of 7003` |
     /// | `7000 state fail`, `7000 state ok` | this node reports that `cluster_state` |
     /// | `cluster is ok`, `cluster is down` | every running node does, on both sides of a partition |
+    /// | `slots are served` | clients can read and write every slot |
+    /// | `cluster recovers` | slots are served, and every running node is `ok` |
     /// | `nodes agree` | all running nodes have the same slot map |
     /// | `7003 master_link_status = up` | an INFO field has this value |
     /// | `via 7001 get foo = bar` | a command has this reply |
     ///
-    /// Nodes report `ok` until they detect a fault, so first wait for an effect of the fault.
+    /// Nodes report `ok` until they detect a fault, so after a fault, wait until `cluster recovers`.
     ///
     /// # Errors
     /// Returns an error if the condition is invalid or does not hold within the time limit, which
@@ -247,7 +253,8 @@ impl Cluster {
     /// [`run_for`](Cluster::run_for).
     ///
     /// # Errors
-    /// Returns an error if the cluster does not converge within the time limit.
+    /// Returns an error if the cluster does not converge within the time limit. The cluster's
+    /// `Debug` output then lists the unhealthy nodes.
     pub fn converge(&mut self, timeout: Span) -> Result<Span, ClusterError> {
         // The check compares all pairs of nodes, which is too slow to do after every event.
         const INTERVAL: Span = Span::millis(100);
@@ -425,7 +432,10 @@ impl Cluster {
         let mut output = String::new();
         for step in steps {
             let printed = self.run.execute(step);
-            output += &printed.map_err(|halt| Error::from_halt(halt, &self.run.plan().source))?;
+            output += &printed.map_err(|halt| {
+                Error::from_halt(halt, &self.run.plan().source)
+                    .followed_by(&format!("in {self:#?}"))
+            })?;
         }
         Ok(output)
     }
@@ -501,15 +511,14 @@ impl Cluster {
         Err(ClusterError::invalid("workload", name, "the cluster has no workload with this name"))
     }
 
-    /// Returns the warnings that `sim run` would print about the cluster's settings, such as a version
-    /// that has no model of its own, or a directive whose effect is not simulated.
+    /// Returns the warnings that `sim run` would print if the script ended here, such as a check
+    /// that passed before a fault was detected, or a directive whose effect is not simulated.
+    /// A test can end with an assertion that there are none.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         let plan = self.run.plan();
-        let warnings = plan.warnings();
-        let lines = warnings
-            .iter()
-            .map(|warning| sim_scenario::diagnostic::one_line(&plan.source, warning));
+        let warnings = [plan.warnings(), self.run.warnings()].concat();
+        let lines = warnings.iter().map(|warning| one_line(&plan.source, warning));
         [plan.notes.clone(), lines.collect(), plan.ignored_directives(), plan.retired_rules()]
             .concat()
     }
@@ -561,8 +570,10 @@ impl Cluster {
 impl fmt::Debug for Cluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Cluster")
+            .field("seed", &self.run.plan().header.seed.0)
             .field("nodes", &self.world().node_count())
-            .field("now", &self.now())
+            .field("now", &self.now().since(Time::ZERO))
+            .field("unhealthy", &self.run.unhealthy_nodes())
             .finish_non_exhaustive()
     }
 }

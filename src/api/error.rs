@@ -33,7 +33,8 @@ pub enum ErrorKind {
     InvalidInput,
     /// The operation is impossible in the current state, such as killing a dead node.
     Impossible,
-    /// An `expect` step failed, a `send` step received an error, or a fault had no effect.
+    /// An `expect` step failed, a `send` step received an error, a fault had no effect, or a
+    /// warning was denied.
     ExpectationFailed,
     /// A wait or a command reached its limit in virtual time.
     TimedOut,
@@ -52,6 +53,10 @@ impl Error {
 
     pub(super) fn new(kind: ErrorKind, message: impl ToString) -> Error {
         Error { kind, message: message.to_string() }
+    }
+
+    pub(super) fn followed_by(self, lines: &str) -> Error {
+        Error::new(self.kind, format!("{}\n{lines}", self.message.trim_end()))
     }
 
     pub(super) fn located(kind: ErrorKind, source: &Source, diagnostics: Vec<Diagnostic>) -> Error {

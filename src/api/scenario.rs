@@ -1,24 +1,63 @@
 //! Runs a whole scenario as a test.
 
 use crate::api::error::{Error, ErrorKind, Result};
-use sim_runner::report::snapshot;
-use sim_runner::runner::Halt;
+use sim_advice::traffic::audited_story;
+use sim_runner::report::width::Width;
+use sim_runner::report::{cause, snapshot};
+use sim_runner::runner::warnings::{self, ScenarioWarnings};
+use sim_runner::runner::{self, Halt, Options};
+use sim_scenario::diagnostic::{Diagnostic, one_line};
 use sim_scenario::plan::Plan;
 
 /// Runs a scenario and returns its transcript, as `sim test` stores it in a snapshot.
 ///
-/// The scenario's keys `test.only` and `test.stable` apply.
+/// The scenario's keys `test.only`, `test.stable` and `test.deny-warnings` apply.
 ///
 /// # Errors
-/// Fails if a step fails, or if a phrase of `test.only` selects nothing. To inspect a run that is
-/// meant to fail, use [`run`](crate::run()).
+/// Fails if a step fails, if the scenario has warnings and denies them, or if a phrase of
+/// `test.only` selects nothing. To inspect a run that is meant to fail, use [`run`](crate::run()).
 pub fn transcript(plan: &Plan) -> Result<String> {
-    let run = snapshot::run(plan);
-    if let Some(failure) = run.summary.failure {
-        return Err(Error::from_halt(Halt::Failed(run.summary.ending, failure), &plan.source));
+    let run = snapshot::capture(plan, |sink| {
+        let (summary, warnings) =
+            warnings::collect(sink, |sink| runner::run(plan, &Options::default(), sink).summary);
+        if let Some(failure) = summary.failure {
+            return Err(explained(plan, Halt::Failed(summary.ending, failure)));
+        }
+        check_warnings(plan, warnings)?;
+        Ok(summary)
+    })?;
+
+    if plan.test.exit_code != 0 {
+        let message = format!("the run succeeded, but `test.exit-code` is {}", plan.test.exit_code);
+        return Err(Error::new(ErrorKind::ExpectationFailed, message));
     }
     if !run.unused_phrases.is_empty() {
         return Err(Error::located(ErrorKind::InvalidInput, &plan.source, run.unused_phrases));
     }
     Ok(run.text)
+}
+
+/// Converts the failure of a plan's script, and adds the cause that `sim run` prints.
+pub(super) fn explained(plan: &Plan, halt: Halt) -> Error {
+    let seed = plan.header.seed;
+    let cause = match &halt {
+        Halt::Failed(_, failure) => {
+            cause::describe(plan, seed, failure, audited_story, Width::default())
+        }
+        Halt::TimeUp | Halt::Cancelled => String::new(),
+    };
+    Error::from_halt(halt, &plan.source).followed_by(&format!("{cause}seed: {}", seed.0))
+}
+
+/// Fails if a plan denies warnings, and has some from loading or from its run.
+pub(super) fn check_warnings(plan: &Plan, of_run: Vec<Diagnostic>) -> Result {
+    let mut warnings = ScenarioWarnings::on_model(plan);
+    warnings.add_run(plan.header.seed, of_run);
+    let Some(message) = warnings.denial(plan, None) else { return Ok(()) };
+
+    let mut error = Error::new(ErrorKind::ExpectationFailed, message);
+    for warning in warnings.all(plan) {
+        error = error.followed_by(&one_line(&plan.source, &warning));
+    }
+    Err(error)
 }

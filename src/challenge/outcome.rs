@@ -99,7 +99,9 @@ fn last_change(story: &Story<'_>, timeline: &Timeline) -> Time {
 fn met_since(story: &Story<'_>, step: &Step, settled: Time) -> Time {
     match step {
         Step::StopWorkload(_) => story.began,
-        Step::Expect(Condition::Cluster(_) | Condition::Healthy | Condition::State(..)) => settled,
+        Step::Expect(
+            Condition::Cluster(_) | Condition::Healthy | Condition::Served | Condition::State(..),
+        ) => settled,
         Step::ExpectReply(query) if query.field.as_deref() == Some("role") => settled,
         Step::ExpectWorkload(name, goal) => {
             enough_lost_at(story, name, goal).unwrap_or(story.ended)

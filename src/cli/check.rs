@@ -11,7 +11,7 @@ use crate::cli::error::{CliResult, ExitStatus};
 use crate::cli::input::note;
 use crate::cli::load::{load, name};
 use crate::cli::test::discover;
-use crate::cli::warnings::ScenarioWarnings;
+use sim_runner::runner::warnings::ScenarioWarnings;
 use sim_scenario::plan::Plan;
 use sim_scenario::units::{human, plural};
 use sim_scenario::visible::Visible;
@@ -56,7 +56,7 @@ fn check_file(
     let (early_stop, run_warnings) = trial::run(&plan, WORK_MAX);
     let mut warnings = ScenarioWarnings::on_model(&plan);
     warnings.add_run(plan.header.seed, run_warnings);
-    let status = warnings.report(&plan, args.warnings, err);
+    let status = args.warnings.report(&plan, &warnings, err);
     if let Some(stop) = early_stop {
         note(&describe_stop(&plan, &stop));
     }

@@ -7,7 +7,8 @@ use crate::cli::error::{CliError, CliResult};
 use crate::cli::examples;
 use crate::cli::input::{ScenarioFiles, is_stdin, note, read};
 use crate::cli::servers::ServerArgs;
-use crate::cli::warnings::ScenarioWarnings;
+use crate::cli::warnings::print_warnings;
+use sim_runner::runner::warnings::ScenarioWarnings;
 use sim_runner::sweep::Seeds;
 use sim_scenario::plan::recording::revision_note;
 use sim_scenario::plan::{Plan, ServerChoice};
@@ -50,7 +51,7 @@ fn is_server_log(text: &[u8]) -> bool {
 /// Prints the notes and warnings of a scenario that runs on the model, on stderr.
 pub(super) fn print_diagnostics(plan: &Plan) {
     print_model_notes(plan);
-    ScenarioWarnings::on_model(plan).print(plan);
+    print_warnings(plan, &ScenarioWarnings::on_model(plan));
 }
 
 /// Prints the notes of a scenario that runs on the model, on stderr.

@@ -4,7 +4,6 @@
 //! clock and sockets, and neither can affect a simulated run.
 
 mod args;
-mod cause;
 mod challenge;
 mod check;
 mod diagnose;
@@ -131,7 +130,7 @@ fn run(args: &CliArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliR
         CliCommand::Test(args) => test::run(args, out, err),
         CliCommand::Timeline(args) => timeline::run(args, out, err),
         CliCommand::Watch(args) => watch::run(args, color, out, err),
-        CliCommand::Why(args) => why::run(args, out),
+        CliCommand::Why(args) => why::run(args, out, err),
         CliCommand::Page(args) => page::run(args, err),
         CliCommand::Graph(args) => graph::run(args, out, err),
         CliCommand::Lesson(args) => lesson::run(args, color, out),

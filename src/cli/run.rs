@@ -3,7 +3,6 @@
 use std::io::{self, Write as _};
 
 use crate::cli::args::{RunArgs, RunFormat};
-use crate::cli::cause;
 use crate::cli::error::{CliError, CliResult, ExitStatus, print_failure, time};
 use crate::cli::input::note;
 use crate::cli::load::load_to_run;
@@ -11,14 +10,16 @@ use crate::cli::nodes::named;
 use crate::cli::progress::{Progress, ProgressSink};
 use crate::cli::servers::{RealServers, run_error};
 use crate::cli::terminal::width;
-use crate::cli::warnings::ScenarioWarnings;
+use sim_advice::traffic::audited_story;
 use sim_engine::invariants::Report;
+use sim_runner::report::cause;
 use sim_runner::report::invariants::ViolationReport;
 use sim_runner::report::json::JsonLines;
 use sim_runner::report::stats::{RealStatsTable, StatsTable};
 use sim_runner::report::transcript::Transcript;
 use sim_runner::runner::record::{Ending, Silence, Sink};
 use sim_runner::runner::stopwatch::Stopwatch;
+use sim_runner::runner::warnings::ScenarioWarnings;
 use sim_runner::runner::warnings::collect;
 use sim_runner::runner::{self, Finished, LiveLogs, Options};
 use sim_scenario::diagnostic::Diagnostic;
@@ -42,12 +43,16 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
 
     let mut warnings = ScenarioWarnings::on_model(&plan);
     warnings.add_run(plan.header.seed, run_warnings);
-    let warning_status = warnings.report(&plan, args.warnings, err);
+    let warning_status = args.warnings.report(&plan, &warnings, err);
 
     // A write error on stderr must not replace the run's exit code.
     if let Some(failure) = &summary.failure {
         print_failure(err, &plan, failure);
-        let _ = write!(err, "{}", cause::describe(&plan, plan.header.seed, failure));
+        let _ = write!(
+            err,
+            "{}",
+            cause::describe(&plan, plan.header.seed, failure, audited_story, width())
+        );
     }
     let status = report_violations(args, &plan, summary.ending, report, err);
     if args.stats {
@@ -100,7 +105,7 @@ fn run_real(
 
     let mut warnings = ScenarioWarnings::on_servers(&plan);
     warnings.add_run(plan.header.seed, run_warnings);
-    let warning_status = warnings.report(&plan, args.warnings, err);
+    let warning_status = args.warnings.report(&plan, &warnings, err);
 
     // A write error on stderr must not replace the run's exit code.
     if let Some(failure) = &summary.failure {

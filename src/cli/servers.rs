@@ -7,10 +7,11 @@ use crate::cli::args::{ScenarioArgs, version_key};
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::input::note;
 use crate::cli::load::{load_quietly, name, print_notes, text};
-use crate::cli::warnings::ScenarioWarnings;
+use crate::cli::warnings::print_warnings;
 use sim_runner::report::shell;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Sink;
+use sim_runner::runner::warnings::ScenarioWarnings;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::{Plan, is_group_name};
 use sim_scenario::visible::sanitised;
@@ -112,7 +113,7 @@ impl RealServers {
         let plan = self.load_unchecked(path, text, overrides)?;
         virtual_time::preflight(&plan, &self.servers)
             .map_err(|refusals| run_error(&plan, RunError::Refused(refusals)))?;
-        ScenarioWarnings::on_servers(&plan).print(&plan);
+        print_warnings(&plan, &ScenarioWarnings::on_servers(&plan));
         for label in self.servers.unused_labels(&plan) {
             note(&format!(
                 "no node or `upgrade` step in {} selects `--server {label}=…`",

@@ -3,13 +3,14 @@
 use std::io;
 
 use crate::cli::args::{WhyArgs, WhyFormat};
-use crate::cli::error::{CliError, CliResult, ExitStatus, time};
+use crate::cli::error::{CliError, CliResult, ExitStatus, print_failure, time};
 use crate::cli::load::load_to_run;
 use crate::cli::terminal::width;
 use crate::cli::timeline::{Losses, record, timeline_time};
 use sim_runner::report::phases;
 use sim_runner::report::why::{PromptsReport, WhyReport};
 use sim_runner::runner::Options;
+use sim_runner::runner::record::Ending;
 use sim_runner::story::why::{Answer, NoAnswer, Question, answer, prompts, zero};
 use sim_runner::story::{RecordingOptions, Story};
 use sim_scenario::diagnostic::Rejected;
@@ -18,26 +19,26 @@ use sim_scenario::plan::Plan;
 struct Explained<'p> {
     story: Story<'p>,
     question: Question,
-    answer: Answer,
+    answer: Result<Answer, NoAnswer>,
 }
 
-pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write) -> CliResult {
+pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     let plan = load_to_run(&args.scenario)?;
-    let Some(text) = &args.question else { return suggest_questions(args, &plan, out) };
+    let Some(text) = &args.question else { return suggest_questions(args, &plan, out, err) };
     let question = Question::parse(text, &plan).map_err(|error| with_suggestions(error, &plan))?;
     // Validate the time before running the scenario.
     time("--at", args.at.as_ref(), &plan)?;
 
-    // `find` only fails on invalid input. Its inner error means that the run has no answer, in
-    // which case another reading of the question may have one.
-    let mut answer = find(args, &plan, &question)?;
-    if answer.is_err()
+    // If the run has no answer, another reading of the question may have one.
+    let mut explained = find(args, &plan, &question)?;
+    if explained.answer.is_err()
         && let Some(fallback) = question.fallback()
     {
-        answer = find(args, &plan, &fallback)?;
+        explained = find(args, &plan, &fallback)?;
     }
-    let Explained { story, question, answer } =
-        answer.map_err(|NoAnswer { message, hint }| CliError::Usage { message, hint })?;
+    let Explained { story, question, answer } = explained;
+    let status = report_failure(&story, &plan, err);
+    let answer = answer.map_err(|NoAnswer { message, hint }| CliError::Usage { message, hint })?;
 
     let report = WhyReport { question: text, answer: &answer };
     match args.format {
@@ -48,15 +49,27 @@ pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write) -> CliResult {
         WhyFormat::Json => report.json(out)?,
         WhyFormat::Dot => report.dot(out)?,
     }
-    Ok(ExitStatus::Success)
+    Ok(status)
+}
+
+/// Prints the error that has ended a run, because an answer only covers the time until then.
+/// A failed assertion is a usual reason to ask, so only an aborted run fails the command.
+fn report_failure(story: &Story<'_>, plan: &Plan, err: &mut dyn io::Write) -> ExitStatus {
+    let Some(failure) = &story.summary.failure else { return ExitStatus::Success };
+    print_failure(err, plan, failure);
+
+    let is_assertion = plan
+        .steps
+        .iter()
+        .any(|planned| planned.span == failure.span && planned.step.is_assertion());
+    if is_assertion && story.summary.ending != Ending::Impossible {
+        return ExitStatus::Success;
+    }
+    story.summary.ending.into()
 }
 
 /// Runs the scenario and answers the question from its recorded events.
-fn find<'p>(
-    args: &WhyArgs,
-    plan: &'p Plan,
-    question: &Question,
-) -> CliResult<Result<Explained<'p>, NoAnswer>> {
+fn find<'p>(args: &WhyArgs, plan: &'p Plan, question: &Question) -> CliResult<Explained<'p>> {
     let judged = matches!(question, Question::Broken(_));
     let options = Options { without_logs: true, judged, ..Options::default() };
     let losses = match question {
@@ -65,11 +78,8 @@ fn find<'p>(
     };
     let story = record(plan, &options, &question.recording_options(), losses);
     let at = timeline_time("--at", args.at.as_ref(), &story, zero(&story))?;
-    Ok(answer(&story, question, at).map(|answer| Explained {
-        story,
-        question: question.clone(),
-        answer,
-    }))
+    let answer = answer(&story, question, at);
+    Ok(Explained { story, question: question.clone(), answer })
 }
 
 /// Adds this run's questions to the error for a question that cannot be parsed.
@@ -97,7 +107,12 @@ fn record_for_prompts(plan: &Plan) -> Story<'_> {
 }
 
 /// Prints questions that can be asked about this run.
-fn suggest_questions(args: &WhyArgs, plan: &Plan, out: &mut dyn io::Write) -> CliResult {
+fn suggest_questions(
+    args: &WhyArgs,
+    plan: &Plan,
+    out: &mut dyn io::Write,
+    err: &mut dyn io::Write,
+) -> CliResult {
     const HINT: &str = "run `sim why FILE` without options to list possible questions";
     if args.at.is_some() {
         return Err(CliError::usage("`--at` needs a question", HINT));
@@ -114,5 +129,5 @@ fn suggest_questions(args: &WhyArgs, plan: &Plan, out: &mut dyn io::Write) -> Cl
         WhyFormat::Json => report.json(out)?,
         _ => report.text_with_options(&args.scenario.options(), out)?,
     }
-    Ok(ExitStatus::Success)
+    Ok(report_failure(&story, plan, err))
 }

@@ -4,8 +4,10 @@ use toml_edit::{Array, Decor, Document, DocumentMut, Item, Value};
 
 use crate::playground::PageErrors;
 use crate::playground::error::{self, PageError};
+use sim_scenario::plan::PlannedStep;
 use sim_scenario::source::Source;
 use sim_scenario::step::detached::wait_duration;
+use sim_scenario::step::{NodeCount, Pattern, Step};
 use sim_scenario::units::{self, human};
 use sim_scenario::{load, parse};
 use sim_store::time::Span;
@@ -22,12 +24,23 @@ pub(super) fn act(
     script_micros: u64,
 ) -> Result<String, PageErrors> {
     let mut document = read(text)?;
-    let steps = document["script"]["steps"].as_array_mut().ok_or_else(no_steps)?;
+    let original = load("scenario", text.as_bytes(), &[]).ok();
 
     // Round up to whole milliseconds so that the step runs after everything the user has already
     // seen.
     let delay = Span::millis(at_micros.div_ceil(1_000).max(1));
-    let mut index = steps.iter().take_while(|entry| stays_before(entry, delay)).count();
+
+    // A step's position seeds its random choices, so the new step must not count.
+    let mut max_preceding = usize::MAX;
+    if let Some(plan) = &original
+        && (plan.test.inserted_steps > 0 || plan.steps.iter().any(is_seeded_by_position))
+    {
+        max_preceding = plan.test.inserted_steps;
+        document["script"]["inserted"] = toml_edit::value(max_preceding as i64 + 1);
+    }
+
+    let steps = document["script"]["steps"].as_array_mut().ok_or_else(no_steps)?;
+    let mut index = insertion_index(steps, delay, max_preceding);
     let mut lines = step.lines();
     let command = lines.next().unwrap_or_default();
     insert(steps, index, &format!("after {} {command}", human(delay)));
@@ -45,17 +58,35 @@ pub(super) fn act(
     // Reject the edit if it would make a valid scenario invalid.
     let changed = document.to_string();
     if let Err(rejected) = load("scenario", changed.as_bytes(), &[])
-        && load("scenario", text.as_bytes(), &[]).is_ok()
+        && original.is_some()
     {
         return Err(error::without_locations(&rejected));
     }
     Ok(changed)
 }
 
-/// Returns true for an `after` step that is due by `time`, and for an input line.
-fn stays_before(entry: &Value, time: Span) -> bool {
-    let is_input = entry.as_str().is_some_and(|line| line.starts_with('>'));
-    is_input || due(entry).is_some_and(|due| due <= time)
+fn is_seeded_by_position(planned: &PlannedStep) -> bool {
+    match &planned.step {
+        Step::Wait(range) => range.low != range.high,
+        Step::Pattern(Pattern::Random(_)) => true,
+        _ => NodeCount::find(&planned.text).is_some(),
+    }
+}
+
+/// Returns the index that follows the leading `after` steps that are due by `time`, and their input.
+fn insertion_index(steps: &Array, time: Span, max_preceding: usize) -> usize {
+    let mut preceding = 0;
+    for (index, entry) in steps.iter().enumerate() {
+        let is_input = entry.as_str().is_some_and(|line| line.starts_with('>'));
+        if is_input {
+            continue;
+        }
+        if preceding == max_preceding || due(entry).is_none_or(|due| due > time) {
+            return index;
+        }
+        preceding += 1;
+    }
+    steps.len()
 }
 
 /// Extends the script by one minute.

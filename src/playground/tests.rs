@@ -269,3 +269,18 @@ fn script_rows_have_their_own_times_and_commands() {
     assert_eq!(rows[5]["at"], rows[4]["until"]);
     assert!(rows[5]["until"].is_null() && rows[6]["at"].is_null());
 }
+
+#[test]
+fn a_typed_step_does_not_change_earlier_random_choices() {
+    let past = |text: &str| {
+        let plan = sim_scenario::load("a", text.as_bytes(), &[]).unwrap();
+        let until = Some(sim_store::time::Time(5_000_000));
+        let options = crate::Options { until, ..Default::default() };
+        crate::run(&plan, &options, &mut crate::Silence).summary.fingerprint
+    };
+    let original = "cluster = { masters = 3, replicas-per-master = 1, formed = true }\n\
+                    script.steps = ['after 1s kill 1 replica', 'wait 1s..2s', 'kill 1 master', 'wait 60s']";
+    let once = text(&act(original, 10_000_000, "dbsize", 60_000_000));
+    let twice = text(&act(&once, 8_000_000, "kill 1 master", 70_000_000));
+    assert_eq!([past(&once), past(&twice)], [past(original); 2], "{twice}");
+}

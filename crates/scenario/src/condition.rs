@@ -50,9 +50,11 @@ pub enum Condition {
     RangeOwner(Slot, Slot, Option<NodeNo>),
     /// Compares the number of slots that the node lists as its own.
     SlotCount(NodeNo, Comparison, u64),
-    /// Every running node reports `cluster_state:ok`, and every slot has an owner that is running
-    /// and reachable.
+    /// All slots are served, and every running node reports `cluster_state:ok` and redirects
+    /// clients to a working master.
     Healthy,
+    /// Clients can read and write every slot, on a master that reaches the majority of masters.
+    Served,
 }
 
 impl Condition {
@@ -283,6 +285,7 @@ pub fn parse(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
         "cluster" => Ok(Condition::Cluster(cursor.one_of("`ok` or `fail`", &STATES)?)),
         "nodes" => cursor.keyword("agree").map(|_| Condition::NodesAgree),
         "epochs" => cursor.keyword("differ").map(|_| Condition::EpochsDiffer),
+        "slot" if cursor.peek_is("served") => cursor.keyword("served").map(|_| Condition::Served),
         "slot" => slot_owner(cursor),
         "all" => predicate_for_each(cursor.roster().members(), cursor).map(Condition::Every),
         "others" => others(cursor),

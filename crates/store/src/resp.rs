@@ -10,7 +10,7 @@ pub fn args<S: AsRef<[u8]>>(words: impl IntoIterator<Item = S>) -> Args {
 }
 
 /// A RESP2 reply.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub enum Reply {
     /// A simple string, such as `+OK`.
     Status(String),
@@ -26,6 +26,21 @@ pub enum Reply {
     Array(Vec<Reply>),
     /// The null array, sent when WATCH aborts a transaction or a blocking pop times out.
     NilArray,
+}
+
+impl std::fmt::Debug for Reply {
+    /// Shows a bulk string as text, so that a failed assertion is readable.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Reply::Status(text) => f.debug_tuple("Status").field(text).finish(),
+            Reply::Error(text) => f.debug_tuple("Error").field(text).finish(),
+            Reply::Int(number) => f.debug_tuple("Int").field(number).finish(),
+            Reply::Bulk(bytes) => write!(f, "Bulk(\"{}\")", bytes.escape_ascii()),
+            Reply::Nil => f.write_str("Nil"),
+            Reply::Array(items) => f.debug_tuple("Array").field(items).finish(),
+            Reply::NilArray => f.write_str("NilArray"),
+        }
+    }
 }
 
 impl Reply {

@@ -18,7 +18,7 @@ pub struct Time(pub u64);
 ///
 /// It converts to and from [`Duration`]: pass `duration.into()` wherever a `Span` is expected, and
 /// read a result with `Duration::from(span)`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 #[warn(missing_docs)]
 pub struct Span(pub u64);
 
@@ -235,6 +235,12 @@ impl Sub for Millis {
 impl fmt::Display for Millis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
+    }
+}
+
+impl fmt::Debug for Span {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Duration::from(*self).fmt(f)
     }
 }
 

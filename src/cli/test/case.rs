@@ -16,9 +16,10 @@ use crate::cli::test::real;
 use crate::cli::test::seeds;
 use crate::cli::test::snap_file::{self, StoredSnapshot};
 use crate::cli::test::update::UpdateMode;
-use crate::cli::warnings::{ScenarioWarnings, WarningArgs};
+use crate::cli::warnings::WarningArgs;
 use sim_runner::report::snapshot::{self, SnapshotRun};
 use sim_runner::runner::stopwatch::Stopwatch;
+use sim_runner::runner::warnings::ScenarioWarnings;
 use sim_runner::runner::{self, Options, warnings};
 use sim_runner::sweep::Seeds;
 use sim_scenario::diagnostic::{Rejected, render};
@@ -148,7 +149,11 @@ impl<'a> TestCase<'a> {
                 Err(CaseOutcome::Disagreement { own_seed, expected: text.clone(), actual })
             })?;
         }
-        self.check_warnings(ready)?;
+        // `force` would store the snapshot again under the current revision.
+        let kept = ready.stored.as_ref().filter(|stored| {
+            is_same_output(&stored.text, &text) && self.mode.update != UpdateMode::Force
+        });
+        self.check_warnings(ready, kept)?;
         Ok(self.compare_or_store(ready, text)?)
     }
 
@@ -157,7 +162,7 @@ impl<'a> TestCase<'a> {
         let ReadyCase { plan, stored, .. } = ready;
         if !self.mode.uses_snapshot(plan) {
             seeds::check_each(seeds, |seed| self.output(ready, seed).map(drop))?;
-            self.check_warnings(ready)?;
+            self.check_warnings(ready, None)?;
             return Ok(CaseOutcome::ExitCodePassed);
         }
         let Some(stored) = stored else {
@@ -171,12 +176,21 @@ impl<'a> TestCase<'a> {
             }
             Err(CaseOutcome::Mismatch { stored: stored.text.clone(), actual })
         })?;
-        self.check_warnings(ready)?;
+        self.check_warnings(ready, Some(stored))?;
         Ok(CaseOutcome::Passed)
     }
 
-    fn check_warnings(&self, ready: &ReadyCase) -> Result<(), CaseOutcome> {
-        match self.mode.warnings.denial(&ready.plan, ready.warnings().count()) {
+    /// Fails if warnings are denied. `matching` is the stored snapshot, if the run reproduces it.
+    fn check_warnings(
+        &self,
+        ready: &ReadyCase,
+        matching: Option<&StoredSnapshot>,
+    ) -> Result<(), CaseOutcome> {
+        let warnings = ready.warnings();
+        if matching.is_some_and(|stored| !warnings.any_existed_at(stored.revision)) {
+            return Ok(());
+        }
+        match self.mode.warnings.denial(&ready.plan, &warnings) {
             Some(message) => Err(CaseOutcome::WarningsDenied(message)),
             None => Ok(()),
         }

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-use crate::cli::cause;
 use crate::cli::error::{CliError, ExitStatus};
+use crate::cli::terminal::width;
 use crate::cli::test::seeds::FailedSeeds;
+use sim_advice::traffic::audited_story;
+use sim_runner::report::cause;
 use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
 
@@ -55,7 +57,7 @@ impl CaseOutcome {
         match self {
             CaseOutcome::Seeds(failed) => failed.first.add_cause(plan, failed.seeds[0]),
             CaseOutcome::WrongExit { error: Some(error), .. } => {
-                for line in cause::describe_run(plan, seed).lines() {
+                for line in cause::describe_run(plan, seed, audited_story, width()).lines() {
                     error.push('\n');
                     error.push_str(line);
                 }

@@ -2,4 +2,5 @@
 
 mod cluster;
 mod exports;
+mod manual;
 mod runs;

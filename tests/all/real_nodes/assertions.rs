@@ -6,7 +6,7 @@ use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::{self, Servers};
 
 use crate::real_nodes::servers;
-use crate::scenario::assertions::{table, timing};
+use crate::scenario::assertions::{served, table, timing};
 use crate::support::size::extended;
 use crate::textbook;
 
@@ -40,5 +40,14 @@ fn ordinary_faults_match_the_specification() {
         for case in textbook::a_few_cases() {
             textbook::check_assertions(&case, &|plan| run(&server, plan));
         }
+    }
+}
+
+#[test]
+#[ignore = "real servers"]
+fn refused_and_held_writes_are_not_healthy() {
+    for program in servers().into_iter().step_by(extended(2, 1)) {
+        let server = Servers::single(&program).unwrap();
+        served::check_cases(&|plan| run(&server, plan));
     }
 }

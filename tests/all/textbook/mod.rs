@@ -122,9 +122,12 @@ pub fn check_assertions(case: &Case, run: &dyn Fn(&Plan) -> Summary) {
 fn check_library(case: &Case) {
     let mut cluster = Cluster::from_plan(&plan(&case.layout, case.version, &[])).unwrap();
     cluster.step(&case.fault).unwrap();
-    let recovery = cluster.wait_until(Span::secs(PATIENCE_SECS), "cluster recovers");
+    // `cluster recovers` would also wait for the nodes behind a partition.
+    let goal =
+        if case.fault.starts_with("partition") { "slots are served" } else { "cluster recovers" };
     // A master counts a silent replica until `min-replicas-max-lag` has passed.
     cluster.run_for(Span::secs(15)).unwrap();
+    let recovery = cluster.wait_until(Span::secs(PATIENCE_SECS), goal);
 
     let mut errors = BTreeSet::new();
     for key in 0..100 {
@@ -139,14 +142,8 @@ fn check_library(case: &Case) {
     };
     assert_eq!(String::from_iter(errors), expected_error, "{}", case.describe());
 
-    // `cluster recovers` does not look at refused writes, and also waits for the nodes behind a
-    // partition.
-    let error = recovery.err().map(|error| error.kind());
-    if expected_error == "CLUSTERDOWN" {
-        assert_eq!(error, Some(ErrorKind::TimedOut), "{}", case.describe());
-    } else if case.expected == Outcome::Recovers && !case.fault.starts_with("partition") {
-        assert_eq!(error, None, "{}", case.describe());
-    }
+    let expected = (case.expected != Outcome::Recovers).then_some(ErrorKind::TimedOut);
+    assert_eq!(recovery.err().map(|error| error.kind()), expected, "{}", case.describe());
 }
 
 fn check_whatif(case: &Case) {

@@ -206,7 +206,7 @@ impl<'a> ServingNodes<'a> {
     }
 
     /// Returns the claimant that serves a slot, if any, and the best service among all claimants.
-    fn best_service(
+    pub(super) fn best_service(
         &self,
         slot: Slot,
         claimants: &[NodeNo],

@@ -6,14 +6,18 @@
 //! 2. A [`ServiceLog`] observes the run, and keeps the changes that matter to clients.
 //! 3. [`ServiceLog::to_record`] replays them for the scenario's clients and for each side of each
 //!    partition. This needs hindsight, for example to tell that a master's writes were doomed.
+//!
+//! Assertions cannot wait for hindsight, so [`first_unserved`] applies the same rules to one instant.
 
 mod cluster;
+mod current;
 mod doomed;
 mod downtime;
 mod history;
 mod log;
 mod replay;
 
+pub use current::{NodeService, first_unserved};
 pub use doomed::DoomedWrites;
 pub use downtime::{Downtime, OutageCause, SlotsOutage};
 pub use history::{FailoverVeto, OutagePeriod, ServiceCursor, ServiceHistory, SlotService};

@@ -18,6 +18,7 @@ impl<P: Program> World<P> {
         let link = self.out.new_link();
         let call = SyncCall {
             link,
+            began: self.now(),
             connected: false,
             connect_timed_out: false,
             timeout,

@@ -381,6 +381,16 @@ impl<P: Program> World<P> {
         }
     }
 
+    /// Returns true if a process is in a stall that is known to last for at least [`LONG_STALL`].
+    #[must_use]
+    pub fn is_stalled(&self, node: NodeNo) -> bool {
+        let Some(running) = &self.machines[node.index()].running else { return false };
+        match &running.busy {
+            Busy::Calling(call) => self.now().since(call.began) >= LONG_STALL,
+            _ => running.is_stalled,
+        }
+    }
+
     /// Reports the end of a stall to observers.
     #[inline]
     pub(super) fn report_stall_end(&mut self, node: NodeNo) {

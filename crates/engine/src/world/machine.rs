@@ -96,6 +96,7 @@ pub(crate) enum Busy {
 #[derive(Debug, Clone)]
 pub(crate) struct SyncCall {
     pub(crate) link: LinkId,
+    pub(crate) began: Time,
     pub(crate) connected: bool,
     /// Whether the connection attempt has timed out and the process has started writing anyway.
     pub(crate) connect_timed_out: bool,

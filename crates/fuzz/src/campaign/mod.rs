@@ -230,15 +230,17 @@ impl Campaign {
             }
         };
 
-        let LoggedTrial { mut result, log, .. } = trial::judge_and_log(&plan);
+        let LoggedTrial { mut result, log, summary } = trial::judge_and_log(&plan);
         self.drop_violations_of_other_version(seed, &plan, &mut result.broken);
 
         let kinds = Kinds::of_plan(&plan);
         let mut tally = self.tally_of(seed, kinds, &result);
 
-        // An exhaustive search must not vouch for a schedule that did not run to its end.
-        if result.is_cut_short() && self.profile.exhaustive.is_some() {
-            tally.incomplete.insert(seed.0, result.ending.word().to_owned());
+        // A search must not vouch for a schedule that did not run to its end.
+        if result.is_cut_short()
+            && let Some(failure) = summary.failure
+        {
+            tally.incomplete.insert(seed.0, failure.message);
         }
 
         for signature in planted::likely_consequences(&plan, &result.broken) {

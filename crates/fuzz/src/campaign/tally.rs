@@ -52,7 +52,7 @@ pub struct Tally {
     pub exemptions: BTreeMap<Exemption, u64>,
     #[serde(default)]
     pub harm: BTreeMap<HarmKind, HarmCount>,
-    /// The error for each seed whose run on a real server or in an exhaustive search had no result.
+    /// The error for each seed whose run was aborted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub incomplete: BTreeMap<u64, String>,
     pub broken: BTreeMap<Signature, Hits>,

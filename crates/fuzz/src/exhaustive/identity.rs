@@ -129,6 +129,7 @@ fn is_cluster_wide(condition: &Condition) -> bool {
     match condition {
         Condition::Cluster(_)
         | Condition::Healthy
+        | Condition::Served
         | Condition::NodesAgree
         | Condition::EpochsDiffer => true,
         Condition::Not(inner) => is_cluster_wide(inner),

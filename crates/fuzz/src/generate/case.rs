@@ -180,8 +180,10 @@ impl BaseScenario {
         };
         settings.title = Some(Located::new(format!("Plan {}", seed.0)));
         settings.seed = Some(Located::new(seed.0));
-        settings.script =
-            Located::new(ScriptTable { strict: Some(Located::new(false)), steps: Vec::new() });
+        settings.script = Located::new(ScriptTable {
+            strict: Some(Located::new(false)),
+            ..ScriptTable::default()
+        });
         add_defects(&mut settings, profile);
         add_rules(&mut settings, profile);
 

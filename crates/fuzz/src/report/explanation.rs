@@ -106,7 +106,7 @@ fn explain_promise(promise: &Step, story: &Story<'_>) -> Option<why::Answer> {
 /// Returns the first sentence of an answer, unless the failed step already gives a reason.
 fn reason(promise: &Step, answer: &why::Answer) -> Option<String> {
     if let Step::Expect(condition) | Step::ExpectAlways(condition) = promise
-        && matches!(condition, Condition::Cluster(_) | Condition::Healthy)
+        && matches!(condition, Condition::Cluster(_) | Condition::Healthy | Condition::Served)
     {
         return None;
     }
@@ -147,6 +147,7 @@ fn question_for(promise: &Step) -> Option<Question> {
         Step::Expect(condition) | Step::ExpectAlways(condition) => match condition {
             Condition::Cluster(_)
             | Condition::Healthy
+            | Condition::Served
             | Condition::State(..)
             | Condition::SlotOwner(..) => {
                 Some(Question::WhyNot(Subject::Condition(condition.clone())))

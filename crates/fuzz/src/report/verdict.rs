@@ -33,7 +33,13 @@ impl CampaignReport<'_> {
                 let new = self.findings.iter().filter(|finding| finding.cause.is_new()).count();
                 format!("FAILED: {}", plural(new, "new finding"))
             }
-            CampaignStatus::Incomplete => "UNDECIDED: the search is incomplete".to_owned(),
+            CampaignStatus::Incomplete => match self.tally.incomplete.first_key_value() {
+                Some((seed, error)) => {
+                    let count = self.tally.incomplete.len();
+                    return format!("UNDECIDED: {count} of {cases} aborted (seed {seed}: {error})");
+                }
+                None => "UNDECIDED: the search is incomplete".to_owned(),
+            },
             CampaignStatus::UntestedPromise => {
                 return format!("UNDECIDED: a promise was not tested in {cases}");
             }

@@ -154,9 +154,10 @@ pub(crate) fn property(plan: &Plan, signature: &Signature) -> Option<Invariant> 
             _ => None,
         },
         Step::Expect(condition) | Step::ExpectAlways(condition) => match condition {
-            Condition::Cluster(_) | Condition::Healthy | Condition::State(..) => {
-                Some(Invariant::Availability)
-            }
+            Condition::Cluster(_)
+            | Condition::Healthy
+            | Condition::Served
+            | Condition::State(..) => Some(Invariant::Availability),
             Condition::NodesAgree => Some(Invariant::Convergence),
             Condition::Key(..) => Some(Invariant::Durability),
             _ => None,

@@ -47,6 +47,8 @@ pub struct Clients {
     pause_end: Millis,
     /// The origin of the pause that ends last.
     paused_by: PauseReason,
+    /// The start of the pause in effect. Only observers read it.
+    paused_since: Millis,
     pub(crate) admission: crate::clients::command::PublishedAdmission,
     pub(crate) slot_traffic: SlotTraffics,
     pub(crate) acl: AclUsers,
@@ -479,6 +481,18 @@ impl Clients {
         self.admission.is_stale = true;
         self.pause = self.pause.max(Some(kind));
         self.pause_end = self.pause_end.max(until);
+    }
+
+    /// Records the start of a pause. Call this before pausing clients for any reason.
+    pub(crate) fn note_pause_start(&mut self, now: Millis) {
+        if self.effective_pause().is_none() {
+            self.paused_since = now;
+        }
+    }
+
+    /// Returns the start of the pause in effect, and the deadline of the latest timed pause.
+    pub(crate) fn pause_period(&self) -> (Millis, Millis) {
+        (self.paused_since, self.pause_end)
     }
 
     /// Returns true if no client is blocked and no pause is active.

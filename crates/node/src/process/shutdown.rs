@@ -99,6 +99,7 @@ impl Node {
         // Pause writes so that the replicas can catch up. The cron completes the shutdown.
         self.server.shutdown = Some(PendingShutdown { flags, until: ctx.now.millis() + timeout });
         self.ask_for_acks(ctx);
+        self.clients.note_pause_start(ctx.now.millis());
         self.clients.paused_for_shutdown = true;
         notice!(self, ctx, "Waiting for replicas before shutting down.");
         ShutdownState::Waiting

@@ -89,6 +89,7 @@ impl Node {
 
     /// Pauses writes until the given time.
     pub(crate) fn pause_writes(&mut self, until: Millis) {
+        self.clients.note_pause_start(self.process.cached_time);
         self.clients.pause(until, Pause::Writes, PauseReason::Failover);
     }
 

@@ -224,6 +224,7 @@ impl Node {
 
         task.enter(ctx, TaskState::Handoff);
         task.paused = Some(self.process.cached_time);
+        self.clients.note_pause_start(ctx.now.millis());
         self.clients.paused_for_migration = true;
 
         let id = task.id;

@@ -181,6 +181,7 @@ impl Node {
 
         let pause_end = ctx.now.millis() + self.config.slot_export_pause();
         self.slot_migration.jobs[index].pause_end = Some(pause_end);
+        self.clients.note_pause_start(ctx.now.millis());
         self.clients.paused_for_migration = true;
         self.signal_slots(ctx, link, SlotSignal::Paused);
         self.set_job_state(ctx, index, JobState::FailoverPaused);

@@ -76,6 +76,8 @@ enum RecordKind<'a> {
     Step {
         text: &'a str,
         took_us: u64,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        skipped: Option<&'a str>,
     },
     Met {
         text: &'a str,
@@ -202,8 +204,12 @@ fn kind<'a>(record_event: &'a RecordEvent, plan: &'a Plan) -> RecordKind<'a> {
         RecordEvent::Aborted { requests, last } => {
             RecordKind::Aborted { requests: *requests, last }
         }
-        RecordEvent::Step(text, took) => RecordKind::Step { text, took_us: took.time.as_micros() },
-        RecordEvent::Pod(event) => RecordKind::Step { text: &event.text, took_us: 0 },
+        RecordEvent::Step(text, took) => {
+            RecordKind::Step { text, took_us: took.time.as_micros(), skipped: took.skip_reason() }
+        }
+        RecordEvent::Pod(event) => {
+            RecordKind::Step { text: &event.text, took_us: 0, skipped: None }
+        }
         RecordEvent::Met(text) => RecordKind::Met { text },
         RecordEvent::Log { line, .. } => RecordKind::Log(LogRecord {
             node: plan.name(line.node),

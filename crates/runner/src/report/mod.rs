@@ -2,6 +2,7 @@
 //!
 //! *Architecture invariant:* reports only read records and plans.
 
+pub mod cause;
 pub mod csv;
 pub mod data_loss;
 pub mod invariants;

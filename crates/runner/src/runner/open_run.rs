@@ -5,11 +5,11 @@
 
 use std::ops::ControlFlow;
 
-use crate::runner::interpreter::Backend;
+use crate::runner::interpreter::{Backend, ClusterView, reasons, status_word};
 pub use crate::runner::interpreter::{NoReply, Redirections};
 use crate::runner::record::{Ending, Job, Record, RecordEvent, Silence, Sink};
 use crate::runner::session::is_context;
-use crate::runner::{Halt, Options, RunResult, Runner, Suspended};
+use crate::runner::{Halt, Options, RunResult, Runner, Suspended, WorldView};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::Stage;
 use sim_engine::world::{Fault, FaultError, Observer};
@@ -44,6 +44,7 @@ impl OpenRun {
         let options = Options { judged: true, ..Options::default() };
         let mut silence = Silence;
         let mut runner = Runner::new(&plan, &options, &mut silence);
+        runner.script.enable_warnings();
         runner.check_node_tables()?;
         runner.logs.borrow_mut().keep_all();
         for observer in observers {
@@ -85,6 +86,29 @@ impl OpenRun {
 
     pub fn stage_mut(&mut self) -> &mut Stage {
         &mut self.run.as_mut().expect(IS_SUSPENDED).stage
+    }
+
+    /// Returns the warnings that the run would have if its script ended now.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<Diagnostic> {
+        let run = self.run.as_ref().expect(IS_SUSPENDED);
+        run.script.final_warnings(&self.plan, &WorldView(&run.stage.world))
+    }
+
+    /// Describes each member that is not running or reports `cluster_state:fail`.
+    #[must_use]
+    pub fn unhealthy_nodes(&self) -> Vec<String> {
+        let view = WorldView(&self.stage().world);
+        let mut descriptions = Vec::new();
+        for node in self.plan.roster.members() {
+            let name = self.plan.name(node);
+            if !view.is_up(node) {
+                descriptions.push(format!("{name} is {}", status_word(view.status(node))));
+            } else if let Some(reason) = reasons::DownReason::of(&self.plan, &view, node) {
+                descriptions.push(format!("{name} reports fail: {}", reason.describe(false)));
+            }
+        }
+        descriptions
     }
 
     /// Returns a node's log file.
@@ -207,6 +231,7 @@ impl OpenRun {
         let options = Options::default();
         let mut runner = run.resume(&self.plan, &options, sink);
         let outcome = action(&mut runner);
+        runner.script.review_differences(&self.plan, runner.stage.world.known_differences());
         self.run = Some(runner.suspend());
         outcome
     }

@@ -241,7 +241,11 @@ impl StepDuration {
     #[must_use]
     #[doc(hidden)]
     pub fn is_skipped(&self) -> bool {
-        self.already.as_ref().is_some_and(|note| note.starts_with(Self::SKIPPED))
+        self.skip_reason().is_some()
+    }
+
+    pub(crate) fn skip_reason(&self) -> Option<&str> {
+        self.already.as_ref()?.strip_prefix(Self::SKIPPED)
     }
 }
 

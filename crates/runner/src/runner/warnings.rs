@@ -1,15 +1,104 @@
-//! Collects the warnings that only running a scenario can reveal.
+//! Collects the warnings of a scenario, and decides whether they fail it. The command line and the
+//! library both present this verdict.
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
+use crate::runner::interpreter::ENDS_UNDETECTED;
 use crate::runner::record::{CliStart, Record, Sink, StepProgress};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::Workload;
 use sim_engine::world::World;
-use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::plan::PlannedStep;
+use sim_scenario::diagnostic::{Diagnostic, render_warning};
+use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::units::plural;
 use sim_store::id::NodeId;
+use sim_store::rng::Seed;
 use sim_store::time::Time;
+
+/// The model revision that added the warning about a script that ends before a fault is detected.
+const ENDS_UNDETECTED_SINCE: u32 = 4;
+
+/// The warnings from loading a scenario and from any number of its runs.
+#[derive(Debug)]
+pub struct ScenarioWarnings {
+    before_run: Vec<Diagnostic>,
+    /// The first warning of the lowest seed, for each offset in the source. The texts for one step
+    /// can differ between seeds and between the rounds of a loop.
+    of_runs: BTreeMap<usize, (Seed, Diagnostic)>,
+}
+
+impl ScenarioWarnings {
+    #[must_use]
+    pub fn on_model(plan: &Plan) -> ScenarioWarnings {
+        let mut before_run = [plan.warnings(), plan.model_warnings()].concat();
+        before_run.sort_by_key(|warning| warning.span.start);
+        ScenarioWarnings { before_run, of_runs: BTreeMap::new() }
+    }
+
+    #[must_use]
+    pub fn on_servers(plan: &Plan) -> ScenarioWarnings {
+        ScenarioWarnings { before_run: plan.warnings(), of_runs: BTreeMap::new() }
+    }
+
+    /// Adds the warnings of a run. The order in which runs are added does not matter.
+    pub fn add_run(&mut self, seed: Seed, warnings: Vec<Diagnostic>) {
+        for warning in warnings {
+            let place = warning.span.start;
+            if self.of_runs.get(&place).is_none_or(|(known, _)| seed.0 < known.0) {
+                self.of_runs.insert(place, (seed, warning));
+            }
+        }
+    }
+
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.before_run.len() + self.of_runs.len()
+    }
+
+    /// Returns the text of each warning, with ANSI colours and a trailing newline.
+    #[must_use]
+    pub fn render(&self, plan: &Plan) -> Vec<String> {
+        self.all(plan).iter().map(|warning| render_warning(&plan.source, warning) + "\n").collect()
+    }
+
+    #[must_use]
+    pub fn all(&self, plan: &Plan) -> Vec<Diagnostic> {
+        let mut warnings = self.before_run.clone();
+        for (seed, warning) in self.of_runs.values() {
+            let mut warning = warning.clone();
+            if *seed != plan.header.seed {
+                warning.message += &format!(" (seed {})", seed.0);
+            }
+            warnings.push(warning);
+        }
+        warnings
+    }
+
+    /// Returns true if a warning was already given at this model revision. Later warnings must not
+    /// fail a stored snapshot that still matches.
+    #[must_use]
+    pub fn any_existed_at(&self, revision: Option<u32>) -> bool {
+        let knows_all = revision.is_some_and(|revision| revision >= ENDS_UNDETECTED_SINCE);
+        !self.before_run.is_empty()
+            || self
+                .of_runs
+                .values()
+                .any(|(_, warning)| knows_all || warning.message != ENDS_UNDETECTED)
+    }
+
+    /// Returns the message with which the scenario fails, if it has warnings and they are denied.
+    /// `flag` is an option that denies them even if the scenario does not.
+    #[must_use]
+    pub fn denial(&self, plan: &Plan, flag: Option<&str>) -> Option<String> {
+        if self.count() == 0 {
+            return None;
+        }
+        let setting = if plan.denies_warnings() { "test.deny-warnings" } else { flag? };
+        let name = &plan.source.file().name;
+        Some(format!("{name} has {}, and `{setting}` is set", plural(self.count(), "warning")))
+    }
+}
 
 /// Calls `run` with a sink that behaves like `sink`. Returns the result and the run's warnings.
 pub fn collect<T>(
@@ -78,5 +167,27 @@ impl Sink for Collector<'_> {
 
     fn pipe_input(&self, output: &[u8]) -> Option<Vec<u8>> {
         self.sink.pipe_input(output)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_place_keeps_the_warning_of_the_lowest_seed() {
+        let text = b"cluster = { masters = 3, formed = true }\nscript.steps = ['wait 1s']";
+        let plan = sim_scenario::load("a.toml", text, &[]).unwrap();
+        for seeds in [[5, 6, 7], [7, 5, 6]] {
+            let mut warnings = ScenarioWarnings::on_model(&plan);
+            for seed in seeds {
+                let run = [("late", 9), ("again", 9), ("early", 0)]
+                    .map(|(message, start)| Diagnostic::new(message, start..start + 1, ""));
+                warnings.add_run(Seed(seed), run.to_vec());
+            }
+
+            let [first, second] = warnings.render(&plan).try_into().unwrap();
+            assert!(first.contains("early (seed 5)") && second.contains("late (seed 5)"));
+        }
     }
 }

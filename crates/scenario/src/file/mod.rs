@@ -84,7 +84,7 @@ impl ScenarioFile {
         /// The end of the serialised file when the script has no steps.
         const NO_STEPS: &str = "[]\n";
         let strict = self.script.value.strict.clone();
-        let script = Located::new(ScriptTable { strict, steps: Vec::new() });
+        let script = Located::new(ScriptTable { strict, inserted: None, steps: Vec::new() });
         let above = ScenarioFile { script, ..self.clone() };
         let mut text = toml::to_string(&above)?;
         text.truncate(text.len() - NO_STEPS.len());

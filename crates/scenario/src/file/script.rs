@@ -52,6 +52,10 @@ pub struct ScriptTable {
     /// false, such steps are skipped. Default: true.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub strict: Option<Located<bool>>,
+    /// The number of leading steps that were added later, as by the playground. The other steps
+    /// make the random choices that they would make without them. Default: 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub inserted: Option<Located<u32>>,
     /// The steps, each a string or a `repeat` block.
     #[schemars(extend("examples" = [STEPS]))]
     pub steps: Vec<Located<ScriptStep>>,
@@ -104,7 +108,7 @@ impl<'de> Visitor<'de> for ScriptStepVisitor {
 impl FromIterator<String> for ScriptTable {
     fn from_iter<T: IntoIterator<Item = String>>(lines: T) -> ScriptTable {
         let steps = lines.into_iter().map(|line| Located::new(ScriptStep::Line(line)));
-        ScriptTable { strict: None, steps: steps.collect() }
+        ScriptTable { strict: None, inserted: None, steps: steps.collect() }
     }
 }
 

@@ -19,6 +19,9 @@ pub struct TestTable {
     pub stable: Option<Located<bool>>,
     /// Fails the test if the scenario has a warning, like `--deny-warnings`. The default is false.
     pub deny_warnings: Option<Located<bool>>,
+    /// States that the script is meant to end before the cluster detects a fault, so that this
+    /// causes no warning. The default is false.
+    pub ends_before_detection: Option<Located<bool>>,
     /// The directives that the model ignores, and its known differences from real servers, that
     /// cause no warning. For example: `["tcp-keepalive"]`.
     pub unmodelled: Option<Located<Vec<Located<String>>>>,

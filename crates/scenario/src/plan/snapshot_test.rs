@@ -15,6 +15,10 @@ pub struct TestSettings {
     pub is_stable: bool,
     /// Whether a warning fails the test.
     pub denies_warnings: bool,
+    /// Whether the script may end before a fault is detected.
+    pub ends_before_detection: bool,
+    /// The value of `script.inserted`, which is kept here because `Plan` cannot gain a field.
+    pub inserted_steps: usize,
     /// The warnings from parsing, which cannot be derived from the steps. They are kept here because
     /// `Plan` cannot gain a field.
     pub warnings: Vec<Diagnostic>,
@@ -57,6 +61,8 @@ pub(super) fn read(table: Option<&TestTable>, reader: &mut ValueReader<'_>) -> T
         only: table.only.as_ref().map_or_else(Vec::new, |only| only.value.clone()),
         is_stable: table.stable.as_ref().is_some_and(|stable| stable.value),
         denies_warnings: value_or(&table.deny_warnings, false),
+        ends_before_detection: value_or(&table.ends_before_detection, false),
+        inserted_steps: 0,
         unmodelled: table.unmodelled.as_ref().map_or_else(Vec::new, |names| names.value.clone()),
         warnings: Vec::new(),
         exit_code,

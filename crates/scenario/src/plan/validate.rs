@@ -580,6 +580,7 @@ impl<'a> ScriptCheck<'a> {
             }
             Condition::Cluster(_)
             | Condition::Healthy
+            | Condition::Served
             | Condition::NodesAgree
             | Condition::EpochsDiffer
             | Condition::Every(_)

@@ -11,6 +11,7 @@
 #![allow(clippy::result_large_err)] // A `Halt` is returned once per run.
 
 #[cfg(all(feature = "servers", unix))]
+pub(crate) mod admission;
 pub(crate) mod allowed;
 mod debugging;
 mod events;

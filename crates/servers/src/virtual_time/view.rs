@@ -1,20 +1,21 @@
 //! Reads the state of real nodes through CLUSTER INFO and CLUSTER NODES.
 
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::virtual_time::NodeSnapshot;
+use crate::virtual_time::{NodeSnapshot, ObservedService};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
 use sim_engine::world::ProcessStatus;
 use sim_node::config::{Config, Mode};
+use sim_node::effect::admission::{Access, Admission, DownReason, Obstacle, PauseReason};
 use sim_runner::runner::interpreter::{ClusterView, KeyValue, PeerEntry, info_field};
 use sim_scenario::files::NodeFile;
 use sim_scenario::listing::NodeLine;
-use sim_store::id::NodeId;
+use sim_store::id::{Ids, NodeId, NodeIx};
 use sim_store::resp::{Args, Reply, args};
 use sim_store::slot::Slot;
 use sim_store::time::Span;
@@ -37,6 +38,12 @@ pub(crate) trait NodeSource {
     /// Executes commands on a node, regardless of partitions. Returns `None` if it cannot reply.
     fn call(&self, node: NodeNo, commands: &[Args]) -> Option<Vec<Reply>>;
     fn file(&self, node: NodeNo, file: NodeFile) -> Option<String>;
+    /// Returns a running node's treatment of a read and a write.
+    fn service(&self, node: NodeNo, snapshot: &NodeSnapshot) -> ObservedService;
+    /// See [`ClusterView::client_pause`].
+    fn client_pause(&self, _node: NodeNo) -> Option<(PauseReason, Span)> {
+        None
+    }
 
     /// Copies all files of a node into the directory `to`. Only a finished run on virtual time
     /// needs this, since servers on the wall clock can write to any directory.
@@ -93,13 +100,14 @@ pub(crate) fn own_id(nodes_conf: &str) -> Option<NodeId> {
 pub(crate) struct RealView<'c> {
     source: &'c dyn NodeSource,
     paths: OnceCell<Paths>,
+    ids: OnceCell<RefCell<Ids>>,
     snapshots: Vec<OnceCell<Option<Arc<NodeSnapshot>>>>,
 }
 
 impl<'c> RealView<'c> {
     pub(crate) fn new(source: &'c dyn NodeSource) -> RealView<'c> {
         let snapshots = vec![OnceCell::new(); source.node_count()];
-        RealView { source, paths: OnceCell::new(), snapshots }
+        RealView { source, paths: OnceCell::new(), ids: OnceCell::new(), snapshots }
     }
 
     fn snapshot(&self, node: NodeNo) -> Option<&NodeSnapshot> {
@@ -165,6 +173,26 @@ impl ClusterView for RealView<'_> {
 
     fn has_master_link(&self, node: NodeNo) -> bool {
         self.has_info(node, "master_link_status", "up")
+    }
+
+    fn admission(&self, node: NodeNo) -> Option<(NodeIx, Admission)> {
+        let snapshot = self.snapshot(node)?;
+        let mut ids = self.ids.get_or_init(|| RefCell::new(Ids::new())).borrow_mut();
+        let name = ids.intern(snapshot.myself()?.id);
+
+        let (access, holds_writes) = match self.source.service(node, snapshot) {
+            ObservedService::Tested { access, holds_writes } => (access, holds_writes),
+            ObservedService::Unknown if self.is_loading(node) => {
+                (Access::Down(Obstacle::Loading), false)
+            }
+            _ if snapshot.state_ok() => (Access::Served, false),
+            _ => (Access::Down(Obstacle::ClusterDown(DownReason::Unknown)), false),
+        };
+        Some((name, Admission { access, holds_writes, open_slots: snapshot.slot_routes(&mut ids) }))
+    }
+
+    fn client_pause(&self, node: NodeNo) -> Option<(PauseReason, Span)> {
+        self.source.client_pause(node)
     }
 
     fn is_migrating(&self, node: NodeNo) -> bool {

@@ -235,6 +235,7 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
         let has_time = self.now() < end;
         self.sockets.poll(end.min(self.script.next_timer()));
         self.poll()?;
+        self.interpreter().poll_processes()?;
         self.interpreter().run_due_timers()?;
         Ok(has_time)
     }

@@ -6,11 +6,14 @@ use std::sync::Arc;
 
 use crate::process::checked::CheckedClient;
 pub(crate) use crate::virtual_time::NodeSnapshot;
+use crate::virtual_time::ObservedService;
+use crate::virtual_time::admission::{test_commands, test_key, test_result};
 pub(crate) use crate::virtual_time::view::RealView;
 use crate::virtual_time::view::{NodeSource, cluster_node_timeout, own_id};
 use crate::wall_clock::cluster::RealCluster;
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
+use sim_engine::service::{Access, Obstacle};
 use sim_engine::world::ProcessStatus;
 use sim_scenario::files::NodeFile;
 use sim_scenario::listing::NodeLine;
@@ -57,6 +60,21 @@ impl NodeSource for RealCluster<'_> {
     fn call(&self, node: NodeNo, commands: &[Args]) -> Option<Vec<Reply>> {
         let mut client = self.connect(node)?;
         commands.iter().map(|command| client.call(command).ok()).collect()
+    }
+
+    fn service(&self, node: NodeNo, snapshot: &NodeSnapshot) -> ObservedService {
+        let last_range = snapshot.myself().and_then(|myself| myself.slots.runs().last());
+        let Some((_, slot)) = last_range else { return ObservedService::Redirects };
+
+        let commands = test_commands(&test_key(slot));
+        match self.call(node, &commands) {
+            Some(replies) => test_result(&commands, &replies),
+            // The commands have really waited, so the pause or stall is a long one.
+            None => ObservedService::Tested {
+                access: Access::Down(Obstacle::Blocked),
+                holds_writes: true,
+            },
+        }
     }
 
     fn file(&self, node: NodeNo, file: NodeFile) -> Option<String> {

@@ -6,9 +6,10 @@ use crate::cli::args::{ComparisonStage, SearchArgs, version_key};
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::load;
 use crate::cli::test::discover::{self, Discovered};
-use crate::cli::warnings::ScenarioWarnings;
+use crate::cli::warnings::print_warnings;
 use crate::shipped::BuiltIn;
 use sim_fuzz::baseline::{Build, BuildPair, CaseId, ComparedCase, Suite};
+use sim_runner::runner::warnings::ScenarioWarnings;
 use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::preflight;
 use sim_store::shared_sort::SharedSort;
@@ -69,7 +70,7 @@ fn add(suite: &mut Suite, path: &Path, builds: &BuildPair) -> CliResult<()> {
     }
 
     let new = load::load_quietly(path, &text, &[version_key(builds.new.version())])?;
-    ScenarioWarnings::on_servers(&new).print(&new);
+    print_warnings(&new, &ScenarioWarnings::on_servers(&new));
     let baseline = load::load_quietly(path, &text, &[version_key(builds.baseline.version())])?;
     match refusal(&new, &builds.new).or_else(|| refusal(&baseline, &builds.baseline)) {
         Some(reason) => suite.skipped.push((id, reason)),

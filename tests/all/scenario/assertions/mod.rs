@@ -1,8 +1,10 @@
 //! Assertions pass only on evidence, and mean the same on the model and on real servers.
 
 mod output;
+pub mod served;
 pub mod table;
 pub mod timing;
+mod verdicts;
 mod warnings;
 
 use sim_runner::runner::record::{Ending, Silence, Summary};

@@ -108,6 +108,14 @@ fn warnings_of(plan: &Plan) -> Vec<Diagnostic> {
     warnings
 }
 
+/// Returns the warnings about single steps. The scripts here are excerpts, which may end right after
+/// a fault, so `verdicts` tests the warning about that.
+fn step_warnings_of(plan: &Plan) -> Vec<Diagnostic> {
+    let mut warnings = warnings_of(plan);
+    warnings.retain(|warning| !warning.message.starts_with("the script ends before"));
+    warnings
+}
+
 #[test]
 fn a_doubtful_step_gets_one_warning_that_names_a_better_step() {
     for (script, better_step) in DOUBTFUL {
@@ -115,7 +123,7 @@ fn a_doubtful_step_gets_one_warning_that_names_a_better_step() {
         let steps: Vec<_> = script.split("; ").map(|step| step.trim_start_matches('!')).collect();
         let plan = plan("", &steps);
 
-        let warnings = warnings_of(&plan);
+        let warnings = step_warnings_of(&plan);
         let [warning] = &warnings[..] else { panic!("{script}: {warnings:?}") };
         assert_eq!(warning.span, plan.steps[index].span, "{script}");
         assert!(warning.hint.as_ref().unwrap().contains(better_step), "{script}: {warning}");
@@ -144,7 +152,7 @@ fn a_failed_command_in_a_session_is_reported_at_its_line() {
 fn a_sound_script_gets_no_warning() {
     for script in SOUND {
         let steps: Vec<_> = script.split("; ").collect();
-        assert_eq!(warnings_of(&plan("", &steps)), [], "{script}");
+        assert_eq!(step_warnings_of(&plan("", &steps)), [], "{script}");
     }
 }
 

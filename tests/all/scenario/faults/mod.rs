@@ -2,6 +2,7 @@
 
 mod background;
 mod composed;
+mod delayed;
 mod disks;
 mod intervals;
 mod loading;

@@ -10,11 +10,13 @@ use crate::clients::command::gate::{self, GateRefusal};
 use crate::clients::command::maxmemory::MeasuredMemory;
 use crate::clients::command::{Spec, known};
 use crate::clients::redirect::{self, Redirect};
-use crate::effect::admission::{Access, Admission, AskTarget, Obstacle, SlotRoute};
+use crate::effect::admission::{Access, Admission, AskTarget, Obstacle, PauseReason, SlotRoute};
 use crate::effect::{Ctx, Effect, LinkId};
 use sim_store::id::Ids;
 use sim_store::resp::{Args, args};
+use sim_store::rules::Rule;
 use sim_store::slot::Slot;
+use sim_store::time::{Millis, Span};
 
 struct SampleCommand {
     spec: &'static Spec,
@@ -36,7 +38,37 @@ pub(crate) struct PublishedAdmission {
     memory: MeasuredMemory,
 }
 
+/// Saves repeated readers of one process's admission from measuring its memory each time.
+#[derive(Debug, Default)]
+pub struct AdmissionCache(MeasuredMemory);
+
 impl Node {
+    /// Returns the admission that observers would receive now, unless the node is still starting.
+    pub fn current_admission(&self, ids: &Ids, cache: &mut AdmissionCache) -> Option<Admission> {
+        if self.bus.table.is_empty() || !self.is_listening() {
+            return None;
+        }
+        Some(self.admission(ids, &mut cache.0))
+    }
+
+    /// Returns the reason why clients are paused, and the length of the pause as far as it is known.
+    #[must_use]
+    pub fn client_pause(&self, now: Millis) -> Option<(PauseReason, Span)> {
+        self.clients.effective_pause()?;
+        let reason = self.clients.pause_reason();
+        let lasts_until_deadline = match reason {
+            PauseReason::Command => true,
+            PauseReason::Failover => !self.bus.rules.version.has(Rule::FailoverPauseEnds),
+            PauseReason::Migration | PauseReason::Shutdown | PauseReason::Unknown => false,
+        };
+
+        let (since, deadline) = self.clients.pause_period();
+        let end = if lasts_until_deadline { deadline } else { now };
+        // The clock may have been set back.
+        let millis = u64::try_from(end.0.saturating_sub(since.0)).unwrap_or(0);
+        Some((reason, Span::micros(millis.saturating_mul(1_000))))
+    }
+
     /// Publishes the admission of a node that starts settled, and so serves before its first input.
     pub fn publish_initial_admission(&mut self, ctx: &mut Ctx<'_>) {
         if ctx.out.beliefs {

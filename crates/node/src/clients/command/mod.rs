@@ -55,6 +55,7 @@ pub(crate) use acl::{AclUsers, DEFAULT as DEFAULT_USER, DenialReason, may_read_k
 pub(crate) use blocking::redirect_clients as redirect_blocked_clients;
 pub(crate) use call::CommandCall;
 pub(crate) use client_list::{client_address, ephemeral_port};
+pub use dry_run::AdmissionCache;
 pub(crate) use dry_run::PublishedAdmission;
 pub(crate) use error::{BAD_PASSWORD, CommandError, NO_PASSWORD_CONFIGURED, NOT_AUTHENTICATED};
 pub use lookup::{is_later_and_not_modelled, is_modelled, is_query, later, names, spec_of};

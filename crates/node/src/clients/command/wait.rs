@@ -190,6 +190,8 @@ pub(crate) fn pause(call: &mut CommandCall<'_, '_>) -> Result<Reply, CommandErro
         _ => Pause::All,
     };
     let until = deadline_in_millis(call.arg(2), call.now())?.unwrap_or(Millis::NEVER);
+    let now = call.now();
+    call.node.clients.note_pause_start(now);
     call.node.clients.pause(until, kind, PauseReason::Command);
     Ok(Reply::ok())
 }

@@ -32,6 +32,10 @@ impl StandingChecks {
         self.checks.is_empty()
     }
 
+    pub(super) fn conditions(&self) -> impl Iterator<Item = &Condition> {
+        self.checks.iter().map(|check| &check.condition)
+    }
+
     pub(super) fn due(&self) -> Time {
         if self.is_empty() { NEVER } else { self.last_checked + ALWAYS_PERIOD }
     }

@@ -38,7 +38,8 @@ pub enum ScriptEvent<'a> {
 ///
 /// The interpreter is implemented as inherent methods of `dyn Backend`, and the backend also calls
 /// back into it. While advancing time, a backend must stop at [`ScriptState::next_timer`] and call
-/// `run_due_timers`. For this reason, a backend must never block on a node.
+/// `run_due_timers`, and it must call `poll_processes` after each event. For this reason, a
+/// backend must never block on a node.
 ///
 /// The default implementations assume that the backend cannot see node internals. No default
 /// passes an expectation.

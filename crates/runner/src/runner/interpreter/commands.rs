@@ -12,7 +12,7 @@ use sim_engine::world::ProcessStatus;
 use sim_scenario::argv;
 use sim_scenario::files::NodeFile;
 use sim_scenario::shell::{Filter, FilterOutput};
-use sim_scenario::step::{CliRunMode, Command, ProcessAction, RedisCli, ShownFile};
+use sim_scenario::step::{CliRunMode, Command, RedisCli, ShownFile};
 
 impl dyn Backend<'_> + '_ {
     /// Echoes a command at the prompt and runs it. `text` is the step as written.
@@ -38,10 +38,7 @@ impl dyn Backend<'_> + '_ {
                 self.run_redis_cli(&self.with_password(cli))
             }
             Command::Version => self.print(Channel::Stdout, &self.server_version()),
-            Command::Server(node) => {
-                self.launch(ProcessAction::Start, *node)?;
-                self.wait_for_ports(*node)
-            }
+            Command::Server(node) => self.run_server(*node),
             Command::Show(document) => self.show_file(document),
             Command::PipedLogs(nodes, filters) => self.filter_logs(nodes, filters),
             Command::Password(password) => {

@@ -8,11 +8,12 @@ mod health;
 mod obstacles;
 
 pub(super) use health::is_cut_from_majority;
+pub(crate) use health::long_pause;
 
 use crate::runner::interpreter::output_check::CheckedOutput;
 use crate::runner::interpreter::truth::Truth;
 use crate::runner::interpreter::view::{ClusterView, KeyValue, PeerEntry, info_field, peers};
-use health::Unserved;
+use health::{Redirects, Unserved};
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
 use sim_node::wire::flags::Flags;
@@ -30,6 +31,8 @@ pub(crate) struct WatchedCondition<'a> {
     /// The node that failed the condition last time. Checking it first usually avoids a scan of the
     /// whole cluster.
     last_failed: NodeNo,
+    /// The slot that was not served last time, which is checked first for the same reason.
+    last_unserved: Option<Slot>,
 }
 
 /// Determines the value of a condition on a node that cannot answer.
@@ -45,7 +48,14 @@ enum Reader {
 impl<'a> WatchedCondition<'a> {
     pub(crate) fn new(plan: &'a Plan, condition: &'a Condition) -> WatchedCondition<'a> {
         let output = CheckedOutput::of_text("");
-        WatchedCondition { plan, condition, output, reader: Reader::Step, last_failed: NodeNo(0) }
+        WatchedCondition {
+            plan,
+            condition,
+            output,
+            reader: Reader::Step,
+            last_failed: NodeNo(0),
+            last_unserved: None,
+        }
     }
 
     /// Sets the output that `output contains` refers to.
@@ -96,8 +106,12 @@ impl<'a> WatchedCondition<'a> {
             }
             Condition::Healthy => {
                 let is_ok = self.on_all(view, |_, is_ok| is_ok) == Truth::True;
-                Truth::from(is_ok && Unserved::find(plan, view).is_none())
+                if !is_ok {
+                    return Truth::False;
+                }
+                self.slots_are_served(view, Redirects::OfAllNodes)
             }
+            Condition::Served => self.slots_are_served(view, Redirects::OfServingMasters),
             Condition::EpochsDiffer => self.on_all(view, |node, _| epochs_differ(view, node)),
             Condition::NodesAgree => self.slot_maps_agree(view),
             Condition::SlotOwner(slot, owner) => self.all_see_owner(view, *slot, *slot, *owner),
@@ -133,6 +147,19 @@ impl<'a> WatchedCondition<'a> {
 
             Condition::Output(text) => self.output.contains(text),
         }
+    }
+
+    fn slots_are_served<V: ClusterView + ?Sized>(
+        &mut self,
+        view: &V,
+        redirects: Redirects,
+    ) -> Truth {
+        if self.last_unserved.is_some_and(|slot| health::is_unserved(self.plan, view, slot)) {
+            return Truth::False;
+        }
+        let unserved = Unserved::find(self.plan, view, redirects);
+        self.last_unserved = unserved.and_then(Unserved::slot);
+        Truth::from(unserved.is_none())
     }
 
     /// Evaluates a condition on one node. `holds` returns `None` if the node has no answer.

@@ -18,13 +18,6 @@ use sim_store::time::Time;
 pub(super) const NO_EFFECT: &str = "this step has no effect";
 pub(super) const ALREADY_CUT: &str = "all these paths are already cut";
 
-/// Whether the backend should verify that a fault affects the run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum EffectCheck {
-    Required,
-    Skipped,
-}
-
 impl dyn Backend<'_> + '_ {
     /// Applies a fault, or fails the current step.
     pub(crate) fn must_apply(&mut self, fault: &Fault) -> RunResult {
@@ -65,11 +58,7 @@ impl dyn Backend<'_> + '_ {
 
     /// Injects the faults of a step, which are all of the same kind, and schedules their end.
     /// Returns `None` if they were injected, or a note that explains why the step was skipped.
-    pub(super) fn start_faults(
-        &mut self,
-        step: &PlannedStep,
-        check: EffectCheck,
-    ) -> RunResult<Already> {
+    pub(super) fn start_faults(&mut self, step: &PlannedStep) -> RunResult<Already> {
         let faults = step.step.faults();
         let settings = self.settings_of(&faults);
         let ends_at = step.lasts.map_or(NEVER, |lasts| self.now() + lasts);
@@ -82,7 +71,7 @@ impl dyn Backend<'_> + '_ {
         let has_effect = covered_until.is_none_or(|covered| covered < ends_at);
         if has_effect {
             self.check_repair_has_effect(&faults)?;
-            self.inject_changes(&faults, ends_at, check)?;
+            self.inject_changes(&faults, ends_at)?;
         } else {
             match self.reject_redundant(&faults) {
                 // A timed fault inside a longer one is an ordinary overlap, not a mistake.
@@ -211,7 +200,7 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Injects the faults that change the backend's state. The others only prolong a fault.
-    fn inject_changes(&mut self, faults: &[Fault], ends_at: Time, check: EffectCheck) -> RunResult {
+    fn inject_changes(&mut self, faults: &[Fault], ends_at: Time) -> RunResult {
         let mut must_have_effect = Vec::new();
         for fault in faults {
             let setting = Setting::of(fault);
@@ -225,7 +214,7 @@ impl dyn Backend<'_> + '_ {
             let suspends_slow_disk = ends_at != NEVER
                 && matches!(*fault, Fault::SlowDisk(node, _)
                     if self.script().faults.affects(Target::Disk(node)));
-            if check == EffectCheck::Skipped || suspends_slow_disk {
+            if suspends_slow_disk {
                 self.must_apply(fault)?;
             } else {
                 must_have_effect.push(fault.clone());

@@ -28,6 +28,7 @@ mod terminals;
 mod throughout;
 mod timers;
 mod truth;
+mod victims;
 mod view;
 mod waits;
 mod warnings;
@@ -42,7 +43,7 @@ pub use always::ALWAYS_PERIOD;
 pub use backend::{Backend, ScriptEvent};
 pub use client::NoReply;
 pub use commands::run_pipeline;
-pub(crate) use conditions::{WatchedCondition, status_word};
+pub(crate) use conditions::{WatchedCondition, long_pause, status_word};
 pub use machines::MachineSteps;
 pub use names::resolve;
 pub(crate) use names::{in_shard, resolve_in};
@@ -54,12 +55,12 @@ pub(crate) use truth::Truth;
 pub use view::{ClusterView, KeyValue, PeerEntry, info_field};
 pub use waits::WaitGoal;
 pub use warnings::Doubt;
+pub(crate) use warnings::ENDS_UNDETECTED;
 
 use crate::runner::record::{Ending, LogLine, RecordEvent, StepDuration, StepProgress};
 use crate::runner::{Halt, RunResult};
 use active_faults::ActiveFaults;
 use always::StandingChecks;
-use faults::EffectCheck;
 use listeners::Subscriber;
 use output_check::OutputSource;
 use sim_engine::network::NodeNo;
@@ -82,6 +83,17 @@ const STUCK_AFTER: Span = Span::secs(60);
 
 /// A note that explains why a wait returned immediately, or why a fault was skipped.
 type Already = Option<String>;
+
+/// The number of the first step of `script.inserted`, which is beyond that of any other step.
+const FIRST_INSERTED_NUMBER: u64 = 1 << 31;
+
+/// The state of an action that has just begun.
+enum Progress {
+    Done(Already),
+    EndsAt(Time),
+    AwaitsProcesses,
+    AwaitsPods,
+}
 
 /// The interpreter's state, which is owned by the backend.
 pub struct ScriptState {
@@ -273,6 +285,10 @@ impl dyn Backend<'_> + '_ {
         // so adding one does not change the run.
         let mut number = 0;
         for (index, step) in plan.steps.iter().enumerate() {
+            if index < plan.test.inserted_steps {
+                self.run_step(index, FIRST_INSERTED_NUMBER + index as u64, step)?;
+                continue;
+            }
             self.run_step(index, number, step)?;
             if !step.step.is_assertion() {
                 number += 1;
@@ -280,7 +296,6 @@ impl dyn Backend<'_> + '_ {
         }
 
         self.script_mut().replay_delay = None;
-        self.script_mut().report_early_checks();
         Ok(())
     }
 
@@ -323,6 +338,7 @@ impl dyn Backend<'_> + '_ {
 
     /// Stops the workloads, and fails if a step with `after` is still pending.
     pub fn end_script(&mut self) -> RunResult {
+        self.review_end();
         self.end_workloads()?;
         self.end_standing_checks()?;
         self.check_no_step_is_pending()
@@ -359,7 +375,6 @@ impl dyn Backend<'_> + '_ {
             self.schedule_step(after, number, step);
             return Ok(());
         }
-        self.check_targets_are_running(step)?;
 
         let text = step.text.as_str();
         let begin = self.now();
@@ -391,27 +406,21 @@ impl dyn Backend<'_> + '_ {
             Step::ExpectInvariants(invariants) => return self.expect_invariants(invariants, text),
 
             // Clients.
-            Step::StartWorkload(name) => self.start_workload(name),
             Step::Listen(query) => self.listen(query),
             Step::Send(query) => self.send(query)?,
 
-            // Faults and processes.
-            Step::Pattern(pattern) => {
-                let end = self.start_pattern(number, pattern)?;
-                self.advance(end)?;
-            }
-            Step::Process(ProcessAction::Reboot, _) | Step::RestartAt(..) | Step::Upgrade(..) => {
-                let stays_down = step.lasts.is_some();
-                self.change_machine_and_wait(&step.step, stays_down)?;
-            }
-            Step::Disturb(_) | Step::Process(ProcessAction::Pause, _) => {
-                skip_reason = self.start_faults(step, EffectCheck::Required)?;
-            }
-            Step::Process(action, nodes) => self.process(*action, nodes)?,
-            Step::Pods(pods) => {
-                self.begin_pods(step, pods)?;
-                self.wait_for_pods(Some(step))?;
-            }
+            Step::StartWorkload(_)
+            | Step::Pattern(_)
+            | Step::Disturb(_)
+            | Step::Process(..)
+            | Step::RestartAt(..)
+            | Step::Upgrade(..)
+            | Step::Pods(_) => match self.begin_action(number, step)? {
+                Progress::Done(note) => skip_reason = note,
+                Progress::EndsAt(end) => self.advance(end)?,
+                Progress::AwaitsProcesses => self.wait_for_job(step)?,
+                Progress::AwaitsPods => self.wait_for_pods(Some(step))?,
+            },
 
             // Waits. `skip_reason` explains why one has returned immediately.
             Step::Wait(range) => {
@@ -431,7 +440,6 @@ impl dyn Backend<'_> + '_ {
             // The log lines follow the report of the step.
             Step::Log(_) => {}
         }
-        self.schedule_restart(step);
 
         self.notify(ScriptEvent::Completed(step))?;
         let took = StepDuration { time: self.now().elapsed_since(begin), already: skip_reason };
@@ -439,6 +447,49 @@ impl dyn Backend<'_> + '_ {
         if let Step::Log(nodes) = &step.step {
             self.show_logs(nodes)?;
         }
+        Ok(())
+    }
+
+    /// Begins a fault or another action without advancing the clock. The script and the timer of
+    /// `after` both call this, but only the script waits for the action to complete.
+    fn begin_action(&mut self, number: u64, step: &PlannedStep) -> RunResult<Progress> {
+        self.check_targets_are_running(step)?;
+        match &step.step {
+            Step::StartWorkload(name) => {
+                self.start_workload(name);
+                Ok(Progress::Done(None))
+            }
+            Step::Pattern(pattern) => {
+                self.start_pattern(number, step, pattern).map(Progress::EndsAt)
+            }
+            Step::Disturb(_) | Step::Process(ProcessAction::Pause, _) => {
+                self.start_faults(step).map(Progress::Done)
+            }
+            Step::Process(..) | Step::RestartAt(..) | Step::Upgrade(..) => {
+                self.begin_process_step(step)?;
+                Ok(Progress::AwaitsProcesses)
+            }
+            Step::Pods(pods) => {
+                self.begin_pods(step, pods)?;
+                Ok(Progress::AwaitsPods)
+            }
+            _ => self.script().impossible("this step cannot be delayed", "remove `after`"),
+        }
+    }
+
+    /// Runs a later part of `step`, and attributes a failure to it rather than to the current step.
+    fn on_behalf_of(
+        &mut self,
+        step: &PlannedStep,
+        action: impl FnOnce(&mut Self) -> RunResult,
+    ) -> RunResult {
+        if self.script().span == step.span {
+            return action(self);
+        }
+        let interrupted = std::mem::replace(&mut self.script_mut().span, step.span.clone());
+        let outcome = action(self);
+        self.skip_if_impossible(outcome, &step.text)?;
+        self.script_mut().span = interrupted;
         Ok(())
     }
 

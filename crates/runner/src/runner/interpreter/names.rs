@@ -64,6 +64,44 @@ impl dyn Backend<'_> + '_ {
             resolve_in(self.plan(), planned, &script.names, &*self.view(), script.seed, number);
         resolved.or_else(|why| self.script().impossible(&why.message, why.label))
     }
+
+    /// Returns the nodes that the count of a delayed step would select now.
+    pub(super) fn choose_ahead(&self, number: u64, step: &PlannedStep) -> Vec<NodeNo> {
+        let Some(wanted) = count_of(step) else { return Vec::new() };
+        let candidates = select(self.plan(), &*self.view(), wanted.selector);
+        draw(candidates, wanted.count, self.script().seed, number)
+    }
+
+    /// Replaces the count of a delayed step that is due. The earlier choice stays if it is still
+    /// valid, because stored snapshots depend on it.
+    pub(super) fn confirm_choice(
+        &self,
+        number: u64,
+        step: &PlannedStep,
+        chosen: &[NodeNo],
+    ) -> RunResult<PlannedStep> {
+        let Some(wanted) = count_of(step) else { return Ok(step.clone()) };
+        let candidates = select(self.plan(), &*self.view(), wanted.selector);
+        if chosen.len() < wanted.count || chosen.iter().any(|node| !candidates.contains(node)) {
+            return self.resolved(number, step);
+        }
+        let text = wanted.replace(&step.text, chosen, &self.plan().roster);
+        self.resolved(number, &PlannedStep { text, ..step.clone() })
+    }
+}
+
+fn count_of(step: &PlannedStep) -> Option<NodeCount> {
+    if step.has_names { NodeCount::find(&step.text) } else { None }
+}
+
+/// Keeps a random selection of at most `count` nodes.
+fn draw(mut nodes: Vec<NodeNo>, count: usize, seed: Seed, step_number: u64) -> Vec<NodeNo> {
+    // Stream 0 belongs to `ScriptState::choices`.
+    let mut rng = seed.small_stream(Purpose::Workload, 0, step_number + 1);
+    while nodes.len() > count {
+        nodes.remove(rng.below(nodes.len() as u32) as usize);
+    }
+    nodes
 }
 
 /// Returns the nodes that match a selector, using the role that each node reports for itself.
@@ -132,7 +170,8 @@ fn best_entry(plan: &Plan, view: &dyn ClusterView, node: NodeNo) -> Option<PeerE
     view.myself(node).or_else(|| plan.roster.members().find_map(|peer| view.find(peer, id)))
 }
 
-/// Like [`resolve`], but also chooses the nodes for a count such as `2 masters`.
+/// Like [`resolve`], but also chooses the nodes for a count such as `2 masters`. A delayed step
+/// keeps its count until it is due.
 pub(crate) fn resolve_in(
     plan: &Plan,
     planned: &PlannedStep,
@@ -145,19 +184,17 @@ pub(crate) fn resolve_in(
     let placeholders = PlaceholderScope { plan, step: planned, names, locate };
     let text = template::expand(&planned.text, |name| placeholders.value(name)).text;
     let Some(wanted) = NodeCount::find(&text) else { return resolve(plan, planned, names, locate) };
+    if planned.after.is_some() {
+        return Ok(PlannedStep { text, ..planned.clone() });
+    }
 
-    let mut nodes = select(plan, view, wanted.selector);
+    let nodes = select(plan, view, wanted.selector);
     if nodes.len() < wanted.count {
         let label = format!("found {} running, but the step needs {}", nodes.len(), wanted.count);
         return Err(Diagnostic::new("too few nodes match this count", planned.span.clone(), label));
     }
 
-    // Stream 0 belongs to `ScriptState::choices`.
-    let mut rng = seed.small_stream(Purpose::Workload, 0, step_number + 1);
-    while nodes.len() > wanted.count {
-        nodes.remove(rng.below(nodes.len() as u32) as usize);
-    }
-
+    let nodes = draw(nodes, wanted.count, seed, step_number);
     let text = wanted.replace(&text, &nodes, &plan.roster);
     resolve(plan, &PlannedStep { text, ..planned.clone() }, names, locate)
 }

@@ -10,29 +10,36 @@ use crate::runner::interpreter::faults::{ALREADY_CUT, NO_EFFECT};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
 use sim_engine::world::Fault;
-use sim_engine::world::schedule::{FaultPattern, Flap, ZeroIntervalError, swizzle};
+use sim_engine::world::schedule::{FaultPattern, Flap, swizzle};
+use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::Pattern;
 use sim_store::rng::Purpose;
 use sim_store::time::Time;
 
 /// The patterns that have faults left, in start order.
 #[derive(Clone, Default)]
-pub(super) struct RunningPatterns(Vec<(FaultId, FaultPattern)>);
+pub(super) struct RunningPatterns(Vec<RunningPattern>);
+
+#[derive(Clone)]
+struct RunningPattern {
+    id: FaultId,
+    faults: FaultPattern,
+    /// The pattern's step, for as long as permanent cuts have hidden all of its changes.
+    hidden_step: Option<PlannedStep>,
+}
 
 impl RunningPatterns {
     /// Returns the time of the next change.
     pub(super) fn due(&self) -> Option<Time> {
-        self.0.iter().filter_map(|(_, pattern)| pattern.due()).min()
+        self.0.iter().filter_map(|pattern| pattern.faults.due()).min()
     }
 
-    fn take_due(&mut self, now: Time) -> Option<(FaultId, Fault)> {
+    /// Returns the next change and the index of its pattern.
+    fn take_due(&mut self, now: Time) -> Option<(usize, Fault)> {
         let due = self.due().filter(|&due| due <= now)?;
-        let (id, pattern) = self.0.iter_mut().find(|(_, pattern)| pattern.due() == Some(due))?;
-        let id = *id;
-        let (_, fault) = pattern.next()?;
-
-        self.0.retain(|(_, pattern)| pattern.due().is_some());
-        Some((id, fault))
+        let index = self.0.iter().position(|pattern| pattern.faults.due() == Some(due))?;
+        let (_, fault) = self.0[index].faults.next()?;
+        Some((index, fault))
     }
 }
 
@@ -44,11 +51,16 @@ struct GeneratedPattern {
 }
 
 impl dyn Backend<'_> + '_ {
-    /// Starts a pattern and returns the time at which it ends. `step` is the step's number, which
-    /// seeds random patterns.
-    pub(super) fn start_pattern(&mut self, step: u64, pattern: &Pattern) -> RunResult<Time> {
-        let Some(GeneratedPattern { faults, group_of, end }) = self.generate(step, pattern) else {
-            return self.script().impossible(NO_EFFECT, ALREADY_CUT);
+    /// Starts a pattern and returns the time at which it ends. `number` seeds random patterns.
+    pub(super) fn start_pattern(
+        &mut self,
+        number: u64,
+        step: &PlannedStep,
+        pattern: &Pattern,
+    ) -> RunResult<Time> {
+        let Some(GeneratedPattern { faults, group_of, end }) = self.generate(number, pattern)
+        else {
+            return self.script().impossible(NO_EFFECT, "it cuts no path");
         };
         if faults.due().is_none() {
             return Ok(end);
@@ -56,7 +68,10 @@ impl dyn Backend<'_> + '_ {
 
         self.track_pattern(&faults, group_of);
         let script = self.script_mut();
-        script.timers.patterns.0.push((script.faults.new_id(), faults));
+        // Random cuts that happen to be hidden are no mistake in the script.
+        let hidden_step = (!matches!(pattern, Pattern::Random(_))).then(|| step.clone());
+        let id = script.faults.new_id();
+        script.timers.patterns.0.push(RunningPattern { id, faults, hidden_step });
         self.run_due_patterns()?;
         Ok(end)
     }
@@ -64,54 +79,74 @@ impl dyn Backend<'_> + '_ {
     /// Applies the cuts and repairs of the patterns that are due.
     pub(super) fn run_due_patterns(&mut self) -> RunResult {
         let now = self.now();
-        while let Some((id, mut fault)) = self.script_mut().timers.patterns.take_due(now) {
-            let is_cut = matches!(fault, Fault::Cut(_));
-            let (Fault::Cut(paths) | Fault::Mend(paths)) = &mut fault else {
-                unreachable!("patterns only cut and restore paths");
-            };
+        while let Some((index, fault)) = self.script_mut().timers.patterns.take_due(now) {
+            let has_effect = matches!(fault, Fault::Cut(_)) && self.can_have_effect(&fault);
+            self.apply_change(self.script().timers.patterns.0[index].id, fault)?;
 
-            // Other faults may cut the same paths, so keep only the paths whose state changes.
-            let active = &mut self.script_mut().faults;
-            for (from, to) in std::mem::take(paths) {
-                let target = Target::Cut(from, to);
-                let before = active.current(target);
-                if is_cut {
-                    // The pattern is generated lazily, so this cut may end at any time.
-                    let guaranteed_until = now;
-                    active.add(id, Setting::Cut(from, to, is_cut), guaranteed_until);
-                } else {
-                    active.remove(id, target);
-                }
-                if active.current(target) != before {
-                    paths.push((from, to));
-                }
+            let patterns = &mut self.script_mut().timers.patterns.0;
+            if has_effect {
+                patterns[index].hidden_step = None;
             }
-
-            if !paths.is_empty() {
-                self.must_apply(&fault)?;
+            if patterns[index].faults.due().is_some() {
+                continue;
+            }
+            let finished = patterns.remove(index);
+            if let Some(step) = finished.hidden_step {
+                self.on_behalf_of(&step, |run| run.script().impossible(NO_EFFECT, ALREADY_CUT))?;
             }
         }
         Ok(())
     }
 
-    /// Returns the faults of a pattern, or `None` if all its paths are cut permanently.
+    fn apply_change(&mut self, id: FaultId, mut fault: Fault) -> RunResult {
+        let now = self.now();
+        let is_cut = matches!(fault, Fault::Cut(_));
+        let (Fault::Cut(paths) | Fault::Mend(paths)) = &mut fault else {
+            unreachable!("patterns only cut and restore paths");
+        };
+
+        // Other faults may cut the same paths, so keep only the paths whose state changes.
+        let active = &mut self.script_mut().faults;
+        for (from, to) in std::mem::take(paths) {
+            let target = Target::Cut(from, to);
+            let before = active.current(target);
+            if is_cut {
+                // The pattern is generated lazily, so this cut may end at any time.
+                let guaranteed_until = now;
+                active.add(id, Setting::Cut(from, to, is_cut), guaranteed_until);
+            } else {
+                active.remove(id, target);
+            }
+            if active.current(target) != before {
+                paths.push((from, to));
+            }
+        }
+
+        if !paths.is_empty() {
+            self.must_apply(&fault)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the faults of a pattern, or `None` if it has none.
     fn generate(&mut self, step_number: u64, pattern: &Pattern) -> Option<GeneratedPattern> {
         let network = self.intact_network();
         match pattern {
             Pattern::Flap { groups, every, lasts } => {
-                let faults = self.effective_flap(Flap::new(&network, groups, *every, *lasts))?;
+                let faults = Flap::new(&network, groups, *every, *lasts).ok()?.into();
                 let group_of = network.group_of(groups);
                 Some(GeneratedPattern { faults, group_of, end: network.begin + *lasts })
             }
             Pattern::FlapPaths { paths, every, lasts } => {
                 let flap = Flap::of_paths(network.begin, paths.clone(), *every, *lasts);
-                let faults = self.effective_flap(flap)?;
+                let faults = flap.ok()?.into();
                 Some(GeneratedPattern { faults, group_of: Vec::new(), end: network.begin + *lasts })
             }
             Pattern::Swizzle { nodes, every } => {
                 let schedule = swizzle(&network, nodes, *every, &mut self.script_mut().choices);
                 // The step ends with the last change that a permanent cut does not hide.
-                let &(end, _) = schedule.iter().rfind(|(_, fault)| self.can_have_effect(fault))?;
+                let last_visible = schedule.iter().rfind(|(_, fault)| self.can_have_effect(fault));
+                let &(end, _) = last_visible.or(schedule.iter().next_back())?;
 
                 let singleton_groups: Vec<_> = nodes.iter().map(|&node| vec![node]).collect();
                 let group_of = network.group_of(&singleton_groups);
@@ -134,12 +169,6 @@ impl dyn Backend<'_> + '_ {
                 })
             }
         }
-    }
-
-    fn effective_flap(&self, flap: Result<Flap, ZeroIntervalError>) -> Option<FaultPattern> {
-        let flap = flap.ok()?;
-        let (_, first_cut) = flap.clone().next()?;
-        self.can_have_effect(&first_cut).then(|| flap.into())
     }
 
     /// Returns true if a pattern's fault includes a path that is not cut permanently.

@@ -433,6 +433,7 @@ impl dyn Backend<'_> + '_ {
 
         self.set_load_time(node, options.loading);
         let _ = self.apply(&Fault::Start(node));
+        self.script_mut().timers.cancel_restart(node);
         let text = format!("starts at {}{volume_note}", self.view().address(node));
         self.report_pod(node, PodChange::Started, &text)
     }

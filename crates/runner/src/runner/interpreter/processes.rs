@@ -1,4 +1,9 @@
 //! Steps that start, stop and signal processes.
+//!
+//! A process takes time to exit and to start, so such a step becomes a job that continues after
+//! each event. The job is the same whether or not the script waits for it.
+
+use std::collections::VecDeque;
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::Backend;
@@ -7,6 +12,37 @@ use sim_engine::stage::NEVER;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::{ProcessAction, Step};
+
+/// The remaining work of a step.
+#[derive(Clone)]
+pub(super) struct ProcessJob {
+    step: PlannedStep,
+    tasks: VecDeque<(Task, NodeNo)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Task {
+    Start,
+    /// Stops the process if there is one, and then starts another.
+    Restart,
+    AwaitExit,
+    /// Starts a process, unless another job has done so since the exit.
+    StartIfDown,
+    /// Waits for the power-off or the move that follows an exit.
+    AwaitMachine,
+    /// Waits until the process accepts clients, and fails if it exits instead.
+    AwaitPorts,
+}
+
+impl ProcessJob {
+    pub(super) fn awaits_exit(&self, node: NodeNo) -> bool {
+        self.tasks.contains(&(Task::AwaitExit, node))
+    }
+}
+
+fn for_each_node(tasks: &[Task], nodes: &[NodeNo]) -> VecDeque<(Task, NodeNo)> {
+    tasks.iter().flat_map(|&task| nodes.iter().map(move |&node| (task, node))).collect()
+}
 
 impl dyn Backend<'_> + '_ {
     /// Fails a pause or a timed fault before it has affected any node, if one of its nodes is down.
@@ -27,115 +63,161 @@ impl dyn Backend<'_> + '_ {
         Ok(())
     }
 
-    /// Executes a process step and waits for the processes to start or stop.
-    pub(super) fn process(&mut self, action: ProcessAction, nodes: &[NodeNo]) -> RunResult {
-        match action {
-            ProcessAction::Start | ProcessAction::Restart => {
-                // Launch all nodes before waiting, so that they start concurrently.
-                for &node in nodes {
-                    self.launch(action, node)?;
-                }
-                for &node in nodes {
-                    self.must_start(node)?;
-                }
-                Ok(())
+    /// Begins a step that acts on processes or machines, except for `pause`.
+    pub(super) fn begin_process_step(&mut self, step: &PlannedStep) -> RunResult {
+        let stays_down = step.lasts.is_some();
+        let tasks = match &step.step {
+            // All nodes are launched before the first wait, so that they start concurrently.
+            Step::Process(ProcessAction::Start, nodes) => {
+                for_each_node(&[Task::Start, Task::AwaitPorts], nodes)
             }
-            ProcessAction::Stop => {
-                for &node in nodes {
-                    self.must_apply(&Fault::Terminate(node))?;
-                }
-                for &node in nodes {
-                    // A paused process handles the signal only when it is resumed.
-                    if self.status(node) != ProcessStatus::Paused {
-                        self.wait_for_exit(node)?;
-                    }
-                }
-                Ok(())
+            Step::Process(ProcessAction::Restart, nodes) => {
+                self.cancel_tasks(&[Task::AwaitPorts], nodes);
+                for_each_node(&[Task::Restart, Task::AwaitPorts], nodes)
             }
-            _ => {
-                let faults = nodes.iter().filter_map(|&node| action.fault(node));
-                self.inject(&faults.collect::<Vec<Fault>>())
+            Step::Process(ProcessAction::Reboot, nodes) => {
+                self.change_machine(&step.step, stays_down)?;
+                self.cancel_tasks(&[Task::StartIfDown, Task::AwaitPorts], nodes);
+                for_each_node(&[Task::AwaitMachine], nodes)
             }
-        }
-    }
+            &Step::RestartAt(node, _) => {
+                self.change_machine(&step.step, stays_down)?;
+                self.cancel_tasks(&[Task::StartIfDown, Task::AwaitPorts], &[node]);
+                let last_task = if stays_down { Task::AwaitMachine } else { Task::AwaitPorts };
+                for_each_node(&[last_task], &[node])
+            }
+            Step::Process(action, nodes) => {
+                self.inject(&Vec::from_iter(nodes.iter().filter_map(|&node| action.fault(node))))?;
+                self.cancel_tasks(&[Task::AwaitPorts], nodes);
 
-    /// Executes a process step from a timer, without waiting.
-    pub(super) fn signal(&mut self, action: ProcessAction, node: NodeNo) -> RunResult {
-        let status = self.status(node);
-        match action {
-            ProcessAction::Restart => {
-                if !matches!(status, ProcessStatus::Down | ProcessStatus::Crashing) {
-                    self.must_apply(&Fault::Terminate(node))?;
-                }
-                self.start_when_down(node);
+                // A paused process handles SIGTERM only when it is resumed.
+                let mut exiting = nodes.clone();
+                exiting.retain(|&node| {
+                    *action == ProcessAction::Stop && self.status(node) != ProcessStatus::Paused
+                });
+                for_each_node(&[Task::AwaitExit], &exiting)
             }
-            ProcessAction::Start if status == ProcessStatus::Crashing => self.start_when_down(node),
-            ProcessAction::Start => self.must_apply(&Fault::Start(node))?,
-            _ => {
-                if let Some(fault) = action.fault(node) {
-                    self.must_apply(&fault)?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Executes a `reboot`, `restart … at` or `upgrade` step and waits for it to complete.
-    ///
-    /// `reboot` completes when the machines are off. `restart … at` completes when the node accepts
-    /// clients at its new address. If `stays_down` is set, it completes as soon as the node has
-    /// exited.
-    pub(super) fn change_machine_and_wait(&mut self, step: &Step, stays_down: bool) -> RunResult {
-        self.change_machine(step, stays_down)?;
-        let nodes = match step {
-            Step::Process(_, nodes) => nodes.as_slice(),
-            Step::RestartAt(node, _) => std::slice::from_ref(node),
-            _ => &[],
+            upgrade => return self.change_machine(upgrade, stays_down),
         };
-        self.advance_until(NEVER, &mut |run| {
-            !nodes.iter().any(|&node| run.is_shutting_down(node))
-        })?;
-        match step {
-            Step::RestartAt(node, _) if !stays_down => self.must_start(*node),
-            _ => Ok(()),
-        }
+
+        self.continue_job(ProcessJob { step: step.clone(), tasks })?;
+        self.schedule_restart(step);
+        // A kill can be the exit that another job is waiting for.
+        self.poll_processes()
     }
 
-    /// Starts a node's process. Waits for a crashing process to exit first. For a restart, also
-    /// stops the running process.
-    pub(super) fn launch(&mut self, action: ProcessAction, node: NodeNo) -> RunResult {
-        match self.status(node) {
-            ProcessStatus::Crashing => self.wait_for_exit(node)?,
-            ProcessStatus::Down => {}
-            status if action == ProcessAction::Restart => {
-                self.must_apply(&Fault::Terminate(node))?;
-                if status == ProcessStatus::Paused {
-                    self.must_apply(&Fault::Resume(node))?;
-                }
-                self.wait_for_exit(node)?;
-            }
-            _ => {}
-        }
-        self.must_apply(&Fault::Start(node))?;
-        self.script_mut().timers.cancel_restart(node);
-        Ok(())
+    /// Starts a node on behalf of `step`, as soon as its current process has exited.
+    pub(super) fn start_after_exit(&mut self, step: &PlannedStep, node: NodeNo) -> RunResult {
+        let tasks = for_each_node(&[Task::AwaitExit, Task::StartIfDown], &[node]);
+        self.continue_job(ProcessJob { step: step.clone(), tasks })
     }
 
-    fn must_start(&mut self, node: NodeNo) -> RunResult {
-        self.wait_for_ports(node)?;
-        if self.status(node) == ProcessStatus::Down {
-            let message = format!("node {} did not start", self.plan().name(node));
-            return self.script().impossible(&message, self.last_log_line(node));
-        }
-        Ok(())
-    }
-
-    /// Waits until a starting process accepts clients or exits.
-    pub(super) fn wait_for_ports(&mut self, node: NodeNo) -> RunResult {
+    /// Executes `redis-server`, which is no error of the script if the server exits again.
+    pub(super) fn run_server(&mut self, node: NodeNo) -> RunResult {
+        self.advance_until(NEVER, &mut |run| run.status(node) != ProcessStatus::Crashing)?;
+        self.launch(node)?;
         self.advance_until(NEVER, &mut |run| run.status(node) != ProcessStatus::Starting).map(drop)
     }
 
-    fn wait_for_exit(&mut self, node: NodeNo) -> RunResult {
-        self.advance_until(NEVER, &mut |run| run.status(node) == ProcessStatus::Down).map(drop)
+    /// Waits until the job of a step is complete.
+    pub(super) fn wait_for_job(&mut self, step: &PlannedStep) -> RunResult {
+        let is_of_step =
+            |job: &ProcessJob| job.step.span == step.span && job.step.text == step.text;
+        let outcome =
+            self.advance_until(NEVER, &mut |run| !run.script().timers.jobs.iter().any(is_of_step));
+
+        // A session continues after a failed step, which must not act later.
+        self.script_mut().timers.jobs.retain(|job| !is_of_step(job));
+        outcome.map(drop)
+    }
+
+    /// Continues the steps that wait for a process. Call this after each event.
+    pub fn poll_processes(&mut self) -> RunResult {
+        // Every job has to see an exit before one of them starts the node again.
+        let mut jobs = std::mem::take(&mut self.script_mut().timers.jobs);
+        for job in &mut jobs {
+            job.tasks.retain(|&(task, node)| task != Task::AwaitExit || self.must_wait(task, node));
+        }
+        self.script_mut().timers.jobs = jobs;
+        self.start_timers_of_dead_nodes();
+
+        while let Some(index) = self.find_ready_job() {
+            let job = self.script_mut().timers.jobs.remove(index);
+            self.on_behalf_of(&job.step.clone(), |run| run.continue_job(job))?;
+        }
+        Ok(())
+    }
+
+    fn find_ready_job(&self) -> Option<usize> {
+        let mut jobs = self.script().timers.jobs.iter();
+        jobs.position(|job| {
+            job.tasks.front().is_none_or(|&(task, node)| !self.must_wait(task, node))
+        })
+    }
+
+    fn must_wait(&self, task: Task, node: NodeNo) -> bool {
+        match task {
+            Task::Start | Task::Restart | Task::StartIfDown => false,
+            Task::AwaitExit => self.status(node) != ProcessStatus::Down,
+            Task::AwaitMachine => self.is_shutting_down(node),
+            Task::AwaitPorts => {
+                self.is_shutting_down(node) || self.status(node) == ProcessStatus::Starting
+            }
+        }
+    }
+
+    /// Executes tasks until one has to wait, and then stores the job.
+    fn continue_job(&mut self, mut job: ProcessJob) -> RunResult {
+        while let Some(&(task, node)) = job.tasks.front() {
+            if self.must_wait(task, node) {
+                self.script_mut().timers.jobs.push(job);
+                break;
+            }
+            job.tasks.pop_front();
+
+            match (task, self.status(node)) {
+                (Task::Start | Task::Restart | Task::StartIfDown, ProcessStatus::Down) => {
+                    self.launch(node)?;
+                }
+                (Task::Restart, _) if self.is_shutting_down(node) => self.start_when_down(node),
+                (Task::Restart, _) | (Task::Start, ProcessStatus::Crashing) => {
+                    self.request_exit(node)?;
+                    job.tasks.push_front((Task::StartIfDown, node));
+                    job.tasks.push_front((Task::AwaitExit, node));
+                }
+                // The backend gives the reason why this fails.
+                (Task::Start, _) => self.launch(node)?,
+                (Task::AwaitPorts, ProcessStatus::Down) => {
+                    let message = format!("node {} did not start", self.plan().name(node));
+                    return self.script().impossible(&message, self.last_log_line(node));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes tasks of earlier steps, because the most recent step decides the fate of a process.
+    fn cancel_tasks(&mut self, tasks: &[Task], nodes: &[NodeNo]) {
+        for job in &mut self.script_mut().timers.jobs {
+            job.tasks.retain(|(task, node)| !(tasks.contains(task) && nodes.contains(node)));
+        }
+    }
+
+    fn request_exit(&mut self, node: NodeNo) -> RunResult {
+        let status = self.status(node);
+        if status != ProcessStatus::Crashing {
+            self.must_apply(&Fault::Terminate(node))?;
+        }
+        if status == ProcessStatus::Paused {
+            self.must_apply(&Fault::Resume(node))?;
+        }
+        Ok(())
+    }
+
+    fn launch(&mut self, node: NodeNo) -> RunResult {
+        self.must_apply(&Fault::Start(node))?;
+        self.script_mut().timers.cancel_restart(node);
+        Ok(())
     }
 }

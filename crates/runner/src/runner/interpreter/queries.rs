@@ -20,7 +20,7 @@ use sim_store::time::{Span, Time};
 pub(super) const PERIOD: Span = Span::millis(100);
 
 /// How long each command of `expect … for` may take.
-const PROBE_TIMEOUT: Span = Span::secs(1);
+pub(super) const PROBE_TIMEOUT: Span = Span::secs(1);
 /// How long each read of a plain `expect` may take.
 const READ_TIMEOUT: Span = Span::secs(60);
 

@@ -1,6 +1,7 @@
 //! Explanations for failed conditions: why a node reports `cluster_state:fail`, which failures are
 //! still undetected, and which bus ports are unreachable.
 
+use crate::runner::interpreter::victims::{Detection, Victim};
 use crate::runner::interpreter::view::{ClusterView, PeerEntry, peers};
 use sim_engine::network::graph::Paths;
 use sim_engine::network::{NodeNo, Site};
@@ -170,11 +171,10 @@ pub(crate) fn detection_hint(view: &dyn ClusterView, node: NodeNo) -> Option<Str
 
 /// Describes a node failure or partition that no node has detected yet, if there is one.
 pub(crate) fn undetected(plan: &Plan, view: &dyn ClusterView) -> Option<String> {
-    let running: Vec<NodeNo> = plan.roster.members().filter(|&node| view.is_up(node)).collect();
     let mut unnoticed = Vec::new();
-    for node in plan.roster.members() {
-        if !view.is_up(node) && is_known_but_not_failed(view, &running, node) {
-            unnoticed.push(plan.name(node));
+    for victim in Victim::find_all(plan, view) {
+        if !view.is_up(victim.node) && victim.detection != Detection::Fail {
+            unnoticed.push(plan.name(victim.node));
         }
     }
     if !unnoticed.is_empty() {
@@ -189,13 +189,6 @@ pub(crate) fn undetected(plan: &Plan, view: &dyn ClusterView) -> Option<String> 
         }
     }
     None
-}
-
-/// Returns true if at least one of `observers` knows `node`, and none has marked it as FAIL.
-fn is_known_but_not_failed(view: &dyn ClusterView, observers: &[NodeNo], node: NodeNo) -> bool {
-    let Some(id) = view.id(node) else { return false };
-    let mut entries = observers.iter().filter_map(|&observer| view.find(observer, id)).peekable();
-    entries.peek().is_some() && !entries.any(|entry| entry.flags.any(Flags::FAIL))
 }
 
 fn sees_as_healthy(view: &dyn ClusterView, node: NodeNo, peer: NodeNo) -> bool {

@@ -53,6 +53,7 @@ impl<'p> Backend<'p> for Fake<'p> {
             self.exits.pop_first();
             self.statuses[node.index()] = ProcessStatus::Down;
         }
+        (self as &mut dyn Backend<'p>).poll_processes()?;
         (self as &mut dyn Backend<'p>).run_due_timers()?;
         Ok(next <= end)
     }

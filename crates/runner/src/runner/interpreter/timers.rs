@@ -9,10 +9,10 @@ use std::mem::replace;
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::active_faults::FaultId;
-use crate::runner::interpreter::faults::EffectCheck;
 use crate::runner::interpreter::patterns::RunningPatterns;
 use crate::runner::interpreter::pods::Replacement;
-use crate::runner::interpreter::{Backend, ScriptEvent, ScriptState};
+use crate::runner::interpreter::processes::ProcessJob;
+use crate::runner::interpreter::{Backend, Progress, ScriptEvent, ScriptState};
 use crate::runner::record::{RecordEvent, StepDuration, StepProgress};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
@@ -30,8 +30,8 @@ struct Timer {
 
 #[derive(Clone)]
 enum TimerAction {
-    /// Executes the step. The value is the step number.
-    Execute(u64),
+    /// Executes the step. `chosen` holds the nodes that its count selected when it was scheduled.
+    Execute { number: u64, chosen: Vec<NodeNo> },
     /// Ends the step's faults.
     Expire(FaultId),
     /// Starts the nodes that the step took down, unless a later step has taken them over.
@@ -58,6 +58,7 @@ pub(crate) struct Timers {
     after_deaths: Vec<AfterDeath>,
     /// The timed fault whose end starts each node.
     restarts: BTreeMap<NodeNo, FaultId>,
+    pub(super) jobs: Vec<ProcessJob>,
     pub(super) patterns: RunningPatterns,
     /// The time from which no timer is due. Only a copy of the run has one.
     pub(crate) cutoff: Option<Time>,
@@ -65,7 +66,7 @@ pub(crate) struct Timers {
 
 impl Timers {
     pub(crate) fn is_empty(&self) -> bool {
-        self.queue.is_empty() && self.after_deaths.is_empty() && self.patterns.due().is_none()
+        self.queue.is_empty() && !self.awaits_processes() && self.patterns.due().is_none()
     }
 
     /// Returns the next delayed step that takes a node down or cuts a path, and its time.
@@ -79,7 +80,7 @@ impl Timers {
                 }
                 _ => false,
             };
-            if is_fault && matches!(action, TimerAction::Execute(_)) {
+            if is_fault && matches!(action, TimerAction::Execute { .. }) {
                 return Some((due, step));
             }
         }
@@ -91,9 +92,9 @@ impl Timers {
         self.restarts.remove(&node);
     }
 
-    /// Returns true if `start_timers_of_dead_nodes` must be called after each event.
-    pub(crate) fn await_deaths(&self) -> bool {
-        !self.after_deaths.is_empty()
+    /// Returns true if `poll_processes` must be called after each event.
+    pub(crate) fn awaits_processes(&self) -> bool {
+        !self.after_deaths.is_empty() || !self.jobs.is_empty()
     }
 
     pub(super) fn add_pod(&mut self, at: Time, step: &PlannedStep, pod: Replacement) {
@@ -156,7 +157,8 @@ impl dyn Backend<'_> + '_ {
     pub(super) fn schedule_step(&mut self, after: Span, number: u64, step: &PlannedStep) {
         let due = self.now() + after;
         let step = PlannedStep { after: None, ..step.clone() };
-        self.script_mut().timers.add(due, Timer { step, action: TimerAction::Execute(number) });
+        let action = TimerAction::Execute { number, chosen: self.choose_ahead(number, &step) };
+        self.script_mut().timers.add(due, Timer { step, action });
     }
 
     /// Schedules the end of a step's faults. For `pause 7001 for 3s`, the timer starts immediately.
@@ -191,7 +193,10 @@ impl dyn Backend<'_> + '_ {
     pub(super) fn schedule_restart(&mut self, step: &PlannedStep) {
         let (nodes, waits_for_exit) = match &step.step {
             Step::Process(ProcessAction::Pause | ProcessAction::Resume, _) => return,
-            Step::Process(action, nodes) => (nodes.clone(), *action == ProcessAction::Reboot),
+            Step::Process(ProcessAction::Reboot | ProcessAction::Stop, nodes) => {
+                (nodes.clone(), true)
+            }
+            Step::Process(_, nodes) => (nodes.clone(), false),
             Step::RestartAt(node, _) => (vec![*node], true),
             _ => return,
         };
@@ -218,24 +223,30 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// Starts the `for` timers that were waiting for a node to exit. Call this as time passes.
+    /// Starts the `for` timers that were waiting for a node to exit.
     pub fn start_timers_of_dead_nodes(&mut self) {
         let mut index = 0;
-        while let Some(AfterDeath { nodes, .. }) = self.script().timers.after_deaths.get(index) {
-            let is_exit_pending =
-                nodes.iter().any(|&node| self.is_armed(node) || self.is_shutting_down(node));
+        while let Some(timer) = self.script().timers.after_deaths.get(index) {
+            let nodes = &timer.nodes;
+            let is_exit_pending = nodes.iter().any(|&node| {
+                self.is_shutting_down(node)
+                    || (timer.is_crash_point && self.is_armed(node))
+                    || self.script().timers.jobs.iter().any(|job| job.awaits_exit(node))
+            });
             if is_exit_pending {
                 index += 1;
                 continue;
             }
 
-            // The wait is over. If no node is down, there is nothing to restart.
+            // The wait is over. If no node is down, there is nothing to restart, except for a
+            // paused node that has yet to handle its SIGTERM.
             let has_died = nodes.iter().any(|&node| self.status(node) == ProcessStatus::Down);
             let now = self.now();
             let timers = &mut self.script_mut().timers;
             let AfterDeath { id, step, nodes, delay, is_crash_point } =
                 timers.after_deaths.remove(index);
-            if !has_died {
+            let may_exit_later = matches!(step.step, Step::Process(ProcessAction::Stop, _));
+            if !has_died && !may_exit_later {
                 continue;
             }
 
@@ -268,7 +279,11 @@ impl dyn Backend<'_> + '_ {
 
     fn fire_timer(&mut self, Timer { step, action }: Timer) -> RunResult {
         match action {
-            TimerAction::Execute(number) => {
+            TimerAction::Execute { number, chosen } => {
+                let step = match self.confirm_choice(number, &step, &chosen) {
+                    Ok(step) => step,
+                    Err(halt) => return self.skip_if_impossible(Err(halt), &step.text),
+                };
                 self.announce(&step, StepProgress::TimerBegins);
                 let outcome = self.step_without_waiting(number, &step);
                 self.skip_if_impossible(outcome, &step.text)?;
@@ -279,49 +294,25 @@ impl dyn Backend<'_> + '_ {
                 self.end_faults(&step, id)?;
                 self.report_expiry(&step)
             }
-            TimerAction::Restart(id, nodes) => {
-                self.restart_after_fault(id, &nodes)?;
-                self.report_expiry(&step)
-            }
+            TimerAction::Restart(id, nodes) => self.restart_after_fault(&step, id, &nodes),
             TimerAction::Pod(pod) => self.continue_pod(&step, pod),
         }
     }
 
     /// Starts a delayed step. A timer must not advance the clock, so nothing waits for its effect.
     fn step_without_waiting(&mut self, number: u64, step: &PlannedStep) -> RunResult {
-        self.check_targets_are_running(step)?;
-
-        let mut skip_reason = None;
-        match &step.step {
-            // These steps emit their own records, so they return without the report below.
-            Step::Pods(pods) => return self.begin_pods(step, pods),
+        let skip_reason = match &step.step {
+            // Commands, notes and pods emit their own records.
             Step::Command(Command::RedisCli(cli)) => {
                 return self.start_delayed_cli(cli, &step.text);
             }
             Step::Note(text) => return self.emit_from_timer(RecordEvent::Note(text.clone())),
-
-            Step::Process(ProcessAction::Reboot, _) | Step::RestartAt(..) => {
-                let stays_down = step.lasts.is_some();
-                self.change_machine(&step.step, stays_down)?;
-            }
-            Step::Process(ProcessAction::Pause, _) => {
-                skip_reason = self.start_faults(step, EffectCheck::Skipped)?;
-            }
-            Step::Process(action, nodes) => {
-                for &node in nodes {
-                    self.signal(*action, node)?;
-                }
-            }
-            Step::Disturb(_) => skip_reason = self.start_faults(step, EffectCheck::Required)?,
-            Step::Pattern(pattern) => {
-                self.start_pattern(number, pattern)?;
-            }
-            Step::StartWorkload(name) => self.start_workload(name),
-
-            // The parser rejects `after` on all other steps.
-            _ => {}
-        }
-        self.schedule_restart(step);
+            _ => match self.begin_action(number, step)? {
+                Progress::AwaitsPods => return Ok(()),
+                Progress::Done(note) => note,
+                Progress::EndsAt(_) | Progress::AwaitsProcesses => None,
+            },
+        };
 
         let took = StepDuration { time: Span::ZERO, already: skip_reason };
         self.emit_from_timer(RecordEvent::Step(step.text.clone(), took))
@@ -336,19 +327,26 @@ impl dyn Backend<'_> + '_ {
         self.spawn_redis_cli(&self.with_password(cli))
     }
 
-    fn restart_after_fault(&mut self, id: FaultId, nodes: &[NodeNo]) -> RunResult {
+    fn restart_after_fault(
+        &mut self,
+        step: &PlannedStep,
+        id: FaultId,
+        nodes: &[NodeNo],
+    ) -> RunResult {
+        let mut outcome = Ok(());
         for &node in nodes {
             if self.script().timers.restarts.get(&node) != Some(&id) {
                 continue;
             }
-            if self.status(node) == ProcessStatus::Crashing {
-                self.start_when_down(node);
-            } else {
-                // The node stays down if another one has taken its address.
-                let _ = self.apply(&Fault::Start(node));
-            }
+            // One node that cannot start must not keep the others down.
+            outcome = outcome.and(self.start_after_exit(step, node));
         }
-        self.notify(ScriptEvent::Undone(&[]))
+        self.notify(ScriptEvent::Undone(&[]))?;
+
+        if outcome.is_err() {
+            return self.skip_if_impossible(outcome, &format!("{}: over", step.text));
+        }
+        self.report_expiry(step)
     }
 
     fn report_expiry(&mut self, step: &PlannedStep) -> RunResult {
@@ -362,7 +360,7 @@ impl dyn Backend<'_> + '_ {
     /// to expire (`for`) are ignored.
     pub(super) fn check_no_step_is_pending(&mut self) -> RunResult {
         let mut timers = self.script().timers.queue.iter();
-        let pending = timers.find(|(_, timer)| matches!(timer.action, TimerAction::Execute(_)));
+        let pending = timers.find(|(_, timer)| matches!(timer.action, TimerAction::Execute { .. }));
         let Some((&(at, _), timer)) = pending else { return Ok(()) };
         self.script_mut().span = timer.step.span.clone();
 

@@ -5,8 +5,9 @@ use std::net::SocketAddr;
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
 use sim_engine::world::ProcessStatus;
+use sim_node::effect::admission::{Admission, PauseReason};
 use sim_node::wire::flags::Flags;
-use sim_store::id::NodeId;
+use sim_store::id::{NodeId, NodeIx};
 use sim_store::slot::Slot;
 use sim_store::time::Span;
 
@@ -79,6 +80,17 @@ pub trait ClusterView {
     fn is_loading(&self, node: NodeNo) -> bool;
     /// Returns true if the node is a replica whose link to its master is up.
     fn has_master_link(&self, node: NodeNo) -> bool;
+
+    /// Returns the ID by which ASK redirects refer to a node, and the node's treatment of clients.
+    /// A node without an admission serves no slots.
+    fn admission(&self, _node: NodeNo) -> Option<(NodeIx, Admission)> {
+        None
+    }
+    /// Returns the reason why a node's clients are paused, and the length of the pause as far as it
+    /// is known.
+    fn client_pause(&self, _node: NodeNo) -> Option<(PauseReason, Span)> {
+        None
+    }
 
     /// Returns true if the node has a slot in the migrating state.
     fn is_migrating(&self, _node: NodeNo) -> bool {

@@ -3,17 +3,19 @@
 //! A condition on the whole cluster scans every node, but an event runs only one node, and most
 //! events are heartbeats that change nothing. Comparing that node's change counters is enough.
 
-use crate::runner::interpreter::{ClusterView, Truth, WatchedCondition};
+use crate::runner::interpreter::{ClusterView, Truth, WatchedCondition, long_pause};
 use crate::runner::simulator::view::WorldView;
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
 use sim_engine::world::activity::{Activity, Touched};
 use sim_engine::world::{ProcessStatus, World};
+use sim_node::clients::command::AdmissionCache;
+use sim_node::effect::admission::Admission;
 use sim_scenario::condition::{Condition, PeerStatus};
 use sim_scenario::plan::Plan;
 use sim_store::time::{Span, Time};
 
-/// A stall can begin or end without any [`Activity`], so it takes a scan of all nodes to find.
+/// A stall or a long pause can begin or end without any [`Activity`], so it takes a scan of all nodes to find.
 /// A large cluster has too many events to scan after each.
 const STALL_SCAN_INTERVAL: Span = Span::millis(1);
 
@@ -23,13 +25,16 @@ pub(crate) struct ChangeDetector<'a> {
     activity: Option<Activity>,
     nodes: Vec<WatchedNode<'a>>,
     has_uncounted: bool,
-    /// Is `None` if stalls do not affect the condition.
+    /// Is `None` unless the condition depends on whether slots are served.
     next_stall_scan: Option<Time>,
 }
 
 #[derive(Default)]
 struct WatchedNode<'a> {
     stamp: Option<Stamp>,
+    admission: Option<Admission>,
+    admission_cache: AdmissionCache,
+    has_long_pause: bool,
     /// The parts of the condition that read state without a change counter, with their last value.
     uncounted: Vec<(&'a Condition, Truth)>,
 }
@@ -68,7 +73,8 @@ impl<'a> ChangeDetector<'a> {
                 nodes[node.index()].uncounted.push((part, Truth::Unanswered));
             }
         }
-        let reads_stalls = condition.contains(&|part| matches!(part, Condition::Healthy));
+        let reads_stalls =
+            condition.contains(&|part| matches!(part, Condition::Healthy | Condition::Served));
         ChangeDetector {
             plan,
             activity: None,
@@ -80,7 +86,9 @@ impl<'a> ChangeDetector<'a> {
 
     /// Returns a detector if it notices every change of `condition` in the event that causes it.
     pub(crate) fn exact(plan: &'a Plan, condition: &'a Condition) -> Option<ChangeDetector<'a>> {
-        if condition.contains(&|part| matches!(part, Condition::Healthy | Condition::Output(_))) {
+        if condition.contains(&|part| {
+            matches!(part, Condition::Healthy | Condition::Served | Condition::Output(_))
+        }) {
             return None;
         }
         Some(ChangeDetector::new(plan, condition))
@@ -106,11 +114,16 @@ impl<'a> ChangeDetector<'a> {
         self.next_stall_scan.unwrap_or(NEVER)
     }
 
-    /// Returns true if a stall has begun or ended unnoticed.
+    /// Returns true if a stall or a long pause has begun or ended unnoticed.
     pub(super) fn poll_stalls(&mut self, world: &World) -> bool {
         let mut has_changed = false;
         for node in self.plan.roster.all() {
-            let Some(stamp) = &mut self.nodes[node.index()].stamp else { continue };
+            let watched = &mut self.nodes[node.index()];
+            let has_long_pause = long_pause(&WorldView(world), node).is_some();
+            has_changed |= watched.has_long_pause != has_long_pause;
+            watched.has_long_pause = has_long_pause;
+
+            let Some(stamp) = &mut watched.stamp else { continue };
             let is_stalled = WorldView(world).is_stalled(node);
             has_changed |= stamp.is_stalled != is_stalled;
             stamp.is_stalled = is_stalled;
@@ -126,6 +139,9 @@ impl<'a> ChangeDetector<'a> {
             Touched::Node(node) => self.poll_node(world, node),
             Touched::AnyNode => self.poll_all(world),
             Touched::Everything => {
+                for watched in &mut self.nodes {
+                    watched.admission_cache = AdmissionCache::default();
+                }
                 self.poll_all(world);
                 true
             }
@@ -145,6 +161,14 @@ impl<'a> ChangeDetector<'a> {
         let stamp = Some(Stamp::of(world, node));
         let mut has_changed = watched.stamp != stamp;
         watched.stamp = stamp;
+
+        if self.next_stall_scan.is_some()
+            && let Some(server) = world.node(node)
+        {
+            let admission = server.current_admission(world.ids(), &mut watched.admission_cache);
+            has_changed |= watched.admission != admission;
+            watched.admission = admission;
+        }
 
         for (part, last_value) in &mut watched.uncounted {
             let value = WatchedCondition::new(self.plan, part).value(&WorldView(world));
@@ -167,6 +191,7 @@ fn reads_uncounted_state(condition: &Condition) -> Option<NodeNo> {
         Condition::Sees(..)
         | Condition::Cluster(_)
         | Condition::Healthy
+        | Condition::Served
         | Condition::NodesAgree
         | Condition::EpochsDiffer
         | Condition::SlotOwner(..)

@@ -61,6 +61,7 @@ fn is_stable(condition: &Condition) -> bool {
         Condition::Cluster(_)
         | Condition::RangeOwner(..)
         | Condition::Healthy
+        | Condition::Served
         | Condition::NodesAgree
         | Condition::SlotOwner(..)
         | Condition::Running(..)

@@ -136,7 +136,7 @@ impl Runner<'_> {
         self.options.live_logs == LiveLogs::None
             && self.pace.is_none()
             && self.terminals.background.is_none()
-            && !self.script.timers.await_deaths()
+            && !self.script.timers.awaits_processes()
     }
 
     /// Executes the next event or timer. Returns false if there is none before `end`.
@@ -161,8 +161,8 @@ impl Runner<'_> {
             self.show_fresh_logs()?;
             self.terminal_host().show_background()?;
             self.terminal_host().show_detached()?;
-            if self.script.timers.await_deaths() {
-                self.interpreter().start_timers_of_dead_nodes();
+            if self.script.timers.awaits_processes() {
+                self.interpreter().poll_processes()?;
             }
         }
 

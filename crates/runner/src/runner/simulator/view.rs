@@ -7,8 +7,10 @@ use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
 use sim_engine::world::{ProcessStatus, World};
 use sim_node::bus::Bus;
+use sim_node::clients::command::{AdmissionCache, pauses_writes};
+use sim_node::effect::admission::{Admission, PauseReason};
 use sim_node::table::PeerIx;
-use sim_store::id::NodeId;
+use sim_store::id::{NodeId, NodeIx};
 use sim_store::keys::value::Value;
 use sim_store::slot::Slot;
 use sim_store::time::Span;
@@ -87,6 +89,22 @@ impl ClusterView for WorldView<'_> {
 
     fn has_master_link(&self, node: NodeNo) -> bool {
         self.0.node(node).is_some_and(|server| server.replication.upstream.is_connected())
+    }
+
+    fn admission(&self, node: NodeNo) -> Option<(NodeIx, Admission)> {
+        let bus = self.loaded_bus(node)?;
+        let admission =
+            self.0.node(node)?.current_admission(self.0.ids(), &mut AdmissionCache::default())?;
+        Some((bus.table.node(bus.myself), admission))
+    }
+
+    fn client_pause(&self, node: NodeNo) -> Option<(PauseReason, Span)> {
+        let server = self.0.node(node).filter(|server| pauses_writes(server))?;
+        server.client_pause(self.0.clock(node).millis())
+    }
+
+    fn is_stalled(&self, node: NodeNo) -> bool {
+        self.0.is_stalled(node)
     }
 
     fn is_migrating(&self, node: NodeNo) -> bool {

@@ -25,6 +25,8 @@ impl Explainer<'_> {
             Condition::Cluster(State::Ok) => "not all nodes serve clients".to_owned(),
             Condition::Cluster(State::Fail) if holds => "all nodes refuse clients".to_owned(),
             Condition::Cluster(State::Fail) => "not all nodes report cluster_state:fail".to_owned(),
+            Condition::Served if holds => "all slots are served".to_owned(),
+            Condition::Served => "not all slots are served".to_owned(),
             Condition::Healthy if holds => "the cluster is healthy".to_owned(),
             Condition::Healthy => "the cluster is not healthy".to_owned(),
             Condition::Running(node, runs) => {

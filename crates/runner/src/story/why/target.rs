@@ -124,7 +124,7 @@ fn could_cause(story: &Story<'_>, condition: &Condition, holds: bool, event: &St
             let is_in_state = *ok == (*state == State::Ok);
             is_in_state == holds
         }
-        (Condition::Healthy, act) => match act {
+        (Condition::Healthy | Condition::Served, act) => match act {
             Act::Notice(_, Notice::State { ok, .. }) => *ok == holds,
             Act::Notice(_, Notice::Slots { .. }) | Act::Fault(_) => true,
             Act::Notice(_, Notice::Serving) => holds,
@@ -238,7 +238,7 @@ pub(super) fn obstacles(explainer: &Explainer<'_>, subject: &Subject, until: Tim
             });
             down.or_else(|| final_exit(earlier, node)).into_iter().collect()
         }
-        Condition::Cluster(State::Ok) | Condition::Healthy => {
+        Condition::Cluster(State::Ok) | Condition::Healthy | Condition::Served => {
             let down =
                 last_notice(earlier, |_, notice| matches!(notice, Notice::State { ok: false, .. }));
             down.into_iter().collect()

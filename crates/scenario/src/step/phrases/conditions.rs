@@ -10,6 +10,8 @@ pub(super) const SYNONYMS: &[Synonym] = &[
     ("NOT all|every|each [running] node|nodes", "$not all"),
     ("NOT [all] [the] other|others node|nodes", "$not others"),
     ("NOT all others", "$not others"),
+    ("NOT [all] slots [are] served [again]", "$not slot served"),
+    ("NOT slots [are] not served", "$not not slot served"),
     ("NOT all agree", "$not nodes agree"),
     ("NOT nodes disagree", "$not not nodes agree"),
     ("no [running] node|nodes", "all not"),

@@ -5,10 +5,9 @@ use crate::virtual_time::{NodeSnapshot, ObservedService};
 use sim_engine::network::NodeNo;
 use sim_engine::world::observe::ServiceUpdate;
 use sim_node::effect::admission::{
-    Access, Admission, AskTarget, DownReason, Obstacle, PauseReason, SlotRoute,
+    Access, Admission, DownReason, Obstacle, PauseReason, SlotRoute,
 };
 use sim_node::effect::notice::Coverage;
-use sim_store::shared_sort::SharedSort;
 use sim_store::slot::Slot;
 
 /// The evidence on one process's treatment of clients.
@@ -103,7 +102,9 @@ impl<S: EventSink> TraceReader<'_, S> {
         coverage: Coverage,
     ) {
         let Some(process) = self.processes.get_mut(&node) else { return };
-        let Some(myself) = snapshot.myself() else { return };
+        if snapshot.myself().is_none() {
+            return;
+        }
         let service = &mut process.service;
 
         service.down_reason = match coverage {
@@ -113,22 +114,7 @@ impl<S: EventSink> TraceReader<'_, S> {
             _ => Some(DownReason::Delay),
         };
 
-        // A server ignores MIGRATING unless it owns the slot, and IMPORTING unless a peer does.
-        service.open_slots.clear();
-        for (slot, target) in snapshot.migrating() {
-            if myself.slots.contains(slot) {
-                let line = snapshot.lines.iter().find(|line| line.id == target);
-                let address = line.and_then(|line| Some((line.ip?, line.port).into()));
-                let target = AskTarget { name: self.ids.intern(target), address };
-                service.open_slots.push((slot, SlotRoute::Migrating(target)));
-            }
-        }
-        for slot in snapshot.importing() {
-            if snapshot.lines.iter().any(|line| line.id != myself.id && line.slots.contains(slot)) {
-                service.open_slots.push((slot, SlotRoute::Importing));
-            }
-        }
-        service.open_slots.shared_sort_by_key(|&(slot, _)| slot);
+        service.open_slots = snapshot.slot_routes(&mut self.ids);
         self.publish_admission(node);
     }
 

@@ -342,7 +342,7 @@ impl<'a> VirtualRun<'a> {
         self.advance_clients();
         self.check()?;
 
-        self.interpreter().start_timers_of_dead_nodes();
+        self.interpreter().poll_processes()?;
         if is_alarm_due {
             self.interpreter().run_due_timers()?;
         }

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::process::lockstep::{Cluster, LockstepError, MachineStatus, Stepped};
+use crate::virtual_time::ObservedService;
 use crate::virtual_time::events::protocol::ProtocolMonitor;
 use crate::virtual_time::initial_files::InitialFiles;
 use crate::virtual_time::run::crashes::{Crash, Requested};
@@ -16,6 +17,7 @@ use crate::virtual_time::view::{NodeSource, cluster_node_timeout, own_id};
 use crate::virtual_time::{NodeSnapshot, Trace, TraceEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
+use sim_engine::service::PauseReason;
 use sim_engine::workload::Cause;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_node::config::Config;
@@ -325,6 +327,14 @@ impl NodeSource for RealNodes {
     fn call(&self, node: NodeNo, commands: &[Args]) -> Option<Vec<Reply>> {
         let replies = self.cluster.borrow_mut().peek(node, commands);
         self.checked(replies)?
+    }
+
+    fn service(&self, node: NodeNo, _: &NodeSnapshot) -> ObservedService {
+        self.observed_service(node)
+    }
+
+    fn client_pause(&self, node: NodeNo) -> Option<(PauseReason, Span)> {
+        self.observed_pause(node)
     }
 
     fn file(&self, node: NodeNo, file: NodeFile) -> Option<String> {

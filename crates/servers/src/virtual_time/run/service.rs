@@ -3,15 +3,15 @@
 //! A dry run does not affect the server, but costs as much as dozens of turns. It is therefore only
 //! repeated when the result may have changed.
 
+use crate::virtual_time::admission::{test_commands, test_key, test_result};
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::view::NodeSource as _;
 use crate::virtual_time::{NodeSnapshot, ObservedService, TraceEvent};
 use sim_engine::network::NodeNo;
-use sim_engine::service::{Access, DownReason, Obstacle, PauseReason};
+use sim_engine::service::{Access, Obstacle, PauseReason};
 use sim_engine::world::ProcessStatus;
 use sim_node::config::Config;
-use sim_scenario::hash_tag::hash_tag;
-use sim_store::resp::{Args, Reply, args};
+use sim_store::resp::{Args, args};
 use sim_store::slot::Slot;
 use sim_store::text::log::Level;
 use sim_store::time::{Span, Time};
@@ -50,6 +50,9 @@ struct WatchedProcess {
     /// A key in the last such slot. A node that has lost its slots can still keep their clients.
     key: Option<String>,
     last: Option<ObservedService>,
+    paused_since: Option<Time>,
+    /// The longest timeout of a CLIENT PAUSE since the previous pause ended.
+    requested_pause: Option<Span>,
     /// The time and the iteration of the event loop of the last dry run.
     sampled_at: Time,
     sampled_iteration: u64,
@@ -75,6 +78,7 @@ impl ServiceWatch {
             // The network or a transaction can delay the command for any length of time.
             self.is_volatile = true;
             self.eager_until = now + COMMAND_WINDOW;
+            self.process.requested_pause = self.process.requested_pause.max(pause_timeout(command));
         }
     }
 
@@ -108,6 +112,15 @@ fn can_change_admission(command: &Args) -> bool {
     }
 }
 
+fn pause_timeout(command: &Args) -> Option<Span> {
+    let [_, subcommand, millis, ..] = &command[..] else { return None };
+    if !subcommand.eq_ignore_ascii_case(b"pause") {
+        return None;
+    }
+    let millis: u32 = str::from_utf8(millis).ok()?.parse().ok()?;
+    Some(Span::millis(millis.into()))
+}
+
 fn is_admission_directive(word: &[u8]) -> bool {
     let word = word.to_ascii_lowercase();
     DIRECTIVES.iter().any(|prefix| word.starts_with(prefix.as_bytes()))
@@ -116,6 +129,16 @@ fn is_admission_directive(word: &[u8]) -> bool {
 impl WatchedProcess {
     fn holds_writes(&self) -> bool {
         matches!(self.last, Some(ObservedService::Tested { holds_writes: true, .. }))
+    }
+
+    fn set_service(&mut self, now: Time, service: ObservedService) {
+        self.last = Some(service);
+        if self.holds_writes() {
+            self.paused_since.get_or_insert(now);
+        } else if self.paused_since.is_some() {
+            self.paused_since = None;
+            self.requested_pause = None;
+        }
     }
 
     /// Chooses the slot and key for the dry runs that test whether the node serves clients. A dry
@@ -144,7 +167,7 @@ impl WatchedProcess {
         }
         self.slot = slot;
         if let Some(slot) = slot {
-            self.key = Some(format!("trial:{{{}}}:dry-run", hash_tag(slot)));
+            self.key = Some(test_key(slot));
         }
     }
 }
@@ -194,7 +217,7 @@ impl RealNodes {
         process.sampled_at = now;
         process.sampled_iteration = event_loop.polls;
         if process.last != Some(service) {
-            process.last = Some(service);
+            process.set_service(now, service);
             self.record(TraceEvent::Service(node, service));
         }
     }
@@ -221,58 +244,25 @@ impl RealNodes {
         let Some(key) = &process.key else { return ObservedService::Redirects };
 
         // A write pause also holds PUBLISH, which reveals it where the SET gets an error first.
-        let commands = [
-            args(["ASKING"]),
-            args(["GET", key]),
-            args(["ASKING"]),
-            args(["SET", key, "", "XX"]),
-            args(["PUBLISH", key, ""]),
-        ];
+        let mut commands = test_commands(key);
+        commands.push(args(["PUBLISH", key, ""]));
         let Some(replies) = self.dry_run(node, &commands) else { return ObservedService::Unknown };
-
-        // The replies end before the first command that the server holds.
-        let holds_writes = replies.len() < commands.len();
-        let get_reply = replies.get(1);
-        let set_reply = replies.get(3);
-        match access(get_reply, set_reply, holds_writes) {
-            Ok(access) => ObservedService::Tested { access, holds_writes },
-            Err(UnknownError) => ObservedService::Unknown,
-        }
+        test_result(&commands, &replies)
     }
-}
 
-/// An error, such as NOPERM, that does not show how other clients are treated.
-struct UnknownError;
+    /// Returns the latest entry in a node's record of service, or tests the node if there is none.
+    pub(super) fn observed_service(&self, node: NodeNo) -> ObservedService {
+        let process = &self.states[node.index()].service.process;
+        process.last.filter(|_| !process.is_due).unwrap_or_else(|| self.test_admission(node))
+    }
 
-fn access(
-    read: Option<&Reply>,
-    write: Option<&Reply>,
-    holds_writes: bool,
-) -> Result<Access, UnknownError> {
-    Ok(match (obstacle(read)?, obstacle(write)?) {
-        (Some(to_reads), _) => Access::Down(to_reads),
-        (None, None) if !holds_writes => Access::Served,
-        (None, None | Some(Obstacle::Pause(_))) => {
-            Access::WritesHeld(Obstacle::Pause(PauseReason::Unknown))
-        }
-        (None, Some(to_writes)) => Access::WritesRefused(to_writes),
-    })
-}
-
-fn obstacle(reply: Option<&Reply>) -> Result<Option<Obstacle>, UnknownError> {
-    let Some(reply) = reply else { return Ok(Some(Obstacle::Pause(PauseReason::Unknown))) };
-    let Some(error) = reply.error() else { return Ok(None) };
-    Ok(Some(match error.split(' ').next().unwrap_or_default() {
-        // Routing is read from CLUSTER NODES.
-        "MOVED" | "ASK" => return Ok(None),
-        "CLUSTERDOWN" if error.contains("Hash slot not served") => return Ok(None),
-        "CLUSTERDOWN" => Obstacle::ClusterDown(DownReason::Unknown),
-        "NOREPLICAS" => Obstacle::NoReplicas,
-        "OOM" => Obstacle::OutOfMemory,
-        "READONLY" => Obstacle::ReadOnly,
-        "MASTERDOWN" => Obstacle::MasterDown,
-        "LOADING" => Obstacle::Loading,
-        "BUSY" => Obstacle::BusyScript,
-        _ => return Err(UnknownError),
-    }))
+    /// Returns the reason for a node's pause, and its length as far as it is known.
+    pub(super) fn observed_pause(&self, node: NodeNo) -> Option<(PauseReason, Span)> {
+        let process = &self.states[node.index()].service.process;
+        let elapsed = self.now().since(process.paused_since?);
+        Some(match process.requested_pause {
+            Some(length) => (PauseReason::Command, length),
+            None => (PauseReason::Unknown, elapsed),
+        })
+    }
 }

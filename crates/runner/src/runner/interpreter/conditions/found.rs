@@ -3,7 +3,7 @@
 //! A description only states facts, so the same text is correct for a condition and for its
 //! negation.
 
-use crate::runner::interpreter::conditions::health::Unserved;
+use crate::runner::interpreter::conditions::health::{Redirects, Unserved};
 use crate::runner::interpreter::conditions::{
     WatchedCondition, entries_for, epochs_differ, has_status, is_frozen, number, status_word,
 };
@@ -35,6 +35,11 @@ impl WatchedCondition<'_> {
                 self.tally(view, |node| DownReason::of(self.plan, view, node), describe_state)
             }
             Condition::Healthy => self.describe_health(view),
+            Condition::Served => match Unserved::find(self.plan, view, Redirects::OfServingMasters)
+            {
+                Some(unserved) => unserved.describe(self.plan, view),
+                None => "all slots are served".to_owned(),
+            },
             Condition::NodesAgree => self.describe_agreement(view),
             Condition::EpochsDiffer => self.describe_epochs(view),
             Condition::SlotOwner(slot, _) => self.describe_owners(view, *slot),
@@ -126,7 +131,7 @@ impl WatchedCondition<'_> {
     fn describe_health(&self, view: &dyn ClusterView) -> String {
         let is_ok = Condition::Cluster(State::Ok);
         if self.value_of(view, &is_ok) == Truth::True
-            && let Some(unserved) = Unserved::find(self.plan, view)
+            && let Some(unserved) = Unserved::find(self.plan, view, Redirects::OfAllNodes)
         {
             return unserved.describe(self.plan, view);
         }

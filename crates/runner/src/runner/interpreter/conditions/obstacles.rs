@@ -1,6 +1,6 @@
 //! Finds the part of a condition that keeps it from holding, and suggests a remedy.
 
-use crate::runner::interpreter::conditions::health::{Outage, Unserved};
+use crate::runner::interpreter::conditions::health::{Redirects, Unserved};
 use crate::runner::interpreter::conditions::{WatchedCondition, is_active, parts};
 use crate::runner::interpreter::reasons::{self, DownReason, Observed};
 use crate::runner::interpreter::truth::Truth;
@@ -68,6 +68,11 @@ impl WatchedCondition<'_> {
             Condition::Not(inner) if self.value_of(view, inner) == Truth::Unanswered => {
                 Some("a check that gets no answer fails even with `not`".to_owned())
             }
+            Condition::Healthy if self.value_of(view, &Condition::Served) == Truth::True => {
+                let hint = "this condition includes every running node; `slots are served` checks \
+                            only the service to clients, and holds now";
+                Some(hint.to_owned())
+            }
             Condition::Cluster(State::Ok) | Condition::Healthy => {
                 let node =
                     self.plan.roster.members().find(|&node| self.reports_fail(view, node))?;
@@ -131,13 +136,9 @@ impl WatchedCondition<'_> {
                 if self.value_of(view, &is_ok) != Truth::True {
                     return is_ok;
                 }
-                match Unserved::find(self.plan, view) {
-                    Some(Unserved::Owner(_, owner, Outage::NotRunning)) => {
-                        Condition::Running(owner, true)
-                    }
-                    _ => Condition::Healthy,
-                }
+                self.obstacle_to_service(view).unwrap_or(Condition::Healthy)
             }
+            Condition::Served => self.obstacle_to_service(view).unwrap_or(Condition::Served),
             Condition::Not(inner) if self.value_of(view, inner) == Truth::Unanswered => {
                 self.obstacle(view, inner)
             }
@@ -149,6 +150,17 @@ impl WatchedCondition<'_> {
             },
             _ => condition.clone(),
         }
+    }
+
+    /// Returns a false condition on the owner of the first slot that is not served.
+    fn obstacle_to_service(&self, view: &dyn ClusterView) -> Option<Condition> {
+        let unserved = Unserved::find(self.plan, view, Redirects::OfServingMasters)?;
+        if let Some(owner) = unserved.absent_owner(self.plan, view) {
+            return Some(Condition::Running(owner, true));
+        }
+        let Unserved::Outage(_, service) = unserved else { return None };
+        let owner = service.node.filter(|&owner| self.reports_fail(view, owner))?;
+        Some(Condition::State(owner, State::Ok))
     }
 
     /// Returns the first slot of a range that some running member does not assign to `owner`.

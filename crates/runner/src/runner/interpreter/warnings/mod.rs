@@ -7,14 +7,15 @@ mod negations;
 mod stale_roles;
 mod undetected;
 
-use crate::runner::interpreter::{Backend, ScriptState};
+use crate::runner::interpreter::{Backend, ClusterView, ScriptState};
 use crate::runner::record::Sink;
 use failed_commands::FailedCommand;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::plan::PlannedStep;
+use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{RedisCli, Step, quote_word};
 use sim_store::time::Time;
 use stale_roles::StaleRole;
+pub(crate) use undetected::ENDS_UNDETECTED;
 use undetected::{EarlyCheck, LastAction};
 
 /// A warning that does not have its location yet.
@@ -120,6 +121,18 @@ impl ScriptState {
         }
     }
 
+    /// Returns all warnings of the run, assuming that the script ends now.
+    pub(crate) fn final_warnings(&self, plan: &Plan, view: &dyn ClusterView) -> Vec<Diagnostic> {
+        let mut warnings = self.warnings.found.clone();
+        let stale_roles = self.warnings.stale_roles.iter().map(|check| check.warning.clone());
+        for warning in self.undetected_faults(plan, view).into_iter().chain(stale_roles) {
+            if warnings.iter().all(|other| other.span != warning.span) {
+                warnings.push(warning);
+            }
+        }
+        warnings
+    }
+
     /// Adds a warning about the current step.
     pub(super) fn warn(&mut self, doubt: Option<Doubt>) {
         if let Some(doubt) = doubt {
@@ -133,6 +146,13 @@ impl ScriptState {
 }
 
 impl dyn Backend<'_> + '_ {
+    pub(super) fn review_end(&mut self) {
+        if self.script().warnings.is_enabled {
+            let warnings = self.script().final_warnings(self.plan(), &*self.view());
+            self.script_mut().warnings.found = warnings;
+        }
+    }
+
     /// Looks for warnings about a step that began at `begin` and has succeeded.
     pub(super) fn review_step(&mut self, step: &PlannedStep, begin: Time) {
         if !self.script().warnings.is_enabled {

@@ -1,17 +1,15 @@
-//! Finds assertions that pass only because the cluster has not reacted to a fault yet.
+//! Finds scripts and assertions that pass only because the cluster has not reacted to a fault yet.
 //!
 //! A test of the node timeout makes such a check on purpose, but then goes on to check the outcome.
 //! An early check is therefore only reported if no later one does.
 
-use crate::runner::interpreter::conditions::is_cut_from_majority;
 use crate::runner::interpreter::queries::PERIOD;
+use crate::runner::interpreter::victims::{Detection, Victim};
 use crate::runner::interpreter::warnings::Doubt;
-use crate::runner::interpreter::{Backend, ClusterView, ScriptState, status_word};
+use crate::runner::interpreter::{Backend, ClusterView, ScriptState};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::Figure;
-use sim_engine::world::ProcessStatus;
 use sim_node::clients::command::is_query;
-use sim_node::wire::flags::Flags;
 use sim_scenario::condition::{Condition, PeerStatus, State};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
@@ -19,6 +17,8 @@ use sim_scenario::step::{Command, ProcessAction, Step, WorkloadAssertion};
 use sim_scenario::units::human;
 use sim_store::resp::args;
 use sim_store::time::Time;
+
+pub(crate) const ENDS_UNDETECTED: &str = "the script ends before the cluster has detected a fault";
 
 /// An assertion that passed while `victim` was down or cut off, but not yet marked as FAIL.
 pub(super) struct EarlyCheck {
@@ -57,22 +57,6 @@ impl LastAction {
     }
 }
 
-/// A node that is down or cut off, as the nodes on the other side of the fault see it.
-struct Victim {
-    node: NodeNo,
-    detection: Detection,
-    owns_slots: bool,
-    replicas: Vec<NodeNo>,
-    observer: NodeNo,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Detection {
-    None,
-    Pfail,
-    Fail,
-}
-
 /// The part of the cluster's state that an assertion reads.
 #[derive(Clone, Copy)]
 enum Subject {
@@ -85,49 +69,6 @@ enum Subject {
 }
 
 impl Victim {
-    fn find_all(plan: &Plan, view: &dyn ClusterView) -> Vec<Victim> {
-        let running: Vec<NodeNo> = plan.roster.members().filter(|&node| view.is_up(node)).collect();
-        if running.len() == plan.roster.members().count() && view.paths().all_intact() {
-            return Vec::new();
-        }
-
-        let mut masters = running.clone();
-        masters.retain(|&node| view.myself(node).is_some_and(|myself| myself.slot_count > 0));
-        plan.roster
-            .members()
-            .filter(|&node| !view.is_up(node) || is_cut_from_majority(view, node, &masters))
-            .filter_map(|node| Victim::of(view, node, &running))
-            .collect()
-    }
-
-    /// Returns `None` if no running node knows this one.
-    fn of(view: &dyn ClusterView, node: NodeNo, running: &[NodeNo]) -> Option<Victim> {
-        let id = view.id(node)?;
-        let mut victim = None;
-        for &observer in running.iter().filter(|&&observer| observer != node) {
-            let Some(entry) = view.find(observer, id) else { continue };
-            let victim = victim.get_or_insert_with(|| Victim {
-                node,
-                detection: Detection::None,
-                owns_slots: true,
-                replicas: Vec::new(),
-                observer,
-            });
-
-            // A takeover replaces a master without any failure detection.
-            victim.owns_slots &= entry.slot_count > 0;
-            if entry.flags.any(Flags::FAIL) {
-                victim.detection = Detection::Fail;
-            } else if entry.flags.any(Flags::PFAIL) {
-                victim.detection = victim.detection.max(Detection::Pfail);
-            }
-            if view.myself(observer).is_some_and(|myself| myself.master == Some(id)) {
-                victim.replicas.push(observer);
-            }
-        }
-        victim
-    }
-
     /// Returns true if detecting this failure has yet to affect the subject.
     fn will_affect(&self, subject: Subject) -> bool {
         let is_unsuspected = self.detection == Detection::None;
@@ -143,12 +84,6 @@ impl Victim {
     }
 
     fn doubt(&self, plan: &Plan, view: &dyn ClusterView, subject: Subject) -> Doubt {
-        let name = plan.name(self.node);
-        let state = match view.status(self.node) {
-            ProcessStatus::Running | ProcessStatus::Blocked => "cut off",
-            status => status_word(status),
-        };
-
         let timeout = view.node_timeout(self.observer).unwrap_or_default();
         let mut hint = format!(
             "cluster-node-timeout is {}, so put `wait {}` before this step",
@@ -160,7 +95,7 @@ impl Victim {
         }
         Doubt {
             message: "this check passes before the cluster has detected a fault",
-            label: format!("{name} is {state}, but no node has marked {name} as failed yet"),
+            label: self.describe(plan, view),
             hint,
         }
     }
@@ -286,7 +221,10 @@ impl dyn Backend<'_> + '_ {
 
     /// Warns about a wait for a recovery that has ended at once, ahead of a scheduled fault.
     fn review_wait_before_fault(&mut self, step: &PlannedStep) {
-        let Step::WaitUntil(Condition::Healthy | Condition::Cluster(State::Ok), _) = step.step
+        let Step::WaitUntil(
+            Condition::Healthy | Condition::Served | Condition::Cluster(State::Ok),
+            _,
+        ) = step.step
         else {
             return;
         };
@@ -317,13 +255,37 @@ impl EarlyCheck {
 }
 
 impl ScriptState {
-    /// Reports the early checks that remain after the last step.
-    pub(crate) fn report_early_checks(&mut self) {
-        for check in std::mem::take(&mut self.warnings.early_checks) {
-            self.warnings.add(check.warning);
+    /// Returns the warnings about undetected faults that apply if the script ends now.
+    pub(super) fn undetected_faults(&self, plan: &Plan, view: &dyn ClusterView) -> Vec<Diagnostic> {
+        if plan.test.ends_before_detection {
+            return Vec::new();
         }
-        for check in std::mem::take(&mut self.warnings.stale_roles) {
-            self.warnings.add(check.warning);
+        // A warning on the check that is misled says more than one on the last step.
+        let early_checks = &self.warnings.early_checks;
+        if !early_checks.is_empty() {
+            return early_checks.iter().map(|check| check.warning.clone()).collect();
         }
+
+        let mut standing = self.standing.conditions().flat_map(Condition::elementary_parts);
+        let promises_ok = standing
+            .any(|part| matches!(Subject::of_condition(part, self), Some(Subject::StateOk)));
+        let subject = if promises_ok { Subject::StateOk } else { Subject::Topology };
+        let victims = Victim::find_all(plan, view);
+        let Some(victim) = victims.iter().find(|victim| victim.will_affect(subject)) else {
+            return Vec::new();
+        };
+
+        let timeout = view.node_timeout(victim.observer).unwrap_or_default();
+        let hint = format!(
+            "cluster-node-timeout is {}, so put `wait {}` after the fault. If this is intended, set \
+             `ends-before-detection = true` in `[test]`",
+            human(timeout),
+            human(timeout.times(3))
+        );
+        vec![self.locate(Doubt {
+            message: ENDS_UNDETECTED,
+            label: victim.describe(plan, view),
+            hint,
+        })]
     }
 }

@@ -61,6 +61,7 @@ pub(super) fn condition() -> impl Strategy<Value = Condition> {
         one_of(&STATES).prop_map(Condition::Cluster),
         Just(Condition::NodesAgree),
         Just(Condition::Healthy),
+        Just(Condition::Served),
         Just(Condition::EpochsDiffer),
         (slot(), prop::option::of(node()))
             .prop_map(|(slot, owner)| Condition::SlotOwner(slot, owner)),

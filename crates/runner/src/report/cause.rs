@@ -2,14 +2,13 @@
 //!
 //! Runs are deterministic, so the evidence comes from replays, once there is an error to show.
 
-use crate::cli::terminal::width;
-use sim_advice::traffic::audited_story;
+use crate::report::why::WhyReport;
+use crate::report::width::Width;
+use crate::runner::record::{Ending, Silence, Sink};
+use crate::runner::{FailedAssertion, Options, Outlook};
+use crate::story::why::{Answer, Question, Subject, answer};
+use crate::story::{RecordingOptions, Story};
 use sim_engine::workload::Figure;
-use sim_runner::report::why::WhyReport;
-use sim_runner::runner::record::{Ending, Silence};
-use sim_runner::runner::{FailedAssertion, Options, Outlook};
-use sim_runner::story::Story;
-use sim_runner::story::why::{Answer, Question, Subject, answer};
 use sim_scenario::condition::{Comparison, Condition, PeerStatus};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::inquiry::QueryTarget;
@@ -22,40 +21,52 @@ use sim_store::time::{Span, Time};
 /// The longest time between a change and its notice, which waits until nodes.conf is saved.
 const NOTICE_DELAY: Span = Span::secs(1);
 
+/// Records a run and, if the flag is set, audits the script's writes. That audit is in a higher crate.
+pub type AuditedRun =
+    for<'p> fn(&'p Plan, &Options, &RecordingOptions, bool, &mut dyn Sink) -> Story<'p>;
+
 /// Returns the lines to print after the error of a simulated run. They are empty if the error is
 /// not that of an assertion, or if nothing more is known.
-pub(super) fn describe(plan: &Plan, seed: Seed, failure: &Diagnostic) -> String {
+#[must_use]
+pub fn describe(
+    plan: &Plan,
+    seed: Seed,
+    failure: &Diagnostic,
+    audit: AuditedRun,
+    width: Width,
+) -> String {
     let mut failed_steps = plan.steps.iter().filter(|planned| planned.span == failure.span);
     if !failed_steps.any(|planned| is_explainable(&planned.step)) {
         return String::new();
     }
-    describe_run(plan, seed)
+    describe_run(plan, seed, audit, width)
 }
 
 /// Replays a failed run, and returns the `cause:` and `note:` lines that explain its failed
 /// assertion. The text is empty if there is nothing to explain.
-pub(super) fn describe_run(plan: &Plan, seed: Seed) -> String {
+#[must_use]
+pub fn describe_run(plan: &Plan, seed: Seed, audit: AuditedRun, width: Width) -> String {
     let Some(assertion) = FailedAssertion::find(plan, seed) else { return String::new() };
 
     let options = Options { seed: Some(seed), ..Options::default() };
     let answer = match &assertion.obstacle {
         Some(obstacle) => explain_obstacle(plan, &options, &assertion, obstacle),
-        None => explain_loss(plan, &options, &assertion),
+        None => explain_loss(plan, &options, &assertion, audit),
     };
 
     let mut text = String::new();
     if let Some(answer) = answer
         && (answer.because.is_some() || !answer.reasons.is_empty())
     {
-        text += &WhyReport { question: "", answer: &answer }.summary("cause: ", width());
+        text += &WhyReport { question: "", answer: &answer }.summary("cause: ", width);
     }
     if may_be_redirected_to_dead_node(&assertion) {
         let retries = "if a redirection leads to a dead node, the step retries for about 5s and \
                        shows the last reply";
-        text += &width().hanging("note: ", retries);
+        text += &width.hanging("note: ", retries);
     }
     if let Some(outlook) = assertion.outlook {
-        text += &width().hanging("note: ", &advice(&assertion, outlook));
+        text += &width.hanging("note: ", &advice(&assertion, outlook));
     }
     text
 }
@@ -139,6 +150,7 @@ fn changed_just_before_end(story: &Story<'_>) -> bool {
 fn is_untraceable(condition: &Condition) -> bool {
     match condition {
         Condition::Healthy
+        | Condition::Served
         | Condition::Key(..)
         | Condition::Output(_)
         | Condition::SlotCount(..) => true,
@@ -167,7 +179,12 @@ fn waiting_instead(plan: &Plan, assertion: &FailedAssertion, end: Time) -> Plan 
 }
 
 /// Explains a lost write, if the step reads its key or limits the number of losses.
-fn explain_loss(plan: &Plan, options: &Options, assertion: &FailedAssertion) -> Option<Answer> {
+fn explain_loss(
+    plan: &Plan,
+    options: &Options,
+    assertion: &FailedAssertion,
+    audit: AuditedRun,
+) -> Option<Answer> {
     // The step concerns either a single key or a whole workload.
     let mut key = None;
     let mut workload = None;
@@ -193,7 +210,7 @@ fn explain_loss(plan: &Plan, options: &Options, assertion: &FailedAssertion) -> 
     let audits_script = key.is_some();
     let question = Question::Lost(key);
     let recording = question.recording_options();
-    let mut story = audited_story(plan, options, &recording, audits_script, &mut Silence);
+    let mut story = audit(plan, options, &recording, audits_script, &mut Silence);
     if let Some(name) = workload {
         story.workloads.retain(|summary| summary.name == *name);
     }

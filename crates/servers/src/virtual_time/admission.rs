@@ -1,0 +1,93 @@
+//! Derives a server's treatment of clients from its replies and its node table.
+
+use crate::virtual_time::{NodeSnapshot, ObservedService};
+use sim_node::effect::admission::{
+    Access, AskTarget, DownReason, Obstacle, PauseReason, SlotRoute,
+};
+use sim_scenario::hash_tag::hash_tag;
+use sim_store::id::Ids;
+use sim_store::resp::{Args, Reply, args};
+use sim_store::shared_sort::SharedSort;
+use sim_store::slot::Slot;
+
+impl NodeSnapshot {
+    /// Returns the slots that are not routed by ownership alone, in ascending order.
+    pub(crate) fn slot_routes(&self, ids: &mut Ids) -> Vec<(Slot, SlotRoute)> {
+        let mut routes = Vec::new();
+        let Some(myself) = self.myself() else { return routes };
+
+        // A server ignores MIGRATING unless it owns the slot, and IMPORTING unless a peer does.
+        for (slot, target) in self.migrating() {
+            if myself.slots.contains(slot) {
+                let line = self.lines.iter().find(|line| line.id == target);
+                let address = line.and_then(|line| Some((line.ip?, line.port).into()));
+                let target = AskTarget { name: ids.intern(target), address };
+                routes.push((slot, SlotRoute::Migrating(target)));
+            }
+        }
+        for slot in self.importing() {
+            if self.lines.iter().any(|line| line.id != myself.id && line.slots.contains(slot)) {
+                routes.push((slot, SlotRoute::Importing));
+            }
+        }
+        routes.shared_sort_by_key(|&(slot, _)| slot);
+        routes
+    }
+}
+
+pub(crate) fn test_key(slot: Slot) -> String {
+    format!("trial:{{{}}}:dry-run", hash_tag(slot))
+}
+
+/// Returns a read and a write that change nothing, because the key does not exist.
+pub(crate) fn test_commands(key: &str) -> Vec<Args> {
+    vec![args(["ASKING"]), args(["GET", key]), args(["ASKING"]), args(["SET", key, "", "XX"])]
+}
+
+/// Interprets the replies to a batch that starts with [`test_commands`]. They end before the first
+/// command that the server holds.
+pub(crate) fn test_result(commands: &[Args], replies: &[Reply]) -> ObservedService {
+    let holds_writes = replies.len() < commands.len();
+    let get_reply = replies.get(1);
+    let set_reply = replies.get(3);
+    match access(get_reply, set_reply, holds_writes) {
+        Ok(access) => ObservedService::Tested { access, holds_writes },
+        Err(UnknownError) => ObservedService::Unknown,
+    }
+}
+
+/// An error, such as NOPERM, that does not show how other clients are treated.
+struct UnknownError;
+
+fn access(
+    read: Option<&Reply>,
+    write: Option<&Reply>,
+    holds_writes: bool,
+) -> Result<Access, UnknownError> {
+    Ok(match (obstacle(read)?, obstacle(write)?) {
+        (Some(to_reads), _) => Access::Down(to_reads),
+        (None, None) if !holds_writes => Access::Served,
+        (None, None | Some(Obstacle::Pause(_))) => {
+            Access::WritesHeld(Obstacle::Pause(PauseReason::Unknown))
+        }
+        (None, Some(to_writes)) => Access::WritesRefused(to_writes),
+    })
+}
+
+fn obstacle(reply: Option<&Reply>) -> Result<Option<Obstacle>, UnknownError> {
+    let Some(reply) = reply else { return Ok(Some(Obstacle::Pause(PauseReason::Unknown))) };
+    let Some(error) = reply.error() else { return Ok(None) };
+    Ok(Some(match error.split(' ').next().unwrap_or_default() {
+        // Routing is read from CLUSTER NODES.
+        "MOVED" | "ASK" => return Ok(None),
+        "CLUSTERDOWN" if error.contains("Hash slot not served") => return Ok(None),
+        "CLUSTERDOWN" => Obstacle::ClusterDown(DownReason::Unknown),
+        "NOREPLICAS" => Obstacle::NoReplicas,
+        "OOM" => Obstacle::OutOfMemory,
+        "READONLY" => Obstacle::ReadOnly,
+        "MASTERDOWN" => Obstacle::MasterDown,
+        "LOADING" => Obstacle::Loading,
+        "BUSY" => Obstacle::BusyScript,
+        _ => return Err(UnknownError),
+    }))
+}

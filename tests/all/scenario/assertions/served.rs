@@ -1,0 +1,136 @@
+//! `cluster is healthy` and `slots are served` hold only if clients can write.
+
+use redis_cluster_sim::{Cluster, Seed, Span};
+use sim_runner::runner::record::Summary;
+use sim_scenario::plan::Plan;
+use sim_store::rng::Purpose;
+
+use crate::scenario::assertions::{last_step_passes, plan, run_on_model};
+use crate::support::size::extended;
+
+const SETTINGS: &str = "config.cluster-node-timeout = 2000";
+
+/// Scripts, each with a part of the error of its last step, or nothing if that step passes.
+const CASES: &[(&str, &str)] = &[
+    ("on all config set min-replicas-to-write 1; wait 2s; expect cluster is healthy", ""),
+    (
+        "on all config set min-replicas-to-write 1; kill 7000; wait until cluster recovers within 9s",
+        "7003, which replies NOREPLICAS to writes because of min-replicas-to-write",
+    ),
+    ("set b 1; on 7000 config set maxmemory 1; expect slots are served", "because of maxmemory"),
+    ("on 7000 client pause 60000 write; expect cluster is healthy", "because of CLIENT PAUSE"),
+    ("on 7000 client pause 300 write; expect cluster is healthy for 2s", ""),
+    ("on 7003 client pause 60000 write; expect cluster is healthy for 2s", ""),
+    (
+        "on 7000 cluster setslot 5 migrating {7001.id}; expect cluster is healthy",
+        "redirects clients",
+    ),
+    (
+        "partition 7000 | rest clients; wait until cluster recovers within 9s",
+        "`slots are served` checks only",
+    ),
+    ("partition 7000 | rest clients; wait until slots are served; expect 7003 is master", ""),
+    ("isolate 7000; expect all slots are served", "cut off from the majority"),
+    ("isolate 7000; wait until slots are served; expect via 7001 set b 1 = OK", ""),
+    ("isolate 7003; expect slots are served for 6s", ""),
+    ("kill 7000; expect slots are not served", ""),
+];
+
+pub fn check_cases(run: &dyn Fn(&Plan) -> Summary) {
+    for (script, expected) in CASES {
+        let plan = plan(SETTINGS, &Vec::from_iter(script.split("; ")));
+        let summary = run(&plan);
+        let failure = format!("{:?}", summary.failure);
+        assert_eq!(last_step_passes(&plan, &summary), expected.is_empty(), "{script}: {failure}");
+        assert!(failure.contains(expected), "{script}: {failure}");
+    }
+}
+
+#[test]
+fn refused_and_held_writes_are_not_healthy() {
+    check_cases(&run_on_model);
+}
+
+#[test]
+fn a_manual_failover_is_healthy_unless_its_pause_outlasts_it() {
+    for (version, is_healthy) in [("6.2.3", false), ("redis-8.10", true), ("valkey-9.1", true)] {
+        let builder = Cluster::build(Seed(1)).replicas(1).version(version);
+        let mut cluster = builder.node_timeout(Span::secs(2)).start().unwrap();
+        let outcome = cluster.step("failover 7003, expect cluster is healthy for 3s");
+        assert_eq!(outcome.is_ok(), is_healthy, "{version}: {outcome:?}");
+        cluster.step("wait until cluster recovers, expect cluster is healthy for 2s").unwrap();
+    }
+}
+
+/// `N` and `M` stand for random nodes.
+const DISTURBANCES: [&str; 16] = [
+    "kill N",
+    "kill N for 3s",
+    "stop N for 1s",
+    "pause N for 5s",
+    "power-off N for 6s",
+    "restart N at 10.0.0.9",
+    "isolate N for 6s",
+    "partition N | rest clients for 4s",
+    "cut N <-> M for 5s",
+    "slow disk N 2s for 5s",
+    "after 1ms on N cluster failover",
+    "after 1ms on N cluster failover takeover",
+    "after 1ms on N client pause 4000 write",
+    "after 1ms on N config set min-replicas-to-write 1",
+    "after 1ms on N config set maxmemory 1",
+    "after 1ms on N debug sleep 2",
+];
+
+/// Runs a random script. Returns the number of healthy moments, and those at which a write fails.
+fn write_when_healthy(seed: u64) -> (u32, Vec<String>) {
+    let mut random = Seed(seed).small_stream(Purpose::Fault, 0, 0);
+    let mut steps = vec!["set b 1".to_owned()];
+    let mut healthy = 0;
+    let mut exceptions = Vec::new();
+    for _ in 0..3 {
+        let node = random.below(6);
+        let other = (node + 1 + random.below(5)) % 6;
+        let step = DISTURBANCES[random.below(16) as usize];
+        steps.push(step.replace('N', &format!("700{node}")).replace('M', &format!("700{other}")));
+        steps.push(format!("wait {}ms", 5 + random.below(4000)));
+
+        let version = ["6.2.3", "redis-8.10", "valkey-9.1"][seed as usize % 3];
+        let text = format!(
+            "seed = {seed}\n{SETTINGS}\nscript = {{ strict = false, steps = {steps:?} }}\n\
+             cluster = {{ masters = 3, replicas-per-master = 1, formed = true, version = '{version}' }}"
+        );
+        let plan = sim_scenario::load("a.toml", text.as_bytes(), &[]).unwrap();
+        let mut cluster = Cluster::from_plan(&plan).unwrap();
+        if cluster.wait_until(Span::secs(15), "cluster is healthy").is_err() {
+            continue;
+        }
+
+        healthy += 1;
+        // These keys belong to the three shards. `for` applies the probe deadline.
+        let mut ports = (7000..7006).filter(|port| {
+            !steps.iter().any(|step| step.starts_with(&format!("partition {port}")))
+        });
+        let via =
+            ports.find(|port| cluster.step(&format!("expect {port} running")).is_ok()).unwrap();
+        for key in ["b", "c", "a"] {
+            if let Err(error) = cluster.step(&format!("expect via {via} set {key} 2 = OK for 1us"))
+            {
+                exceptions.push(format!("{text}\n{error}"));
+                break;
+            }
+        }
+    }
+    (healthy, exceptions)
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_healthy_cluster_accepts_a_write_to_every_shard() {
+    let seeds = extended(60, 1_000);
+    let (counts, exceptions): (Vec<_>, Vec<_>) = (0..seeds).map(write_when_healthy).unzip();
+    let healthy: u32 = counts.iter().sum();
+    let exceptions = exceptions.concat();
+    assert!(u64::from(healthy) > seeds, "only {healthy} healthy moments");
+    assert!(exceptions.is_empty(), "of {healthy} moments:\n{}", exceptions.join("\n\n"));
+}
