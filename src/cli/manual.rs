@@ -2,7 +2,7 @@
 //!
 //! The pages in `docs/` are embedded in the program. A topic is a whole page, a section of a page,
 //! or a selection of rows from the tables of steps in `docs/steps.md`. Any other word is looked up
-//! in the headings.
+//! in the glossary and the headings, and then in the index.
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
@@ -36,7 +36,7 @@ impl Page {
     }
 }
 
-/// A heading that contains the words of a query.
+/// The heading of a section or page that matches a query.
 struct HeadingMatch {
     page: &'static str,
     heading: String,
@@ -52,6 +52,7 @@ macro_rules! pages {
 const GUIDES: &[Page] = pages![
     "guides/first-test",
     "guides/explain-failover",
+    "guides/resharding",
     "guides/predict-fault",
     "guides/diagnose-cluster",
     "guides/drain-worker",
@@ -66,6 +67,7 @@ const GUIDES: &[Page] = pages![
 
 const REFERENCE: &[Page] = pages![
     "install",
+    "protocol",
     "scenario",
     "steps",
     "workloads",
@@ -132,6 +134,9 @@ const INTERNALS: &[Page] = pages![
 
 const PARTS: [(&str, &[Page]); 4] =
     [("Guides", GUIDES), ("Reference", REFERENCE), ("Tables", TABLES), ("Internals", INTERNALS)];
+
+/// The index of the manual, which describes each page on the line that links to it.
+const INDEX: &str = include_str!("../../docs/README.md");
 
 /// Maps additional topic names to a page and a section heading. A heading of `None` selects the
 /// whole page.
@@ -229,8 +234,8 @@ pub(super) fn man(args: &ManArgs, out: &mut dyn io::Write) -> CliResult {
     root.build();
     let command = names.iter().try_fold(&mut root, |parent, name| parent.find_subcommand_mut(name));
 
-    // In order of precedence, the arguments name a subcommand, a topic, an output directory or a
-    // heading.
+    // In order of precedence, the arguments name a subcommand, a topic, an output directory or
+    // words to search for.
     let name = names.first().map_or("", String::as_str);
     match (command, args.page.as_slice()) {
         (_, []) if io::stdout().is_terminal() => print(&front_page(), out)?,
@@ -249,16 +254,45 @@ pub(super) fn man(args: &ManArgs, out: &mut dyn io::Write) -> CliResult {
     Ok(ExitStatus::Success)
 }
 
-/// Returns the sections whose headings contain `query`, or only their headings if there are many.
+/// Returns the glossary's definitions of `query` and the sections about it. If there are none,
+/// lists the pages whose description in the index contains it.
 fn search(query: &str) -> Result<Vec<PageBlock>, CliError> {
+    let mut text = definitions(query);
+    text.extend(matching_sections(query));
+    if text.is_empty() {
+        text = list_headings(&matching_index_entries(query));
+    }
+
+    if text.is_empty() {
+        return Err(unknown_page(query));
+    }
+    Ok(text)
+}
+
+/// Returns the rows of the glossary whose term contains `query`, under a heading.
+fn definitions(query: &str) -> Vec<PageBlock> {
+    let mut text = Vec::new();
+    for block in page("glossary") {
+        let PageBlock::Table(header, mut rows) = block else { continue };
+        rows.retain(|row| contains_words(&row[0], query));
+        if !rows.is_empty() {
+            text.push(PageBlock::Table(header, rows));
+        }
+    }
+
+    if !text.is_empty() {
+        text.insert(0, PageBlock::Heading(2, "Glossary".to_owned()));
+    }
+    text
+}
+
+/// Returns the sections whose headings contain `query`, or only their headings if there are many.
+fn matching_sections(query: &str) -> Vec<PageBlock> {
     const SECTIONS_MAX: usize = 3;
 
     let matches = matching_headings(query);
-    if matches.is_empty() {
-        return Err(unknown_page(query));
-    }
     if matches.len() > SECTIONS_MAX {
-        return Ok(list_headings(&matches));
+        return list_headings(&matches);
     }
 
     let mut text = Vec::new();
@@ -270,26 +304,43 @@ fn search(query: &str) -> Result<Vec<PageBlock>, CliError> {
             text.push(PageBlock::Paragraph(format!("(From `sim man {}`.)", found.page)));
         }
     }
-    Ok(text)
+    text
 }
 
-/// Returns the headings that contain the words of `query` consecutively, in the manual's order.
+/// Returns the headings that contain `query`, in the manual's order.
 fn matching_headings(query: &str) -> Vec<HeadingMatch> {
-    let query = search_terms(query);
-    if query.is_empty() {
-        return Vec::new();
-    }
-
     let mut matches = Vec::new();
     for page in all_pages() {
         for block in blocks(page.markdown) {
             let PageBlock::Heading(_, heading) = block else { continue };
-            if search_terms(&heading).windows(query.len()).any(|terms| terms == query) {
+            if contains_words(&heading, query) {
                 matches.push(HeadingMatch { page: page.name(), heading });
             }
         }
     }
     matches
+}
+
+/// Returns the titles of the pages whose description in the index contains `query`.
+fn matching_index_entries(query: &str) -> Vec<HeadingMatch> {
+    let mut matches = Vec::new();
+    for page in all_pages() {
+        let link = format!("]({}.md)", page.path);
+        let mut entries = INDEX.lines().filter_map(|line| line.split_once(link.as_str()));
+        if entries.any(|(_, description)| contains_words(description, query)) {
+            matches.push(HeadingMatch { page: page.name(), heading: page.title().to_owned() });
+        }
+    }
+    matches
+}
+
+/// Returns true if `query` has at least one word, and `text` contains its words consecutively.
+fn contains_words(text: &str, query: &str) -> bool {
+    let query = search_terms(query);
+    if query.is_empty() {
+        return false;
+    }
+    search_terms(text).windows(query.len()).any(|terms| terms == query)
 }
 
 /// Splits text into lowercase words, without punctuation or a plural `s`.
@@ -315,7 +366,7 @@ fn list_headings(matches: &[HeadingMatch]) -> Vec<PageBlock> {
 fn unknown_page(name: &str) -> CliError {
     let pages: Vec<&str> = all_pages().map(Page::name).collect();
     let hint = format!(
-        "use a command, a step, `conditions`, `faults`, a word from a heading, \
+        "use a command, a step, `conditions`, `faults`, a glossary term, a word from a heading, \
          or one of these pages: {}",
         pages.join(", ")
     );
@@ -363,7 +414,7 @@ fn front_page() -> Vec<PageBlock> {
     let mut front = page("install");
     front.extend(blocks(
         "# Contents\n\nRead a page with `sim man PAGE`. The name of a command or a step also \
-         works, as do `conditions`, `faults` and any word from a heading.",
+         works, as do `conditions`, `faults`, a glossary term and any word from a heading.",
     ));
     for (title, pages) in PARTS {
         front.extend(contents(title, pages));
@@ -429,16 +480,16 @@ fn topic(name: &str) -> Vec<PageBlock> {
 }
 
 /// Returns the table rows of the steps and conditions that contain `word`. If there are any, the
-/// headings with that word follow.
+/// glossary's definitions precede them, and the headings with that word follow.
 fn steps_with_word(word: &str) -> Vec<PageBlock> {
     if word.is_empty() {
         return Vec::new();
     }
-    let mut text = step_tables(|_, _, cell| cell.split([' ', '`']).any(|part| part == word));
-    if !text.is_empty() {
-        text.extend(list_headings(&matching_headings(word)));
+    let steps = step_tables(|_, _, cell| cell.split([' ', '`']).any(|part| part == word));
+    if steps.is_empty() {
+        return Vec::new();
     }
-    text
+    [definitions(word), steps, list_headings(&matching_headings(word))].concat()
 }
 
 /// Returns the rows of the tables of steps for which `keep` returns true, with their headings.

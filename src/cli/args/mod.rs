@@ -293,8 +293,9 @@ pub(super) struct WeaknessArgs {
 #[derive(Debug, clap::Args)]
 pub(super) struct ManArgs {
     /// A command (`whatif`, `fuzz merge`), a topic (`steps`, `conditions`, `faults`, `limits`), a
-    /// step name, or words from a heading (`pytest`). The default is the introduction and the table
-    /// of contents (`manual`). With a command or no argument, piped output is in `man` format.
+    /// step name, a glossary term (`quorum`), or words from a heading (`pytest`). The default is
+    /// the introduction and the table of contents (`manual`). With a command or no argument, piped
+    /// output is in `man` format.
     #[arg(value_name = "PAGE")]
     pub(super) page: Vec<PathBuf>,
 

@@ -96,9 +96,10 @@ pub fn headline() -> String {
     let counts = Evidence::CurrentServers.counts();
     let [reported, related, unreported, limits, errors] = counts;
     format!(
-        "Of its {} root causes, {} were reproduced on {REDIS} or {VALKEY}: {} bugs, {limits} design limits and\n\
-         {errors} operator errors. Upstream has reports of {reported} of those bugs and related reports for {related}. For the other {unreported},\n\
-         a limited search found none. The classification is model-labelled, and upstream has not reviewed it.\n",
+        "It has {} distinct problems, of which {} were reproduced on real servers ({REDIS} or {VALKEY}): {} bugs,\n\
+         {limits} limits of the design and {errors} operator errors. The Redis and Valkey issue trackers describe {reported} of these bugs,\n\
+         and problems similar to {related} more. A limited search found no report of the other {unreported}. A language model classified\n\
+         the problems and matched them to the reports; the maintainers of Redis and Valkey have not reviewed this.\n",
         RootCause::all().len(),
         counts.iter().sum::<usize>(),
         reported + related + unreported,

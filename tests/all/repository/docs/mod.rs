@@ -152,6 +152,25 @@ fn help_finds_pages_and_headings() {
 }
 
 #[test]
+fn help_explains_the_protocol() {
+    let project = Project::with(&[]);
+    project.sim("help gossip").assert(0, &["Glossary", "loglevel=debug", "sim man protocol"]);
+    project.sim("help quorum").assert(0, &["A majority of the masters", "quorum reached"]);
+    project.sim("help resharding").assert(0, &["Repair an open slot"]);
+
+    // This word also occurs in a step, which must not hide its definitions.
+    project.sim("help epoch").assert(0, &["config epoch", "let epoch", "sim man protocol"]);
+}
+
+#[test]
+fn help_searches_the_glossary_and_the_index() {
+    let project = Project::with(&[]);
+    project.sim("help Split Brain").assert(0, &["two masters serve"]).assert_lacks("quorum");
+    project.sim("help promises").assert(0, &["An `expect` step"]);
+    project.sim("help latency").assert(0, &["sim man environment"]).assert_lacks("Glossary");
+}
+
+#[test]
 fn help_lists_the_choices_for_a_common_or_unknown_word() {
     let project = Project::with(&[]);
     project.sim("help real").assert(0, &["Add a real server: `sim man served-clusters`"]);
@@ -246,6 +265,12 @@ fn blocks<'a>(document: &'a str, language: &str) -> Vec<&'a str> {
 #[test]
 fn quoted_scenarios_match_their_files() {
     assert_eq!(blocks(README, "toml"), [include_str!("../../../../scenarios/node_down.toml")]);
+
+    let protocol = include_str!("../../../../docs/protocol.md");
+    assert_eq!(blocks(protocol, "toml"), [include_str!("../../../../examples/failover.toml")]);
+
+    let resharding = include_str!("../../../../docs/guides/resharding.md");
+    assert_eq!(blocks(resharding, "toml"), [include_str!("../../../../examples/reshard.toml")]);
 
     let guide = include_str!("../../../../docs/guides/fuzz-cluster.md");
     assert_eq!(
