@@ -89,9 +89,9 @@ const REAL_SERVERS: &str = "Real servers";
 
 const FUZZ_EXAMPLES: &str = "\
 Examples:
+  sim fuzz SCENARIO --survive             lose each node, host and zone
   sim fuzz --as valkey-9.1 --for 1m       all kinds of faults
   sim fuzz SCENARIO --exhaustive 1        every single partition of your cluster
-  sim fuzz SCENARIO --fail-on promises    in CI: fail if an `expect` step can fail
   sim fuzz --on-server PROGRAM --for 1h   your own build instead of the model
   sim fuzz --on-server NEW --baseline OLD --for 2m
                                           failures that only the new build has
@@ -147,9 +147,9 @@ pub(in crate::cli) struct SearchArgs {
     #[arg(long, value_enum, default_value_t = FuzzFormat::Text, conflicts_with_all = ["show", "with_each"], help_heading = RESULTS)]
     pub(in crate::cli) format: FuzzFormat,
 
-    /// The results that make the command fail.
-    #[arg(long, value_enum, value_name = "LEVEL", default_value_t = FailLevel::New, conflicts_with_all = ["show", "with_each", "baseline"], help_heading = RESULTS)]
-    pub(in crate::cli) fail_on: FailLevel,
+    /// The results that make the command fail [default: new, or promises with `--survive`].
+    #[arg(long, value_enum, value_name = "LEVEL", conflicts_with_all = ["show", "with_each", "baseline"], help_heading = RESULTS)]
+    pub(in crate::cli) fail_on: Option<FailLevel>,
 
     /// Write the results to this file as JUnit XML.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["show", "with_each"], help_heading = RESULTS)]
@@ -249,6 +249,20 @@ pub(in crate::cli) enum ComparisonStage {
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct ExhaustiveArgs {
+    /// Kill and cut off each node, host and zone in turn, instead of random faults.
+    /// `--survive=node,host` selects the kinds.
+    #[arg(
+        long,
+        value_name = "KINDS",
+        num_args = 0..=1,
+        require_equals = true,
+        value_delimiter = ',',
+        default_missing_value = "node,host,zone",
+        requires = "scenario",
+        conflicts_with_all = ["seeds", "with_each", "exhaustive", "baseline", "on_server"]
+    )]
+    pub(in crate::cli) survive: Vec<PartitionUnit>,
+
     /// Run every schedule of up to K partitions instead of random faults. Without a scenario, the
     /// cluster has three masters with one replica each.
     #[arg(
@@ -309,9 +323,9 @@ pub(in crate::cli) struct MergeArgs {
     #[arg(long, value_enum, default_value_t = FuzzFormat::Text)]
     pub(in crate::cli) format: FuzzFormat,
 
-    /// The results that make the command fail.
-    #[arg(long, value_enum, value_name = "LEVEL", default_value_t = FailLevel::New)]
-    pub(in crate::cli) fail_on: FailLevel,
+    /// The results that make the command fail [default: new, or promises with `--survive`].
+    #[arg(long, value_enum, value_name = "LEVEL")]
+    pub(in crate::cli) fail_on: Option<FailLevel>,
 
     /// Write the results to this file as JUnit XML.
     #[arg(long, value_name = "FILE")]

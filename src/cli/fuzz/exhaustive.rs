@@ -5,6 +5,7 @@ use std::io;
 
 use crate::cli::args::ExhaustiveArgs;
 use crate::cli::error::{CliError, CliResult};
+use sim_fuzz::BaseScenario;
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::driver::CampaignRun;
 use sim_fuzz::exhaustive::{InvalidSearch, PartitionDuration, SearchBounds};
@@ -12,11 +13,18 @@ use sim_scenario::durations::approx_duration;
 use sim_scenario::units::plural;
 use sim_store::time::Span;
 
-/// Turns `campaign` into an exhaustive search if `--exhaustive` is given.
+/// Turns `campaign` into an exhaustive search if `--survive` or `--exhaustive` is given.
 pub(super) fn apply(args: &ExhaustiveArgs, campaign: Campaign) -> CliResult<Campaign> {
+    if !args.survive.is_empty() {
+        let ground = campaign.ground.map(BaseScenario::with_default_promise).transpose();
+        let ground = ground.map_err(|error| search_error(error.into()))?;
+        let bounds = SearchBounds::surviving(args.survive.iter().copied().collect());
+        return Campaign { ground, ..campaign }.exhaustive(bounds).map_err(search_error);
+    }
     let Some(partitions) = args.exhaustive else { return Ok(campaign) };
 
-    let must_heal = campaign.ground.as_ref().is_some_and(|base| base.needs_all_nodes());
+    let must_heal = campaign.profile.withholds_faults()
+        && campaign.ground.as_ref().is_some_and(|base| base.needs_all_nodes());
     if must_heal && args.durations.contains(&PartitionDuration::Forever) {
         let message = "a permanent partition would fail an `expect` step that checks the nodes";
         return Err(CliError::usage(message, "remove that step, or `forever` from `--durations`"));
@@ -58,6 +66,9 @@ fn search_error(error: InvalidSearch) -> CliError {
         InvalidSearch::Unassigned(_) => {
             "set `host` or `zone` for every node in the scenario, or pass `--between nodes`"
         }
+        InvalidSearch::NoDomain(_) => {
+            "set `host` or `zone` for the nodes in the scenario, or pass `--survive=node`"
+        }
         InvalidSearch::Base(_) => "choose a different cluster size in the profile",
     };
     CliError::usage(error.to_string(), hint)
@@ -79,6 +90,9 @@ pub(super) fn announce(run: &CampaignRun, err: &mut dyn io::Write) -> CliResult<
     // The messages are only informational, so ignore write errors.
     let _ = writeln!(err, "{size}");
 
+    if run.campaign.profile.is_survival() {
+        return Ok(());
+    }
     if let Some(estimate) = run.estimate_time(cases, remaining)? {
         let time = approx_duration(estimate.max(Span::secs(1)));
         let jobs = plural(run.jobs.current_num_threads(), "job");

@@ -46,7 +46,9 @@ fn campaign_outcome(report: &CampaignReport<'_>) -> CliResult<JunitOutcome> {
         CampaignStatus::BrokenPromise
         | CampaignStatus::NewFinding(_)
         | CampaignStatus::Violation(_) => JunitOutcome::Failure { summary, details },
-        CampaignStatus::UntestedPromise => JunitOutcome::Error { summary, details },
+        CampaignStatus::UntestedPromise | CampaignStatus::UntestedFault(_) => {
+            JunitOutcome::Error { summary, details }
+        }
         CampaignStatus::Incomplete | CampaignStatus::Unexamined => JunitOutcome::Skipped(summary),
         CampaignStatus::Passed => JunitOutcome::Passed(Some(details)),
     })

@@ -87,13 +87,13 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     let replay_servers = real::servers(args)?;
     let shard = part::parse(args.shard.as_deref(), variable)?;
     let limits = limits(args, &campaign)?;
-    check_has_promises(&campaign, args.fail_on.into())?;
+    check_has_promises(&campaign, fail_on(args.fail_on, &campaign))?;
     let junit = args.junit.as_deref().map(JunitReport::at).transpose()?;
 
     let signals = Signals::watch();
     let mut run = open_campaign(args, campaign, server, shard, &limits, err)?;
     run.token = signals.token();
-    run.reports_early = args.format == FuzzFormat::Text && run.is_long(&limits);
+    choose_early_output(&mut run, args, &limits);
     show::note_unsaved_input(args);
     exhaustive::announce(&run, err)?;
     if limits.time.is_none_or(|time| time >= LONG_SEARCH) {
@@ -109,7 +109,7 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
         format: args.format,
         is_full: args.full,
         replay,
-        reports_early: run.reports_early,
+        reports_early: run.reports_first,
     };
     let (CampaignOutcome { findings, unfinished }, throughput) =
         run.search(&limits, &mut printer)?;
@@ -154,6 +154,30 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
         }
     }
     Ok(status)
+}
+
+fn fail_on(given: Option<impl Into<FailOn>>, campaign: &Campaign) -> FailOn {
+    match given {
+        Some(level) => level.into(),
+        None if campaign.profile.is_survival() => FailOn::Promises,
+        None => FailOn::New,
+    }
+}
+
+/// Decides which results are printed before the end, and whether the first one ends the search.
+fn choose_early_output(run: &mut CampaignRun, args: &SearchArgs, limits: &Limits) {
+    if args.format != FuzzFormat::Text {
+        return;
+    }
+    run.reports_early = run.is_long(limits);
+    // A short search of failure domains has nothing to shrink, and its table comes first.
+    run.reports_first = run.reports_early || !run.campaign.profile.is_survival();
+
+    let has_stated_size = args.seeds.is_some()
+        || args.time.is_some()
+        || args.shard.is_some()
+        || run.campaign.profile.exhaustive.is_some();
+    run.stops_at_counterexample = !has_stated_size && args.out.is_none() && !args.full;
 }
 
 /// Refuses a gate that no generated test case could fail.
@@ -225,7 +249,13 @@ fn open_campaign(
     };
     let is_detailed = args.full || args.format == FuzzFormat::Json || dir.is_some();
     let run = CampaignRun::new(campaign, state, jobs::pool(&args.jobs)?);
-    Ok(CampaignRun { server, dir, is_detailed, fail_on: args.fail_on.into(), ..run })
+    Ok(CampaignRun {
+        server,
+        dir,
+        is_detailed,
+        fail_on: fail_on(args.fail_on, &run.campaign),
+        ..run
+    })
 }
 
 /// Runs `--with-each`, which measures the effect of toggling each version rule.
@@ -266,9 +296,8 @@ fn campaign(args: &SearchArgs, server: Option<&FuzzedServer>) -> CliResult<Campa
     }
 
     // A stored campaign keeps the generator that it was started with.
-    let stored_profile = args.out.as_deref().and_then(directory::profile);
-    if stored_profile.is_some_and(|stored| stored.is_first_generator()) {
-        profile.use_first_generator();
+    if let Some(stored) = args.out.as_deref().and_then(directory::profile) {
+        profile.use_generator_of(&stored);
     }
     if let Some(server) = server {
         on_server::restrict(server, &mut profile)?;
@@ -337,6 +366,7 @@ fn enable_known_fixes(campaign: &mut Campaign) -> CliResult<()> {
 fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
     let junit = args.junit.as_deref().map(JunitReport::at).transpose()?;
     let mut run = open_merged(args)?;
+    run.reports_first = args.format == FuzzFormat::Text && !run.campaign.profile.is_survival();
     let signals = Signals::watch();
     run.token = signals.token();
 
@@ -350,7 +380,7 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
         format: args.format,
         is_full: args.full,
         replay,
-        reports_early: run.reports_early,
+        reports_early: run.reports_first,
     };
 
     let gaps = run.state.gaps();
@@ -379,7 +409,7 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
 /// Loads the shards as one campaign, and creates the directory of `--out` for it.
 fn open_merged(args: &MergeArgs) -> CliResult<CampaignRun> {
     let (campaign, mut state) = directory::merged(&args.from)?;
-    check_has_promises(&campaign, args.fail_on.into())?;
+    check_has_promises(&campaign, fail_on(args.fail_on, &campaign))?;
 
     let server = on_server::probe(args.on_server.as_ref())?;
     let record = ServerRecord::of(server.as_ref(), args.on_server.as_ref());
@@ -389,7 +419,13 @@ fn open_merged(args: &MergeArgs) -> CliResult<CampaignRun> {
     let dir = args.out.as_ref().map(|path| CampaignDir::create(path, &campaign)).transpose()?;
     let run = CampaignRun::new(campaign, state, jobs::pool(&args.jobs)?);
     let is_detailed = args.full || args.format == FuzzFormat::Json || dir.is_some();
-    Ok(CampaignRun { server, dir, is_detailed, fail_on: args.fail_on.into(), ..run })
+    Ok(CampaignRun {
+        server,
+        dir,
+        is_detailed,
+        fail_on: fail_on(args.fail_on, &run.campaign),
+        ..run
+    })
 }
 
 /// Returns the error for a merge in which some shards are missing or unfinished.

@@ -14,6 +14,8 @@ use sim_fuzz::driver::directory::{self, CampaignDir, HTML_REPORT, TEXT_REPORT};
 use sim_fuzz::driver::{CampaignRun, CampaignState, earlier};
 use sim_fuzz::report::verdict::random_bounds;
 use sim_fuzz::report::{CampaignReport, ReplayCache, ReportContext, exhaustive, page};
+use sim_scenario::units::human;
+use sim_store::time::Span;
 
 const REPORTS: OutputKind = OutputKind {
     name: "a `sim fuzz` report",
@@ -34,11 +36,18 @@ pub(super) fn publish(
     let CampaignRun { campaign, state, answer, replays, .. } = run;
     let mut verdict = state.verdict(campaign, run.fail_on);
     verdict.lacks_cases |= was_interrupted;
-    let context = ReportContext {
+    let mut context = ReportContext {
         replay: printer.replay.clone(),
         details: run.dir.as_ref().map(|dir| dir.path().join(TEXT_REPORT)),
         ..context(campaign, state)
     };
+    if run.has_stopped_early() {
+        context
+            .notes
+            .push("Stopped at the first counterexample. `--for 1m` looks for more.".to_owned());
+    }
+    // A short campaign has printed this finding just above.
+    let first_planted = run.reported.first().filter(|_| !run.reports_early);
     let report = CampaignReport {
         tally: &state.tally,
         findings,
@@ -46,7 +55,7 @@ pub(super) fn publish(
         context: &context,
         replays,
         campaign: replayable(campaign, state),
-        counterexample: answer.counterexample.as_ref().filter(|_| run.reports_early),
+        counterexample: answer.counterexample.as_ref().filter(|_| run.reports_first).or(first_planted),
         remedy: answer.remedy.as_ref(),
     };
 
@@ -74,6 +83,11 @@ pub(super) fn exit_status(status: CampaignStatus) -> CliResult {
                    the end; replay one with `--show SEED | sim run -`".to_owned(),
             exit_code: INCOMPLETE,
         }),
+        CampaignStatus::UntestedFault(kind) => Err(CliError::Partial {
+            message: format!("the profile lists `{kind}`, but no test case injected it"),
+            hint: "run more seeds, or check that this fault applies to the cluster and its version".to_owned(),
+            exit_code: INCOMPLETE,
+        }),
         CampaignStatus::Incomplete | CampaignStatus::Unexamined | CampaignStatus::Passed => Ok(ExitStatus::Success),
     }
 }
@@ -95,6 +109,10 @@ fn context(campaign: &Campaign, state: &CampaignState) -> ReportContext {
         notes.extend(exhaustive::verdict(space, &state.tally));
     } else if let Some(seeds) = state.seed_range() {
         notes.push(random_bounds(campaign, seeds));
+        if state.tally.longest_fault_us > 0 {
+            let longest = human(Span::micros(state.tally.longest_fault_us));
+            notes.push(format!("The longest temporary fault lasted {longest}."));
+        }
     }
     if let Some(server) = &state.server {
         notes.extend(server.notes(&state.tally));
@@ -113,7 +131,7 @@ pub(super) fn write_page(args: &ReportArgs, out: &mut dyn io::Write) -> CliResul
     let html = page::render(&CampaignReport {
         tally: &state.tally,
         findings: &findings,
-        verdict: state.verdict(&campaign, FailOn::default()),
+        verdict: state.verdict(&campaign, super::fail_on(None::<FailOn>, &campaign)),
         context: &context(&campaign, &state),
         replays: &replays,
         campaign: replayable(&campaign, &state),

@@ -192,6 +192,12 @@ pub(super) fn campaign_args(args: &SearchArgs) -> Vec<String> {
     options.extend(exhaustive::options(&args.schedules));
 
     let mut words = Vec::from_iter(args.scenario.as_deref().map(text));
+    let units = Vec::from_iter(args.schedules.survive.iter().map(|unit| unit.singular()));
+    match units[..] {
+        [] => {}
+        ["node", "host", "zone"] => words.push("--survive".to_owned()),
+        _ => words.push(format!("--survive={}", units.join(","))),
+    }
     for (option, value) in options {
         if let Some(value) = value {
             words.extend([option.to_owned(), value]);

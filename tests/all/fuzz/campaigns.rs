@@ -80,7 +80,7 @@ fn campaign_of_an_earlier_release_resumes() {
     let report = fuzz(&dir, &["report", "hunt"]).output().unwrap();
     assert_eq!(assert_exit(&report, &[0]).0, "hunt/report.html\n");
     let page = std::fs::read_to_string(dir.join("hunt/report.html")).unwrap();
-    assert!(page.contains(" 3 test cases</p>") && page.ends_with("</html>\n"), "{page}");
+    assert!(page.contains(" in 3 test cases") && page.ends_with("</html>\n"), "{page}");
 }
 
 #[test]

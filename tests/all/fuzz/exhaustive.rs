@@ -93,14 +93,14 @@ fn stored_search_keeps_its_numbering_until_it_is_resumed() {
 }
 
 #[test]
-fn promise_about_the_nodes_rules_out_permanent_partitions() {
+fn promise_about_the_nodes_is_not_checked_after_permanent_partitions() {
     let dir = scratch_dir("exhaustive-healed");
     let scenario = format!("{MASTERS}[script]\nsteps = ['expect cluster ok']");
     fs::write(dir.join("masters.toml"), scenario).unwrap();
     let (stdout, _) = sim(&dir, "fuzz masters.toml --exhaustive 1 --shard 998/999", 0);
-    assert!(stdout.contains("5T or 30T, 3 seeds each"), "{stdout}");
-    let (_, stderr) = sim(&dir, "fuzz masters.toml --exhaustive 1 --durations forever", 2);
-    assert!(stderr.contains("a permanent partition would fail"), "{stderr}");
+    assert!(stdout.contains("30T or forever, 3 seeds each"), "{stdout}");
+    let (_, stderr) = sim(&dir, "fuzz masters.toml --exhaustive 1 --durations forever --runs 1 --fail-on promises", 4);
+    assert!(stderr.contains("no test case could check"), "{stderr}");
 }
 
 #[test]

@@ -112,7 +112,7 @@ fn the_verdict_says_when_each_promise_was_checked() {
         1,
         &[
             "expect always cluster is ok: failed in 1; checked every 100ms, also during the faults",
-            "expect cluster is ok: held in 1; checked only 90s after all faults had healed",
+            "expect cluster is ok: held in 1; checked only 90s after the faults",
             "expect always 7000 running: held in 1;",
         ],
     );
@@ -175,10 +175,10 @@ fn a_finding_that_needs_a_defect_is_new_whatever_it_resembles() {
 #[ignore = "slow"]
 fn a_remedy_must_cover_every_counterexample() {
     // In the first test case, the power fails before the fsync. In the second, an empty replica takes over.
-    let project = Project::with(&[]);
+    let project = Project::with(&[("p.toml", "generator = 2")]);
     for seed in [433, 1415] {
         project
-            .sim(&format!("fuzz @node_down --seeds {seed}..{seed} --fail-on promises --out {seed}"))
+            .sim(&format!("fuzz @node_down --profile p.toml --seeds {seed}..{seed} --fail-on promises --out {seed}"))
             .assert(1, &[]);
     }
     assert!(
@@ -197,6 +197,8 @@ fn the_recipe_of_the_guide_is_red_until_the_remedy_is_applied() {
         ("a.toml", include_str!("../../../examples/shop.toml")),
         ("p.toml", include_str!("../../../examples/faults.toml")),
     ]);
+    gate(&project, "--survive").assert(1, &["Remedy: `WAIT 2`"]);
+    gate(&project, "--survive --set workload.shop.wait=2").assert(0, &["PASSED"]);
     gate(&project, "--profile p.toml --seeds 0..299").assert(1, &["Remedy: `WAIT 2`"]);
     gate(&project, "--profile p.toml --seeds 0..299 --set workload.shop.wait=2")
         .assert(0, &["held in 300"]);

@@ -17,6 +17,7 @@ mod removed_rules;
 mod report;
 mod shrinking;
 mod stored;
+mod survive;
 
 use std::collections::BTreeSet;
 

@@ -266,10 +266,11 @@ fn broken_promise_is_a_finding_with_exit_code_1() {
 }
 
 #[test]
-fn promise_about_the_nodes_keeps_every_node_in_the_cluster() {
-    for (promise, removes_nodes) in [("expect cluster ok", false), ("wait 1s", true)] {
-        let campaign = campaign(&scenario(FORMED, &[promise]), "[weights]\nremove-node = 50");
-        let text = |seed| replay::text(&campaign.plan(Seed(seed)));
-        assert_eq!((0..20).any(|seed| text(seed).contains("del-node")), removes_nodes, "{promise}");
-    }
+fn promise_about_the_nodes_is_left_out_where_a_node_is_removed() {
+    let campaign = campaign(&scenario(FORMED, &["expect cluster ok"]), "[weights]\nremove-node = 50");
+    let cases = (0..20).map(|seed| replay::text(&campaign.plan(Seed(seed))));
+    let (removing, others): (Vec<_>, Vec<_>) = cases.partition(|text| text.contains("del-node"));
+    let has_promise = |text: &String| text.contains("expect cluster ok");
+    assert!(!removing.is_empty() && !removing.iter().any(has_promise));
+    assert!(others.iter().any(has_promise));
 }

@@ -57,7 +57,7 @@ fn wait_prevents_the_loss_at_the_cost_of_confirmed_writes() {
 
     assert!(first["explanation"].as_str().unwrap().contains("is promoted"), "{first}");
     project.write("first.toml", first["scenario"].as_str().unwrap());
-    let lost = format!("the actual value is {}\n", first["harm"]["lost_writes"]);
+    let lost = format!("{} confirmed write", first["harm"]["lost_writes"]);
     project.sim("run first.toml").assert(1, &[&lost]);
     project.sim("run first.toml --set workload.shop.wait=1").assert(0, &[]);
 
@@ -77,7 +77,7 @@ fn wait_prevents_the_loss_at_the_cost_of_confirmed_writes() {
 fn the_answer_does_not_depend_on_jobs_or_shards() {
     let project = project(NO_LOSS);
     let single = project.sim(&format!("{SEARCH} --jobs 1 --out hunt1")).stdout;
-    assert!(single.starts_with("FAILED: a promise is broken"), "{single}");
+    assert!(single.starts_with("Counterexample: "), "{single}");
     assert!(project.read("hunt1/report.txt").contains("\nRemedy: "));
     let parallel = project.sim(&format!("{SEARCH} --jobs 3 --out hunt2")).stdout;
     assert_eq!(parallel.replace("hunt2", "hunt1"), single);

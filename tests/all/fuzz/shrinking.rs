@@ -113,16 +113,14 @@ fn harm_has_only_the_outage_of_the_affected_slots() {
 }
 
 #[test]
-fn the_header_says_if_the_replay_reports_another_violation() {
-    let file = parse("tests/data/shrink/outage_ends_at_the_loss", &[]);
-    let broken = trial::judge(&trial::load(&file).unwrap()).broken;
-    let header = |id| {
-        replay::annotated(&file, broken.iter().find(|signature| signature.id() == id).unwrap())
-    };
-    assert!(
-        header("dropped-by-winner").contains("another violation in this run: a master restarted")
-    );
-    assert!(!header("master-restarted-without-write").contains("another violation"));
+fn a_replay_names_every_kind_of_violation_of_its_invariant() {
+    let plan = trial::load(&parse("tests/data/shrink/outage_ends_at_the_loss", &[])).unwrap();
+    let error = crate::common::try_run(&plan).1.failure.unwrap().to_string();
+    let broken = trial::judge(&plan).broken;
+    for id in ["dropped-by-winner", "master-restarted-without-write"] {
+        let signature = broken.iter().find(|signature| signature.id() == id).unwrap();
+        assert!(error.contains(&*signature.way), "{error}");
+    }
 }
 
 #[test]

@@ -56,7 +56,7 @@ fn earlier_shards_merge_with_their_stored_findings() {
     let root = fixtures("earlier-merge");
     let merged = report(&root, "merge shard0 shard1 --out merged");
     assert!(
-        merged.contains("of 12 test cases") && merged.contains("6 findings: 0 new, 6 known"),
+        merged.contains("in 12 test cases") && merged.contains("6 findings: 0 new, 6 known"),
         "{merged}"
     );
     assert!(merged.contains(LABEL), "{merged}");

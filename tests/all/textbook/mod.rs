@@ -2,6 +2,7 @@
 //! from the cluster specification.
 
 mod oracle;
+mod survive;
 
 use std::collections::BTreeSet;
 
@@ -54,17 +55,21 @@ fn zones(layout: &Layout) -> BTreeSet<usize> {
 
 /// Returns a plan that writes the keys, lets them replicate, and then runs `steps`.
 fn plan(layout: &Layout, version: &str, steps: &[&str]) -> Plan {
+    let text = scenario(layout, version, &[&[WRITE, "wait 1s"], steps].concat());
+    redis_cluster_sim::load("textbook.toml", text.as_bytes(), &[]).unwrap()
+}
+
+fn scenario(layout: &Layout, version: &str, steps: &[&str]) -> String {
     let mut text = format!(
         "cluster.nodes = {:?}\ncluster.version = '{version}'\n\
-         config.min-replicas-to-write = {}\nscript.steps = {:?}\n",
+         config.min-replicas-to-write = {}\nscript.steps = {steps:?}\n",
         layout.listing(),
         layout.min_replicas_to_write,
-        [&[WRITE, "wait 1s"], steps].concat(),
     );
     for zone in zones(layout) {
         text += &format!("cluster.zone-hosts.z{zone} = ['10.0.{zone}.*']\n");
     }
-    redis_cluster_sim::load("textbook.toml", text.as_bytes(), &[]).unwrap()
+    text
 }
 
 fn cases(layouts: &[Layout], versions: &[&'static str]) -> Vec<Case> {

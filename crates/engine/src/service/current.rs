@@ -47,7 +47,14 @@ pub fn first_unserved(
     let mut next = Some(from);
     while let Some(first) = next {
         let (claimants, last) = cluster.claimants(first, to);
-        let (master, service) = cluster.best_service(first, claimants, &reach);
+
+        // A replaced master accepts writes until it learns of its successor, but they are doomed.
+        let epoch = |node: &NodeNo| cluster.nodes[node.index()].epoch;
+        let newest = claimants.iter().filter(|node| reach[node.index()]).map(epoch).max();
+        let current =
+            Vec::from_iter(claimants.iter().copied().filter(|node| Some(epoch(node)) >= newest));
+
+        let (master, service) = cluster.best_service(first, &current, &reach);
         let Some(master) = master else { return Some((first, service)) };
         serving.entry(master).or_insert(first);
         next = Slot::new(last.number() + 1).filter(|&slot| slot <= to);

@@ -56,6 +56,8 @@ impl AckLog {
         mut read: impl FnMut(&str) -> Option<u32>,
         explain: impl Fn(&str, Ack) -> Option<(Time, Cause)>,
     ) {
+        summary.without_copy = None;
+
         // A write is lost if it returned more than the key's final value.
         for (key, mut acks) in self.acknowledged {
             let Some(final_value) = read(&key) else {

@@ -30,6 +30,8 @@ pub struct Settings {
     pub retries: u32,
     /// The delay before the first retry, which doubles on each further retry.
     pub back_off: Span,
+    /// Whether a CLUSTERDOWN reply makes a client fetch the slot map again.
+    pub refreshes_on_clusterdown: bool,
     /// The reply timeout.
     pub timeout: Span,
     /// The `WAIT` to send after each write, if any.
@@ -117,6 +119,7 @@ impl Settings {
             redirections: 16,
             retries: 8,
             back_off: Span::millis(100),
+            refreshes_on_clusterdown: false,
             timeout: Span::millis(500),
             quorum: None,
         }

@@ -49,6 +49,8 @@ pub struct Summary {
     pub kept: u64,
     /// The number of acknowledged writes in slots that are not currently served.
     pub unknown: u64,
+    /// The unknown writes that no running node has. Real servers do not provide this.
+    pub without_copy: Option<u64>,
     /// The number of rejected writes, keyed by error code.
     pub refused: BTreeMap<String, u64>,
     /// The number of writes for which `WAIT` returned too few replicas.
@@ -172,6 +174,7 @@ impl Summary {
             acknowledged: tally.acknowledged,
             kept: audit.kept,
             unknown: audit.unknown,
+            without_copy: Some(audit.without_copy),
             refused: tally.refused.clone(),
             too_few_replicas: tally.too_few_replicas,
             unanswered: tally.unanswered,

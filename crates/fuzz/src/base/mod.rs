@@ -3,6 +3,7 @@
 //! The constructors are in `generate::base`, because classifying a script runs a test case.
 
 pub(crate) mod promises;
+pub(crate) mod scope;
 pub(crate) mod script;
 pub(crate) mod topology;
 
@@ -103,7 +104,7 @@ impl BaseScenario {
         self.script.as_ref().is_some_and(|script| script.has(role))
     }
 
-    /// Returns true if a permanent fault would trivially break one of the scenario's promises.
+    /// Returns true if a permanent fault could trivially break one of the scenario's promises.
     #[must_use]
     pub fn needs_all_nodes(&self) -> bool {
         self.script.iter().any(|script| script.needs_all_nodes())

@@ -6,7 +6,7 @@ use crate::trial::TrialResult;
 use crate::trial::signature::Signature;
 use sim_engine::invariants::{Invariant, settling_bound};
 use sim_engine::workload::Figure;
-use sim_scenario::condition::Comparison;
+use sim_scenario::condition::{Comparison, Condition};
 use sim_scenario::step::{Step, WorkloadAssertion, WorkloadOperand};
 use sim_store::time::Span;
 
@@ -15,6 +15,7 @@ use sim_store::time::Span;
 pub(crate) struct Promise {
     pub(crate) text: String,
     pub(crate) check: PromiseCheck,
+    pub(crate) concerns_data: bool,
 }
 
 /// The part of a test case that a promise covers.
@@ -77,7 +78,11 @@ impl BaseScenario {
                 _ => continue,
             };
             if promises.iter().all(|earlier| earlier.text != planned.text) {
-                promises.push(Promise { text: planned.text.clone(), check });
+                promises.push(Promise {
+                    text: planned.text.clone(),
+                    check,
+                    concerns_data: concerns_data(&planned.step),
+                });
             }
         }
         promises
@@ -85,8 +90,14 @@ impl BaseScenario {
 
     /// Returns how long the clients must outlast the faults, so that the promised counters include
     /// the recovery.
-    pub(crate) fn client_tail(&self) -> ClientTail {
-        let settling = settling_bound(self.timeout);
+    pub(crate) fn client_tail(&self, has_single_fault: bool) -> ClientTail {
+        // After a single fault, the last outage begins when the fault is detected, or when a replica
+        // has been silent for the default `min-replicas-max-lag`.
+        let settling = if has_single_fault {
+            self.timeout.times(2).max(Span::secs(12))
+        } else {
+            settling_bound(self.timeout)
+        };
         let endless = longest_recovery(self.timeout);
 
         let mut tail = ClientTail::default();
@@ -102,6 +113,22 @@ impl BaseScenario {
             }
         }
         tail
+    }
+}
+
+/// Returns true if a promise is about stored data, rather than about availability or the nodes.
+pub(crate) fn concerns_data(promise: &Step) -> bool {
+    match promise {
+        Step::ExpectWorkload(_, WorkloadAssertion { figure, .. }) => match figure {
+            Figure::Writes | Figure::Acknowledged => false,
+            Figure::NoticedLost | Figure::NoticedApplied | Figure::StaleReads => true,
+            _ => is_audited(*figure),
+        },
+        Step::ExpectReply(query) => query.key().is_some() && query.is_read_only(),
+        Step::ExpectInvariants(_) => true,
+        _ => promise.condition().is_some_and(|condition| {
+            condition.contains(&|part| matches!(part, Condition::Key(..) | Condition::Output(_)))
+        }),
     }
 }
 

@@ -183,7 +183,10 @@ impl UserScript {
     }
 
     /// Returns the script entries of some lines, preserving `repeat` blocks.
-    pub(crate) fn entries(&self, is_wanted: fn(&ScriptLine) -> bool) -> Vec<Located<ScriptStep>> {
+    pub(crate) fn entries(
+        &self,
+        is_wanted: impl Fn(&ScriptLine) -> bool + Copy,
+    ) -> Vec<Located<ScriptStep>> {
         select(&self.entries, &mut self.lines.iter(), is_wanted)
     }
 }
@@ -308,7 +311,7 @@ fn spans(entries: &[Located<ScriptStep>]) -> Vec<ByteSpan> {
 fn select(
     entries: &[Located<ScriptStep>],
     lines: &mut std::slice::Iter<'_, ScriptLine>,
-    is_wanted: fn(&ScriptLine) -> bool,
+    is_wanted: impl Fn(&ScriptLine) -> bool + Copy,
 ) -> Vec<Located<ScriptStep>> {
     let mut selected = Vec::new();
     for entry in entries {

@@ -7,7 +7,7 @@ pub(crate) mod dedup;
 pub mod effects;
 pub mod script;
 pub mod search;
-mod selection;
+pub(crate) mod selection;
 pub mod tally;
 mod upgrades;
 pub mod verdict;
@@ -18,13 +18,15 @@ use std::sync::Arc;
 use rayon::prelude::*;
 
 use crate::base::BaseScenario;
+use crate::base::promises::PromiseCheck;
 use crate::campaign::dedup::unless_cancelled;
 use crate::campaign::script::SCRIPT_SEED;
-use crate::campaign::tally::Tally;
+use crate::campaign::tally::{CaseOutcome, Tally};
 use crate::causes::known::Weakness;
 use crate::causes::planted;
 use crate::causes::triage::FailureClass;
 use crate::causes::{RuleChange, ViolationCause};
+use crate::exhaustive::domains::Shortage;
 use crate::exhaustive::{InvalidSearch, Numbering, ScheduleSpace, SearchBounds};
 use crate::faults::kind::Kinds;
 use crate::generate::{self, TestCase};
@@ -230,11 +232,17 @@ impl Campaign {
             }
         };
 
-        let LoggedTrial { mut result, log, summary } = trial::judge_and_log(&plan);
+        let LoggedTrial { mut result, log, summary, clients } = trial::judge_and_log(&plan);
         self.drop_violations_of_other_version(seed, &plan, &mut result.broken);
 
         let kinds = Kinds::of_plan(&plan);
         let mut tally = self.tally_of(seed, kinds, &result);
+        let faults = plan.steps.iter().filter(|planned| planned.after.is_some());
+        tally.longest_fault_us =
+            faults.filter_map(|planned| planned.lasts).max().unwrap_or_default().0;
+        if let Some(case) = tally.cases.get_mut(&seed.0) {
+            case.clients = clients;
+        }
 
         // A search must not vouch for a schedule that did not run to its end.
         if result.is_cut_short()
@@ -264,11 +272,34 @@ impl Campaign {
             let count = tally.promises.entry(promise.text.clone()).or_default();
             if result.broken.iter().any(|signature| promise.is_broken_by(signature)) {
                 count.failed += 1;
-            } else if promise.is_tested_by(result) {
+            } else if !kinds.is_empty() && promise.is_tested_by(result) {
                 count.held += 1;
             }
         }
+
+        if self.profile.is_survival() {
+            let is_down = result.report.harm().is_down;
+            let promises = tally.promises.clone();
+            tally.cases.insert(seed.0, CaseOutcome { promises, clients: None, is_down });
+        }
         tally
+    }
+
+    /// Returns what the cluster lacks after the loss in a test case, if that explains `failure`.
+    pub(crate) fn shortage(
+        &self,
+        tally: &Tally,
+        failure: &Signature,
+        seed: Seed,
+    ) -> Option<&Shortage> {
+        let stays_down = tally.cases.get(&seed.0)?.is_down;
+        let shortage = self.profile.survival()?.domain(seed)?.shortage.as_ref()?;
+        let promises = self.ground.as_ref()?.promise_list();
+        let promise = promises.iter().find(|promise| promise.is_broken_by(failure))?;
+
+        let counts_losses = promise.concerns_data && promise.check != PromiseCheck::AfterRecovery;
+        let explains = !counts_losses || matches!(shortage, Shortage::NoCopy(_));
+        (stays_down && explains).then_some(shortage)
     }
 
     /// Returns true if `signature` breaks a promise. Every campaign promises that no server crashes.

@@ -51,6 +51,14 @@ pub(super) fn sample(tally: &Tally) -> Vec<Hit> {
     ranked.into_iter().map(|(_, hit)| hit).collect()
 }
 
+/// Returns the start of the [`sample`], as far as its violations may need a planted bug.
+pub(crate) fn likely_planted(tally: &Tally) -> Vec<Hit> {
+    let hits = sample(tally).into_iter();
+    hits.take_while(|(signature, _)| tally.altered.contains_key(signature))
+        .take(PLANTED_MAX)
+        .collect()
+}
+
 /// Returns the seeds to shrink for one violation, in the order of their reasons.
 fn candidates(tally: &Tally, signature: &Signature, hits: &Hits) -> Vec<(Reason, u64)> {
     let mut groups: Vec<(&Triggers, &Hits)> = Vec::new();

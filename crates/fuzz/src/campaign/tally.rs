@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 pub use crate::causes::hits::Hits;
 use crate::causes::triage::FailureIndex;
 use crate::faults::kind::{FaultKind, Kinds};
-use crate::trial::TrialResult;
 use crate::trial::coverage::{BlindSpots, RuleHit};
 use crate::trial::harm::{CaseHarm, HarmCount, HarmKind};
 use crate::trial::signature::Signature;
+use crate::trial::{ClientFigures, TrialResult};
 use sim_engine::invariants::{Exemption, Invariant, WritesDone};
 use sim_store::rng::Seed;
 
@@ -62,6 +62,21 @@ pub struct Tally {
     /// The test cases in `broken` that seem to need a defect or a rule override.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub altered: BTreeMap<Signature, Hits>,
+    /// The duration of the longest temporary fault, in microseconds. Older campaigns lack it.
+    #[serde(default)]
+    pub longest_fault_us: u64,
+    /// The result of each seed. Only a search of failure domains keeps these.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub cases: BTreeMap<u64, CaseOutcome>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CaseOutcome {
+    pub promises: BTreeMap<String, PromiseCount>,
+    /// `None` if no workload was audited.
+    pub clients: Option<ClientFigures>,
+    /// Whether some slot is not served at the end.
+    pub is_down: bool,
 }
 
 /// The numbers of test cases in which a promise held and failed. The others did not test it.
@@ -153,6 +168,8 @@ impl Tally {
             self.unobserved = Some(self.blind_spots().union(other.blind_spots()));
         }
         self.plans += other.plans;
+        self.longest_fault_us = self.longest_fault_us.max(other.longest_fault_us);
+        self.cases.extend(other.cases.clone());
         self.incomplete.extend(other.incomplete.clone());
         self.failing += other.failing;
         self.breaking_promises += other.breaking_promises;

@@ -4,6 +4,7 @@ use crate::base::promises::{Promise, PromiseCheck};
 use crate::campaign::script::ScriptResult;
 use crate::campaign::tally::{PromiseCount, Tally};
 use crate::campaign::{Campaign, Finding};
+use crate::faults::kind::FaultKind;
 use crate::trial::signature::Signature;
 use sim_engine::invariants::InvariantKind;
 use sim_store::time::Span;
@@ -28,6 +29,8 @@ pub enum CampaignStatus {
     Incomplete,
     /// No test case has tested one of the promises.
     UntestedPromise,
+    /// No test case has injected one of the faults that the profile lists.
+    UntestedFault(FaultKind),
     /// A violation that was not shrunk may be new.
     Unexamined,
     Passed,
@@ -78,6 +81,8 @@ pub struct CampaignVerdict {
     pub broken: Vec<Signature>,
     /// The shortest time between the end of the faults and the final checks.
     pub(crate) recovery: Span,
+    /// A kind of fault that the profile lists, but that no test case has.
+    pub(crate) missing_fault: Option<FaultKind>,
 }
 
 impl CampaignVerdict {
@@ -94,6 +99,12 @@ impl CampaignVerdict {
             && !verdict.broken.contains(failure)
         {
             verdict.broken.push(failure.clone());
+        }
+
+        if campaign.profile.exhaustive.is_none() {
+            let mut listed = campaign.profile.listed_faults();
+            verdict.missing_fault =
+                listed.find(|kind| !tally.kinds.contains_key(&kind.in_a_script()));
         }
 
         let Some(base) = &campaign.ground else { return verdict };
@@ -125,6 +136,9 @@ impl CampaignVerdict {
 
         if self.lacks_cases {
             return CampaignStatus::Incomplete;
+        }
+        if let Some(kind) = self.missing_fault {
+            return CampaignStatus::UntestedFault(kind);
         }
         let has_no_promise =
             self.fail_on == FailOn::Promises && !self.promises.iter().any(PromiseResult::is_fuzzed);

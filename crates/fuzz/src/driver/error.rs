@@ -49,7 +49,7 @@ pub enum CampaignSetting {
 impl fmt::Display for CampaignSetting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            CampaignSetting::Bounds => "`--exhaustive` setting or different bounds",
+            CampaignSetting::Bounds => "`--survive` or `--exhaustive` setting or different bounds",
             CampaignSetting::Scenario => "scenario",
             CampaignSetting::Profile => "profile",
             CampaignSetting::Seeds => "first seed or shard",
@@ -61,7 +61,7 @@ impl fmt::Display for CampaignSetting {
 pub enum MergeObstacle {
     #[error("has results of an earlier version of sim, which cannot be merged with later ones")]
     EarlierResults,
-    #[error("has a different `--exhaustive` setting or different bounds")]
+    #[error("has a different `--survive` or `--exhaustive` setting or different bounds")]
     OtherBounds,
     #[error("has a different profile or scenario")]
     OtherSettings,

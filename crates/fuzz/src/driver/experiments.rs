@@ -58,6 +58,10 @@ impl CampaignRun {
         if self.state.is_of_earlier_checker() || !finding.occurs_in_model() {
             return false;
         }
+        // The screen of a search of failure domains counts its own seeds.
+        if self.campaign.profile.is_survival() && !self.is_detailed {
+            return false;
+        }
         match self.state.evidence.get(&finding.hit()) {
             Some(Some(evidence)) => evidence.depth < depth,
             Some(None) => false,

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use crate::Signature;
 use crate::campaign::script::{ScriptResult, script_failure};
+use crate::campaign::selection::likely_planted;
+use crate::campaign::verdict::FailOn;
 use crate::campaign::{Finding, Hit};
 use crate::causes::EvidenceDepth;
 use crate::driver::error::{CampaignError, CampaignResult};
@@ -104,12 +106,48 @@ impl CampaignRun {
         self.examine(&mut first, EvidenceDepth::Cause, share(), observer)?;
         let [finding] = first;
         observer.counterexample(&finding, &self.replays).map_err(CampaignError::Output)?;
-        if self.reports_early {
+        if self.reports_early || self.stops_at_counterexample {
             self.show_candidate_remedy(&finding, share(), observer)?;
             self.reported.push(finding.clone());
         }
         self.answer.counterexample = Some(finding);
         Ok(())
+    }
+
+    /// Reports the first finding that needs a defect or a rule override. Such a bug can cause so many
+    /// violations that shrinking them all takes minutes.
+    pub(super) fn show_planted_bug(
+        &mut self,
+        limit: Option<Duration>,
+        observer: &mut dyn CampaignObserver,
+    ) -> CampaignResult<()> {
+        let is_wanted = self.reports_first && self.fail_on != FailOn::Promises;
+        let has_reported = self.answer.counterexample.is_some()
+            || self.reported.iter().any(|finding| finding.cause.is_new());
+        if !is_wanted || has_reported {
+            return Ok(());
+        }
+
+        let watch = Stopwatch::start();
+        for (signature, seed) in likely_planted(&self.state.tally) {
+            let shrunk = self.shrink_one(&signature, Seed(seed), time_left(limit, watch), observer);
+            let Some(shrunk) = shrunk else { continue };
+            let finding = Finding::new(&signature, Seed(seed), &shrunk);
+            self.state.shrink_cache.shrunk.insert((signature, seed), Some(shrunk));
+            if finding.cause.is_new() {
+                observer.finding(&finding, false, &self.replays).map_err(CampaignError::Output)?;
+                self.reported.push(finding);
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns true if the layout of the cluster explains the first counterexample, so that none of
+    /// the candidate remedies is worth trying.
+    fn is_fault_of_layout(&self) -> bool {
+        let Some((signature, seed)) = self.first_broken_promise() else { return false };
+        self.campaign.shortage(&self.state.tally, &signature, Seed(seed)).is_some()
     }
 
     fn show_candidate_remedy(
@@ -118,7 +156,7 @@ impl CampaignRun {
         limit: Option<Duration>,
         observer: &mut dyn CampaignObserver,
     ) -> CampaignResult<()> {
-        if self.server.is_some() || self.state.is_sharded() {
+        if self.server.is_some() || self.state.is_sharded() || self.is_fault_of_layout() {
             return Ok(());
         }
         let token = self.token.with_timeout(limit);
@@ -162,7 +200,7 @@ impl CampaignRun {
         limit: Option<Duration>,
         observer: &mut dyn CampaignObserver,
     ) -> CampaignResult<Option<UnfinishedWork>> {
-        if self.first_broken_promise().is_none() {
+        if self.first_broken_promise().is_none() || self.is_fault_of_layout() {
             return Ok(None);
         }
         // A remedy is tested against every counterexample, so shrink those first.

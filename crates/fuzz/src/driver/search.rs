@@ -114,6 +114,11 @@ pub struct CampaignRun {
     pub fail_on: FailOn,
     /// Whether findings go to the observer while the search continues.
     pub reports_early: bool,
+    /// Whether the first counterexample, or the first finding of a planted bug, goes to the observer
+    /// at once, even in a short campaign.
+    pub reports_first: bool,
+    /// Whether the campaign ends with its first counterexample and a remedy for that.
+    pub stops_at_counterexample: bool,
     pub reported: Vec<Finding>,
     pub replays: ReplayCache,
 }
@@ -134,6 +139,8 @@ impl CampaignRun {
             answer: PromiseAnswer::default(),
             fail_on: FailOn::default(),
             reports_early: false,
+            reports_first: false,
+            stops_at_counterexample: false,
             reported: Vec::new(),
             replays: ReplayCache::default(),
         }
@@ -166,7 +173,12 @@ impl CampaignRun {
         let (searching, end) = self.run_rounds(limits, watch, observer)?;
 
         let analysis_limit = time_left(limits.time, watch);
-        let mut outcome = self.analyse(self.state.is_sharded(), analysis_limit, observer)?;
+        let mut outcome = if self.has_stopped_early() {
+            let findings = Vec::from_iter(self.answer.counterexample.clone());
+            CampaignOutcome { findings, unfinished: Vec::new() }
+        } else {
+            self.analyse(self.state.is_sharded(), analysis_limit, observer)?
+        };
 
         // A cancelled search leaves test cases to run, and perhaps failures to analyse.
         if end == RoundEnd::Cancelled {
@@ -176,6 +188,11 @@ impl CampaignRun {
         let cases = self.state.tally.plans - cases_before;
         let analysing = watch.elapsed().saturating_sub(searching);
         Ok((outcome, Throughput { cases, searching, analysing }))
+    }
+
+    #[must_use]
+    pub fn has_stopped_early(&self) -> bool {
+        self.stops_at_counterexample && self.answer.counterexample.is_some()
     }
 
     /// Extends the campaign to the seed `last`, and leaves out the final analysis.
@@ -220,6 +237,7 @@ impl CampaignRun {
             // A round ends early at the first counterexample. Check for it before it is shown.
             let stopped_for_counterexample = self.has_unshown_counterexample();
             self.show_counterexample(time_left(limits.time, watch), observer)?;
+            self.show_planted_bug(time_left(limits.time, watch), observer)?;
 
             let budget = limits.budget(watch, search_time);
             if end == RoundEnd::Cancelled || self.is_search_over(limits.last, budget) {
@@ -278,7 +296,7 @@ impl CampaignRun {
     }
 
     fn is_search_over(&self, last_seed: u64, budget: Option<TimeBudget>) -> bool {
-        if self.state.remaining(last_seed) == 0 {
+        if self.state.remaining(last_seed) == 0 || self.has_stopped_early() {
             return true;
         }
         let Some(budget) = budget else { return false };
@@ -307,6 +325,10 @@ impl CampaignRun {
 
         let end = loop {
             let room = (checkpoint - self.state.tally.plans).min(BATCH_MAX as u64) as usize;
+            if self.stops_at_counterexample && self.awaits_counterexample() {
+                // The report counts the test cases, so their number must not depend on the machine.
+                next_batch_size = (self.state.tally.plans as usize / 4).max(8);
+            }
             let batch = self.state.next_seeds(next_batch_size.min(room), limits.last);
             let round_left = time_left(round_length, watch).unwrap_or(Duration::MAX);
             if batch.is_empty() {

@@ -19,6 +19,10 @@ pub struct SearchBounds {
     pub shapes: BTreeSet<PartitionShape>,
     pub gaps: BTreeSet<PartitionGap>,
     pub unit: PartitionUnit,
+    /// The kinds of failure domain to lose. Unless this is empty, the other bounds only describe the
+    /// partitions against which promises about data are tested.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub survive: BTreeSet<PartitionUnit>,
 }
 
 /// The durations and the number of seeds for the schedules of one length.
@@ -57,6 +61,19 @@ impl SearchBounds {
             shapes: PartitionShape::ALL.into(),
             gaps: [PartitionGap::Healed(NodeTimeouts(0)), PartitionGap::Overlap].into(),
             unit: PartitionUnit::Node,
+            survive: BTreeSet::new(),
+        }
+    }
+
+    /// Returns the bounds of a search that loses each failure domain of these kinds.
+    #[must_use]
+    pub fn surviving(survive: BTreeSet<PartitionUnit>) -> SearchBounds {
+        let durations = [PartitionDuration::For(NodeTimeouts(5_000))].into();
+        SearchBounds {
+            grids: vec![DurationGrid { durations, runs: 3 }],
+            shapes: [PartitionShape::TwoWay].into(),
+            survive,
+            ..SearchBounds::up_to(1)
         }
     }
 }
@@ -198,7 +215,7 @@ impl fmt::Display for PartitionShape {
 }
 
 /// The smallest group of nodes that a partition separates from the others.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PartitionUnit {
     Node,
@@ -206,23 +223,30 @@ pub enum PartitionUnit {
     Zone,
 }
 
+impl PartitionUnit {
+    #[must_use]
+    pub fn singular(self) -> &'static str {
+        match self {
+            PartitionUnit::Node => "node",
+            PartitionUnit::Host => "host",
+            PartitionUnit::Zone => "zone",
+        }
+    }
+}
+
 impl FromStr for PartitionUnit {
     type Err = InvalidBound;
 
     fn from_str(text: &str) -> Result<PartitionUnit, InvalidBound> {
         let all = [PartitionUnit::Node, PartitionUnit::Host, PartitionUnit::Zone];
-        let unit = all.into_iter().find(|unit| unit.to_string() == text);
+        let unit = all.into_iter().find(|unit| unit.to_string() == text || unit.singular() == text);
         unit.ok_or(InvalidBound("`nodes`, `hosts` or `zones`"))
     }
 }
 
 impl fmt::Display for PartitionUnit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            PartitionUnit::Node => "nodes",
-            PartitionUnit::Host => "hosts",
-            PartitionUnit::Zone => "zones",
-        })
+        write!(f, "{}s", self.singular())
     }
 }
 

@@ -5,15 +5,19 @@
 //! run once. The test cases are numbered, shortest and then likeliest schedules first (`block`,
 //! `risk`), and a test case's number is also its seed. A campaign can therefore split, resume and
 //! merge them like random test cases.
+//!
+//! `--survive` numbers its test cases in the same way, but takes its faults from `survival`.
 
 mod block;
 mod bounds;
+pub(crate) mod domains;
 mod identity;
 mod layout;
 mod risk;
 #[cfg(test)]
 mod soundness_tests;
 mod splits;
+pub(crate) mod survival;
 mod symmetry;
 #[cfg(test)]
 mod tests;
@@ -30,6 +34,7 @@ use crate::exhaustive::block::ScheduleBlock;
 use crate::exhaustive::layout::ClusterLayout;
 use crate::exhaustive::risk::RiskModel;
 use crate::exhaustive::splits::{SplitSequences, UnitSplit};
+use crate::exhaustive::survival::Survival;
 use crate::exhaustive::timing::Timings;
 use sim_engine::network::NodeNo;
 use sim_scenario::diagnostic::Rejected;
@@ -53,6 +58,8 @@ pub enum InvalidSearch {
     Unassigned(PartitionUnit),
     #[error("there are too many ways to partition {units} {unit} up to {length} times")]
     TooManyPartitions { units: usize, unit: PartitionUnit, length: usize },
+    #[error("the cluster is not spread over several {0}")]
+    NoDomain(PartitionUnit),
     #[error("the search has more than a billion test cases")]
     TooManyCases,
     #[error(transparent)]
@@ -91,6 +98,8 @@ pub struct ScheduleSpace {
     sequences: SplitSequences,
     blocks: Vec<ScheduleBlock>,
     equivalence: Equivalence,
+    /// The faults that replace the blocks in a search of failure domains.
+    pub(crate) survival: Option<Survival>,
 }
 
 impl SearchBounds {
@@ -147,8 +156,15 @@ impl ScheduleSpace {
         }
 
         let equivalence = layout.equivalence(numbering);
-        let space =
-            ScheduleSpace { bounds, base, units: layout.units, sequences, blocks, equivalence };
+        let space = ScheduleSpace {
+            bounds,
+            base,
+            units: layout.units,
+            sequences,
+            blocks,
+            equivalence,
+            survival: None,
+        };
         if space.cases() > CASES_MAX {
             return Err(InvalidSearch::TooManyCases);
         }
@@ -180,12 +196,18 @@ impl ScheduleSpace {
     /// Returns the number of schedules, counting equivalent ones once.
     #[must_use]
     pub fn schedules(&self) -> u64 {
+        if let Some(survival) = &self.survival {
+            return survival.losses.len() as u64;
+        }
         self.blocks.iter().map(ScheduleBlock::schedules).sum()
     }
 
     /// Returns the number of test cases, which is one for each schedule and seed.
     #[must_use]
     pub fn cases(&self) -> u64 {
+        if self.survival.is_some() {
+            return self.schedules() * u64::from(self.bounds.grids[0].runs);
+        }
         self.blocks.iter().map(ScheduleBlock::cases).fold(0, u64::saturating_add)
     }
 

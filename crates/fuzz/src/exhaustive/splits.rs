@@ -153,7 +153,7 @@ fn nodes_on(side: u32, units: &[Vec<NodeNo>]) -> Vec<NodeNo> {
 }
 
 /// One sequence of partitions from each symmetry class, for each length up to a limit.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct SplitSequences {
     /// The sequences of each length.
     lists: Vec<Vec<SequenceEntry>>,

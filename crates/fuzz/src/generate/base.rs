@@ -3,6 +3,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use crate::base::scope::PromiseScope;
 use crate::base::script::{LineRole, UserScript};
 use crate::base::topology::Topology;
 use crate::base::{BaseScenario, InvalidBaseScenario, TIMEOUT_MAX};
@@ -66,6 +67,29 @@ impl BaseScenario {
             1 => Err(InvalidBaseScenario::Alone),
             _ => Ok(base),
         }
+    }
+
+    /// Adds the promise that the cluster recovers, unless the scenario has a promise that can be
+    /// checked after a permanent kill.
+    ///
+    /// # Errors
+    /// Fails if the extended script is invalid.
+    pub fn with_default_promise(self) -> Result<BaseScenario, InvalidBaseScenario> {
+        let after_kill = PromiseScope { dead: self.topology.nodes(), ..PromiseScope::default() };
+        let mut lines = self.script.iter().flat_map(|script| &script.lines);
+        if lines.any(|line| after_kill.admits(line)) {
+            return Ok(self);
+        }
+
+        // At the end, the step would also judge the outcome of the script's own faults.
+        let mut file = self.file;
+        let lines = self.script.iter().flat_map(|script| &script.lines);
+        let mut faults = lines.filter(|line| line.step.as_ref().is_some_and(promise::is_fault));
+        let first_fault = faults.next().map_or(usize::MAX, |line| line.span.start);
+        let steps = &mut file.script.value.steps;
+        let index = steps.iter().take_while(|entry| entry.span.end <= first_fault).count();
+        steps.insert(index, Located::new(ScriptStep::Line("expect slots are served".to_owned())));
+        BaseScenario::of(file)
     }
 
     /// Classifies the lines of the script, and applies its setup steps to the topology. Does

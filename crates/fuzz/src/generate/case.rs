@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::base::scope::PromiseScope;
 use crate::base::script::{LineRole, ScriptLine, UserScript};
 use crate::base::{BaseScenario, OLDEST};
 use crate::generate::{Stream, default_workload};
@@ -29,6 +30,7 @@ pub(crate) struct TestCase {
     pub(crate) steps: Vec<TimedStep>,
     /// The base scenario's script, if it has setup steps or promises.
     script: Option<Arc<UserScript>>,
+    pub(super) scope: PromiseScope,
 }
 
 impl TestCase {
@@ -45,13 +47,18 @@ impl TestCase {
     }
 
     pub(crate) fn with_settings(&self, settings: ScenarioFile) -> TestCase {
-        TestCase { settings, steps: self.steps.clone(), script: self.script.clone() }
+        TestCase {
+            settings,
+            steps: self.steps.clone(),
+            script: self.script.clone(),
+            scope: self.scope.clone(),
+        }
     }
 
     /// Returns the scenario to print or save. If the test case is invalid, the error is reported
     /// when the scenario is loaded.
     pub(crate) fn into_file(self) -> ScenarioFile {
-        let TestCase { mut settings, steps, script } = self;
+        let TestCase { mut settings, steps, script, scope } = self;
         let Some(Plan { roster, .. }) = trial::load_nodes(&settings) else { return settings };
 
         let lines =
@@ -62,10 +69,16 @@ impl TestCase {
         if let Some(script) = script {
             let last = steps.len() - 1;
             let first_stop = last - 1 - settings.workload.len();
-            steps.splice(last..last, script.entries(is_final_check));
+            steps.splice(
+                last..last,
+                script.entries(|line| is_final_check(line) && scope.admits(line)),
+            );
             steps
                 .splice(first_stop..first_stop, script.entries(|line| line.role == LineRole::Join));
-            steps.splice(0..0, script.entries(ScriptLine::is_standing_promise));
+            steps.splice(
+                0..0,
+                script.entries(|line| line.is_standing_promise() && scope.admits(line)),
+            );
             steps.splice(0..0, script.entries(|line| line.role == LineRole::Setup));
         }
         settings.script.value.steps = steps;
@@ -95,7 +108,7 @@ impl BaseScenario {
 
     /// Returns the shortest time between the end of the faults and the final checks.
     pub(crate) fn recovery_period(&self, profile: &Profile) -> Span {
-        self.client_tail().length + quiet_period(profile, self.timeout, &[])
+        self.client_tail(profile.is_survival()).length + quiet_period(profile, self.timeout, &[])
     }
 
     /// Builds the test case for a schedule. The `faults` must be delayed with `after`, and all but
@@ -152,12 +165,23 @@ impl BaseScenario {
             faults_end = start_at(Span::millis(start.as_millis().max(1)), &mut faults, faults_end);
         }
 
-        let tail = self.client_tail();
+        let tail = self.client_tail(profile.is_survival());
         if let Some(endless_after) = tail.endless_after {
             for workload in &mut self.file.workload {
                 workload.value.endless_after = Some(Located::new(endless_after.to_string()));
             }
         }
+
+        let mut scope = PromiseScope::default();
+        if !profile.withholds_faults() {
+            scope = PromiseScope::of(&faults);
+        }
+        if !scope.dead.is_empty() && self.has_promises() {
+            for workload in &mut self.file.workload {
+                workload.value.stopped_for_good = Some(Located::new(true));
+            }
+        }
+
         let clients_end = faults_end + tail.length;
         let quiet_period = quiet_period(profile, self.timeout, &faults);
         self.raise_time_limit(clients_end, quiet_period);
@@ -187,7 +211,7 @@ impl BaseScenario {
         add_defects(&mut settings, profile);
         add_rules(&mut settings, profile);
 
-        TestCase { settings, steps, script }
+        TestCase { settings, steps, script, scope }
     }
 
     /// Makes the scenario's time limit cover a schedule that is over at `end`.

@@ -22,13 +22,27 @@ impl ScheduleSpace {
         // case.
         let faultless = base.test_case(profile, Seed(0), Vec::new(), Span::ZERO);
         let plan = faultless.plan().map_err(InvalidSearch::Rejected)?;
+        if !bounds.survive.is_empty() {
+            return ScheduleSpace::of_domains(base, &plan, bounds);
+        }
         ScheduleSpace::enumerate(base, &plan, bounds, numbering)
     }
 
     /// Returns the test case with the number `seed`.
     pub(crate) fn case(&self, seed: Seed, profile: &Profile) -> TestCase {
-        let (steps, end) = self.schedule(seed.0);
-        self.base().test_case(profile, seed, steps, end)
+        let Some(survival) = &self.survival else {
+            let (steps, end) = self.schedule(seed.0);
+            return self.base().test_case(profile, seed, steps, end);
+        };
+
+        let (steps, end) = survival.schedule(seed);
+        let mut case = self.base().test_case(profile, seed, steps, end);
+        case.scope.is_data_only = survival.loss(seed).is_data_only();
+        // The schedule decides which sides the clients reach.
+        for workload in &mut case.settings.workload {
+            workload.value.beside = None;
+        }
+        case
     }
 }
 

@@ -47,6 +47,10 @@ impl ScheduleBuilder<'_> {
             return false;
         }
 
+        if self.must_kill && self.dead.is_empty() {
+            return true;
+        }
+
         // Where it is allowed, the first death may be fatal, which tests failure detection.
         let shard = self.nodes.shard_of(node);
         if self.may_lose_core && self.dead.is_empty() && self.nodes.is_complete(shard) {

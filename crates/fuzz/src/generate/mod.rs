@@ -87,9 +87,7 @@ pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -
     schedule.fail_domains(profile.domain_faults, Stream::Domains.of(seed));
     schedule.bridge_cuts(profile.bridged_cuts, Stream::BridgedCuts.of(seed));
     schedule.lengthen_cuts(profile.long_cuts, profile.longest_cut, Stream::LongCuts.of(seed));
-    if base.needs_all_nodes() {
-        schedule.repeat_joins();
-    } else {
+    if !(base.needs_all_nodes() && profile.withholds_faults()) {
         let may_bump_epoch = profile.weight(FaultKind::BumpEpoch) > 0;
         schedule.add_permanent_cut(
             profile.permanent_cuts,
@@ -97,7 +95,11 @@ pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -
             Stream::PermanentCut.of(seed),
         );
     }
-    let ScheduleBuilder { mut steps, end, nodes, upgrade, .. } = schedule;
+    if base.needs_all_nodes() {
+        schedule.repeat_joins();
+    }
+
+    let ScheduleBuilder { mut steps, end, nodes, upgrade, added, .. } = schedule;
     steps.shared_sort_by_key(|step| step.after);
 
     // An upgrade is installed first, and takes effect as each node restarts.
@@ -113,7 +115,12 @@ pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -
         base.file.config.0.extend(settings::generate(seed, &profile.settings, initial_version));
     }
     base.file.node.extend(nodes.tables());
-    base.into_case(profile, initial_version, seed, steps, end)
+    let mut case = base.into_case(profile, initial_version, seed, steps, end);
+    if !profile.withholds_faults() {
+        case.scope.leaves_outsiders |= added.iter().any(|kind| REMOVE_NODES.contains(kind));
+        case.scope.adds_nodes = added.iter().any(|kind| ADD_NODES.contains(kind));
+    }
+    case
 }
 
 /// Picks the fault kinds that suit `base`, and schedules a random number of such faults.
@@ -125,15 +132,14 @@ fn random_schedule<'a>(
     is_generated: bool,
     rng: &'a mut SmallStream,
 ) -> ScheduleBuilder<'a> {
-    let may_lose_nodes = !base.needs_all_nodes();
+    let may_lose_nodes = !(base.needs_all_nodes() && profile.withholds_faults());
     let move_command =
         if base.is_mixed { None } else { MoveCommand::of(base.version(profile.version)) };
     let has_standing_promise =
         base.script.iter().flat_map(|script| &script.lines).any(ScriptLine::is_standing_promise);
     let kinds = pick_kinds(profile, rng, |kind| match kind {
         FaultKind::MoveSlots => move_command.is_some(),
-        // A node reports that the cluster is down until it has joined.
-        FaultKind::AddReplica | FaultKind::AddMaster | FaultKind::Reset => !has_standing_promise,
+        _ if ADD_NODES.contains(&kind) => !(has_standing_promise && profile.withholds_faults()),
         _ => may_lose_nodes || !REMOVE_NODES.contains(&kind),
     });
     let fault_count = between(rng, profile.steps);
@@ -148,6 +154,7 @@ fn random_schedule<'a>(
         profile.weight(FaultKind::CrashPoint) > 0 || profile.is_first_generator();
     schedule.rivals = Some(RivalPicker::new(seed, profile.failovers_together));
     schedule.may_lose_core = is_generated || profile.is_first_generator();
+    schedule.must_kill = profile.listed_faults().any(|kind| kind == FaultKind::KillForGood);
 
     for _ in 0..fault_count {
         schedule.add(&kinds);
@@ -188,6 +195,9 @@ fn one_in(rng: &mut SmallStream, outcomes: u32) -> bool {
 fn chance(rng: &mut SmallStream, percent: u32) -> bool {
     rng.below(100) < percent
 }
+
+/// The kinds of fault that make a blank node join the cluster.
+const ADD_NODES: [FaultKind; 3] = [FaultKind::AddReplica, FaultKind::AddMaster, FaultKind::Reset];
 
 /// The kinds of fault that take a node out of the cluster for good.
 const REMOVE_NODES: [FaultKind; 6] = [

@@ -87,7 +87,7 @@ impl BaseScenario {
             }
         }
 
-        if script.needs_all_nodes() {
+        if script.needs_all_nodes() && profile.withholds_faults() {
             let note =
                 "no fault is permanent, because an `expect` step checks the nodes themselves";
             notes.push(note.to_owned());

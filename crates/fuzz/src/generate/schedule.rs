@@ -48,6 +48,10 @@ pub(super) struct ScheduleBuilder<'a> {
     /// This tests failure detection in generated clusters, but would break a user's promises
     /// trivially.
     pub(super) may_lose_core: bool,
+    /// Whether the first permanent kill is injected even if the cluster cannot survive it.
+    pub(super) must_kill: bool,
+    /// The kinds that have been added so far.
+    pub(super) added: Vec<FaultKind>,
     /// The end of the current maintenance operation (adding, removing or restarting nodes).
     maintained_until: Span,
     /// The possible upgrades for this cluster.
@@ -84,6 +88,8 @@ impl ScheduleBuilder<'_> {
             joining: BTreeSet::new(),
             dead_max,
             may_lose_core: false,
+            must_kill: false,
+            added: Vec::new(),
             maintained_until: Span::ZERO,
             upgrades,
             upgrade: None,
@@ -108,6 +114,7 @@ impl ScheduleBuilder<'_> {
         let lasts = self.pick_duration();
         self.extend_by(lasts);
         self.emit_fault(kind, lasts);
+        self.added.push(kind);
     }
 
     /// Returns a random duration, truncated to whole milliseconds for readability.

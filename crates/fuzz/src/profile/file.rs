@@ -68,7 +68,7 @@ struct ProfileFile {
     permanent_cuts: Option<Located<u32>>,
     /// The percentage of kills, power failures and partitions that affect a whole host or zone.
     domain_faults: Option<Located<u32>>,
-    /// The revision of the generator. Revision 1 reproduces the test cases of older campaigns.
+    /// The revision of the generator. Revisions 1 and 2 reproduce the test cases of older campaigns.
     generator: Option<Located<u32>>,
     /// The version of all nodes, such as `valkey-9.1`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -115,7 +115,11 @@ pub(super) fn write(profile: &Profile) -> String {
         FaultKind::all().map(|kind| Directive::new(kind.name(), profile.weight(kind).to_string()));
     let mut file = ProfileFile {
         base: None,
-        faults: None,
+        faults: profile.lists_faults.then(|| {
+            Located::new(
+                profile.listed_faults().map(|kind| Located::new(kind.name().to_owned())).collect(),
+            )
+        }),
         masters: Some(count_range(profile.masters)),
         replicas_per_master: Some(count_range(profile.replicas)),
         steps: Some(count_range(profile.steps)),
@@ -198,6 +202,7 @@ impl ProfileReader<'_> {
         self.read_generator(&mut profile, file);
         if let Some(names) = &file.faults {
             self.read_faults(&mut profile, names);
+            profile.lists_faults = !profile.withholds_faults();
         }
         self.read_fault_shapes(&mut profile, file);
         self.read_case_parameters(&mut profile, file);
@@ -456,7 +461,7 @@ mod tests {
             ("failovers-together = 101", "must be between 0 and 100"),
             ("permanent-cuts = 101", "must be between 0 and 100"),
             ("longest-cut = 3", "must be between 4 and 300"),
-            ("generator = 3", "must be between 1 and 2"),
+            ("generator = 4", "must be between 1 and 3"),
             ("dead-for-good = 1000", "must be between 0 and 100"),
             ("[settings]\nappendonyl = [\"no\"]", "did you mean `appendonly`?"),
             ("[settings]\nappendonly = [\"no\", \"maybe\"]", "invalid value `maybe`"),

@@ -8,6 +8,7 @@ pub use settings::VariedSetting;
 use std::sync::Arc;
 
 use crate::exhaustive::ScheduleSpace;
+use crate::exhaustive::survival::Survival;
 use crate::faults::kind::{FaultKind, FaultSource};
 use crate::trial::change::RuleChange;
 use sim_scenario::diagnostic::Rejected;
@@ -15,7 +16,7 @@ use sim_store::rules::Defect;
 use sim_store::time::Span;
 
 /// The current revision of the generator.
-const GENERATOR: u32 = 2;
+const GENERATOR: u32 = 3;
 
 /// The longest ordinary fault, in node timeouts.
 pub(crate) const ORDINARY_TIMEOUTS: u32 = 4;
@@ -52,6 +53,8 @@ pub struct Profile {
     pub domain_faults: u32,
     /// The revision of the generator. A stored campaign keeps its revision, and so its test cases.
     generator: u32,
+    /// Whether the user has named the kinds of faults.
+    lists_faults: bool,
     /// The server settings to randomise.
     pub settings: Vec<VariedSetting>,
     /// The defects to inject into all nodes.
@@ -90,6 +93,7 @@ impl Default for Profile {
             permanent_cuts: 10,
             domain_faults: 50,
             generator: GENERATOR,
+            lists_faults: false,
             settings: vec![
                 VariedSetting::new("cluster-require-full-coverage", ["yes", "yes", "yes", "no"]),
                 VariedSetting::new("cluster-replica-validity-factor", ["10", "10", "10", "0"]),
@@ -145,6 +149,7 @@ impl Profile {
     /// nodes, and it ignores the script of the base scenario.
     pub fn use_first_generator(&mut self) {
         self.generator = 1;
+        self.lists_faults = false;
         self.long_cuts = 0;
         self.bridged_cuts = 0;
         self.permanent_cuts = 0;
@@ -154,6 +159,37 @@ impl Profile {
     #[must_use]
     pub fn is_first_generator(&self) -> bool {
         self.generator == 1
+    }
+
+    pub(crate) fn survival(&self) -> Option<&Survival> {
+        self.exhaustive.as_ref()?.survival.as_ref()
+    }
+
+    /// Returns true for a search of failure domains.
+    #[must_use]
+    pub fn is_survival(&self) -> bool {
+        self.survival().is_some()
+    }
+
+    /// Selects the generator of a stored campaign, so that it keeps its test cases.
+    pub fn use_generator_of(&mut self, stored: &Profile) {
+        if stored.is_first_generator() {
+            self.use_first_generator();
+        } else if stored.withholds_faults() {
+            self.generator = self.generator.min(stored.generator);
+            self.lists_faults = false;
+        }
+    }
+
+    /// Returns true for the generators that leave out a fault if it would trivially break a promise.
+    #[must_use]
+    pub fn withholds_faults(&self) -> bool {
+        self.generator < 3
+    }
+
+    /// Returns the kinds that the user has named, all of which a campaign must inject.
+    pub(crate) fn listed_faults(&self) -> impl Iterator<Item = FaultKind> {
+        FaultKind::all().filter(|&kind| self.lists_faults && self.weights[kind as usize] > 0)
     }
 
     /// Disables the features added after the first 0.1.0 release, so that each seed generates the

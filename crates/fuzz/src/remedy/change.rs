@@ -137,6 +137,15 @@ impl Remedy {
         })
     }
 
+    /// Returns false if a change only protects data, by refusing, confirming or storing writes.
+    pub(super) fn can_shorten_outages(&self) -> bool {
+        use OperatorChange::{AppendOnly, MinReplicas, ShortLag, Wait};
+        !self
+            .0
+            .iter()
+            .any(|change| matches!(change, Wait(_) | MinReplicas(_) | ShortLag | AppendOnly { .. }))
+    }
+
     /// Returns false if the fuzzer generates other faults for the changed cluster.
     pub(super) fn keeps_schedules(&self) -> bool {
         use OperatorChange::{NodeTimeout, ReplicasPerMaster};

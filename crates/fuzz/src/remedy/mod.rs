@@ -250,10 +250,20 @@ impl<'a> RemedySearch<'a> {
         if counterexamples.is_empty() {
             return None;
         }
+        let mut candidates = Remedy::candidates(base, &faultless);
+        let mut about_data =
+            base.promise_list().into_iter().filter(|promise| promise.concerns_data);
+        let breaks_data_promise = about_data
+            .any(|promise| findings.iter().any(|finding| promise.is_broken_by(&finding.signature)));
+        // The reply to a command such as DBSIZE can depend on the data too.
+        if !breaks_data_promise && !base.script.iter().any(|script| script.checks_replies()) {
+            candidates.retain(Remedy::can_shorten_outages);
+        }
+
         Some(RemedySearch {
             campaign,
             base,
-            candidates: Remedy::candidates(base, &faultless),
+            candidates,
             counterexamples,
             failures: Vec::new(),
             baseline_confirmed_ratios: confirmed_ratios(&faultless),

@@ -5,10 +5,12 @@ use crate::report::explanation::ViolationExplanation;
 use crate::report::harm::harm_sentence;
 use crate::report::layout::{COLUMNS, fitted, indented};
 use crate::report::origin::brief_origin;
-use crate::report::ranking::RankedResult;
+use crate::report::ranking::{RankedResult, ResultClass};
 use crate::report::{ReplayCache, ReplayCommand};
 use crate::trial;
+use sim_engine::world::Start;
 use sim_scenario::step::Step;
+use sim_scenario::units::{human, plural};
 
 /// The most steps in an entry.
 const STEPS_MAX: usize = 6;
@@ -33,22 +35,50 @@ pub(super) fn description(result: &RankedResult<'_>, replays: &ReplayCache) -> V
     let mut lines = fitted(&result.headline());
     let Some(finding) = result.finding else { return lines };
 
+    if result.class != ResultClass::FailedPromise
+        && let Some(cluster) = describe_cluster(finding)
+    {
+        lines.extend(indented(&cluster, "  ", "  "));
+    }
+    lines.extend(steps(finding));
+
+    let mut sentences = consequences(finding, replays);
+    sentences.extend(brief_origin(finding, replays));
+    lines.extend(indented(&sentences.join(" "), "  ", "  "));
+    lines
+}
+
+/// Describes the cluster of a finding, which the generator or the shrinker has chosen.
+fn describe_cluster(finding: &Finding) -> Option<String> {
+    let plan = trial::load_nodes(&finding.shrunk.file)?;
+    let replicas = plan.masters.iter().map(|master| master.replicas.len()).sum();
+    let start = if plan.formation?.start == Start::Cold { ", just after a cold start" } else { "" };
+    Some(format!(
+        "With {}, {} and a node timeout of {}{start}:",
+        plural(plan.masters.len(), "master"),
+        plural(replicas, "replica"),
+        human(plan.nodes.first()?.config.node_timeout.span()),
+    ))
+}
+
+pub(super) fn steps(finding: &Finding) -> Vec<String> {
     let mut steps = actions(finding);
     if steps.len() > STEPS_MAX {
         let omitted = steps.split_off(STEPS_MAX - 1).len();
         steps.push(format!("... and {omitted} more steps"));
     }
-    lines.extend(steps.iter().flat_map(|step| indented(step, "    ", "      ")));
+    steps.iter().flat_map(|step| indented(step, "    ", "      ")).collect()
+}
 
+/// Returns sentences on the harm of a finding, and on its reason.
+pub(super) fn consequences(finding: &Finding, replays: &ReplayCache) -> Vec<String> {
     let mut sentences = Vec::from_iter(harm_sentence(finding, replays));
     // Unlike a violation, an `expect` step does not describe what went wrong.
     if finding.signature.promise().is_some() {
         sentences
             .extend(ViolationExplanation::of_shrunk(&finding.shrunk, &finding.signature).reason);
     }
-    sentences.extend(brief_origin(finding, replays));
-    lines.extend(indented(&sentences.join(" "), "  ", "  "));
-    lines
+    sentences
 }
 
 /// Returns the steps without the ending, which only stops the clients, waits and checks.

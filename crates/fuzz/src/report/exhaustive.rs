@@ -2,6 +2,7 @@
 
 use crate::campaign::tally::Tally;
 use crate::exhaustive::{Equivalence, KEY_SKEW_PERCENT, ScheduleSpace};
+use crate::report::survival;
 use sim_scenario::units::{human, plural};
 
 /// Returns the lines that state what the search has established, and within which bounds.
@@ -11,6 +12,9 @@ pub fn verdict(space: &ScheduleSpace, tally: &Tally) -> Vec<String> {
         format!("all {} within these bounds:", plural(space.schedules() as usize, "schedule"));
     let completed = tally.plans - tally.incomplete.len() as u64;
 
+    if space.survival.is_some() && completed == space.cases() {
+        return bounds(space);
+    }
     let headline = if completed != space.cases() {
         format!(
             "Incomplete search: {} of {} test cases within these bounds:",
@@ -31,6 +35,9 @@ pub fn verdict(space: &ScheduleSpace, tally: &Tally) -> Vec<String> {
 /// Describes the limits of an exhaustive search: the number, durations and shapes of its
 /// partitions, and the nodes that it treats as interchangeable.
 pub(super) fn bounds(space: &ScheduleSpace) -> Vec<String> {
+    if let Some(survival) = &space.survival {
+        return survival::bounds(space, survival);
+    }
     let bounds = space.bounds();
     let mut lines = Vec::new();
 
@@ -78,7 +85,7 @@ fn assumption(equivalence: Equivalence) -> Option<String> {
 }
 
 /// Formats a list as `a, b or c`.
-fn alternatives(all: impl IntoIterator<Item = impl ToString>) -> String {
+pub(super) fn alternatives(all: impl IntoIterator<Item = impl ToString>) -> String {
     let mut all: Vec<String> = all.into_iter().map(|item| item.to_string()).collect();
     let last = all.pop().unwrap_or_default();
     if all.is_empty() { last } else { format!("{} or {last}", all.join(", ")) }

@@ -15,7 +15,6 @@ use sim_runner::story::why::{self, Question, Reason, Subject};
 use sim_runner::story::{Act, Story, Timeline};
 use sim_scenario::condition::Condition;
 use sim_scenario::file::ScenarioFile;
-use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 use sim_store::shared_sort::SharedSort;
 use sim_store::slot::Slot;
@@ -33,8 +32,6 @@ pub(super) struct ViolationExplanation {
     pub(super) reason: Option<String>,
     /// The output of `sim timeline`.
     pub(super) timeline: String,
-    /// Another violation that the scenario's `expect invariant` step reports in place of this one.
-    pub(super) reported_instead: Option<Signature>,
 }
 
 impl ViolationExplanation {
@@ -71,8 +68,6 @@ impl ViolationExplanation {
         if let Some(violation) = violation {
             let answer = why::of_violation(&story, violation);
             explanation.why = answer_text(answer, broken, &story, timeline, violation.at);
-            explanation.reported_instead =
-                reported_violation(plan, &story).filter(|reported| reported != broken);
         } else if let Some(promise) = promise
             && let Some(answer) = explain_promise(&promise.step, &story)
         {
@@ -124,16 +119,6 @@ fn answer_text(
     add_steps(&mut answer.reasons, story, timeline, until);
     let question = &format!("broken {}", broken.invariant);
     plain(|out| WhyReport { question, answer: &answer }.text(out))
-}
-
-/// Returns the violation that the last `expect invariant` step prints.
-fn reported_violation(plan: &Plan, story: &Story<'_>) -> Option<Signature> {
-    let expected = plan.steps.iter().rev().find_map(|planned| match &planned.step {
-        Step::ExpectInvariants(which) => Some(which),
-        _ => None,
-    })?;
-    let mut signatures = story.breaches.iter().map(Signature::of);
-    signatures.find(|signature| expected.iter().any(|&invariant| signature.violates(invariant)))
 }
 
 /// Returns the question whose answer explains why a promise is broken.

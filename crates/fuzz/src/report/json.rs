@@ -14,6 +14,7 @@ use crate::remedy::{
     CounterexampleTest, Rejection, Remedy, RemedyReport, RemedyVerdict, ServiceTotals,
 };
 use crate::report::origin::is_confirmed;
+use crate::report::survival::SurvivalReport;
 use crate::trial;
 
 use crate::report::explanation::ViolationExplanation;
@@ -107,6 +108,7 @@ pub fn results(report: &CampaignReport<'_>) -> Vec<Value> {
         "verdict": verdict(report.status()),
         "failing_cases": (tally.failing > 0 || tally.broken.is_empty()).then_some(tally.failing),
         "promises": promises(report),
+        "domains": SurvivalReport::of(report).map(|survival| survival.json()),
         "script_passed": report.verdict.script.as_ref().map(|script| *script == ScriptResult::Passed),
         "complete": !report.verdict.lacks_cases,
         "findings": report.findings.len(),
@@ -149,11 +151,12 @@ fn result(report: &CampaignReport<'_>, result: &RankedResult<'_>) -> Value {
 
 fn verdict(status: CampaignStatus) -> &'static str {
     use CampaignStatus::{
-        BrokenPromise, Incomplete, NewFinding, Passed, Unexamined, UntestedPromise, Violation,
+        BrokenPromise, Incomplete, NewFinding, Passed, Unexamined, UntestedFault, UntestedPromise,
+        Violation,
     };
     match status {
         BrokenPromise | NewFinding(_) | Violation(_) => "failed",
-        Incomplete | UntestedPromise | Unexamined => "undecided",
+        Incomplete | UntestedPromise | UntestedFault(_) | Unexamined => "undecided",
         Passed => "passed",
     }
 }

@@ -21,6 +21,7 @@ pub mod remedy;
 pub mod replay;
 mod replays;
 mod screen;
+mod survival;
 pub mod verdict;
 
 use std::io;

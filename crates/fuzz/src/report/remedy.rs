@@ -26,7 +26,7 @@ pub fn candidate(candidate: &PartialRemedy) -> String {
     let mut lines = wrapped(&format!("Remedy for this counterexample: {}", candidate.remedy));
     let counts = pooled_counts(&candidate.counterexamples);
     lines.extend(indented(
-        &format!("{counts} The search may still find others that it does not cover."),
+        &format!("{counts} It may not cover other counterexamples."),
         "  ",
         "  ",
     ));

@@ -69,12 +69,6 @@ fn header(broken: &Signature, explanation: &ViolationExplanation) -> String {
     for line in explanation.why.lines() {
         header.push_str(&format!("#   {line}\n"));
     }
-    if let Some(other) = &explanation.reported_instead {
-        header.push_str(&format!(
-            "# The replay's error names another violation in this run: {}.\n",
-            other.way
-        ));
-    }
     header
 }
 

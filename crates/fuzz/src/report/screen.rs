@@ -5,6 +5,7 @@ use textwrap::core::display_width;
 use crate::campaign::verdict::FailOn;
 use crate::report::layout::{COLUMNS, fitted, indented, printable};
 use crate::report::ranking::{RankedResult, ResultClass, ranked, worst_findings};
+use crate::report::survival::SurvivalReport;
 use crate::report::{CampaignReport, entry, figures, remedy, summary};
 
 /// Leaves one line for the throughput on stderr, and one for the shell's prompt.
@@ -17,6 +18,9 @@ const COMMAND_LINES: usize = 2;
 /// Returns the lines of the report. The verdict, the first result and the remedy are shown even if
 /// they do not fit.
 pub(super) fn lines(report: &CampaignReport<'_>) -> Vec<String> {
+    if let Some(lines) = SurvivalReport::of(report).and_then(|survival| survival.screen()) {
+        return lines;
+    }
     let mut lines = head(report);
     let tail = tail(report);
 

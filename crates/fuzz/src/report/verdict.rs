@@ -6,6 +6,7 @@ use crate::campaign::script::ScriptResult;
 use crate::campaign::tally::PromiseCount;
 use crate::campaign::verdict::{CampaignStatus, FailOn, PromiseResult};
 use crate::faults::kind::{FaultKind, FaultSource};
+use crate::report::survival::SurvivalReport;
 use crate::report::{CampaignReport, entry, list};
 use crate::trial::signature::Signature;
 use sim_runner::runner::interpreter::ALWAYS_PERIOD;
@@ -23,6 +24,9 @@ impl CampaignReport<'_> {
     /// Returns the verdict, with the number of failing test cases.
     #[must_use]
     pub fn headline(&self) -> String {
+        if let Some(headline) = SurvivalReport::of(self).and_then(|survival| survival.headline()) {
+            return headline;
+        }
         let cases = plural(self.tally.plans as usize, "test case");
         let verdict = match self.status() {
             CampaignStatus::BrokenPromise => {
@@ -43,6 +47,9 @@ impl CampaignReport<'_> {
             CampaignStatus::UntestedPromise => {
                 return format!("UNDECIDED: a promise was not tested in {cases}");
             }
+            CampaignStatus::UntestedFault(kind) => {
+                return format!("UNDECIDED: `{kind}` was never injected in {cases}");
+            }
             CampaignStatus::Unexamined => "UNDECIDED: not all failures were shrunk".to_owned(),
             CampaignStatus::Passed if self.verdict.fail_on == FailOn::Promises => {
                 return format!("PASSED: no promise is broken in {cases}");
@@ -50,7 +57,9 @@ impl CampaignReport<'_> {
             CampaignStatus::Passed if self.tally.broken.is_empty() => {
                 return format!("PASSED: {}", self.violations());
             }
-            CampaignStatus::Passed => "PASSED: no new finding".to_owned(),
+            CampaignStatus::Passed => {
+                return format!("PASSED: no new finding in {cases}, only known weaknesses");
+            }
         };
         format!("{verdict}; {}", self.violations())
     }
@@ -86,9 +95,9 @@ impl CampaignReport<'_> {
             }
             PromiseCheck::BeforeFaults => "checked only before the faults".to_owned(),
             PromiseCheck::AfterRecovery => {
-                format!("checked only {} after all faults had healed", human(self.verdict.recovery))
+                format!("checked only {} after the faults", human(self.verdict.recovery))
             }
-            PromiseCheck::Counter => "counted through the faults".to_owned(),
+            PromiseCheck::Counter => "counted during the faults".to_owned(),
             PromiseCheck::Sampled => {
                 format!("checked every {}, also during the faults", human(ALWAYS_PERIOD))
             }
@@ -148,7 +157,8 @@ pub fn random_bounds(campaign: &Campaign, (first, last): (u64, u64)) -> String {
     let profile = &campaign.profile;
     let kinds: Vec<_> = FaultKind::all().filter(|&kind| profile.weight(kind) > 0).collect();
     let faults = if kinds.len() <= NAMED_KINDS_MAX {
-        let must_heal = campaign.ground.iter().any(|base| base.needs_all_nodes());
+        let must_heal =
+            profile.withholds_faults() && campaign.ground.iter().any(|base| base.needs_all_nodes());
         let cuts = if profile.permanent_cuts > 0 && !must_heal { ", permanent cuts" } else { "" };
         list(&kinds) + cuts
     } else {

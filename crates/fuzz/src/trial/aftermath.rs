@@ -18,7 +18,7 @@ pub(crate) struct Aftermath {
     pub(crate) harm: Harm,
     /// The violations, each with the part of the harm that belongs to it.
     pub(crate) violations: BTreeMap<Signature, Harm>,
-    /// The observation of the step that failed, such as `the actual value is 7`.
+    /// The observation of the step that failed, such as `7 writes were refused`.
     pub(crate) observed: Option<String>,
     pub(crate) is_partitioned: bool,
     /// The names of the members that have run, but have no process.

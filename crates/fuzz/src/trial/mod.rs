@@ -18,7 +18,7 @@ use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::trial::coverage::Reached;
-pub use crate::trial::promise::broken_promises;
+pub use crate::trial::promise::{ClientFigures, broken_promises};
 use crate::trial::promise::{PromiseLog, failed_step, is_promise};
 use crate::trial::signature::Signature;
 use crate::trigger::EventLog;
@@ -67,6 +67,7 @@ pub(crate) struct LoggedTrial {
     pub(crate) result: TrialResult,
     pub(crate) summary: Summary,
     pub(crate) log: EventLog,
+    pub(crate) clients: Option<ClientFigures>,
 }
 
 /// Validates a scenario by serialising and reloading it, so that errors have source locations.
@@ -272,7 +273,7 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> LoggedTrial {
     let broken = report.violations().map(Signature::of).collect();
     let ending = finished.summary.ending;
     let result = TrialResult { ending, broken, report, reached, held: promises.held(ending) };
-    LoggedTrial { result, summary: finished.summary, log }
+    LoggedTrial { result, summary: finished.summary, log, clients: promises.clients }
 }
 
 #[cfg(test)]

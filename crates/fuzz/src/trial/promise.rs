@@ -3,8 +3,12 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
+use serde::{Deserialize, Serialize};
+
 use crate::trial;
 use crate::trial::signature::Signature;
+use sim_engine::workload::{Figure, Workload};
+use sim_engine::world::World;
 use sim_runner::runner::record::{Ending, Record, RecordEvent, Silence, Sink, Summary};
 use sim_runner::runner::{self, Finished, Options, cancellation};
 use sim_scenario::diagnostic::Diagnostic;
@@ -105,18 +109,27 @@ pub(crate) fn without_invariant_steps(plan: &Plan) -> Plan {
     plan
 }
 
+/// The results of all workloads of a run.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientFigures {
+    pub longest_outage_ms: u64,
+    /// The acknowledged writes that are lost, or that only stopped nodes have.
+    pub lost_writes: u64,
+}
+
 /// A sink that records which promises a run has really checked.
 pub(crate) struct PromiseLog<'a> {
     plan: &'a Plan,
     met: BTreeSet<String>,
     /// `None` if no promise reads a counter, because looking for warnings takes time.
     warnings: Option<Vec<Diagnostic>>,
+    pub(super) clients: Option<ClientFigures>,
 }
 
 impl<'a> PromiseLog<'a> {
     pub(crate) fn new(plan: &'a Plan) -> PromiseLog<'a> {
         let warnings = plan.steps.iter().any(reads_counter).then(Vec::new);
-        PromiseLog { plan, met: BTreeSet::new(), warnings }
+        PromiseLog { plan, met: BTreeSet::new(), warnings, clients: None }
     }
 
     /// Returns the promises that held. A counter is left out if it had nothing to count, or if
@@ -147,6 +160,18 @@ impl Sink for PromiseLog<'_> {
             self.met.insert(text.clone());
         }
         ControlFlow::Continue(())
+    }
+
+    fn look_at_unfinished(&mut self, workload: &Workload, world: &World) {
+        // Only the reports on promises use these figures, and an audit takes time.
+        if !trial::has_promises(self.plan) {
+            return;
+        }
+        let summary = workload.summary(world);
+        let figures = self.clients.get_or_insert_default();
+        figures.longest_outage_ms =
+            figures.longest_outage_ms.max(summary.figure(Figure::LongestOutage));
+        figures.lost_writes += summary.figure(Figure::Lost) + summary.without_copy.unwrap_or(0);
     }
 
     fn reads(&self) -> bool {

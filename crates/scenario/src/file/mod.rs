@@ -316,6 +316,12 @@ pub struct WorkloadTable {
     /// An outage that has lasted this long and has not ended exceeds every limit on
     /// `longest-outage-ms` and `slot-seconds`. Default: never.
     pub endless_after: Option<Located<String>>,
+    /// Whether `expect workload NAME lost` treats stopped nodes as gone for good, and so includes the
+    /// writes that no running node has. Default: false.
+    pub stopped_for_good: Option<Located<bool>>,
+    /// Whether clients fetch the slot map again after CLUSTERDOWN, as redis-py and ioredis do.
+    /// Default: false.
+    pub refresh_on_clusterdown: Option<Located<bool>>,
     /// Whether the workload is already running when the script starts. Default: false.
     pub started: Option<Located<bool>>,
 }

@@ -175,6 +175,8 @@ pub struct WorkloadPlan {
     pub started: bool,
     /// The length from which an outage that has not ended counts as endless.
     pub endless_after: Option<Span>,
+    /// Whether a write that only stopped nodes have counts as lost.
+    pub stopped_for_good: bool,
     /// The location of the workload's definition.
     pub span: ByteSpan,
 }

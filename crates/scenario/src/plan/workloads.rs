@@ -51,7 +51,8 @@ pub(super) fn read(
             reader.parse_or("a duration", table.endless_after.as_ref(), None, |text| {
                 units::positive(text).map(Some)
             });
-        workloads.push(WorkloadPlan { settings, started, endless_after, span });
+        let stopped_for_good = value_or(&table.stopped_for_good, false);
+        workloads.push(WorkloadPlan { settings, started, endless_after, stopped_for_good, span });
     }
     workloads
 }
@@ -91,6 +92,7 @@ fn settings(table: &WorkloadTable, roster: &Roster, reader: &mut ValueReader<'_>
         retries: value_or(&table.retries, default.retries),
         command: command(table, reader),
         checks: value_or(&table.checks, false),
+        refreshes_on_clusterdown: value_or(&table.refresh_on_clusterdown, false),
         library: library(table, reader),
         site: site(table.beside.as_ref(), roster, reader),
         quorum: quorum(table, reader),

@@ -90,9 +90,9 @@ fn lost_and_extra_writes_are_detected() {
     let unmet = |steps: &str, found: &str| {
         assert_eq!(failure(&then(steps), 1), (Ending::Unexpected, found.to_owned()));
     };
-    unmet("'send via 7000 del w:0:0'", &format!("the actual value is {all}"));
-    unmet("'send via 7000 decr w:0:0'", "the actual value is 1");
-    unmet("'send 3 times via 7000 incr w:0:0'", "the actual value is 3");
+    unmet("'send via 7000 del w:0:0'", &format!("{all} confirmed writes were lost"));
+    unmet("'send via 7000 decr w:0:0'", "1 confirmed write was lost");
+    unmet("'send 3 times via 7000 incr w:0:0'", "`applied` is 3");
     // Both nodes that hold the key are down but could restart, so its writes count as neither kept
     // nor lost.
     unmet("'kill 7001 7004'", &format!("`kept` is 0, `acknowledged` is {all}"));

@@ -32,6 +32,10 @@ const CASES: &[(&str, &str)] = &[
     ("partition 7000 | rest clients; wait until slots are served; expect 7003 is master", ""),
     ("isolate 7000; expect all slots are served", "cut off from the majority"),
     ("isolate 7000; wait until slots are served; expect via 7001 set b 1 = OK", ""),
+    (
+        "on 7003 config set min-replicas-to-write 2; pause 7000 for 6s; wait until slots are served within 9s",
+        "7003, which replies NOREPLICAS",
+    ),
     ("isolate 7003; expect slots are served for 6s", ""),
     ("kill 7000; expect slots are not served", ""),
 ];
@@ -114,11 +118,16 @@ fn write_when_healthy(seed: u64) -> (u32, Vec<String>) {
         let via =
             ports.find(|port| cluster.step(&format!("expect {port} running")).is_ok()).unwrap();
         for key in ["b", "c", "a"] {
-            if let Err(error) = cluster.step(&format!("expect via {via} set {key} 2 = OK for 1us"))
-            {
+            let write = cluster.step(&format!("expect via {via} set {key} 2 = OK for 1us"));
+            let Err(error) = write else { continue };
+
+            // No check can foresee the next slow fsync, or that a manual failover will get stuck.
+            let may_stall =
+                steps.iter().any(|step| step.starts_with("slow disk") || step.ends_with("failover"));
+            if !(may_stall && error.to_string().contains("found: no reply")) {
                 exceptions.push(format!("{text}\n{error}"));
-                break;
             }
+            break;
         }
     }
     (healthy, exceptions)

@@ -192,6 +192,9 @@ impl VirtualClient {
             Some(redirect) if command.may_follow(redirect, &shared.settings) => redirect,
             _ => {
                 shared.record_error(command.key, command.attempt(from), command.is_read, error);
+                if shared.settings.refreshes_on_clusterdown && error.starts_with("CLUSTERDOWN") {
+                    self.refresh_at(now + shared.settings.back_off);
+                }
                 self.finish(now, shared, position);
                 return;
             }
@@ -218,8 +221,12 @@ impl VirtualClient {
 
     fn moved(&mut self, now: Time, slot: Slot, to: EndpointNo) {
         self.map.set(slot, to);
+        self.refresh_at(now);
+    }
+
+    fn refresh_at(&mut self, time: Time) {
         if matches!(self.refresh, Refresh::Idle) {
-            self.refresh = Refresh::At(now);
+            self.refresh = Refresh::At(time);
         }
     }
 }

@@ -27,6 +27,8 @@ pub(crate) struct WriteAudit {
     pub(crate) kept: u64,
     /// The number of acknowledged writes in slots that no node currently serves.
     pub(crate) unknown: u64,
+    /// The unknown writes that no running node has.
+    pub(crate) without_copy: u64,
     /// The number of writes that are present but were never acknowledged.
     pub(crate) applied: u64,
     /// All failovers, plus any other events that caused acknowledged writes to be lost.
@@ -132,8 +134,26 @@ impl<'a> WriteAuditor<'a> {
                 // The rest of the value comes from writes that were never acknowledged.
                 self.result.applied += u64::from(value).saturating_sub(surviving);
             }
-            None => self.result.unknown += surviving,
+            None => {
+                self.result.unknown += surviving;
+                self.result.without_copy += self.count_without_copy(key_history);
+            }
         }
+    }
+
+    /// Counts the writes to a key that were not lost earlier, but that no process has now.
+    fn count_without_copy(&self, key_history: &KeyHistory) -> u64 {
+        let nodes = (0..self.world.node_count() as u32).map(NodeNo);
+        let servers = nodes.filter_map(|node| self.world.node(node));
+        let best_copy = servers.map(|server| key_history.count(server)).max().unwrap_or(0);
+
+        let recent = key_history.recent.iter().map(|&last| WriteRun { first: last.value, last });
+        let mut count = 0;
+        for WriteRun { first, last } in recent.chain(key_history.older.iter().copied()) {
+            let highest_kept = last.value.min(self.ancestry.limit(last.branch as usize));
+            count += u64::from(highest_kept.saturating_sub(best_copy.max(first.saturating_sub(1))));
+        }
+        count
     }
 
     /// Returns the last known owner of a slot, unless the slot has left its shard.

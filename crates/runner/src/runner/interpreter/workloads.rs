@@ -61,13 +61,22 @@ impl dyn Backend<'_> + '_ {
             let took = record::StepDuration { time: Span::ZERO, already };
             return self.emit(RecordEvent::Step(text.to_owned(), took));
         }
-        let Some(summary) = self.workload_summary(name)? else {
+        let Some(mut summary) = self.workload_summary(name)? else {
             return self.script().untested("the workload has no results");
         };
 
-        let found = summary.figure(figure);
+        let mut found = summary.figure(figure);
+        let mut workloads = self.plan().workloads.iter();
+        if figure == Figure::Lost
+            && workloads.any(|workload| workload.settings.name == name && workload.stopped_for_good)
+            && let Some(gone) = summary.without_copy
+        {
+            // The other unknown writes are on a running replica.
+            found += gone;
+            summary.unknown = 0;
+        }
         let (other, label) = match operand {
-            WorkloadOperand::Number(number) => (number, format!("the actual value is {found}")),
+            WorkloadOperand::Number(number) => (number, describe_figure(&summary, figure, found)),
             WorkloadOperand::Figure(asked) => {
                 let other = summary.figure(asked);
                 (other, format!("`{}` is {found}, `{}` is {other}", figure.name(), asked.name()))
@@ -104,6 +113,23 @@ impl dyn Backend<'_> + '_ {
         let label =
             format!("an outage has not ended after {}, so it counts as endless", human(longest));
         self.script().unexpected("this expectation is not met", label)
+    }
+}
+
+fn describe_figure(summary: &Summary, figure: Figure, value: u64) -> String {
+    let were = if value == 1 { "was" } else { "were" };
+    match figure {
+        Figure::Lost => format!("{} {were} lost", plural(value as usize, "confirmed write")),
+        Figure::Refused => format!("{} {were} refused", plural(value as usize, "write")),
+        Figure::LongestOutage => {
+            let longest = summary.outages.iter().max_by_key(|outage| outage.to.since(outage.from));
+            let length = human(Span::millis(value));
+            if longest.is_some_and(|outage| !outage.recovered) {
+                return format!("an outage had not ended after {length}");
+            }
+            format!("the longest outage lasted {length}")
+        }
+        _ => format!("`{}` is {value}", figure.name()),
     }
 }
 

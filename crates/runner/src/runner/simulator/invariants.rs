@@ -54,11 +54,23 @@ pub fn invariant_failure(
     plan: &Plan,
     span: Range<usize>,
 ) -> Option<Diagnostic> {
-    for violation in report.violations() {
-        if let Some(invariant) = violated_among(expected, violation) {
-            let detail = describe_violation(violation, plan);
-            return Some(invariant_error(invariant, "violated", &detail, plan, span));
+    let mut violations = report
+        .violations()
+        .filter_map(|violation| Some((violation, violated_among(expected, violation)?)));
+    if let Some((first, invariant)) = violations.next() {
+        let detail = describe_violation(first, plan);
+        let mut error = invariant_error(invariant, "violated", &detail, plan, span);
+
+        // The violation for which a scenario was shrunk need not be its first one.
+        let mut kinds = vec![first.way];
+        for (violation, _) in violations.filter(|&(_, other)| other == invariant) {
+            if !kinds.contains(&violation.way) {
+                kinds.push(violation.way);
+                *error.hint.get_or_insert_default() +=
+                    &format!("\nalso violated: {}", describe_violation(violation, plan));
+            }
         }
+        return Some(error);
     }
 
     let &[invariant] = expected else { return None };

@@ -1,0 +1,122 @@
+//! The failure domains of a cluster, and what its layout lacks once one of them is gone.
+
+use std::collections::BTreeMap;
+
+use crate::base::topology::{Topology, TopologyShard};
+use crate::exhaustive::PartitionUnit;
+use sim_engine::network::NodeNo;
+use sim_scenario::plan::Plan;
+use sim_scenario::roster::GroupKind;
+use sim_store::rules::majority;
+use sim_store::slot::SlotSet;
+
+/// A node, host or zone.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct FailureDomain {
+    pub(crate) unit: PartitionUnit,
+    pub(crate) name: String,
+    pub(crate) nodes: Vec<NodeNo>,
+    /// Only explains a failure. The verdict always comes from the runs.
+    pub(crate) shortage: Option<Shortage>,
+}
+
+/// The reason why the remaining nodes cannot serve all slots.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Shortage {
+    NoCopy(SlotSet),
+    NoMajority {
+        lost: usize,
+        masters: usize,
+    },
+    /// All remaining replicas of the slots have `cluster-replica-no-failover`.
+    NoCandidate(SlotSet),
+    TooFewReplicas {
+        slots: SlotSet,
+        left: usize,
+        needed: usize,
+    },
+}
+
+impl FailureDomain {
+    /// Returns the domains of one kind. They are the groups that a step such as `kill zone a` names.
+    pub(super) fn all(unit: PartitionUnit, topology: &Topology, plan: &Plan) -> Vec<FailureDomain> {
+        let members = topology.nodes();
+        let groups = match unit {
+            PartitionUnit::Node => {
+                members.iter().map(|&node| (plan.name(node), vec![node])).collect()
+            }
+            PartitionUnit::Host => hosts(plan, &members),
+            PartitionUnit::Zone => named_groups(plan, GroupKind::Zone),
+        };
+
+        let mut domains: Vec<FailureDomain> = Vec::new();
+        for (name, mut nodes) in groups {
+            nodes.retain(|node| members.contains(node));
+            nodes.sort_unstable();
+            // A listed host is known both by its address and by its hostname.
+            if !nodes.is_empty() && domains.iter().all(|other| other.nodes != nodes) {
+                let shortage = Shortage::without(&nodes, topology, plan);
+                domains.push(FailureDomain { unit, name, nodes, shortage });
+            }
+        }
+        domains
+    }
+
+    /// Returns the name with its kind, such as `zone a`.
+    pub(crate) fn label(&self) -> String {
+        format!("{} {}", self.unit.singular(), self.name)
+    }
+}
+
+fn named_groups(plan: &Plan, kind: GroupKind) -> Vec<(String, Vec<NodeNo>)> {
+    let names = plan.roster.group_names(kind);
+    names.map(|name| (name.to_owned(), plan.roster.group(kind, name).to_vec())).collect()
+}
+
+/// Returns the named hosts or, if there are none, one for each IP address.
+fn hosts(plan: &Plan, members: &[NodeNo]) -> Vec<(String, Vec<NodeNo>)> {
+    let named = named_groups(plan, GroupKind::Host);
+    if !named.is_empty() {
+        return named;
+    }
+    let mut by_address: BTreeMap<String, Vec<NodeNo>> = BTreeMap::new();
+    for &node in members {
+        by_address.entry(plan.roster.address(node).ip().to_string()).or_default().push(node);
+    }
+    by_address.into_iter().collect()
+}
+
+impl Shortage {
+    fn without(lost: &[NodeNo], topology: &Topology, plan: &Plan) -> Option<Shortage> {
+        let shards = Vec::from_iter(topology.shards.iter().filter(|shard| !shard.slots.is_empty()));
+        let survivors = |shard: &TopologyShard| {
+            let nodes = shard.nodes.iter().filter(|node| !lost.contains(node));
+            Vec::from_iter(nodes.map(|node| &plan.nodes[node.index()].config))
+        };
+        if let Some(shard) = shards.iter().find(|shard| survivors(shard).is_empty()) {
+            return Some(Shortage::NoCopy(shard.slots.clone()));
+        }
+
+        let masters = shards.len();
+        let lost_masters = shards.iter().filter(|shard| lost.contains(&shard.nodes[0])).count();
+        if masters - lost_masters < majority(masters) {
+            return Some(Shortage::NoMajority { lost: lost_masters, masters });
+        }
+
+        for shard in shards {
+            let configs = survivors(shard);
+            let slots = shard.slots.clone();
+            if lost.contains(&shard.nodes[0])
+                && configs.iter().all(|config| config.replica_no_failover)
+            {
+                return Some(Shortage::NoCandidate(slots));
+            }
+            let left = configs.len() - 1;
+            let needed = configs[0].min_replicas_to_write as usize;
+            if left < needed {
+                return Some(Shortage::TooFewReplicas { slots, left, needed });
+            }
+        }
+        None
+    }
+}
