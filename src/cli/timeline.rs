@@ -99,6 +99,7 @@ fn print_timeline(
         timeline: &timeline,
     };
     match args.format() {
+        TimelineFormat::Text if args.full => report.full_text_within(width(), out)?,
         TimelineFormat::Text => report.text_within(width(), out)?,
         TimelineFormat::Json => report.json(out)?,
         TimelineFormat::Svg => report.svg(out)?,

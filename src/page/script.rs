@@ -14,6 +14,8 @@ use sim_store::time::Time;
 pub(crate) struct ScriptRow {
     text: String,
     is_comment: bool,
+    /// True if the step acts on a process or the network.
+    is_action: bool,
     /// True in the second and later rounds of a loop.
     is_repeat: bool,
     /// The start time, or `None` if the run ended before this step.
@@ -35,6 +37,14 @@ impl ScriptRow {
         ScriptRow {
             text,
             is_comment: matches!(step.step, Step::Note(_)),
+            is_action: matches!(
+                step.step,
+                Step::Process(..)
+                    | Step::RestartAt(..)
+                    | Step::Disturb(_)
+                    | Step::Pattern(_)
+                    | Step::Pods(_)
+            ),
             is_repeat: step.round.is_some_and(|round| round > 1),
             at: None,
             until: None,

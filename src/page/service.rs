@@ -9,6 +9,7 @@ use crate::page::initial_state::begin;
 use sim_engine::network::NodeNo;
 use sim_engine::service::Access;
 use sim_runner::report::phases::PhaseRecord;
+use sim_runner::story::account;
 use sim_runner::story::narration::Names;
 use sim_runner::story::phases::Outage;
 use sim_runner::story::service_moment::ServiceMoment;
@@ -29,7 +30,7 @@ impl PageOutcome {
     pub(super) fn of(story: &Story<'_>, outages: &[Outage], names: &Names) -> PageOutcome {
         PageOutcome {
             downtime_us: story.service.clients.downtime().total().as_micros(),
-            summary: story.outcome(names).join(" "),
+            summary: account::opening(story, outages, names),
             details: service_text::details(&story.service, names),
             phases: PhaseRecord::all(outages, names),
         }

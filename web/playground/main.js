@@ -42,9 +42,9 @@ async function begin(text) {
 // Fills the side panel for a scenario that is neither a lesson nor a challenge.
 function drawScenarioTask(reply) {
   const { page, mistakes, failure } = reply;
-  const goTo = (at) => {
+  const goTo = (at, isBeforeActions) => {
     stopTime();
-    seek(at);
+    seek(at, isBeforeActions);
   };
   scriptPanel = mistakes ? null : new ScriptPanel(reply, { seek: goTo, formatLine: printedLine });
   const advice = mistakes

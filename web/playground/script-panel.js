@@ -7,6 +7,7 @@ import { duration } from "#web/viewer/util.js";
  * @typedef {object} Row A `ScriptRow` of `src/page/script.rs`.
  * @property {string} text
  * @property {boolean} is_comment
+ * @property {boolean} is_action
  * @property {boolean} is_repeat
  * @property {number | null} at
  * @property {number | null} until
@@ -14,7 +15,7 @@ import { duration } from "#web/viewer/util.js";
  * @property {string | null} remark
  *
  * @typedef {{ script: Row[], commands: { line: string, printed: string }[], ended: number }} ScriptRun
- * @typedef {{ seek(at: number): void, formatLine(line: string): HTMLElement }} PanelHost
+ * @typedef {{ seek(at: number, isBeforeActions: boolean): void, formatLine(line: string): HTMLElement }} PanelHost
  */
 
 /** An unrolled loop can be very long, so only this many rows are drawn on each side of the current one. */
@@ -52,6 +53,8 @@ export class ScriptPanel {
   root = element("ol", { "id": "script-steps", "aria-label": "Script", "aria-live": "off" });
   /** Identifies the drawn state, because `draw` is called on every frame of playback. */
   #drawn = "";
+  /** The row that was clicked, for as long as the time stays at its end. Several steps can end at once. */
+  #chosen = -1;
 
   /**
    * @param {ScriptRun} run
@@ -81,6 +84,18 @@ export class ScriptPanel {
   }
 
   /**
+   * Goes to the end of a step, without a fault that the next step injects at the same instant.
+   * @param {Row} row
+   */
+  #choose(row) {
+    const { script, ended } = this.run;
+    const end = row.until ?? ended;
+    this.#chosen = script.indexOf(row);
+    const firstAction = script.findIndex((other) => other.is_action && (other.at === end || other.until === end));
+    this.host.seek(end, firstAction > this.#chosen);
+  }
+
+  /**
    * @param {Row} row
    * @param {number} now
    */
@@ -91,7 +106,7 @@ export class ScriptPanel {
     const status = statusOf(row, now);
     const button = element("button", { type: "button", title: "Go to the end of this step" }, text);
     button.disabled = at === null;
-    button.addEventListener("click", () => this.host.seek(until ?? this.run.ended));
+    button.addEventListener("click", () => this.#choose(row));
     const item = element("li", { class: status }, button);
     if (at === null || (status !== "done" && now < this.run.ended)) return item;
 
@@ -104,7 +119,8 @@ export class ScriptPanel {
   /** @param {number} now */
   draw(now) {
     const { script, ended } = this.run;
-    const current = currentRow(script, now, now >= ended);
+    if (script[this.#chosen]?.until !== now) this.#chosen = -1;
+    const current = this.#chosen >= 0 ? this.#chosen : currentRow(script, now, now >= ended);
     const first = Math.max(0, current - CONTEXT_ROWS);
     const rows = script.slice(first, current + CONTEXT_ROWS + 1);
     const key = `${current} ${now >= ended} ${rows.map((row) => statusOf(row, now))}`;

@@ -67,9 +67,10 @@ function showResult() {
 }
 
 // Jumps to a time, rounded to whole microseconds as the engine requires.
-function seek(at) {
+function seek(at, isBeforeActions = false) {
   now = Math.round(Math.max(0, Math.min(at, endOfRun())));
-  viewer.seek(now);
+  if (isBeforeActions) viewer.seekBeforeActions(now);
+  else viewer.seek(now);
   drawMoment();
 }
 

@@ -348,6 +348,13 @@ test("stepping follows the script to its last reply", async (t) => {
   assert.doesNotMatch(await page.locator("#script-steps").textContent(), /"Hello"/);
 });
 
+test("a click on a step shows that step, not the restart that follows at the same instant", async (t) => {
+  const page = await open(t, `${NATIVE}#scenario=node_down`);
+  await page.locator("#script-steps").getByRole("button", { name: "cluster nodes" }).first().click();
+  assert.match(await page.locator("#script-steps [aria-current]").textContent(), /cluster nodes/);
+  assert.match(await page.locator("body").innerText(), /7002 is down/);
+});
+
 test("a reload picks up an edit of the file, and an invalid edit loses nothing", async (t) => {
   const file = join(directory, "edited.toml");
   writeFileSync(file, scenario(["wait 5s"]));

@@ -5,6 +5,9 @@ import { firstWhere } from "#web/viewer/util.js";
 /** @import { Narrator, Step } from "./headline.js" */
 /** @typedef {{ at: number, counts: number[] }} Moment A time, and the number of events applied in each run. */
 
+/** The kinds of events with which a step acts on a process or the network. */
+const ACTIONS = new Set(["fault", "down", "up", "partition", "cut", "mend", "heal"]);
+
 export class Stops {
   /** @param {Narrator[]} narrators */
   constructor(narrators) {
@@ -55,6 +58,19 @@ export class Stops {
    */
   momentAt(at) {
     return { at, counts: this.runs.map((run) => run.countAt(at)) };
+  }
+
+  /**
+   * Like `momentAt`, but ends before the first fault or repair of that instant.
+   * @param {number} at
+   * @returns {Moment}
+   */
+  momentBeforeActions(at) {
+    const counts = this.runs.map((run) => {
+      const first = run.events.findIndex((event) => event.at === at && ACTIONS.has(event.is));
+      return first < 0 ? run.countAt(at) : first;
+    });
+    return { at, counts };
   }
 
   /**

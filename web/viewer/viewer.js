@@ -189,6 +189,11 @@ export class Viewer {
     this.show(this.stops.momentAt(at));
   }
 
+  /** @param {number} at */
+  seekBeforeActions(at) {
+    this.show(this.stops.momentBeforeActions(at));
+  }
+
   /**
    * Jumps to a moment at the user's request, and updates the URL so that it can be shared.
    * @param {Moment} moment

@@ -55,7 +55,11 @@ pub(super) fn publish(
         context: &context,
         replays,
         campaign: replayable(campaign, state),
-        counterexample: answer.counterexample.as_ref().filter(|_| run.reports_first).or(first_planted),
+        counterexample: answer
+            .counterexample
+            .as_ref()
+            .filter(|_| run.reports_first)
+            .or(first_planted),
         remedy: answer.remedy.as_ref(),
     };
 

@@ -4,11 +4,11 @@ use crate::cli::watch::frame::{FrameSize, Viewport, WatchedRun};
 use crate::cli::watch::line::{FAINT, PLAIN, STRONG, StyledLine, truncate};
 use sim_runner::report::phases;
 use sim_runner::report::width::Width;
+use sim_runner::story::account;
 use sim_runner::story::narration::duration;
 use sim_runner::story::narrator::{self, Narrator, Status};
 use sim_runner::story::phases::Outage;
 use sim_runner::story::playback::Playback;
-use sim_runner::story::service_text;
 use sim_scenario::visible::Visible;
 use sim_store::time::{Span, Time};
 
@@ -130,24 +130,23 @@ impl WatchedRun<'_> {
 
     /// Renders the outcome of the whole run, in the words of the timeline's heading.
     pub(super) fn outcome(&self, columns: usize) -> Vec<StyledLine> {
-        let record = &self.story.service;
-        let summary = self.story.outcome(&self.timeline.names).join(" ");
+        let summary = account::opening(self.story, &self.outages, &self.timeline.names);
         let summary = wrap(&Visible(&summary).to_string(), Width::of_terminal(columns));
 
         let mut lines: Vec<_> = summary.iter().map(|line| StyledLine::of(line, STRONG)).collect();
-        lines.extend(bullets(&service_text::details(record, &self.timeline.names), columns));
 
         let mut account = Vec::new();
         let width = Width::of_terminal(columns);
-        phases::write_longest(
-            self.outages.clone(),
-            &self.timeline.names,
-            self.zero(),
+        phases::write_account(
+            self.story,
+            &self.outages,
+            |_| true,
+            &self.timeline,
             width,
             &mut account,
         )
         .expect("writing to a vector cannot fail");
-        for line in String::from_utf8_lossy(&account).lines() {
+        for line in String::from_utf8_lossy(&account).lines().filter(|line| !line.is_empty()) {
             lines.push(StyledLine::of(&truncate(&Visible(line).to_string(), columns), PLAIN));
         }
 

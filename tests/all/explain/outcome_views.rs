@@ -46,9 +46,10 @@ impl Scenario {
 
         let page = self.page(&[]);
         let outcome = &page["outcome"];
-        let mut sentences = vec![outcome["summary"].as_str().unwrap()];
-        sentences.extend(outcome["details"].as_array().unwrap().iter().filter_map(Value::as_str));
-        assert_eq!(sentences.join(" - "), heading);
+        assert!(heading.starts_with(outcome["summary"].as_str().unwrap()), "{heading}");
+        let details = outcome["details"].as_array().unwrap().iter().filter_map(Value::as_str);
+        let full = unwrapped(&self.output("timeline", &["--full"]));
+        assert!(full.contains(&(Vec::from_iter(details).join(" - ") + " Seconds since")), "{full}");
         assert_eq!(outcome["downtime_us"], clients["downtime_us"]);
 
         // The outages that the page draws add up to the same figure.
@@ -186,10 +187,11 @@ fn captions_use_the_node_timeout_in_effect() {
 fn an_earlier_outage_is_not_counted_as_ongoing() {
     let config = "cluster-node-timeout = 2000";
     let steps = ["kill 7000", "wait 10s", "kill 7003", "wait 1s"];
-    let twice = unwrapped(&Scenario::new("twice", config, &steps).output("timeline", &[]));
+    let twice = unwrapped(&Scenario::new("twice", config, &steps).output("timeline", &["--full"]));
     assert!(twice.contains(" s in total (the last 1 s at the end of the run)"), "{twice}");
 
-    let once = Scenario::new("once", config, &["kill 7000", "wait 1s"]).output("timeline", &[]);
+    let once =
+        Scenario::new("once", config, &["kill 7000", "wait 1s"]).output("timeline", &["--full"]);
     assert!(once.contains("slots 0-5460 for 1 s (until the end of the run)"), "{once}");
 }
 
@@ -200,7 +202,7 @@ fn a_caption_claims_no_more_than_the_run_shows() {
         ("kill 7001", &["--nodes", "7000"][..], "7001 is down. All", "No running node has"),
         ("pause 7003, wait 100ms, kill 7003", &[], "7003 is killed.", "7003 is paused."),
         ("isolate 7000, wait 5s, isolate 7004", &[], "7004 | ", "7005. No node has noticed"),
-        ("kill 7000, wait 100ms, restart 7004", &[], "only after 2 s", "only after 0"),
+        ("kill 7000, wait 100ms, restart 7004", &[], "each wait 2 s", "each wait 0"),
         (mixed, &[], "unanswered for its node timeout", "unanswered for 9 s"),
     ] {
         let steps: Vec<_> = steps.split(", ").chain(["wait 6s"]).collect();

@@ -42,7 +42,7 @@ fn the_introductory_outages_have_the_expected_phases() {
     for (scenario, expected) in [
         ("node_down", "no replica, FAIL hold, next PONG"),
         ("master_dies", "node timeout, quorum, election delay, votes, announcement"),
-        ("partition", "no majority, next PONG, rejoin delay"),
+        ("partition", "no replica, next PONG, rejoin delay"),
     ] {
         let phases = phases(&common::load(&format!("scenarios/{scenario}.toml"), &[]));
         let mut names: Vec<_> = phases
@@ -173,4 +173,16 @@ fn every_election_starts_when_the_timeline_last_announced_it() {
             assert!(line.at.0.abs_diff(due.0) < 150_000, "{}", line.text);
         }
     }
+}
+
+#[test]
+fn the_node_timeout_ends_when_a_majority_of_masters_has_timed_out() {
+    // The replica times out at 15.619, but the second master only at 21.274.
+    let text = "cluster = { masters = 3, replicas-per-master = 1, formed = true }\n\
+                script.steps = ['kill 7000', 'wait 25s']";
+    let project = crate::support::project::Project::with(&[("a.toml", text)]);
+    let finished = project.sim("timeline a.toml");
+    finished.assert(0, &["21.27 s  node timeout"]).assert_lacks("quorum:");
+    let row = finished.stdout.lines().find(|line| line.contains("and 7002 flag 7000")).unwrap();
+    assert!(row.starts_with(" 21.274"), "{row}");
 }

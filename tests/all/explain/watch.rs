@@ -110,7 +110,7 @@ fn assert_frames_show_one_moment(shipped: &BuiltIn) -> usize {
     let frames: Vec<&str> = output.split_terminator("░ no answer\n").map(str::trim_start).collect();
     assert_eq!(frames.len(), times.len(), "{name}");
 
-    let downtime = story.service.clients.downtime();
+    let downtime = story.service.of_majority().downtime();
     let (mut view, mut passed) = (story.initial_view().clone(), 0);
     for (&now, frame) in times.iter().zip(frames) {
         while let Some(event) = story.turns.get(passed).filter(|event| event.at <= now) {
@@ -131,7 +131,7 @@ fn assert_frames_show_one_moment(shipped: &BuiltIn) -> usize {
                 matches!(it.service.access, Access::Down(_)) && it.service.served_by.is_none()
             })
             .slots();
-        let headline = lines[1].to_lowercase();
+        let headline = lines[1].to_lowercase().replace("on the majority side, ", "");
         let is_right = if story.service.clients.is_empty() {
             headline == "no slots are served."
         } else if outages.periods().is_empty() {

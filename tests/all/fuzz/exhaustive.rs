@@ -99,7 +99,11 @@ fn promise_about_the_nodes_is_not_checked_after_permanent_partitions() {
     fs::write(dir.join("masters.toml"), scenario).unwrap();
     let (stdout, _) = sim(&dir, "fuzz masters.toml --exhaustive 1 --shard 998/999", 0);
     assert!(stdout.contains("30T or forever, 3 seeds each"), "{stdout}");
-    let (_, stderr) = sim(&dir, "fuzz masters.toml --exhaustive 1 --durations forever --runs 1 --fail-on promises", 4);
+    let (_, stderr) = sim(
+        &dir,
+        "fuzz masters.toml --exhaustive 1 --durations forever --runs 1 --fail-on promises",
+        4,
+    );
     assert!(stderr.contains("no test case could check"), "{stderr}");
 }
 

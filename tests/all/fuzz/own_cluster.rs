@@ -267,7 +267,8 @@ fn broken_promise_is_a_finding_with_exit_code_1() {
 
 #[test]
 fn promise_about_the_nodes_is_left_out_where_a_node_is_removed() {
-    let campaign = campaign(&scenario(FORMED, &["expect cluster ok"]), "[weights]\nremove-node = 50");
+    let campaign =
+        campaign(&scenario(FORMED, &["expect cluster ok"]), "[weights]\nremove-node = 50");
     let cases = (0..20).map(|seed| replay::text(&campaign.plan(Seed(seed))));
     let (removing, others): (Vec<_>, Vec<_>) = cases.partition(|text| text.contains("del-node"));
     let has_promise = |text: &String| text.contains("expect cluster ok");

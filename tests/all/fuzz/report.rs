@@ -137,10 +137,11 @@ fn findings_are_sorted_by_lost_writes_and_then_by_downtime() {
     let mut results = Results::new();
     results.add(1, known(), 0, 5);
     results.add(2, known(), 0, 90);
+    assert_eq!(seeds(&results.screen(&ReportContext::default())), [2, 1]);
     results.add(3, known(), 7, 0);
     results.add(4, known(), 8, 1);
     let screen = results.screen(&ReportContext::default());
-    assert_eq!(seeds(&screen), [4, 3, 2], "{screen}");
+    assert_eq!(seeds(&screen), [4, 3], "{screen}");
     assert!(screen.contains("The replay loses 8 writes. Resembles `"), "{screen}");
 }
 
@@ -285,7 +286,8 @@ fn printed_commands_replay_their_findings() {
     for out in ["", &long] {
         let search = "sim fuzz --as redis-8.10 --profile 'my profile.toml' --seeds 0..9";
         let screen = shell(&format!("{search} {out}")).stdout;
-        assert_fits(&screen);
+        // The first finding is printed during the search.
+        assert_fits(&screen[screen.find("FAILED").unwrap()..]);
         let command = screen.split_once("\n  sim fuzz ").expect("a finding").1;
         let command = command.split_inclusive("| sim run -").next().unwrap();
         let replayed = shell(&format!("sim fuzz {command}"));

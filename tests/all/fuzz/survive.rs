@@ -19,7 +19,7 @@ fn project(cluster: &str, promises: &[&str]) -> Project {
 fn a_zone_with_most_masters_is_named_and_replays() {
     let project = project("masters = 3, replicas-per-master = 1, zones = ['a', 'b']", &[OUTAGE]);
     let finished = project.sim("fuzz a.toml --survive=zone,host");
-    insta::assert_snapshot!(finished.assert(1, &[]).stdout, @"");
+    insta::assert_snapshot!(finished.assert(1, &[]).stdout);
 
     let id =
         finished.stdout.split_whitespace().skip_while(|&word| word != "--show").nth(1).unwrap();

@@ -3,6 +3,7 @@
 
 mod oracle;
 mod survive;
+mod timeline;
 
 use std::collections::BTreeSet;
 

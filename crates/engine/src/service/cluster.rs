@@ -154,6 +154,16 @@ impl<'a> ServingNodes<'a> {
         (&self.groups[run.owner], last)
     }
 
+    /// Returns the nodes that have the newest claim to some slot, whether or not they are running.
+    pub(super) fn masters(&self) -> BTreeSet<NodeNo> {
+        let groups = self.claimants.runs().iter().map(|run| &self.groups[run.owner]);
+        groups
+            .filter_map(|group| {
+                group.iter().copied().max_by_key(|node| self.nodes[node.index()].epoch)
+            })
+            .collect()
+    }
+
     /// Returns the next state of a client that reaches the nodes marked in `reach`.
     ///
     /// The client stays with its node as long as that node responds and does not redirect it.

@@ -35,6 +35,17 @@ pub struct ServiceRecord {
     /// The sides of all partitions, in the order in which they formed.
     pub sides: Vec<SideService>,
     pub doomed: Vec<DoomedWrites>,
+    /// The service for clients that move to the majority side whenever a master is cut off for long
+    /// enough to matter. `None` if the scenario's clients get the same.
+    pub majority: Option<ServiceHistory>,
+}
+
+impl ServiceRecord {
+    /// Returns the history that shows the progress of failovers, which happen on the majority side.
+    #[must_use]
+    pub fn of_majority(&self) -> &ServiceHistory {
+        self.majority.as_ref().unwrap_or(&self.clients)
+    }
 }
 
 /// The service for a client that reaches only one side of a partition, while that side exists.
@@ -43,4 +54,6 @@ pub struct ServiceRecord {
 pub struct SideService {
     pub nodes: Vec<NodeNo>,
     pub history: ServiceHistory,
+    /// Whether the side had most of the masters, but not all, when it formed.
+    pub(super) outvotes_a_master: bool,
 }

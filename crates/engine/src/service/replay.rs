@@ -7,6 +7,7 @@ use crate::service::doomed::Takeovers;
 use crate::service::log::ServiceChange;
 use crate::service::{ServiceHistory, ServiceLog, ServiceRecord, SideService, SlotService};
 use crate::world::Fault;
+use sim_store::rules::majority;
 use sim_store::shared_sort::SharedSort;
 use sim_store::slot::Slot;
 use sim_store::slot::owners::{OwnedRun, Owners};
@@ -26,6 +27,8 @@ struct Viewpoint {
     reach: Vec<bool>,
     clients: Owners<SlotClient>,
     history: ServiceHistory,
+    /// See [`SideService::outvotes_a_master`].
+    outvotes_a_master: bool,
 }
 
 struct ServiceReplay<'a> {
@@ -36,13 +39,20 @@ struct ServiceReplay<'a> {
     clients: Viewpoint,
     sides: Vec<(Vec<NodeNo>, Viewpoint)>,
     past_sides: Vec<SideService>,
+    followed: &'a [&'a SideService],
     takeovers: Takeovers,
     /// The slot ranges that the changes of the current instant may have affected.
     affected: Vec<(Slot, Slot)>,
 }
 
-/// Builds the record of service for a run that ends at `end`.
-pub(super) fn replay(log: &ServiceLog, end: Time, detail: Detail) -> ServiceRecord {
+/// Builds the record of service for a run that ends at `end`. While one of the `followed` sides
+/// exists, the clients reach only its nodes. These sides must be in the order in which they formed.
+pub(super) fn replay(
+    log: &ServiceLog,
+    end: Time,
+    detail: Detail,
+    followed: &[&SideService],
+) -> ServiceRecord {
     let node_count = log.node_count();
     let members = log.members();
     let all_reachable = vec![true; node_count];
@@ -53,6 +63,7 @@ pub(super) fn replay(log: &ServiceLog, end: Time, detail: Detail) -> ServiceReco
         clients: Viewpoint::new(Time::ZERO, all_reachable),
         sides: Vec::new(),
         past_sides: Vec::new(),
+        followed,
         takeovers: Takeovers::new(node_count),
         affected: Vec::new(),
     };
@@ -78,6 +89,7 @@ impl ServiceReplay<'_> {
             for (node, is_reachable) in (0..).map(NodeNo).zip(&mut self.clients.reach) {
                 *is_reachable = is_connected(&self.paths, Site::Clients, node.into());
             }
+            self.follow_side(at);
         }
 
         if self.detail == Detail::Everything {
@@ -89,6 +101,17 @@ impl ServiceReplay<'_> {
         }
 
         self.evaluate(at);
+    }
+
+    fn follow_side(&mut self, at: Time) {
+        let begun =
+            &self.followed[..self.followed.partition_point(|side| side.history.start <= at)];
+        let Some(side) = begun.last().filter(|side| at < side.history.end) else { return };
+
+        self.clients.reach.fill(false);
+        for node in &side.nodes {
+            self.clients.reach[node.index()] = true;
+        }
     }
 
     /// Ends all histories at `end`, and cuts the cluster's startup from them.
@@ -108,7 +131,12 @@ impl ServiceReplay<'_> {
         sides.retain(|side| side.history.start < side.history.end);
         sides.shared_sort_by_key(|side| (side.history.start, side.nodes[0]));
 
-        ServiceRecord { clients, sides, doomed: self.takeovers.finish(end, &self.cluster) }
+        ServiceRecord {
+            clients,
+            sides,
+            doomed: self.takeovers.finish(end, &self.cluster),
+            majority: None,
+        }
     }
 
     /// Applies a change to the cluster, and notes the slots whose service it may affect.
@@ -178,7 +206,11 @@ impl ServiceReplay<'_> {
     fn set_sides(&mut self, at: Time, sides: Vec<Vec<NodeNo>>) {
         for (nodes, side) in self.sides.extract_if(.., |(nodes, _)| !sides.contains(nodes)) {
             let history = ServiceHistory { end: at, ..side.history };
-            self.past_sides.push(SideService { nodes, history });
+            self.past_sides.push(SideService {
+                nodes,
+                history,
+                outvotes_a_master: side.outvotes_a_master,
+            });
         }
 
         for nodes in sides {
@@ -189,7 +221,11 @@ impl ServiceReplay<'_> {
             for node in &nodes {
                 reach[node.index()] = true;
             }
-            self.sides.push((nodes, Viewpoint::new(at, reach)));
+
+            let masters = self.cluster.masters();
+            let inside = masters.iter().filter(|master| reach[master.index()]).count();
+            let outvotes_a_master = (majority(masters.len())..masters.len()).contains(&inside);
+            self.sides.push((nodes, Viewpoint { outvotes_a_master, ..Viewpoint::new(at, reach) }));
         }
     }
 }
@@ -198,7 +234,8 @@ impl Viewpoint {
     fn new(start: Time, reach: Vec<bool>) -> Viewpoint {
         let clients =
             Owners::full(SlotClient { home: None, held_by: None, service: SlotService::UNCLAIMED });
-        Viewpoint { reach, clients, history: ServiceHistory { start, ..ServiceHistory::default() } }
+        let history = ServiceHistory { start, ..ServiceHistory::default() };
+        Viewpoint { reach, clients, history, outvotes_a_master: false }
     }
 
     fn evaluate(&mut self, at: Time, (from, to): (Slot, Slot), cluster: &ServingNodes<'_>) {

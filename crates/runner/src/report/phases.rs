@@ -6,39 +6,56 @@ use std::io::{self, Write};
 use serde::Serialize;
 
 use crate::report::width::Width;
-use crate::story::Story;
-use crate::story::narration::{Names, duration};
+use crate::story::narration::{Names, capitalize};
 use crate::story::phases::{Outage, Wait};
+use crate::story::timeline::Timeline;
 use crate::story::why::{Answer, Question};
+use crate::story::{Story, account};
 use sim_scenario::durations::offset;
 use sim_scenario::units::plural;
 use sim_store::shared_sort::SharedSort;
-use sim_store::time::{Span, Time};
+use sim_store::time::Span;
 
 const OUTAGES_MAX: usize = 3;
 /// An outage with more phases gets a total for each kind instead.
 const PHASES_MAX: usize = 12;
-/// Shorter phases are lost in the rounding of the others.
-const SHORTEST_SHOWN: Span = Span::millis(1);
+/// The unit in which phases are printed. A shorter phase is added to its neighbour.
+const RESOLUTION: Span = Span::millis(10);
 
-/// Writes the phases of the longest outages, in chronological order.
-pub fn write_longest(
-    mut outages: Vec<Outage>,
-    names: &Names,
-    zero: Time,
+/// Writes what follows the opening sentence: the phases of the outages that `is_wanted` selects,
+/// and the remarks. Each part starts with a blank line.
+pub fn write_account(
+    story: &Story<'_>,
+    outages: &[Outage],
+    is_wanted: impl Fn(&Outage) -> bool,
+    timeline: &Timeline,
     width: Width,
     out: &mut dyn Write,
 ) -> io::Result<()> {
+    let Timeline { names, zero, .. } = timeline;
+    let has_several = outages.len() > 1;
+    let mut outages = Vec::from_iter(outages.iter().filter(|outage| is_wanted(outage)));
     outages.shared_sort_by_key(|outage| Reverse(outage.length()));
     let omitted = outages.split_off(outages.len().min(OUTAGES_MAX)).len();
     outages.shared_sort_by_key(|outage| outage.from);
 
-    for outage in &outages {
-        write_outage(outage, names, zero, width, out)?;
+    for outage in outages {
+        writeln!(out)?;
+        if has_several {
+            let from = offset(outage.from, *zero);
+            let heading = format!("At {from}, {}", account::describe(story, outage, names));
+            write!(out, "{}", width.paragraph(&heading))?;
+        }
+        write_phases(outage, names, width, out)?;
     }
+
+    let mut remarks = account::remarks(story, names);
     if omitted > 0 {
-        let text = format!("`sim timeline --format json` has {}.", plural(omitted, "more outage"));
-        write!(out, "{}", width.paragraph(&text))?;
+        remarks
+            .push(format!("`sim timeline --format json` has {}.", plural(omitted, "more outage")));
+    }
+    if !remarks.is_empty() {
+        write!(out, "\n{}", width.paragraph(&remarks.join(" ")))?;
     }
     Ok(())
 }
@@ -64,24 +81,19 @@ pub fn write_for_answer(
     let distance = |outage: &Outage| at.0.abs_diff(at.clamp(outage.from, outage.to).0);
     let nearest = Outage::all(story).into_iter().min_by_key(distance);
     let Some(outage) = nearest.filter(|outage| distance(outage) <= MARGIN.0) else { return Ok(()) };
-    write_outage(&outage, &answer.names, answer.zero, width, out)?;
+    let heading = capitalize(&account::describe(story, &outage, &answer.names));
+    write!(out, "{}", width.paragraph(&heading))?;
+    write_phases(&outage, &answer.names, width, out)?;
     writeln!(out)
 }
 
-fn write_outage(
+fn write_phases(
     outage: &Outage,
     names: &Names,
-    zero: Time,
     width: Width,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    let from = offset(outage.from, zero);
-    let to =
-        if outage.is_ongoing { "the end of the run".to_owned() } else { offset(outage.to, zero) };
-    let heading =
-        format!("From {from} to {to} ({}), not all slots were served:", duration(outage.length()));
-    write!(out, "{}", width.paragraph(&heading))?;
-
+    let column = account::length(outage.length()).len() + 2;
     for row in rows(outage) {
         let name = row.wait.name();
         let mut text = match row.count {
@@ -91,10 +103,16 @@ fn write_outage(
         if let Some(setting) = row.wait.setting()
             && !text.contains(setting)
         {
-            let relation = if row.wait.grows_with_setting() { "grows with " } else { "" };
+            let is_indirect =
+                row.wait.grows_with_setting() && !matches!(row.wait, Wait::NodeTimeout { .. });
+            let relation = if is_indirect { "grows with " } else { "" };
             text += &format!(" ({relation}{setting})");
         }
-        write!(out, "{}", width.hanging(&format!("{:>10}  ", duration(row.length)), &text))?;
+        write!(
+            out,
+            "{}",
+            width.hanging(&format!("{:>column$}  ", account::length(row.length)), &text)
+        )?;
     }
     Ok(())
 }
@@ -105,21 +123,33 @@ struct Row {
     count: usize,
 }
 
+/// Returns rows whose lengths add up to the printed length of the outage.
 fn rows(outage: &Outage) -> Vec<Row> {
+    let longest = outage.phases.iter().map(|phase| phase.length()).max().unwrap_or_default();
+    let shown = Vec::from_iter(
+        outage.phases.iter().filter(|phase| phase.length() >= RESOLUTION.min(longest)),
+    );
+
     let mut rows: Vec<Row> = Vec::new();
-    let phases: Vec<_> =
-        outage.phases.iter().filter(|phase| phase.length() >= SHORTEST_SHOWN).collect();
-    for phase in &phases {
+    let mut elapsed = 0;
+    for (index, phase) in shown.iter().enumerate() {
+        // Rounding the boundaries rather than the lengths keeps the sum exact.
+        let end = shown.get(index + 1).map_or(outage.to, |next| next.from).since(outage.from).0;
+        let length = Span(end - end % RESOLUTION.0 - elapsed);
+        elapsed += length.0;
+
         let is_alike = |row: &&mut Row| {
             row.wait.name() == phase.wait.name() && row.wait.setting() == phase.wait.setting()
         };
-        if phases.len() > PHASES_MAX
+        if let Some(row) = rows.last_mut().filter(|row| row.wait == phase.wait) {
+            row.length = row.length + length;
+        } else if shown.len() > PHASES_MAX
             && let Some(row) = rows.iter_mut().find(is_alike)
         {
-            row.length = row.length + phase.length();
+            row.length = row.length + length;
             row.count += 1;
         } else {
-            rows.push(Row { wait: phase.wait, length: phase.length(), count: 1 });
+            rows.push(Row { wait: phase.wait, length, count: 1 });
         }
     }
     rows

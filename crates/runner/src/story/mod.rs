@@ -9,6 +9,7 @@
 //! *Architecture invariant:* this module never parses log lines, and recording does not change the
 //! run. Layout, colours and files belong to the reports.
 
+pub mod account;
 mod causes;
 pub mod clients;
 mod commands;

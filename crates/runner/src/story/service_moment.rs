@@ -20,6 +20,7 @@ const ITEMS_MAX: usize = 3;
 pub struct ServiceMoment<'a> {
     record: &'a ServiceRecord,
     clients: ServiceCursor<'a>,
+    majority: Option<ServiceCursor<'a>>,
     /// The sides that exist at this time, by their index in the record.
     sides: BTreeMap<usize, ServiceCursor<'a>>,
     doomed: Vec<&'a DoomedWrites>,
@@ -53,7 +54,8 @@ impl<'a> ServiceMoment<'a> {
     #[must_use]
     pub fn new(record: &'a ServiceRecord) -> ServiceMoment<'a> {
         let clients = record.clients.cursor();
-        ServiceMoment { record, clients, sides: BTreeMap::new(), doomed: Vec::new() }
+        let majority = record.majority.as_ref().map(|history| history.cursor());
+        ServiceMoment { record, clients, majority, sides: BTreeMap::new(), doomed: Vec::new() }
     }
 
     /// Returns the times at which anything in the record changes, in no particular order.
@@ -61,6 +63,9 @@ impl<'a> ServiceMoment<'a> {
     pub fn change_times(&self) -> Vec<Time> {
         let mut times: Vec<Time> =
             self.record.clients.changes().iter().map(|(at, _)| *at).collect();
+        times.extend(
+            self.record.majority.iter().flat_map(|history| history.changes()).map(|(at, _)| *at),
+        );
         for SideService { history, .. } in &self.record.sides {
             times.extend([history.start(), history.end()]);
             times.extend(history.changes().iter().map(|(at, _)| *at));
@@ -76,6 +81,9 @@ impl<'a> ServiceMoment<'a> {
         let applies = |from: Time, to: Time| from <= at && (at < to || to == record.clients.end());
 
         self.clients.seek(at);
+        if let Some(majority) = &mut self.majority {
+            majority.seek(at);
+        }
         self.doomed =
             record.doomed.iter().filter(|period| applies(period.from, period.to)).collect();
         for (index, SideService { history, .. }) in record.sides.iter().enumerate() {
@@ -142,10 +150,20 @@ impl<'a> ServiceMoment<'a> {
         shards
     }
 
-    /// Describes the state of the slots for the scenario's clients.
+    /// Describes the state of the slots for the scenario's clients, or on the majority side if it
+    /// differs.
     #[must_use]
     pub fn headline(&self, names: &Names) -> String {
         let mut clauses = outage_clauses(&self.clients, names);
+        if let Some(majority) = &self.majority
+            && outage_clauses(majority, names) != clauses
+        {
+            let mut state = outage_clauses(majority, names).join(", and ");
+            if state.is_empty() {
+                state += "all slots are served";
+            }
+            clauses = vec![format!("on the majority side, {state}")];
+        }
         let twice = self.served_twice();
         if !twice.is_empty() {
             clauses.push(format!("{} served by two masters at once", slots_are(&twice)));
@@ -159,6 +177,16 @@ impl<'a> ServiceMoment<'a> {
             clause[..1].make_ascii_uppercase();
         }
         clauses.join(". ") + "."
+    }
+
+    /// Returns a sentence if the scenario's clients lack slots that the majority side serves.
+    fn stragglers(&self) -> Option<String> {
+        let served = self.majority.as_ref()?.slots_where(SlotService::is_served);
+        let lacking = served.without(&self.clients.slots_where(SlotService::is_served));
+        if lacking.is_empty() {
+            return None;
+        }
+        Some(format!("Clients that stayed behind cannot use {}.", the_slots(&lacking)))
     }
 
     /// Returns a sentence for each cause of an outage. Omits stopped and paused processes and the
@@ -187,7 +215,7 @@ impl<'a> ServiceMoment<'a> {
             nodes.extend(service.node);
         }
 
-        let mut sentences = Vec::new();
+        let mut sentences = Vec::from_iter(self.stragglers());
         // The worst states sort last.
         for (cause, (slots, mut nodes)) in groups.into_iter().rev().take(ITEMS_MAX) {
             nodes.sort_unstable();

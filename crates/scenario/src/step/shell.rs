@@ -76,7 +76,7 @@ const VERBS: [(&str, &str); 21] = [
     ("echo", "use `# TEXT` to print a comment, or `> TEXT` to send input to redis-cli"),
     ("printf", "use `# TEXT` to print a comment, or `> TEXT` to send input to redis-cli"),
     ("time", "remove `time`; the transcript shows how long each step takes"),
-    ("timeout", "remove `timeout`; use `within 30s` to limit a wait"),
+    ("timeout", "remove `timeout`; use `in background: redis-cli …` if the command may not return"),
     ("nohup", "use `in background: redis-cli …`"),
     ("grep", FILES),
     ("tail", FILES),

@@ -276,6 +276,7 @@ fn quoted_scenarios_match_their_files() {
     assert_eq!(
         blocks(guide, "toml"),
         [
+            include_str!("../../../../examples/two_zones.toml"),
             include_str!("../../../../examples/shop.toml"),
             include_str!("../../../../examples/faults.toml")
         ]

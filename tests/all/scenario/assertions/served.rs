@@ -122,8 +122,9 @@ fn write_when_healthy(seed: u64) -> (u32, Vec<String>) {
             let Err(error) = write else { continue };
 
             // No check can foresee the next slow fsync, or that a manual failover will get stuck.
-            let may_stall =
-                steps.iter().any(|step| step.starts_with("slow disk") || step.ends_with("failover"));
+            let may_stall = steps
+                .iter()
+                .any(|step| step.starts_with("slow disk") || step.ends_with("failover"));
             if !(may_stall && error.to_string().contains("found: no reply")) {
                 exceptions.push(format!("{text}\n{error}"));
             }

@@ -12,6 +12,7 @@ use crate::report::phases;
 use crate::report::stats::fingerprint;
 use crate::report::timeline::columns::{TimelineColumn, columns, total_width};
 use crate::report::width::Width;
+use crate::story::account;
 use crate::story::narration::{count, duration};
 use crate::story::phases::Outage;
 use crate::story::timeline::{Cell, Line, NodeSymbol, Timeline};
@@ -29,7 +30,7 @@ const SHARE_WIDTH: usize = 6;
 /// Rows that are at least this far apart are separated by a blank line.
 const BLANK_LINE_GAP: Span = Span::secs(10);
 
-/// A row whose events span at least this long also shows the time of the last one.
+/// A row whose events span at least this long shows the times of the first and the last.
 pub(super) const SHOWN_SPREAD: Span = Span::millis(10);
 
 /// A printable timeline, optionally limited to a time range.
@@ -60,22 +61,45 @@ impl TimelineReport<'_> {
 
     /// Writes the timeline as text, wrapped to `width`.
     pub fn text_within(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
-        // List items wrap with a hanging indent.
-        for line in self.heading().lines() {
-            match line.strip_prefix("- ") {
-                Some(item) => write!(out, "{}", width.hanging("- ", item))?,
-                None => write!(out, "{}", width.paragraph(line))?,
+        // A run on real servers has no phases, so only the figures give the causes of its outages.
+        self.write_text(self.story.is_real(), width, out)
+    }
+
+    /// Like [`Self::text_within`], but adds the figures for each slot range and side.
+    pub fn full_text_within(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
+        self.write_text(true, width, out)
+    }
+
+    fn write_text(&self, has_figures: bool, width: Width, out: &mut dyn Write) -> io::Result<()> {
+        let names = &self.timeline.names;
+        let title = &self.story.plan.header.title;
+        if !title.is_empty() {
+            write!(out, "{}", width.paragraph(&Visible(title).to_string()))?;
+        }
+
+        let outages = Outage::all(self.story);
+        write!(out, "{}", width.paragraph(&account::opening(self.story, &outages, names)))?;
+        if !self.story.is_real() {
+            let is_in_range = |outage: &Outage| self.overlaps(outage.from, outage.to);
+            phases::write_account(self.story, &outages, is_in_range, self.timeline, width, out)?;
+        }
+        if has_figures {
+            if !outages.is_empty() {
+                write!(
+                    out,
+                    "\n{}",
+                    width.paragraph(&service_text::summary(&self.story.service.clients))
+                )?;
+            }
+            for detail in service_text::details(&self.story.service, names) {
+                write!(out, "{}", width.hanging("- ", &detail))?;
             }
         }
+
         writeln!(out)?;
-
-        let mut outages = Outage::all(self.story);
-        outages.retain(|outage| self.overlaps(outage.from, outage.to));
-        if !outages.is_empty() {
-            phases::write_longest(outages, &self.timeline.names, self.timeline.zero, width, out)?;
-            writeln!(out)?;
+        for line in self.origin().lines() {
+            write!(out, "{}", width.paragraph(line))?;
         }
-
         let lines = self.lines();
         if lines.is_empty() {
             return write!(out, "{}", width.paragraph(self.empty_message()));
@@ -98,34 +122,31 @@ impl TimelineReport<'_> {
         print_head(out, &columns)?;
 
         let mut previous_end: Option<Time> = None;
-        for line in lines {
+        for (index, line) in lines.iter().enumerate() {
             if previous_end.is_some_and(|end| line.at.since(end) >= BLANK_LINE_GAP) {
                 writeln!(out)?;
             }
-            self.print_line(width, out, &columns, line)?;
+            // The cells show the result of all events in the row, so it is dated at the last one,
+            // unless that would put it out of order.
+            let is_dated_last = lines.get(index + 1).is_none_or(|next| line.until <= next.at);
+            self.print_line(width, out, &columns, line, is_dated_last)?;
             previous_end = Some(line.until);
         }
 
         write!(out, "{}", legend(width, &columns, lines))
     }
 
-    /// Returns the text above the table: title, availability summary and time origin.
-    fn heading(&self) -> String {
+    /// Returns the lines that say how to read the table.
+    fn origin(&self) -> String {
         let Timeline { names, zero, .. } = self.timeline;
         let header = &self.story.plan.header;
-
-        let mut heading = String::new();
-        if !header.title.is_empty() {
-            heading += &format!("{}\n", Visible(&header.title));
-        }
-        heading += &self.story.outcome(names).join("\n");
-        for detail in service_text::details(&self.story.service, names) {
-            heading += &format!("\n- {detail}");
-        }
-
         let origin = clock(header.start + Span(zero.0));
         let seed = header.seed.0;
-        heading += &format!("\nSeconds since {origin} UTC. Seed {seed}{}.", self.timeout());
+        let mut heading = format!("Seconds since {origin} UTC. Seed {seed}{}.", self.timeout());
+        if self.story.service.majority.is_some() {
+            heading +=
+                "\nThe served slots are those of a client that does not move to the majority side.";
+        }
 
         if self.story.is_real() {
             heading += &format!(
@@ -171,10 +192,16 @@ impl TimelineReport<'_> {
         out: &mut dyn Write,
         columns: &[TimelineColumn],
         line: &Line,
+        is_dated_last: bool,
     ) -> io::Result<()> {
         let zero = self.timeline.zero;
         let mut description = line.text.clone();
-        if line.until.since(line.at) >= SHOWN_SPREAD {
+        let mut at = line.at;
+        let is_spread = line.until.since(line.at) >= SHOWN_SPREAD;
+        if is_spread && is_dated_last {
+            at = line.until;
+            description += &format!(" (first at {})", seconds(line.at, zero));
+        } else if is_spread {
             description += &format!(" (last at {})", seconds(line.until, zero));
         }
         let description_width = width.minus(TIME_WIDTH + total_width(columns) + SHARE_WIDTH);
@@ -183,7 +210,7 @@ impl TimelineReport<'_> {
         // On continuation lines, the other columns are blank but keep their colours.
         for (index, text) in wrapped.iter().enumerate() {
             let is_first = index == 0;
-            let time = if is_first { seconds(line.at, zero) } else { String::new() };
+            let time = if is_first { seconds(at, zero) } else { String::new() };
             let served = if is_first { share(line.served) } else { String::new() };
 
             write!(out, "{time:>7}  ")?;

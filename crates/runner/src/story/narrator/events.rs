@@ -110,7 +110,7 @@ impl Narrator<'_> {
             RowContent::Yields(node, to) => {
                 let node = self.name(*node);
                 let to = self.name(*to);
-                format!("{node} pauses writes until {to} has caught up")
+                format!("{node} pauses writes so that {to} can catch up")
             }
             RowContent::Moves { from, to, slots } => self.moves(*from, *to, slots),
             RowContent::MovesAtOnce { from, to, slots, begins } => {

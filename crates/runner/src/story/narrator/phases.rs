@@ -3,7 +3,7 @@
 use crate::story::narration::{Names, duration};
 use crate::story::phases::Wait;
 use crate::story::service_text;
-use sim_engine::service::Obstacle;
+use sim_engine::service::{Obstacle, SlotService};
 
 const NODE_TIMEOUT: &str = "cluster-node-timeout";
 
@@ -13,10 +13,12 @@ impl Wait {
     pub fn name(&self) -> &'static str {
         match self {
             Wait::NodeTimeout { .. } => "node timeout",
+            Wait::Undetected { .. } => "undetected",
+            Wait::LeftoverPause { .. } => "write pause",
             Wait::Quorum { .. } => "quorum",
             Wait::ElectionDelay { .. } => "election delay",
             Wait::Votes { .. } => "votes",
-            Wait::ElectionRetry { .. } => "election retry",
+            Wait::ElectionRetry { .. } | Wait::SplitVote { .. } => "election retry",
             Wait::Announcement { .. } => "announcement",
             Wait::FailHold { .. } => "FAIL hold",
             Wait::Reconnection { .. } => "next PONG",
@@ -29,10 +31,7 @@ impl Wait {
             Wait::FailoverDisabled { .. } => "failover disabled",
             Wait::Unassigned { .. } => "unassigned slots",
             Wait::ConfigSave { .. } => "config save",
-            Wait::Obstacle(service) if service.access.obstacle() == Some(Obstacle::Loading) => {
-                "loading"
-            }
-            Wait::Obstacle(_) => "unavailable",
+            Wait::Obstacle(service) => obstacle_name(service),
             Wait::Unexplained => "unexplained",
         }
     }
@@ -46,12 +45,15 @@ impl Wait {
             }
             Wait::ElectionDelay { follows_timeout, .. }
             | Wait::ElectionRetry { follows_timeout, .. }
+            | Wait::SplitVote { follows_timeout, .. }
             | Wait::RejoinDelay { follows_timeout, .. } => follows_timeout.then_some(NODE_TIMEOUT),
             Wait::DataTooOld { .. } => Some("cluster-replica-validity-factor"),
             Wait::FailoverDisabled { .. } => Some("cluster-replica-no-failover"),
             Wait::Unassigned { .. } => Some("cluster-require-full-coverage"),
             Wait::Obstacle(service) => service.setting(),
             Wait::ConfigSave { .. }
+            | Wait::Undetected { .. }
+            | Wait::LeftoverPause { .. }
             | Wait::Votes { .. }
             | Wait::Announcement { .. }
             | Wait::Reconnection { .. }
@@ -74,14 +76,29 @@ impl Wait {
         let name = |node| names.of_node(node);
         match *self {
             Wait::NodeTimeout { master, timeout } => format!(
-                "nodes flag {} as PFAIL only after {} without a reply to a ping",
-                name(master),
-                duration(timeout)
+                "a majority of masters must each wait {} for a reply from {}, counted from their \
+                 next attempt to reach it",
+                duration(timeout),
+                name(master)
             ),
+            Wait::Undetected { master } => {
+                format!("{} does not respond, but no node has marked it as FAIL", name(master))
+            }
             Wait::Quorum { master, replica } => format!(
-                "{} marks {} as FAIL only once a majority of masters has reported it in gossip",
+                "{} marks {} as FAIL once gossip has brought the masters' reports together",
                 name(replica),
                 name(master)
+            ),
+            Wait::SplitVote { replica, interval, .. } => format!(
+                "{} competed with another replica for one epoch, and waits {} to retry. \
+                 Valkey 8.1 staggers elections, and retries as soon as a rival wins",
+                name(replica),
+                duration(interval)
+            ),
+            Wait::LeftoverPause { node } => format!(
+                "{} has been replaced, but holds the writes that it has received until its pause \
+                 expires. Redis 6.2.8 fixes this (rule unpause-after-failover)",
+                name(node)
             ),
             Wait::ElectionDelay { replica, .. } => {
                 format!("{} waits for a partly random time before requesting votes", name(replica))
@@ -136,5 +153,24 @@ impl Wait {
             Wait::ConfigSave { node } => format!("{} is writing nodes.conf", name(node)),
             Wait::Unexplained => "no recorded decision accounts for this time".to_owned(),
         }
+    }
+}
+
+fn obstacle_name(service: &SlotService) -> &'static str {
+    let Some(obstacle) = service.access.obstacle() else { return "unexplained" };
+    match obstacle {
+        _ if service.asked_by.is_some() => "slot migration",
+        Obstacle::Trimming | Obstacle::RedirectLoop | Obstacle::StaleAddress => "slot migration",
+        Obstacle::Pause(_) => "write pause",
+        Obstacle::NoReplicas => "too few replicas",
+        Obstacle::OutOfMemory => "out of memory",
+        Obstacle::ReadOnly | Obstacle::MasterDown => "replica with slots",
+        Obstacle::Loading => "loading",
+        Obstacle::BusyScript | Obstacle::Blocked => "blocked",
+        Obstacle::Unreachable => "clients cut off",
+        Obstacle::Unclaimed => "unassigned slots",
+        // A stopped master is followed through its failover, so this one has a process again.
+        Obstacle::Stopped => "starting",
+        Obstacle::Frozen | Obstacle::ClusterDown(_) => "unexplained",
     }
 }

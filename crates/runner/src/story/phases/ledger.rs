@@ -24,6 +24,12 @@ pub(super) enum Series {
     Sleeps(NodeNo),
     /// A node's process starts, or finishes loading.
     Starts(NodeNo),
+    /// A node's process starts or is resumed.
+    Returns(NodeNo),
+    /// Any node marks this one as FAIL.
+    Detections(NodeIx),
+    /// A replica requests votes in this epoch.
+    Ballots(u64),
     /// The first node marks the second as FAIL.
     Failures(NodeNo, NodeIx),
     /// The first node clears FAIL for the second, or reassigns its slots.
@@ -110,6 +116,11 @@ impl<'s> Ledger<'s> {
         events.split_at(events.partition_point(|event| event.at <= self.now))
     }
 
+    /// Returns the number of events of a series in the whole run.
+    pub(super) fn count(&self, series: Series) -> usize {
+        self.index.get(&series).map_or(0, Vec::len)
+    }
+
     pub(super) fn last(&self, series: Series) -> Option<&'s StoryEvent> {
         self.split(series).0.last().copied()
     }
@@ -149,14 +160,23 @@ impl<'s> Ledger<'s> {
 fn series_of(act: &Act) -> Vec<Series> {
     match *act {
         Act::Started(node, _) => {
-            vec![Series::Disturbances, Series::Elections(node), Series::Starts(node)]
+            vec![
+                Series::Disturbances,
+                Series::Elections(node),
+                Series::Starts(node),
+                Series::Returns(node),
+            ]
         }
         Act::Fault(Fault::Clock(node, _) | Fault::ClockJump(node, _)) => {
             vec![Series::Disturbances, Series::ClockSteps(node)]
         }
+        Act::Fault(Fault::Resume(node)) => vec![Series::Disturbances, Series::Returns(node)],
         Act::Fault(_) | Act::Crashed(_) | Act::Ended(..) => vec![Series::Disturbances],
         Act::Notice(node, notice) => match notice {
-            Notice::Candidate { .. } | Notice::Election { .. } | Notice::DataTooOld { .. } => {
+            Notice::Election { epoch, .. } => {
+                vec![Series::Elections(node), Series::Ballots(epoch.0)]
+            }
+            Notice::Candidate { .. } | Notice::DataTooOld { .. } => {
                 vec![Series::Elections(node)]
             }
             Notice::Promoted { over, .. } => {
@@ -165,7 +185,9 @@ fn series_of(act: &Act) -> Vec<Series> {
             Notice::Asleep(_) => vec![Series::Disturbances, Series::Sleeps(node)],
             Notice::Stalled(_) => vec![Series::Disturbances],
             Notice::Serving => vec![Series::Starts(node)],
-            Notice::Fail { about, .. } => vec![Series::Failures(node, about)],
+            Notice::Fail { about, .. } => {
+                vec![Series::Failures(node, about), Series::Detections(about)]
+            }
             Notice::FailCleared(about) | Notice::Slots { from: Some(about), .. } => {
                 vec![Series::Recoveries(node, about)]
             }

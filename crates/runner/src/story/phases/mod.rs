@@ -26,6 +26,8 @@ pub struct Outage {
     pub is_ongoing: bool,
     /// Each phase starts when the previous one ends.
     pub phases: Vec<Phase>,
+    /// The states of the slots that failed first. There is at least one.
+    pub(crate) first_states: Vec<SlotService>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -40,10 +42,14 @@ pub struct Phase {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Wait {
-    /// No node has flagged the failed master yet (§6.1).
+    /// Too few masters have flagged the failed master for a quorum (§6.1).
     NodeTimeout {
         master: NodeNo,
         timeout: Span,
+    },
+    /// The master returns, or the outage ends otherwise, before any node marks it as FAIL.
+    Undetected {
+        master: NodeNo,
     },
     /// The replica has not marked its master as FAIL yet (§6.3).
     Quorum {
@@ -63,6 +69,17 @@ pub enum Wait {
         replica: NodeNo,
         interval: Span,
         follows_timeout: bool,
+    },
+    /// Like `ElectionRetry`, if several replicas asked for the same epoch in a version that does not
+    /// stagger their elections.
+    SplitVote {
+        replica: NodeNo,
+        interval: Span,
+        follows_timeout: bool,
+    },
+    /// A former master holds writes although its manual failover is over (§8.5.4).
+    LeftoverPause {
+        node: NodeNo,
     },
     /// The node has not acted on a promotion yet.
     Announcement {
@@ -122,11 +139,11 @@ pub enum Wait {
 }
 
 impl Outage {
-    /// Returns the outages of the scenario's clients, except for stalls that even a healthy cluster
+    /// Returns the outages on the majority side, except for stalls that even a healthy cluster
     /// has. Real servers do not expose their decisions, so their runs have none.
     #[must_use]
     pub fn all(story: &Story<'_>) -> Vec<Outage> {
-        let downtime = story.service.clients.downtime();
+        let downtime = story.service.of_majority().downtime();
         let mut intervals = downtime.intervals();
         intervals.retain(|&(from, to)| to.since(from) >= LONG_STALL);
         if story.is_real() || intervals.is_empty() {
@@ -141,7 +158,9 @@ impl Outage {
                 ..all.partition_point(|period| period.from <= to)];
 
             let is_ongoing = periods.iter().any(|period| period.lasts);
-            let mut outage = Outage { from, to, is_ongoing, phases: Vec::new() };
+            let first = periods.iter().take_while(|period| period.from == from);
+            let first_states = first.map(|period| period.service).collect();
+            let mut outage = Outage { from, to, is_ongoing, phases: Vec::new(), first_states };
             for period in critical_path(periods, to) {
                 outage.explain(&mut ledger, &period);
             }

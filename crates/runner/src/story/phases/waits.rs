@@ -6,12 +6,12 @@ use crate::story::phases::Wait;
 use crate::story::phases::ledger::{Ledger, Series};
 use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
-use sim_engine::service::{DownReason, Obstacle, OutagePeriod};
+use sim_engine::service::{DownReason, Obstacle, OutagePeriod, PauseReason};
 use sim_engine::stage::NEVER;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{NodeRole, PromotionBasis};
 use sim_store::id::NodeIx;
-use sim_store::rules::{Timing, majority};
+use sim_store::rules::{Rule, Timing, majority};
 use sim_store::slot::SLOTS;
 use sim_store::time::{Millis, Span, Time};
 
@@ -40,12 +40,16 @@ impl Ledger<'_> {
             return Wait::Obstacle(*service).into();
         };
         match (obstacle, self.view.node(node).id()) {
-            (Obstacle::Stopped | Obstacle::Frozen | Obstacle::Blocked, Some(id))
-                if service.asked_by.is_none()
-                    && self.responsive(id).is_none()
-                    && self.successor(id).is_none() =>
+            (
+                Obstacle::Stopped | Obstacle::Frozen | Obstacle::Blocked | Obstacle::Unreachable,
+                Some(id),
+            ) if service.asked_by.is_none() && self.is_lost(node, id) => {
+                Finding { master: Some(id), ..self.replacement(node, id, end) }
+            }
+            (Obstacle::Pause(PauseReason::Failover), _)
+                if service.served_by.is_some() && !self.has_rule(node, Rule::FailoverPauseEnds) =>
             {
-                Finding { master: Some(id), ..self.failover(node, id, end) }
+                Wait::LeftoverPause { node }.into()
             }
             (Obstacle::ClusterDown(_), _) if self.view.node(node).state_ok() => {
                 Wait::ConfigSave { node }.into()
@@ -55,6 +59,32 @@ impl Ledger<'_> {
             (Obstacle::ClusterDown(DownReason::Delay), _) => self.delay(node, period.from),
             (Obstacle::ClusterDown(DownReason::Unknown), _) => Wait::Unexplained.into(),
             _ => Wait::Obstacle(*service).into(),
+        }
+    }
+
+    fn has_rule(&self, node: NodeNo, rule: Rule) -> bool {
+        self.view.node(node).settings().version.has(rule)
+    }
+
+    /// Returns true if a master is down, or cut off from a majority that can replace it.
+    fn is_lost(&self, master: NodeNo, id: NodeIx) -> bool {
+        if self.responsive(id).is_none() {
+            return true;
+        }
+        let voters = self.view.node(master).voters();
+        let running = voters.iter().filter_map(|&voter| {
+            self.responsive(voter).or(self.successor(voter).map(|(winner, _)| winner))
+        });
+        running.filter(|&voter| !self.reaches(voter, id)).count() >= majority(voters.len())
+    }
+
+    /// Explains why no other node serves the slots of a lost master.
+    fn replacement(&self, master: NodeNo, id: NodeIx, end: Time) -> Finding {
+        match self.successor(id) {
+            Some((node, promoted)) => {
+                self.bounded(Wait::ConfigSave { node }, promoted + CRON_SLACK)
+            }
+            None => self.failover(master, id, end),
         }
     }
 
@@ -133,7 +163,7 @@ impl Ledger<'_> {
         // FAIL flags for a whole zone arrive one by one, so include those that are still to come.
         let has_failed = |&id: &NodeIx| {
             view.marks_failed(id)
-                || self.responsive(id).is_none()
+                || !self.reaches(node, id)
                     && self.next(Series::Failures(node, id)).is_some_and(|event| event.at < end)
         };
         if let Some(id) = runs
@@ -190,7 +220,7 @@ impl Ledger<'_> {
             let view = self.view.node(winner);
             view.is_responsive() && view.marks_failed(id)
         });
-        if is_being_replaced || self.responsive(id).is_none() {
+        if is_being_replaced || self.is_lost(master, id) {
             return self.failover(master, id, recovers);
         }
         if !self.reaches(node, id) {
@@ -274,21 +304,36 @@ impl Ledger<'_> {
             return self.election(replica, id);
         }
 
-        let is_flagged = self
-            .view
-            .nodes()
-            .any(|(_, view)| view.is_responsive() && (view.suspects(id) || view.marks_failed(id)));
-        let wait = if is_flagged {
+        self.detection(master, id, replica, end)
+    }
+
+    /// Explains why a replica has not marked its master as FAIL yet.
+    fn detection(&self, master: NodeNo, id: NodeIx, replica: NodeNo, end: Time) -> Finding {
+        let is_marked =
+            self.view.nodes().any(|(_, view)| view.is_responsive() && view.marks_failed(id));
+        let returns = self.next(Series::Returns(master)).map_or(end, |event| event.at.min(end));
+        let will_be_marked =
+            self.next(Series::Detections(id)).is_some_and(|event| event.at <= returns);
+
+        // Only the flags of masters with slots count towards the quorum.
+        let voters = self.view.node(replica).voters();
+        let needed = majority(voters.len());
+        let running =
+            voters.iter().filter(|&&voter| voter != id).filter_map(|&voter| self.responsive(voter));
+        let views = Vec::from_iter(running.map(|voter| self.view.node(voter)));
+
+        let wait = if !is_marked && !will_be_marked {
+            Wait::Undetected { master }
+        } else if is_marked || views.iter().filter(|view| view.suspects(id)).count() >= needed {
             Wait::Quorum { master, replica }
         } else {
             // A node that is starting has not reported its settings yet.
-            let running = self
-                .view
-                .nodes()
-                .filter(|(_, view)| view.is_responsive() && view.node_timeout() > Millis(0));
-            let shortest =
-                running.map(|(_, view)| view.node_timeout()).fold(view.node_timeout(), Ord::min);
-            Wait::NodeTimeout { master, timeout: shortest.span() }
+            let mut timeouts = Vec::from_iter(views.iter().map(|view| view.node_timeout()));
+            timeouts.retain(|&timeout| timeout > Millis(0));
+            timeouts.sort_unstable();
+            let decisive = timeouts.get(needed - 1).copied();
+            let timeout = decisive.unwrap_or(self.view.node(replica).node_timeout());
+            Wait::NodeTimeout { master, timeout: timeout.span() }
         };
         self.awaiting_heartbeats(wait, replica, Time::ZERO)
     }
@@ -324,10 +369,16 @@ impl Ledger<'_> {
                 && next.is_some_and(|next| next.at + CRON_SLACK < due + interval);
             if !retries_early {
                 let follows_timeout = self.follows_timeout(replica, Timing::election_retry);
-                return self.bounded(
-                    Wait::ElectionRetry { replica, interval, follows_timeout },
-                    due + interval + CRON_SLACK,
+                let had_rival = matches!(
+                    notice_of(last),
+                    Some(Notice::Election { epoch, .. }) if self.count(Series::Ballots(epoch.0)) > 1
                 );
+                let wait = if had_rival && !self.has_rule(replica, Rule::ElectionsRestart) {
+                    Wait::SplitVote { replica, interval, follows_timeout }
+                } else {
+                    Wait::ElectionRetry { replica, interval, follows_timeout }
+                };
+                return self.bounded(wait, due + interval + CRON_SLACK);
             }
             if matches!(notice_of(last), Some(Notice::Election { .. })) {
                 return Wait::Votes { replica }.into();

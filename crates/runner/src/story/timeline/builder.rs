@@ -24,6 +24,10 @@ const WINDOW: Span = Span::secs(1);
 /// The maximum gap between events in PFAIL and failure report rows. It is longer than `WINDOW`
 /// because nodes send their pings at different times.
 const SUSPICION_WINDOW: Span = Span::secs(5);
+/// Only events that are this close may be drawn in another order than they happened.
+const SIMULTANEOUS: Span = Span::millis(10);
+/// In a larger cluster, flags and reports alternate so often that their rows have to overlap.
+const EXACT_NODES_MAX: usize = 30;
 /// The maximum time that a FAIL message is assumed to be in flight.
 pub(super) const MESSAGE_WINDOW: Span = Span::millis(250);
 
@@ -147,8 +151,10 @@ impl<'s> TimelineBuilder<'s> {
 
         // Search backwards, as far as the time window and the order of rows allow. `join` gives the
         // content back if it does not fit the row.
-        for draft in self.drafts.iter_mut().rev() {
-            if at.since(draft.until) > merge_window {
+        let is_exact = self.story.plan.nodes.len() <= EXACT_NODES_MAX;
+        for (skipped, draft) in self.drafts.iter_mut().rev().enumerate() {
+            let would_predate = is_exact && skipped > 0 && at.since(draft.at) >= SIMULTANEOUS;
+            if would_predate || at.since(draft.until) > merge_window {
                 break;
             }
             content = match draft.content.join(content) {

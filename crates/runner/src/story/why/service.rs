@@ -1,5 +1,6 @@
 //! Answers questions about outages from the [record of service](sim_engine::service).
 
+use crate::story::account;
 use crate::story::narration::{the_slots, verb};
 use crate::story::why::{Answer, Explainer, NoAnswer, Reason, SEE_TIMELINE, Subject};
 use crate::story::{Act, StoryEvent, service_text};
@@ -17,7 +18,16 @@ pub(super) const CLUSTER_OK: Subject = Subject::Condition(Condition::Cluster(Sta
 impl Explainer<'_> {
     /// Explains the worst outage, optionally of one slot or at one time.
     pub(super) fn outage(&self, slot: Option<Slot>, at: Option<Time>) -> Result<Answer, NoAnswer> {
-        let mut downtime = self.story.service.clients.downtime();
+        // The majority's outage explains a failover, but clients that stay behind can have others.
+        let record = &self.story.service;
+        let mut downtime = record.of_majority().downtime();
+        let is_asked = |period: &OutagePeriod| {
+            at.is_none_or(|at| is_during(period, at))
+                && slot.is_none_or(|slot| (period.first..=period.last).contains(&slot))
+        };
+        if !downtime.periods().iter().any(is_asked) {
+            downtime = record.clients.downtime();
+        }
         if let Some(slot) = slot {
             downtime = of_slot(&downtime, slot);
         }
@@ -27,12 +37,13 @@ impl Explainer<'_> {
             None => return Err(self.no_outage(slot, at)),
         };
 
-        let causes = downtime.by_cause();
-        answer.notes.push(self.service_summary());
-        if causes.len() > 1 {
-            let sentences = service_text::causes(&downtime, &self.names);
-            answer.notes.extend(sentences.iter().map(|sentence| as_note(sentence)));
+        let remarks = account::remarks(self.story, &self.names);
+        answer.notes.extend(remarks.iter().map(|sentence| as_note(sentence)));
+        // Otherwise, the phases that precede the answer give the figures.
+        if slot.is_some() || downtime.intervals().len() > 1 {
+            answer.notes.push(self.service_summary());
         }
+
         // The final cluster state may explain why the outage never ends.
         if selected.lasts()
             && let Ok(state_answer) = self.why_not(&CLUSTER_OK, Some(self.story.ended))
@@ -70,6 +81,16 @@ impl Explainer<'_> {
 
         let mut answer = self.answer(claim, &triggers);
         answer.because = Some(service_text::reason(&cause.service, &nodes, &self.names));
+        let are_clients_cut_off = self.story.service.clients.outages().iter().any(|period| {
+            period.service.access == cause.service.access
+                && is_during(period, from)
+                && period.service.node.is_some_and(|node| nodes.contains(&node))
+        });
+        if cause.service.access == Access::Down(Obstacle::Unreachable) && !are_clients_cut_off {
+            let was = verb(nodes.len(), "was", "were");
+            answer.because =
+                Some(format!("{} {was} cut off from the majority side", self.names.list(&nodes)));
+        }
         answer.from = Some(from);
         answer.to = if downtime.lasts() { None } else { Some(to) };
 
@@ -100,7 +121,7 @@ impl Explainer<'_> {
         NoAnswer { message, hint: SEE_TIMELINE.to_owned() }
     }
 
-    /// Returns the first sentence of the timeline's heading.
+    /// Returns the downtime of each slot range, as in `sim timeline --full`.
     fn service_summary(&self) -> String {
         as_note(&service_text::summary(&self.story.service.clients))
     }
@@ -200,6 +221,11 @@ fn causes_obstacle(
         (Obstacle::Frozen, Act::Fault(Fault::Pause(paused))) => *paused == node,
         (Obstacle::Pause(PauseReason::Shutdown), Act::Fault(Fault::Terminate(stopped))) => {
             *stopped == node
+        }
+        (Obstacle::Unreachable, Act::Fault(Fault::Partition(_) | Fault::Cut(_)))
+            if event.at == period.from =>
+        {
+            true
         }
         (Obstacle::Unreachable, Act::Fault(Fault::Cut(paths))) => {
             client_paths.iter().any(|path| paths.contains(path))

@@ -11,6 +11,7 @@ use crate::condition::Condition;
 use crate::diagnostic::Diagnostic;
 use crate::plan::PlannedStep;
 use crate::plan::validate::{KnownStatus, ScriptCheck};
+use crate::roster::GroupKind;
 use crate::roster::{DEFAULT_IP, Roster};
 use crate::step::{CliRunMode, Command, RedisCli, Step};
 use crate::suggest;
@@ -149,7 +150,13 @@ impl ScriptCheck<'_> {
         }
         let message = format!("unknown host `{}`", address.host);
         let label = "expected an IP address or `localhost`";
-        Diagnostic::new(message, step.span.clone(), label).maybe_hint(self.example())
+        let hint = match self.roster.group(GroupKind::Host, &address.host) {
+            [node, ..] => {
+                Some(format!("write the host's address, {}", self.roster.address(*node).ip()))
+            }
+            [] => self.example(),
+        };
+        Diagnostic::new(message, step.span.clone(), label).maybe_hint(hint)
     }
 
     fn no_node_at(&self, address: SocketAddr, cli: &RedisCli, step: &PlannedStep) -> Diagnostic {

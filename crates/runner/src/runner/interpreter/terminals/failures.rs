@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use crate::runner::Halt;
 use crate::runner::interpreter::terminals::{Terminal, TerminalHost};
 use crate::runner::interpreter::{ClusterView, Observed, reasons, status_word};
-use crate::runner::record::Ending;
+use crate::runner::record::{Ending, Job};
 use sim_engine::admin::tools::{BlockedOn, resolve};
 use sim_engine::admin::{Address, initial_addresses};
 use sim_engine::network::NodeNo;
@@ -70,7 +70,10 @@ impl dyn TerminalHost<'_> + '_ {
             }
             Some(BlockedOn::Reply(sent)) => {
                 let status = self.status_suffix(&*view, &sent.to);
-                format!("redis-cli is still waiting for a reply ({sent}){status}").into()
+                let found = format!("redis-cli is still waiting for a reply ({sent}){status}");
+                let blocks_script = !status.is_empty() && terminal.job == Job::Foreground;
+                let hint = "to let the script continue, put `in background:` before this step";
+                Observed { found, hint: blocks_script.then(|| hint.to_owned()) }
             }
             None => "redis-cli is still running".into(),
         }
