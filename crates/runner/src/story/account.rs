@@ -59,8 +59,14 @@ pub fn describe(story: &Story<'_>, outage: &Outage, names: &Names) -> String {
     let side = if has_stragglers(story, outage) { " on the majority side" } else { "" };
     let length = length(outage.length());
     if outage.is_ongoing {
+        // The obstacle that remains matters most, but comes last among the phases.
+        let cause = match &outage.phases[..] {
+            [_, .., last] if !last.wait.grows_with_setting() => last.wait.setting(),
+            _ => None,
+        };
+        let cause = cause.map(|setting| format!(", because of {setting}")).unwrap_or_default();
         return format!(
-            "{beginning}, {failover}, and service{side} had not returned when the run ended {length} later."
+            "{beginning}, {failover}, and service{side} had not returned when the run ended {length} later{cause}."
         );
     }
     format!("{beginning}, {failover}, and service{side} returned after {length}.")
