@@ -64,7 +64,7 @@ fn search_error(error: InvalidSearch) -> CliError {
         }
         InvalidSearch::NoPartition(_) => "a partition needs two sides, and a bridge is a third",
         InvalidSearch::Unassigned(_) => {
-            "set `host` or `zone` for every node in the scenario, or pass `--between nodes`"
+            "set `host` or `zone` for every node in the scenario, or pass `--survive=node,host` or `--between nodes`"
         }
         InvalidSearch::NoDomain(_) => {
             "set `host` or `zone` for the nodes in the scenario, or pass `--survive=node`"

@@ -10,6 +10,7 @@ use sim_runner::story::{Story, Timeline};
 use sim_scenario::plan::Plan;
 
 use crate::common;
+use crate::support::project::Project;
 
 fn plan(timeout: u64, config: &str, steps: &[&str]) -> Plan {
     let text = format!("{}[script]\nsteps = {steps:?}", common::three_masters(timeout, config));
@@ -180,9 +181,32 @@ fn the_node_timeout_ends_when_a_majority_of_masters_has_timed_out() {
     // The replica times out at 15.619, but the second master only at 21.274.
     let text = "cluster = { masters = 3, replicas-per-master = 1, formed = true }\n\
                 script.steps = ['kill 7000', 'wait 25s']";
-    let project = crate::support::project::Project::with(&[("a.toml", text)]);
+    let project = Project::with(&[("a.toml", text)]);
     let finished = project.sim("timeline a.toml");
     finished.assert(0, &["21.27 s  node timeout"]).assert_lacks("quorum:");
     let row = finished.stdout.lines().find(|line| line.contains("and 7002 flag 7000")).unwrap();
     assert!(row.starts_with(" 21.274"), "{row}");
+}
+
+#[test]
+fn the_account_holds_for_compound_faults() {
+    for (steps, expected) in [
+        ("kill 7000, wait until 7003 is master, kill 7003", "no replica: "),
+        ("kill 7000, wait 1s, kill 7001", "7000 was killed, then 7001 went down"),
+        ("kill 7000, wait 1s, kill 7003", "0.000 dead"),
+        ("cut 7000 <-> 7001 and 7000 <-> 7002", "service on the majority side returned"),
+        ("isolate 7000, wait 1s, isolate 7003", "ended 11.00 s later"),
+        ("isolate 7000 for 1s, on 7001 client pause 10", "No slot was unavailable for more"),
+        ("isolate 7000 7003", "no replica: 7003 cannot replace 7000"),
+        ("partition 7003 clients | rest", "were cut off from the clients"),
+        ("partition 7000 7001 | rest clients", "on the majority side"),
+    ] {
+        let text = format!(
+            "cluster = {{ masters = 3, replicas-per-master = 1, formed = true }}\n\
+             config.cluster-node-timeout = 2000\nscript.steps = ['{steps}', 'wait 10s']"
+        );
+        let output = Project::with(&[("a.toml", &text)]).sim("timeline a.toml").stdout;
+        let words = Vec::from_iter(output.split_whitespace()).join(" ");
+        assert!(words.contains(expected) && !words.contains("unexplained"), "{steps}: {output}");
+    }
 }

@@ -37,9 +37,12 @@ fn without_a_promise_the_cluster_must_recover() {
     sound.sim("fuzz a.toml --survive").assert(0, &["PASSED", "longest outage", "lost"]);
     sound.sim("fuzz a.toml --survive=zone").assert(2, &["not spread over several zones"]);
 
-    for script in
-        [&[][..], &["expect all running"], &["expect cluster is ok"], &["kill 7000", "wait 5s"]]
-    {
+    for script in [
+        &[][..],
+        &["expect all running", "expect nodes agree"],
+        &["expect cluster is ok"],
+        &["kill 7000", "wait 5s"],
+    ] {
         project("masters = 3", script).sim("fuzz a.toml --survive").assert(1, &["has no replica"]);
     }
 }
@@ -93,4 +96,14 @@ fn a_refresh_after_clusterdown_finds_the_new_master() {
     );
     project.sim("run a.toml").assert(1, &["an outage had not ended"]);
     project.sim("run a.toml --set workload.app.refresh-on-clusterdown=true").assert(0, &[]);
+}
+
+#[test]
+fn a_node_without_a_zone_is_an_error() {
+    let project = project("masters = 3", &[OUTAGE]);
+    project.write(
+        "b.toml",
+        &(project.read("a.toml") + "\nnode = [{ port = 7000, member = true, zone = 'a' }]"),
+    );
+    project.sim("fuzz b.toml --survive").assert(2, &["not assigned"]);
 }

@@ -96,30 +96,13 @@ impl ServiceLog {
     /// Returns the record of a run that ends at `end`.
     #[must_use]
     pub fn to_record(&self, end: Time) -> ServiceRecord {
-        let mut record = replay(self, end, Detail::Everything, &[]);
-
-        // Clients that reach both sides never notice a short partition, so it is no outage.
-        let outages = record.clients.downtime().intervals();
-        let doomed = record.doomed.iter().map(|period| (period.from, period.to));
-        let harms = Vec::from_iter(outages.into_iter().chain(doomed));
-        let followed = Vec::from_iter(record.sides.iter().filter(|side| {
-            side.outvotes_a_master
-                && harms
-                    .iter()
-                    .any(|&(from, to)| from < side.history.end && side.history.start < to)
-        }));
-
-        if !followed.is_empty() {
-            let majority = replay(self, end, Detail::Clients, &followed).clients;
-            record.majority = Some(majority).filter(|majority| *majority != record.clients);
-        }
-        record
+        replay(self, end, Detail::Everything, Vec::new())
     }
 
     /// Returns only [`ServiceRecord::clients`], which costs less.
     #[must_use]
     pub fn clients(&self, end: Time) -> ServiceHistory {
-        replay(self, end, Detail::Clients, &[]).clients
+        replay(self, end, Detail::Clients, Vec::new()).clients
     }
 
     /// Processes a record of the run.

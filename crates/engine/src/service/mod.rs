@@ -15,6 +15,7 @@ mod doomed;
 mod downtime;
 mod history;
 mod log;
+mod majority;
 mod replay;
 
 pub use current::{NodeService, first_unserved};
@@ -54,6 +55,4 @@ impl ServiceRecord {
 pub struct SideService {
     pub nodes: Vec<NodeNo>,
     pub history: ServiceHistory,
-    /// Whether the side had most of the masters, but not all, when it formed.
-    pub(super) outvotes_a_master: bool,
 }

@@ -5,9 +5,9 @@ use crate::network::{NodeNo, Site};
 use crate::service::cluster::{ServingNodes, SlotClient};
 use crate::service::doomed::Takeovers;
 use crate::service::log::ServiceChange;
+use crate::service::majority::Exclusion;
 use crate::service::{ServiceHistory, ServiceLog, ServiceRecord, SideService, SlotService};
 use crate::world::Fault;
-use sim_store::rules::majority;
 use sim_store::shared_sort::SharedSort;
 use sim_store::slot::Slot;
 use sim_store::slot::owners::{OwnedRun, Owners};
@@ -27,8 +27,6 @@ struct Viewpoint {
     reach: Vec<bool>,
     clients: Owners<SlotClient>,
     history: ServiceHistory,
-    /// See [`SideService::outvotes_a_master`].
-    outvotes_a_master: bool,
 }
 
 struct ServiceReplay<'a> {
@@ -39,19 +37,21 @@ struct ServiceReplay<'a> {
     clients: Viewpoint,
     sides: Vec<(Vec<NodeNo>, Viewpoint)>,
     past_sides: Vec<SideService>,
-    followed: &'a [&'a SideService],
+    /// The periods in which the clients reach only the majority side, in time order.
+    followed: Vec<Exclusion>,
+    /// The exclusions so far. They are only collected with [`Detail::Everything`].
+    exclusions: Vec<Exclusion>,
     takeovers: Takeovers,
     /// The slot ranges that the changes of the current instant may have affected.
     affected: Vec<(Slot, Slot)>,
 }
 
-/// Builds the record of service for a run that ends at `end`. While one of the `followed` sides
-/// exists, the clients reach only its nodes. These sides must be in the order in which they formed.
+/// Builds the record of service for a run that ends at `end`.
 pub(super) fn replay(
     log: &ServiceLog,
     end: Time,
     detail: Detail,
-    followed: &[&SideService],
+    followed: Vec<Exclusion>,
 ) -> ServiceRecord {
     let node_count = log.node_count();
     let members = log.members();
@@ -64,6 +64,7 @@ pub(super) fn replay(
         sides: Vec::new(),
         past_sides: Vec::new(),
         followed,
+        exclusions: Vec::new(),
         takeovers: Takeovers::new(node_count),
         affected: Vec::new(),
     };
@@ -89,12 +90,15 @@ impl ServiceReplay<'_> {
             for (node, is_reachable) in (0..).map(NodeNo).zip(&mut self.clients.reach) {
                 *is_reachable = is_connected(&self.paths, Site::Clients, node.into());
             }
-            self.follow_side(at);
+            if let Ok(index) = self.followed.binary_search_by_key(&at, |exclusion| exclusion.from) {
+                self.clients.reach.clone_from(&self.followed[index].is_inside);
+            }
         }
 
         if self.detail == Detail::Everything {
             if has_network_changed {
                 self.set_sides(at, sides(&self.paths, members));
+                self.track_exclusion(at);
                 self.takeovers.set_paths(at, &self.paths);
             }
             self.takeovers.update(changes, &self.cluster);
@@ -103,15 +107,17 @@ impl ServiceReplay<'_> {
         self.evaluate(at);
     }
 
-    fn follow_side(&mut self, at: Time) {
-        let begun =
-            &self.followed[..self.followed.partition_point(|side| side.history.start <= at)];
-        let Some(side) = begun.last().filter(|side| at < side.history.end) else { return };
-
-        self.clients.reach.fill(false);
-        for node in &side.nodes {
-            self.clients.reach[node.index()] = true;
+    fn track_exclusion(&mut self, at: Time) {
+        if let Some(last) = self.exclusions.last_mut() {
+            last.to = last.to.min(at);
         }
+        let masters = self.cluster.masters();
+        self.exclusions.extend(Exclusion::find(
+            at,
+            self.cluster.nodes.len(),
+            &masters,
+            |from, to| is_connected(&self.paths, from.into(), to.into()),
+        ));
     }
 
     /// Ends all histories at `end`, and cuts the cluster's startup from them.
@@ -131,12 +137,14 @@ impl ServiceReplay<'_> {
         sides.retain(|side| side.history.start < side.history.end);
         sides.shared_sort_by_key(|side| (side.history.start, side.nodes[0]));
 
-        ServiceRecord {
-            clients,
-            sides,
-            doomed: self.takeovers.finish(end, &self.cluster),
-            majority: None,
+        let doomed = self.takeovers.finish(end, &self.cluster);
+        let mut record = ServiceRecord { clients, sides, doomed, majority: None };
+        if !self.exclusions.is_empty() {
+            let followed = Exclusion::harmful(self.exclusions, &record);
+            let majority = replay(log, end, Detail::Clients, followed).clients;
+            record.majority = Some(majority).filter(|majority| *majority != record.clients);
         }
+        record
     }
 
     /// Applies a change to the cluster, and notes the slots whose service it may affect.
@@ -206,11 +214,7 @@ impl ServiceReplay<'_> {
     fn set_sides(&mut self, at: Time, sides: Vec<Vec<NodeNo>>) {
         for (nodes, side) in self.sides.extract_if(.., |(nodes, _)| !sides.contains(nodes)) {
             let history = ServiceHistory { end: at, ..side.history };
-            self.past_sides.push(SideService {
-                nodes,
-                history,
-                outvotes_a_master: side.outvotes_a_master,
-            });
+            self.past_sides.push(SideService { nodes, history });
         }
 
         for nodes in sides {
@@ -221,11 +225,7 @@ impl ServiceReplay<'_> {
             for node in &nodes {
                 reach[node.index()] = true;
             }
-
-            let masters = self.cluster.masters();
-            let inside = masters.iter().filter(|master| reach[master.index()]).count();
-            let outvotes_a_master = (majority(masters.len())..masters.len()).contains(&inside);
-            self.sides.push((nodes, Viewpoint { outvotes_a_master, ..Viewpoint::new(at, reach) }));
+            self.sides.push((nodes, Viewpoint::new(at, reach)));
         }
     }
 }
@@ -234,8 +234,7 @@ impl Viewpoint {
     fn new(start: Time, reach: Vec<bool>) -> Viewpoint {
         let clients =
             Owners::full(SlotClient { home: None, held_by: None, service: SlotService::UNCLAIMED });
-        let history = ServiceHistory { start, ..ServiceHistory::default() };
-        Viewpoint { reach, clients, history, outvotes_a_master: false }
+        Viewpoint { reach, clients, history: ServiceHistory { start, ..ServiceHistory::default() } }
     }
 
     fn evaluate(&mut self, at: Time, (from, to): (Slot, Slot), cluster: &ServingNodes<'_>) {

@@ -73,17 +73,15 @@ fn named_groups(plan: &Plan, kind: GroupKind) -> Vec<(String, Vec<NodeNo>)> {
     names.map(|name| (name.to_owned(), plan.roster.group(kind, name).to_vec())).collect()
 }
 
-/// Returns the named hosts or, if there are none, one for each IP address.
+/// Returns the named hosts, and one for each IP address of the other nodes.
 fn hosts(plan: &Plan, members: &[NodeNo]) -> Vec<(String, Vec<NodeNo>)> {
     let named = named_groups(plan, GroupKind::Host);
-    if !named.is_empty() {
-        return named;
-    }
     let mut by_address: BTreeMap<String, Vec<NodeNo>> = BTreeMap::new();
-    for &node in members {
+    for &node in members.iter().filter(|node| named.iter().all(|(_, nodes)| !nodes.contains(node)))
+    {
         by_address.entry(plan.roster.address(node).ip().to_string()).or_default().push(node);
     }
-    by_address.into_iter().collect()
+    named.into_iter().chain(by_address).collect()
 }
 
 impl Shortage {

@@ -4,7 +4,9 @@ use crate::base::BaseScenario;
 use crate::base::topology::Topology;
 use crate::exhaustive::domains::FailureDomain;
 use crate::exhaustive::splits::SplitSequences;
-use crate::exhaustive::{Equivalence, InvalidSearch, Numbering, ScheduleSpace, SearchBounds};
+use crate::exhaustive::{
+    Equivalence, InvalidSearch, Numbering, PartitionUnit, ScheduleSpace, SearchBounds,
+};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
 use sim_scenario::plan::Plan;
@@ -61,6 +63,12 @@ impl ScheduleSpace {
             && let Some(&unit) = bounds.survive.first()
         {
             return Err(InvalidSearch::NoDomain(unit));
+        }
+
+        // The nodes without a zone may well share one.
+        let zones = domains.iter().filter(|domain| domain.unit == PartitionUnit::Zone);
+        if (1..size).contains(&zones.map(|zone| zone.nodes.len()).sum()) {
+            return Err(InvalidSearch::Unassigned(PartitionUnit::Zone));
         }
 
         // An election has fixed delays, which outweigh a very short node timeout.

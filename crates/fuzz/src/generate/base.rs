@@ -69,15 +69,16 @@ impl BaseScenario {
         }
     }
 
-    /// Adds the promise that the cluster recovers, unless the scenario has a promise that can be
-    /// checked after a permanent kill.
+    /// Adds the promise that the cluster recovers, unless the scenario has promises and all of them
+    /// can be checked after a permanent kill.
     ///
     /// # Errors
     /// Fails if the extended script is invalid.
     pub fn with_default_promise(self) -> Result<BaseScenario, InvalidBaseScenario> {
         let after_kill = PromiseScope { dead: self.topology.nodes(), ..PromiseScope::default() };
-        let mut lines = self.script.iter().flat_map(|script| &script.lines);
-        if lines.any(|line| after_kill.admits(line)) {
+        let lines = self.script.iter().flat_map(|script| &script.lines);
+        let mut promises = lines.filter(|line| line.role == LineRole::Promise);
+        if self.has_line(LineRole::Promise) && promises.all(|line| after_kill.admits(line)) {
             return Ok(self);
         }
 

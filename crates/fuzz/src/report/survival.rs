@@ -42,7 +42,13 @@ impl<'a> SurvivalReport<'a> {
     pub(super) fn headline(&self) -> Option<String> {
         if self.report.status() == CampaignStatus::Passed {
             let units = alternatives(self.units().into_iter().map(PartitionUnit::singular));
-            return Some(format!("PASSED: no promise is broken by the loss of any {units}"));
+            let kills = self.tested(|loss| loss.kind == LossKind::Kill).cases;
+            let mut promises =
+                self.report.verdict.promises.iter().filter(|result| result.is_fuzzed());
+            let has_checked_all =
+                promises.all(|result| kills.iter().all(|(_, case)| held(case, result.step())));
+            let promise = if has_checked_all { "promise" } else { "promise that could be checked" };
+            return Some(format!("PASSED: no {promise} is broken by the loss of any {units}"));
         }
 
         let finding = self.first_counterexample()?;
@@ -185,7 +191,7 @@ impl<'a> SurvivalReport<'a> {
         let cases = all.iter().flat_map(|tested| &tested.cases);
         let mut kills = cases.filter(|&&(seed, _)| self.survival.loss(seed).kind == LossKind::Kill);
         if kills.any(|(_, case)| !held(case, step)) {
-            return [subject, "ok".to_owned(), "not checked after every kill".to_owned()];
+            return [subject, "ok".to_owned(), "but a kill can leave it unchecked".to_owned()];
         }
         let mut details = self.worst_harm(&Vec::from_iter(all), result);
         if !result.promise.concerns_data && all.iter().any(Tested::stays_down) {

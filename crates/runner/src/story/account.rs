@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::story::narration::{Names, capitalize, duration, join, verb};
-use crate::story::phases::Outage;
+use crate::story::phases::{Outage, Wait};
 use crate::story::{Act, Story, StoryEvent, data_loss, service_text};
 use sim_engine::network::NodeNo;
 use sim_engine::service::{DownReason, Downtime, Obstacle, ServiceHistory};
@@ -52,7 +52,13 @@ pub fn opening(story: &Story<'_>, outages: &[Outage], names: &Names) -> String {
 /// Describes how an outage began, whether a failover happened, and how it ended.
 #[must_use]
 pub fn describe(story: &Story<'_>, outage: &Outage, names: &Names) -> String {
-    let (beginning, subjects) = beginning(story, outage, names);
+    let (mut beginning, mut subjects) = beginning(story, outage, names);
+    let later = later_victims(story, outage, &subjects);
+    if !later.is_empty() {
+        beginning += &format!(", then {} went down", subject(&later, "nodes", names));
+        // A pronoun would now be ambiguous.
+        subjects.clear();
+    }
     let failover = failovers(story, outage.from, outage.to, &subjects, names);
     let failover = failover.as_deref().unwrap_or("no failover happened");
 
@@ -79,7 +85,7 @@ fn beginning(story: &Story<'_>, outage: &Outage, names: &Names) -> (String, Vec<
         let (Some(node), Some(obstacle)) = (service.node, service.access.obstacle()) else {
             continue;
         };
-        let Some(fate) = fate(story, node, obstacle, outage.from) else { continue };
+        let Some(fate) = fate(story, node, obstacle, outage) else { continue };
         let nodes = groups.entry(fate).or_default();
         if !nodes.contains(&node) {
             nodes.push(node);
@@ -98,15 +104,40 @@ fn beginning(story: &Story<'_>, outage: &Outage, names: &Names) -> (String, Vec<
     (join(clauses.collect(), "and"), groups.into_values().flatten().collect())
 }
 
+/// Returns the nodes besides `first` that stop or are paused in the course of an outage.
+fn later_victims(story: &Story<'_>, outage: &Outage, first: &[NodeNo]) -> Vec<NodeNo> {
+    let mut seen = first.to_vec();
+    let mut victims = Vec::new();
+    for event in events(story, outage.from, outage.to) {
+        let (Act::Crashed(node) | Act::Ended(node, _) | Act::Fault(Fault::Pause(node))) = event.act
+        else {
+            continue;
+        };
+        if outage.from < event.at && event.at < outage.to && !seen.contains(&node) {
+            victims.push(node);
+        }
+        seen.push(node);
+    }
+    victims
+}
+
 /// Names a few nodes, or counts them by their role. A fault may have hit other nodes too.
 fn subject(nodes: &[NodeNo], role: &str, names: &Names) -> String {
     if nodes.len() <= 3 { names.list(nodes) } else { format!("{} {role}", nodes.len()) }
 }
 
-/// Returns a predicate for the fault that has hit a master at this time, if one has.
-fn fate(story: &Story<'_>, node: NodeNo, obstacle: Obstacle, at: Time) -> Option<&'static str> {
+/// Returns a predicate for the fault that has hit a master at the start of an outage, if one has.
+fn fate(
+    story: &Story<'_>,
+    node: NodeNo,
+    obstacle: Obstacle,
+    outage: &Outage,
+) -> Option<&'static str> {
+    let at = outage.from;
+    let needs_no_failover = matches!(outage.phases[0].wait, Wait::Obstacle(_));
     match obstacle {
         Obstacle::Frozen => Some("was paused"),
+        Obstacle::Unreachable if needs_no_failover => Some("was cut off from the clients"),
         Obstacle::Unreachable => Some("was cut off"),
         Obstacle::ClusterDown(DownReason::Minority) => Some("lost contact with too many masters"),
         Obstacle::Stopped => events(story, at, at).iter().find_map(|event| match event.act {
@@ -168,8 +199,11 @@ fn failovers(
 
 /// Returns true if the scenario's clients did not have this outage, but another one.
 fn has_stragglers(story: &Story<'_>, outage: &Outage) -> bool {
-    story.service.majority.is_some()
-        && !story.service.clients.downtime().intervals().contains(&(outage.from, outage.to))
+    let Some(majority) = &story.service.majority else { return false };
+    let during = |history: &ServiceHistory| {
+        history.downtime().filter(|period| period.from < outage.to && outage.from < period.to)
+    };
+    during(majority).periods() != during(&story.service.clients).periods()
 }
 
 /// Returns sentences on the harm that the phases do not show.

@@ -158,7 +158,7 @@ impl<'a> ServiceMoment<'a> {
         if let Some(majority) = &self.majority
             && outage_clauses(majority, names) != clauses
         {
-            let mut state = outage_clauses(majority, names).join(", and ");
+            let mut state = outage_clauses(majority, names).join(". On that side, ");
             if state.is_empty() {
                 state += "all slots are served";
             }

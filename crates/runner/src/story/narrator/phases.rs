@@ -24,7 +24,7 @@ impl Wait {
             Wait::Reconnection { .. } => "next PONG",
             Wait::StartupDelay { .. } => "startup delay",
             Wait::RejoinDelay { .. } => "rejoin delay",
-            Wait::NoReplica { .. } => "no replica",
+            Wait::NoReplica { .. } | Wait::ReplicaCutOff { .. } => "no replica",
             Wait::NoMajority { .. } => "no majority",
             Wait::Partition { .. } => "partition",
             Wait::DataTooOld { .. } => "data too old",
@@ -59,6 +59,7 @@ impl Wait {
             | Wait::Reconnection { .. }
             | Wait::StartupDelay { .. }
             | Wait::NoReplica { .. }
+            | Wait::ReplicaCutOff { .. }
             | Wait::NoMajority { .. }
             | Wait::Partition { .. }
             | Wait::Unexplained => None,
@@ -134,6 +135,11 @@ impl Wait {
             Wait::NoReplica { master } => {
                 format!("{} does not respond, and no replica is up to replace it", name(master))
             }
+            Wait::ReplicaCutOff { master, replica } => format!(
+                "{} cannot replace {}, because it is cut off from the majority",
+                name(replica),
+                name(master)
+            ),
             Wait::NoMajority { node } => {
                 format!("too many masters are down or cut off from {}", name(node))
             }

@@ -110,6 +110,11 @@ pub enum Wait {
     NoReplica {
         master: NodeNo,
     },
+    /// A majority of masters exists, but the replica is not on its side.
+    ReplicaCutOff {
+        master: NodeNo,
+        replica: NodeNo,
+    },
     /// Too few masters are up and connected to the node.
     NoMajority {
         node: NodeNo,

@@ -81,10 +81,10 @@ impl Ledger<'_> {
     /// Explains why no other node serves the slots of a lost master.
     fn replacement(&self, master: NodeNo, id: NodeIx, end: Time) -> Finding {
         match self.successor(id) {
-            Some((node, promoted)) => {
+            Some((node, promoted)) if self.view.node(node).is_responsive() => {
                 self.bounded(Wait::ConfigSave { node }, promoted + CRON_SLACK)
             }
-            None => self.failover(master, id, end),
+            _ => self.failover(master, id, end),
         }
     }
 
@@ -298,6 +298,12 @@ impl Ledger<'_> {
             return Wait::DataTooOld { replica }.into();
         }
         if !self.has_majority(replica) {
+            let mut voters = view.voters().into_iter().filter_map(|voter| self.responsive(voter));
+            let other_side =
+                voters.find(|&voter| view.id().is_some_and(|id| !self.reaches(voter, id)));
+            if other_side.is_some_and(|voter| self.has_majority(voter)) {
+                return Wait::ReplicaCutOff { master, replica }.into();
+            }
             return Wait::NoMajority { node: replica }.into();
         }
         if view.marks_failed(id) {

@@ -145,6 +145,8 @@ impl<'s> TimelineBuilder<'s> {
             RowContent::Suspects { .. } | RowContent::Tells { .. } => SUSPICION_WINDOW,
             RowContent::Hears { .. } => MESSAGE_WINDOW,
             RowContent::Disturbed(_) => Span::ZERO,
+            // Only the exits after one signal can spread over a cron period.
+            RowContent::Gone(cause, _) if cause != StopCause::ShutDown => SIMULTANEOUS,
             _ => WINDOW,
         };
         let sides = self.sides.clone();

@@ -1,0 +1,78 @@
+//! Finds the periods in which a master is cut off from the majority, and that does harm.
+
+use std::collections::BTreeSet;
+
+use crate::network::NodeNo;
+use crate::service::{DownReason, Obstacle, ServiceRecord};
+use sim_store::rules::majority;
+use sim_store::time::Time;
+
+/// A period between two changes of the network, in which a majority of masters excludes the others.
+#[derive(Debug, Clone)]
+pub(super) struct Exclusion {
+    pub(super) from: Time,
+    pub(super) to: Time,
+    /// Whether each node reaches a majority of masters.
+    pub(super) is_inside: Vec<bool>,
+    excluded_masters: Vec<NodeNo>,
+}
+
+impl Exclusion {
+    /// Returns the exclusion that begins at `from`, if there is one. It has no end yet.
+    pub(super) fn find(
+        from: Time,
+        node_count: usize,
+        masters: &BTreeSet<NodeNo>,
+        is_connected: impl Fn(NodeNo, NodeNo) -> bool,
+    ) -> Option<Exclusion> {
+        let needed = majority(masters.len());
+        let mut is_inside = Vec::new();
+        for node in (0..node_count as u32).map(NodeNo) {
+            let reached =
+                masters.iter().filter(|&&master| master == node || is_connected(node, master));
+            is_inside.push(reached.count() >= needed);
+        }
+
+        let excluded_masters =
+            Vec::from_iter(masters.iter().copied().filter(|master| !is_inside[master.index()]));
+        if excluded_masters.is_empty() || masters.len() - excluded_masters.len() < needed {
+            return None;
+        }
+        Some(Exclusion { from, to: Time(u64::MAX), is_inside, excluded_masters })
+    }
+
+    /// Keeps the exclusions that lead to an outage or to doomed writes. Clients that reach both sides
+    /// never notice the others.
+    pub(super) fn harmful(all: Vec<Exclusion>, record: &ServiceRecord) -> Vec<Exclusion> {
+        let outages = record.clients.outages();
+        let mut harmful: Vec<Exclusion> = Vec::new();
+        for exclusion in all.into_iter().rev() {
+            let overlaps = |from, to| from < exclusion.to && exclusion.from < to;
+            let excludes = |node: &NodeNo| exclusion.excluded_masters.contains(node);
+
+            let has_outage =
+                outages.iter().filter(|period| overlaps(period.from, period.to)).any(|period| {
+                    match period.service.access.obstacle() {
+                        Some(Obstacle::ClusterDown(DownReason::Coverage)) => true,
+                        Some(
+                            Obstacle::ClusterDown(_) | Obstacle::NoReplicas | Obstacle::Unreachable,
+                        ) => period.service.node.as_ref().is_some_and(excludes),
+                        _ => false,
+                    }
+                });
+            let dooms_writes = record
+                .doomed
+                .iter()
+                .any(|period| overlaps(period.from, period.to) && excludes(&period.node));
+            let leads_to_next = harmful.last().is_some_and(|next| {
+                next.from == exclusion.to && next.excluded_masters.iter().any(excludes)
+            });
+
+            if has_outage || dooms_writes || leads_to_next {
+                harmful.push(exclusion);
+            }
+        }
+        harmful.reverse();
+        harmful
+    }
+}
