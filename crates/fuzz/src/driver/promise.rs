@@ -134,11 +134,16 @@ impl CampaignRun {
             let Some(shrunk) = shrunk else { continue };
             let finding = Finding::new(&signature, Seed(seed), &shrunk);
             self.state.shrink_cache.shrunk.insert((signature, seed), Some(shrunk));
-            if finding.cause.is_new() {
-                observer.finding(&finding, false, &self.replays).map_err(CampaignError::Output)?;
-                self.reported.push(finding);
-                break;
+            if !finding.cause.is_new() {
+                continue;
             }
+
+            let mut first = [finding];
+            let share = time_left(limit, watch).map(|left| left / 4);
+            self.examine(&mut first, EvidenceDepth::Cause, share, observer)?;
+            observer.finding(&first[0], false, &self.replays).map_err(CampaignError::Output)?;
+            self.reported.extend(first);
+            break;
         }
         Ok(())
     }

@@ -18,6 +18,7 @@ use sim_store::time::Span;
 const SMALL_CLUSTER: usize = 12;
 const PARTITIONS_MAX: u64 = 128;
 const RANDOM_PARTITIONS: usize = 20;
+const LARGE_CLUSTER_RUNS: u32 = 2;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Survival {
@@ -53,7 +54,7 @@ impl ScheduleSpace {
     pub(crate) fn of_domains(
         base: BaseScenario,
         plan: &Plan,
-        bounds: SearchBounds,
+        mut bounds: SearchBounds,
     ) -> Result<ScheduleSpace, InvalidSearch> {
         let topology = base.topology();
         let size = topology.nodes().len();
@@ -87,6 +88,11 @@ impl ScheduleSpace {
             for nodes in all_sides.unwrap_or_else(|| sampled_partitions(topology)) {
                 survival.add(Loss { kind: LossKind::Partition, nodes });
             }
+        }
+
+        // A large cluster repeats each kind of failure in many shards, which adds ping phases.
+        if size > SMALL_CLUSTER {
+            bounds.grids[0].runs = LARGE_CLUSTER_RUNS;
         }
 
         Ok(ScheduleSpace {
