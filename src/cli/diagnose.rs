@@ -77,17 +77,10 @@ pub(super) fn listings(
     }
     print_notes(&diagnosis.cluster().notes);
 
-    // Print the problems at once, because trying remedies takes much longer than finding them.
-    let problems = diagnosis.troubles();
-    if args.format == DiagnoseFormat::Text {
-        DiagnosisReport { diagnosis: &diagnosis, findings: &[] }.problems(&problems, out)?;
-        out.flush()?;
-    }
-
-    let findings = diagnosis.plan(problems);
+    let findings = diagnosis.findings();
     let report = DiagnosisReport { diagnosis: &diagnosis, findings: &findings };
     match args.format {
-        DiagnoseFormat::Text => report.plan(out)?,
+        DiagnoseFormat::Text => report.text(out)?,
         DiagnoseFormat::Json => report.json(out)?,
     }
     Ok(if report.is_all_clear() { ExitStatus::Success } else { ExitStatus::Failure })

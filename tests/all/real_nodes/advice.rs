@@ -44,3 +44,13 @@ fn no_value_is_lost_to_a_stale_replica_or_a_failed_over_target() {
     operator::cases::stale_replica(servers.version(), &run);
     operator::cases::failed_over_target(servers.version(), &run, true);
 }
+
+#[test]
+#[ignore = "real servers"]
+fn common_incidents_end_with_all_keys_and_working_replicas() {
+    with_backends(|backends| {
+        for &(version, backend) in backends {
+            operator::cases::common_incidents(version, backend);
+        }
+    });
+}

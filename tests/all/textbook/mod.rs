@@ -1,6 +1,7 @@
 //! Ordinary clusters with one ordinary fault, at Redis's default settings. The expected outcomes come
 //! from the cluster specification.
 
+mod diagnose;
 mod oracle;
 mod survive;
 mod timeline;

@@ -264,3 +264,34 @@ fn a_count_of_victims_is_refused() {
     let project = Project::with(&[("nodes.txt", include_str!("../../../examples/nodes.txt"))]);
     project.sim("whatif nodes.txt kill 2 masters").assert(2, &["needs named nodes"]);
 }
+
+#[test]
+fn a_restart_without_an_aof_loses_every_write_since_the_snapshot() {
+    let project =
+        Project::with(&[("nodes.txt", include_str!("../../data/diagnose/unsaved-writes.txt"))]);
+    let command = "whatif nodes.txt kill 10.0.25.1:22560 for 5s --runs 2";
+    let text = project.sim(command).stdout.replace('\n', " ");
+    assert!(
+        text.contains("every write since the last snapshot") && !text.contains("worst case"),
+        "{text}"
+    );
+    project.sim(&format!("{command} --set config.appendonly=yes")).assert_lacks("snapshot");
+}
+
+#[test]
+fn a_fault_that_ends_an_earlier_outage_does_not_hide_it() {
+    let project =
+        Project::with(&[("nodes.txt", include_str!("../../data/diagnose/host-may-return.txt"))]);
+    let finished = project.sim("whatif nodes.txt start host 10.0.25.1 --runs 1");
+    finished.assert(0, &["already down", "Slots 0-10921 are unavailable"]).assert_lacks("0 %");
+}
+
+#[test]
+fn a_paused_master_without_replicas_is_resumed() {
+    let listing = include_str!("../../data/diagnose/plain-failover.txt");
+    let project = Project::with(&[("nodes.txt", listing)]);
+    for (fault, advice) in [("pause", "Resume 127.0.25.4"), ("kill", "Restart 127.0.25.4")] {
+        let finished = project.sim(&format!("whatif nodes.txt {fault} 127.0.25.4:22510 --runs 1"));
+        finished.assert(0, &[advice]).assert_lacks("not tested");
+    }
+}

@@ -124,6 +124,8 @@ pub enum BranchCase {
 #[non_exhaustive]
 pub struct Safeguard {
     pub test: SafetyTest,
+    /// Whether the input already fails the test, so that the step is withheld.
+    pub has_failed: bool,
     /// The nodes that have the copies.
     pub nodes: Vec<NodeId>,
     /// The slots that the test is about.
@@ -142,6 +144,7 @@ impl Safeguard {
         Safeguard {
             test,
             nodes,
+            has_failed: false,
             slots: SlotSet::default(),
             checks: Vec::new(),
             backups: Vec::new(),
@@ -215,12 +218,20 @@ impl Phase {
 pub enum SafetyTest {
     /// The copy that is kept must be the most recent one.
     NewestCopy(Option<Staleness>),
-    /// Each replica must be in sync or empty.
+    /// No replica may be ahead of its master.
     InSync,
-    /// Not used: an uptime does not show that a master has kept its data. See [`SafetyTest::Files`].
-    MasterUptime,
-    /// The files of stopped nodes must not have writes that the cluster lacks.
+    /// The masters of these replicas must not have restarted from older data. INFO is inconclusive.
+    NoRollback,
+    /// The data of each replica must fit its `maxmemory`.
+    Memory,
+    /// There is no test, only a backup.
+    Backup,
+    /// The nodes must not have writes that the cluster lacks.
     Files,
+    /// The losers of a dispute must not have writes that the winner lacks.
+    DisputedWrites,
+    /// The keys of each unowned slot must be on one master.
+    OneHolder,
     /// The masters that do not get some slots must not have keys in them.
     KeysInSlots,
     /// The replicas of failing masters must have automatic failover disabled.

@@ -220,6 +220,11 @@ impl Diagnosis {
                     || self.misses_only_reported_replicas(node, problems)
             }),
 
+            SignalKind::RoleDiffers => {
+                signal.quote.starts_with("master_")
+                    && signal.node.is_some_and(|id| self.misdirected_replicas().contains(&id))
+            }
+
             // A pod's status is worth showing even if its node is known to be down.
             SignalKind::PodNotReady
             | SignalKind::WorkerNotReady
@@ -228,7 +233,6 @@ impl Diagnosis {
             | SignalKind::WritesBlocked
             | SignalKind::DamagedEntry { .. }
             | SignalKind::ClusterDisabled
-            | SignalKind::RoleDiffers
             | SignalKind::Error => false,
         }
     }
@@ -337,7 +341,7 @@ fn explains_different_views(problem: &Problem) -> bool {
 }
 
 /// Returns true if the author of a listing would have `cluster_state:fail` by default (§6.6).
-fn implies_cluster_down(listing: &NodeListing) -> bool {
+pub(super) fn implies_cluster_down(listing: &NodeListing) -> bool {
     let has_failed_owner = listing
         .entries
         .iter()

@@ -65,7 +65,11 @@ impl Diagnosis {
         predicted: &Diagnosis,
     ) {
         let Some(proposal) = self.proposal(&problem, predicted) else {
-            finding.settle_without_remedy();
+            // The masters can often be spread once the stopped nodes are back.
+            let may_wait = matches!(problem, Problem::MastersOnOneHost { .. });
+            if !may_wait || self.cluster().nodes.iter().all(|node| node.is_up) {
+                finding.settle_without_remedy();
+            }
             return;
         };
         if proposal.1.iter().all(|action| plan.actions.contains(action)) {
@@ -81,7 +85,11 @@ impl Diagnosis {
             if plan.conflicts_with(&actions) {
                 continue;
             }
-            let Ok(steps) = self.maintenance_steps(&review, kind, &actions) else { continue };
+            let steps = match self.maintenance_steps(&review, kind, &actions) {
+                Ok(steps) => steps,
+                Err(step) if step.dangers.is_empty() => continue,
+                Err(step) => return finding.request_input(step.branch()),
+            };
 
             // The commands cannot be printed if they need node IDs that the input lacks.
             if let Some(step) = steps.iter().find(|step| step[0].way == RemedyKind::Identify) {
@@ -114,22 +122,22 @@ impl Diagnosis {
         kind: RemedyKind,
         actions: &[Action],
     ) -> Result<Vec<Vec<AdviceBranch>>, UnsafeStep> {
-        // Marking slots as importing or migrating is a step of its own, because the key counts
-        // that the operator checks before `--cluster fix` are only valid afterwards.
-        let mark_count = actions
-            .iter()
-            .take_while(|action| matches!(action, Action::Import { .. } | Action::Migrate { .. }))
-            .count();
-        let (marks, actions) = actions.split_at(mark_count);
+        // The keys of open slots move in a step of their own, because a check follows it.
+        let fix = actions.iter().position(|action| matches!(action, Action::Fix { .. }));
+        let (moves, actions) = actions.split_at(fix.unwrap_or(0));
         let mut steps = Vec::new();
-        if !marks.is_empty() {
-            steps.push(vec![review.approve(kind, marks.to_vec())?.branch().clone()]);
+        if !moves.is_empty() {
+            steps.push(vec![review.approve(kind, moves.to_vec())?.branch().clone()]);
         }
 
+        let sources = Vec::from_iter(self.open_slots_of_masters().iter().map(|open| open.from));
+        let failed_importers = self.ids(|node| {
+            !node.is_up && node.master().is_none() && !sources.contains(&Some(node.id))
+        });
         let mut branch = review.approve(kind, actions.to_vec())?.branch().clone();
         branch.loss = match branch.way {
             RemedyKind::AddSlots | RemedyKind::Cover => Some(KeyLoss::KeysOfStoppedNodes),
-            RemedyKind::Fix if self.has_failed_master() => Some(KeyLoss::SinceFailover),
+            RemedyKind::Fix if !failed_importers.is_empty() => Some(KeyLoss::SinceFailover),
             _ => None,
         };
 

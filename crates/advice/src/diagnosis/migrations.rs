@@ -1,21 +1,17 @@
 //! Reproduces and reopens interrupted slot migrations.
 //!
 //! A replica that replaces the target has the moved keys, but in Redis not the importing mark. Newer
-//! versions then count no keys in the slot, so `--cluster fix` alone would leave them behind.
+//! versions then count no keys in the slot, so `--cluster fix` alone would leave them behind. It can
+//! also lose the owner's keys if the target has more, so all keys are moved to one master first.
 
-use crate::diagnosis::evidence::entries_for;
+use crate::diagnosis::evidence::{author, entries_for};
 use crate::diagnosis::staging::Staging;
 use crate::diagnosis::{Diagnosis, OpenSlotMove};
-use crate::remedy::Action;
+use crate::remedy::{Action, OPEN_SLOT_KEYS};
 use crate::trial;
 use sim_scenario::argv;
 use sim_scenario::listing::ListedNode;
-
-/// The suffixes of the keys in an open slot.
-pub(super) const OPEN_SLOT_KEYS: [&str; 3] = ["", "b", "c"];
-/// The numbers of moved keys that `--cluster fix` handles. With two, redis-cli gives the slot to the
-/// target, and the owner may delete its last key before that key is moved. A check rules that out.
-pub(super) const MOVED_KEYS: [usize; 3] = [0, 1, 3];
+use sim_store::id::NodeId;
 
 impl Diagnosis {
     pub(super) fn owner_of_open(&self, open: &OpenSlotMove) -> Option<&ListedNode> {
@@ -46,27 +42,61 @@ impl Diagnosis {
         marks.any(|mark| mark.slot == open.slot)
     }
 
-    /// Returns the CLUSTER SETSLOT commands that restore the missing importing and migrating marks
-    /// of an open slot, so that `--cluster fix` finds all of its keys.
-    pub(super) fn reopen(&self, open: &OpenSlotMove) -> Vec<Action> {
-        let Some(owner) = self.owner_of_open(open) else { return Vec::new() };
+    /// Returns the master that gets all keys of an open slot. The migration is completed if the
+    /// owner may be redirecting clients to a known target, and is otherwise undone.
+    pub(super) fn destination(&self, open: &OpenSlotMove) -> Option<&ListedNode> {
+        let owner = self.owner_of_open(open)?;
+        match self.counterparts(open)[..] {
+            [target] if self.may_have_mark(owner, open) && open.to != Some(owner.id) => {
+                Some(target)
+            }
+            _ => Some(owner),
+        }
+    }
+
+    fn may_have_mark(&self, node: &ListedNode, open: &OpenSlotMove) -> bool {
+        self.has_mark(node, open) || !self.has_listing(node)
+    }
+
+    /// Returns the failed node that an importer still lists as the owner. An importer ignores claims
+    /// on the slot, so it misses the failover of the source, and then refuses even MIGRATE.
+    fn outdated_owner(&self, node: &ListedNode, open: &OpenSlotMove) -> Option<NodeId> {
+        let view = self.views.iter().find(|view| author(view) == Some(node.id))?;
+        let listed = view.entries.iter().find(|entry| entry.slots.contains(open.slot))?;
+        (!self.node(listed.id)?.is_up).then_some(listed.id)
+    }
+
+    /// Returns the actions that restore the marks of an open slot, and move its keys to one master.
+    pub(super) fn gather_keys(&self, open: &OpenSlotMove) -> Option<Vec<Action>> {
+        let owner = self.owner_of_open(open)?;
+        let destination = self.destination(open)?;
         let slot = open.slot;
-        let possible_targets = self.counterparts(open);
         let mut actions = Vec::new();
-        for node in &possible_targets {
+        for node in self.counterparts(open) {
+            if self.outdated_owner(node, open).is_some() {
+                actions.extend([Action::SetOwner(node.address, slot, owner.id), Action::Sleep(1)]);
+            }
             if !self.has_mark(node, open) {
                 actions.push(Action::Import { node: node.address, slot, from: owner.id });
             }
         }
 
-        // Redirect the owner's mark if it still names a target that has been replaced.
-        if let [target] = possible_targets[..]
-            && open.from == Some(owner.id)
-            && open.to != Some(target.id)
-        {
-            actions.push(Action::Migrate { node: owner.address, slot, to: target.id });
+        let to = destination.address;
+        if destination.id != owner.id {
+            if !self.has_mark(owner, open) || open.to != Some(destination.id) {
+                actions.push(Action::Migrate { node: owner.address, slot, to: destination.id });
+            }
+            actions.push(Action::MoveKeys { from: owner.address, to, slot });
+            return Some(actions);
         }
-        actions
+
+        if self.may_have_mark(owner, open) {
+            actions.push(Action::Stabilize(owner.address, slot));
+        }
+        for node in self.counterparts(open) {
+            actions.push(Action::MoveKeys { from: node.address, to, slot });
+        }
+        Some(actions)
     }
 
     /// Stages a migration that stopped after `moved_keys` keys had left the slot's owner.
@@ -97,6 +127,10 @@ impl Diagnosis {
                 timeout_ms
             ];
             staging.send(&[owner.address], &migrate);
+        }
+
+        if let Some(id) = self.outdated_owner(target, open) {
+            staging.send(&[target.address], &argv!["cluster", "setslot", slot, "node", id]);
         }
 
         // Clear the marks that the listings do not show.

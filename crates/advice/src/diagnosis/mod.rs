@@ -44,6 +44,7 @@ pub use concerns::{Concern, EvidenceGap};
 pub use excerpt::Excerpt;
 pub(crate) use history::link_down_seconds;
 pub use options::ZoneError;
+pub(crate) use service::Availability;
 pub use symptoms::{Symptom, Symptoms};
 pub use zones::{ZoneProblem, ZoneRisk};
 

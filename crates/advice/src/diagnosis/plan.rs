@@ -57,8 +57,8 @@ impl Diagnosis {
             if let Some(question) = self.question(&finding.trouble) {
                 is_uncertain |= !matches!(finding.trouble, Problem::NoReplica(_));
                 finding.request_input(question);
-            } else if is_uncertain && matches!(finding.trouble, Problem::LinkDown(_)) {
-                // The master may be down, so this waits for the answer.
+            } else if matches!(finding.trouble, Problem::LinkDown(_)) {
+                // The master may be down or out of reach, so this waits for the last round.
             } else if !finding.trouble.has_remedies() {
                 finding.settle_without_remedy();
             }
@@ -77,6 +77,13 @@ impl Diagnosis {
         // No repair is planned until the running nodes can reach each other.
         if matches!(most_severe.trouble, Problem::Moved(_)) {
             most_severe.settle(self.reconnect());
+            let is_repaired =
+                most_severe.remedy.as_ref().is_some_and(|fix| !fix.commands.is_empty());
+            let links = Problem::LinkDown(self.misdirected_replicas());
+            for finding in findings.iter_mut().filter(|other| is_repaired && other.trouble == links)
+            {
+                finding.deferral = Some(Deferral::Covered);
+            }
             return;
         }
         let is_disconnected =
@@ -97,6 +104,11 @@ impl Diagnosis {
         }
 
         if shards.is_empty() {
+            let mut all = findings.iter_mut();
+            if let Some(links) = all.find(|finding| matches!(finding.trouble, Problem::LinkDown(_)))
+            {
+                links.settle(self.reconnect());
+            }
             self.plan_maintenance(findings);
         } else {
             self.plan_recovery(shards, findings);

@@ -2,83 +2,131 @@
 
 use std::net::SocketAddr;
 
+use crate::diagnosis::advice::append_new;
 use crate::diagnosis::evidence::{address_in, author};
-use crate::diagnosis::safety::SafetyReview;
+use crate::diagnosis::safety::{SafetyReview, has_only_copy};
+use crate::diagnosis::shards::GOSSIP_SECS;
 use crate::diagnosis::staging::CopyState::{self, Current, Empty, Stale};
-use crate::diagnosis::staging::{RemedyResult, Staging, StandIn};
+use crate::diagnosis::staging::{Staging, StandIn};
 use crate::diagnosis::{Diagnosis, Remedy, RemedyError, RemedyKind};
-use crate::remedy::Action;
+use crate::remedy::{Action, FailoverMode};
 use sim_engine::world::Fault;
+use sim_scenario::argv;
+use sim_scenario::listing::{ListedNode, is_synthetic};
 use sim_scenario::step::ProcessAction;
 use sim_store::id::NodeId;
 use sim_store::rng::Seed;
 
-/// The data that the moved nodes loaded when they restarted.
-struct RestartHistory {
-    name: &'static str,
-    masters: CopyState,
-    replicas: CopyState,
-}
-
-const HISTORIES: [RestartHistory; 5] = [
-    RestartHistory { name: "restarts at new addresses", masters: Current, replicas: Current },
-    RestartHistory { name: "a stale replica", masters: Current, replicas: Stale },
-    RestartHistory { name: "an empty replica", masters: Current, replicas: Empty },
-    RestartHistory { name: "a stale master", masters: Stale, replicas: Current },
-    RestartHistory { name: "an empty master", masters: Empty, replicas: Current },
+/// The data that the moved replicas loaded. A check rules out a master that is behind its replica.
+const HISTORIES: [(&str, CopyState); 3] = [
+    ("restarts at new addresses", Current),
+    ("a stale replica", Stale),
+    ("an empty replica", Empty),
 ];
 
 impl Diagnosis {
-    /// Returns the CLUSTER MEET commands that reconnect nodes whose addresses have changed.
-    ///
-    /// They are simulated once per history, that is, per assumption about the data that the moved
-    /// nodes restarted with. Returns `Ok(None)` if there are no commands or they fail in any run.
+    /// Returns the commands that restore the bus and replication links after a change of addresses,
+    /// or `Ok(None)` if there are none or they fail in any history.
     pub(super) fn reconnect(&self) -> Result<Option<Remedy>, RemedyError> {
-        let moved = self.moved();
-        let review = SafetyReview::new(self);
-        let Ok(step) = review.approve(RemedyKind::Meet, self.meetings(&moved)) else {
-            return Ok(None);
-        };
-        if step.actions().is_empty() {
+        let rescuers = self.rescuers();
+        let takeovers = Vec::from_iter(
+            rescuers.iter().map(|node| Action::Failover(node.address, FailoverMode::Takeover)),
+        );
+        let meetings = self.meetings(&self.moved());
+        let kind = if meetings.is_empty() { RemedyKind::Replicate } else { RemedyKind::Meet };
+        let links = [meetings, self.redirections(&rescuers)].concat();
+        if links.is_empty() {
             return Ok(None);
         }
-        let actions = [&[review.hold_elections()], step.actions()].concat();
 
-        let moved_masters = self.ids(|node| moved.contains(&node.id) && node.master().is_none());
-        let has_moved_master = !moved_masters.is_empty();
-        let has_moved_replica = moved_masters.len() != moved.len();
-
-        let mut tested_histories = Vec::new();
-        for (seed, history) in HISTORIES.iter().enumerate() {
-            // Only a node that restarted can have loaded old data.
-            let is_possible = (history.masters == Current || has_moved_master)
-                && (history.replicas == Current || has_moved_replica);
-            if !is_possible {
-                continue;
+        let review = SafetyReview::new(self).rescuing(&rescuers);
+        let mut actions = vec![review.hold_elections()];
+        let mut steps = Vec::new();
+        for (kind, part) in [(RemedyKind::TakeOver, takeovers), (kind, links)] {
+            actions.extend_from_slice(&part);
+            match review.approve(kind, part) {
+                Ok(step) if step.actions().is_empty() => {}
+                Ok(step) => steps.push(vec![step.branch().clone()]),
+                Err(step) => return Ok(Remedy::new(vec![vec![step.branch()]], Vec::new())),
             }
+        }
 
-            // A master that is behind overwrites its replicas, which the safeguard warns about.
-            let required = match history.masters {
-                Current => RemedyResult::KeepsAllKeys,
-                Stale | Empty => RemedyResult::RestoresService,
-            };
-            let staging = self.stage_moves(&moved, &actions, history)?;
-            if staging.judge(&actions, Seed(seed as u64))? < required {
+        // A check must not end the plan between a takeover and the MEETs.
+        if let [first, second] = &mut steps[..] {
+            let checks = second[0].safeguards.extract_if(.., |guard| guard.holds.is_empty());
+            first[0].safeguards.extend(checks);
+        }
+
+        for (seed, (_, replicas)) in (0..).zip(HISTORIES) {
+            let staging = self.stage_moves(&rescuers, &actions, replicas)?;
+            if !staging.is_repaired_by(&actions, Seed(seed))? {
                 return Ok(None);
             }
-            tested_histories.push(history.name);
         }
-
-        Ok(Remedy::new(vec![vec![step.branch().clone()]], tested_histories))
+        Ok(Remedy::new(steps, HISTORIES.map(|(name, _)| name).to_vec()))
     }
 
-    /// Stages a cluster in which the `moved` nodes restart at their listed addresses.
+    /// Returns the disconnected replicas whose INFO shows another address than their master has.
+    pub(crate) fn misdirected_replicas(&self) -> Vec<NodeId> {
+        self.ids(|node| {
+            let (Some(info), Some(master)) = (&node.facts.info, self.master_of(node)) else {
+                return false;
+            };
+            let ip = master.address.ip();
+            let differs = info.master_address.is_some_and(|address| address.ip() != ip);
+            differs && !is_synthetic(ip) && master.is_up && info.is_link_up == Some(false)
+        })
+    }
+
+    /// Returns the running masters whose replicas may still use an old address.
+    fn moved_masters(&self) -> impl Iterator<Item = &ListedNode> {
+        let mut moved = self.moved();
+        moved.extend(self.misdirected_replicas().iter().filter_map(|id| self.node(*id)?.master()));
+        self.shards().filter(move |master| master.is_up && moved.contains(&master.id))
+    }
+
+    /// Returns the best replica of each master that has lost all of its keys in the move.
+    pub(crate) fn rescuers(&self) -> Vec<&ListedNode> {
+        let mut rescuers = Vec::new();
+        for master in self.moved_masters() {
+            let copies = self.live_replicas(master.id).filter(|node| has_only_copy(node, master));
+            rescuers.extend(
+                copies.max_by_key(|node| {
+                    node.facts.info.as_ref().map(|info| (info.offset, info.keys))
+                }),
+            );
+        }
+        rescuers
+    }
+
+    /// A replica that learns its master's address from gossip keeps replicating from the old one,
+    /// until it gets CLUSTER REPLICATE.
+    fn redirections(&self, rescuers: &[&ListedNode]) -> Vec<Action> {
+        let mut actions = Vec::new();
+        for old in self.moved_masters() {
+            let rescuer = rescuers.iter().find(|node| node.master() == Some(old.id));
+            let master = rescuer.unwrap_or(&old).id;
+            for node in self.live_replicas(old.id).chain([old]).filter(|node| node.id != master) {
+                actions.push(Action::Replicate { node: node.address, master });
+            }
+        }
+        let awaits_gossip = !self.moved().is_empty() || !rescuers.is_empty();
+        if awaits_gossip && !actions.is_empty() {
+            actions.insert(0, Action::Sleep(GOSSIP_SECS));
+        }
+        actions
+    }
+
+    /// Stages a cluster in which the moved nodes restart at their listed addresses.
     fn stage_moves(
         &self,
-        moved: &[NodeId],
+        rescuers: &[&ListedNode],
         actions: &[Action],
-        history: &RestartHistory,
+        replicas: CopyState,
     ) -> Result<Staging, RemedyError> {
+        let mut moved = [self.moved(), self.misdirected_replicas()].concat();
+        moved.extend(self.moved_masters().map(|master| master.id));
+
         // The nodes start out at made-up addresses.
         let mut before = self.cluster().clone();
         let mut destinations = Vec::new();
@@ -86,7 +134,11 @@ impl Diagnosis {
         for node in before.nodes.iter_mut().filter(|node| moved.contains(&node.id)) {
             destinations.push(node.address);
             node.address = StandIn::FormerAddress.address(disk_states.len());
-            let state = if node.master().is_some() { history.replicas } else { history.masters };
+            let state = match node.master() {
+                None if rescuers.iter().any(|replica| replica.master() == Some(node.id)) => Empty,
+                Some(_) if rescuers.iter().all(|replica| replica.id != node.id) => replicas,
+                _ => Current,
+            };
             disk_states.push((node.address, state));
         }
 
@@ -99,11 +151,19 @@ impl Diagnosis {
 
         staging.mark_fault();
         staging.process(ProcessAction::Kill, &former_addresses);
-        for (from, to) in former_addresses.iter().zip(destinations) {
+        for (from, to) in former_addresses.iter().zip(destinations.clone()) {
             staging.inject(|node| Fault::Move(node, to), *from);
         }
         staging.process(ProcessAction::Start, &former_addresses);
         staging.wait_for_detection();
+
+        if self.moved().is_empty() {
+            // The bus has been reconnected already.
+            for to in &destinations[1..] {
+                staging.send(&destinations[..1], &argv!["cluster", "meet", to.ip(), to.port()]);
+            }
+            staging.wait_for_detection();
+        }
         Ok(staging)
     }
 
@@ -136,6 +196,24 @@ impl Diagnosis {
         {
             for node in moved.iter().filter_map(|id| self.node(*id)) {
                 actions.push(Action::Meet { from: hub.address, to: node.address });
+            }
+        }
+
+        // A node only learns its own address from a MEET that it receives.
+        if let Some(&Action::Meet { from, to }) = actions.first()
+            && moved.contains(&hub)
+            && self.live_replicas(hub).next().is_none()
+        {
+            append_new(&mut actions, &[Action::Meet { from: to, to: from }]);
+        }
+
+        // REPLICATE needs the master's new address, and gossip has no deadline.
+        for master in self.moved_masters().filter(|master| moved.contains(&master.id)) {
+            for replica in self.live_replicas(master.id) {
+                append_new(
+                    &mut actions,
+                    &[Action::Meet { from: replica.address, to: master.address }],
+                );
             }
         }
         actions

@@ -8,14 +8,14 @@ use std::net::SocketAddr;
 use rayon::prelude::*;
 
 use crate::diagnosis::history::{self, ShardHistory};
-use crate::diagnosis::safety::{ApprovedStep, SafetyReview};
+use crate::diagnosis::safety::{ApprovedStep, SafetyReview, UnsafeStep};
 use crate::diagnosis::shards::{BrokenShard, MasterSymptom, ShardRepair};
 use crate::diagnosis::staging::{CopyState, Staging};
 use crate::diagnosis::{
     AdviceBranch, BranchCase, Diagnosis, KeyLoss, Phase, Precondition, Remedy, RemedyError,
     RemedyKind, stopped_addresses,
 };
-use crate::remedy::{Action, Score};
+use crate::remedy::{Action, Score, is_replication_working};
 use crate::trial::{Run, ShardOutcome};
 use sim_engine::world::World;
 use sim_scenario::argv;
@@ -51,7 +51,7 @@ struct ShardCase<'a> {
     shard: &'a BrokenShard,
     histories: Vec<ShardHistory>,
     /// The repairs in order of preference. One that is impossible or unsafe has no step.
-    repairs: Vec<(ShardRepair, Option<ApprovedStep>)>,
+    repairs: Vec<(ShardRepair, Result<ApprovedStep, UnsafeStep>)>,
 }
 
 impl ShardCase<'_> {
@@ -67,7 +67,7 @@ impl ShardCase<'_> {
             shard: self.shard,
             history,
             repair: *repair,
-            phase: step.as_ref().and_then(|step| Phase::of(step.branch().way)),
+            phase: step.as_ref().ok().and_then(|step| Phase::of(step.branch().way)),
             actions: step.as_ref().map_or(&[], ApprovedStep::actions),
             verdict: RepairVerdict::Fails,
         }
@@ -147,7 +147,10 @@ impl Diagnosis {
             let trials: Vec<&RepairTrial<'_>> = runs.iter().map(|run| &run[index]).collect();
             choices.push(self.repair_step(case, &trials));
         }
-        let has_repairs = choices.iter().flatten().any(is_tested);
+        let has_repairs = choices
+            .iter()
+            .flatten()
+            .any(|branch| is_tested(branch) || !branch.safeguards.is_empty());
 
         let mut steps = Vec::new();
         for (index, branches) in choices.into_iter().enumerate() {
@@ -177,8 +180,8 @@ impl Diagnosis {
 
         let mut repairs = Vec::new();
         for repair in shard.repairs(prefers_master) {
-            let proposal = self.repair(shard, repair);
-            let step = proposal.and_then(|(kind, actions)| review.approve(kind, actions).ok());
+            let proposal = self.repair(shard, repair).ok_or_else(UnsafeStep::default);
+            let step = proposal.and_then(|(kind, actions)| review.approve(kind, actions));
             repairs.push((repair, step));
         }
         ShardCase { shard, histories: self.histories(shard), repairs }
@@ -235,8 +238,9 @@ impl Diagnosis {
             let works = verdicts.contains(&RepairVerdict::Works)
                 && !verdicts.contains(&RepairVerdict::Fails);
             let mut branch = match step {
-                Some(step) if works => self.repair_branch(shard, repair, step),
-                _ => AdviceBranch::new(RemedyKind::Untested, Vec::new()),
+                Ok(step) if works => self.repair_branch(shard, repair, step),
+                Err(step) => step.branch(),
+                Ok(_) => AdviceBranch::new(RemedyKind::Untested, Vec::new()),
             };
             branch.master = Some(shard.master.id);
             branch.case = Some(case_for(shard, repair));
@@ -338,7 +342,10 @@ fn judge_all(trials: &mut [RepairTrial<'_>], staging: &Staging, run: &Run, world
 
     // Damage that no single repair accounts for counts against all of them.
     let missing_in_all: u32 = run.shards.iter().map(|shard| shard.keys.missing()).sum();
-    if !Score::of(run).is_served || missing_in_all > missing_in_broken {
+    if !Score::of(run).is_served
+        || missing_in_all > missing_in_broken
+        || !is_replication_working(world)
+    {
         for trial in trials.iter_mut().filter(|trial| trial.verdict == RepairVerdict::Works) {
             trial.verdict = RepairVerdict::Fails;
         }

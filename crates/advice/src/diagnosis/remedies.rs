@@ -9,7 +9,7 @@ use crate::diagnosis::layout::MIN_MASTERS;
 use crate::diagnosis::safety::NO_FAILOVER;
 use crate::diagnosis::shards::GOSSIP_SECS;
 use crate::diagnosis::staging::StandIn;
-use crate::diagnosis::{Diagnosis, Problem, RemedyKind, is_slotless_master, spread};
+use crate::diagnosis::{Diagnosis, Problem, RemedyKind, spread, stopped_addresses};
 use crate::remedy::{Action, FailoverMode};
 use sim_scenario::listing::{ListedNode, ListedRole};
 use sim_store::id::NodeId;
@@ -54,7 +54,8 @@ impl Diagnosis {
             }
             Problem::TwoOwners { .. } => (RemedyKind::Wait, self.bump_owners()),
             Problem::OpenSlots(moves) => {
-                let mut actions: Vec<_> = moves.iter().flat_map(|open| self.reopen(open)).collect();
+                let mut actions: Vec<_> =
+                    moves.iter().filter_map(|open| self.gather_keys(open)).flatten().collect();
                 actions.push(Action::Fix { via, skips_failed_masters });
                 (RemedyKind::Fix, actions)
             }
@@ -294,11 +295,11 @@ impl Diagnosis {
         }
 
         // Failed masters without slots were replaced in a failover, and rejoin as replicas.
-        let stopped = self.cluster().nodes.iter().filter(|node| !node.is_up);
-        let replaced: Vec<SocketAddr> =
-            stopped.filter(|node| is_slotless_master(node)).map(|node| node.address).collect();
-        if !replaced.is_empty() {
-            return Some((RemedyKind::Start, vec![Action::Start(replaced)]));
+        if self.has_failed_master() {
+            return Some((
+                RemedyKind::Start,
+                vec![Action::Start(stopped_addresses(self.cluster()))],
+            ));
         }
 
         self.running(masters).next().map(add_replica)

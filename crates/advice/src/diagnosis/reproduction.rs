@@ -2,10 +2,9 @@
 
 use std::net::SocketAddr;
 
-use crate::diagnosis::migrations::{MOVED_KEYS, OPEN_SLOT_KEYS};
-use crate::diagnosis::staging::{CopyState, RemedyResult, STATES, Staging, absent_node};
+use crate::diagnosis::staging::{CopyState, STATES, Staging, absent_node};
 use crate::diagnosis::{Diagnosis, Problem, RemedyError, stopped_addresses};
-use crate::remedy::Action;
+use crate::remedy::{Action, OPEN_SLOT_KEYS};
 use sim_scenario::argv;
 use sim_scenario::listing::{ListedCluster, ListedNode, ListedRole};
 use sim_scenario::step::ProcessAction;
@@ -25,16 +24,16 @@ impl Diagnosis {
     ) -> Result<bool, RemedyError> {
         let has_open_slots =
             problems.iter().any(|problem| matches!(problem, Problem::OpenSlots(_)));
-        let moved_key_counts = if has_open_slots { &MOVED_KEYS[..] } else { &[0] };
+        let most_moved = if has_open_slots { OPEN_SLOT_KEYS.len() } else { 0 };
 
         // Only a restart reads the disks. Without one, the second run just tries another seed.
         let restarts = actions.iter().any(|action| matches!(action, Action::Start(_)));
         let disk_state_by_run = if restarts { &STATES[..] } else { &[CopyState::Empty; 2] };
 
-        for &moved_keys in moved_key_counts {
+        for moved_keys in 0..=most_moved {
             for (seed, &disk) in disk_state_by_run.iter().enumerate() {
                 let staging = self.reproduce(problems, actions, moved_keys, disk)?;
-                if staging.judge(actions, Seed(seed as u64))? != RemedyResult::KeepsAllKeys {
+                if !staging.is_repaired_by(actions, Seed(seed as u64))? {
                     return Ok(false);
                 }
             }

@@ -6,7 +6,7 @@ use crate::diagnosis::staging::StandIn;
 use crate::diagnosis::{AdviceBranch, Diagnosis, Problem, RemedyKind};
 use crate::remedy::NodeAccess;
 use sim_scenario::argv;
-use sim_scenario::listing::{ListedNode, SignalKind};
+use sim_scenario::listing::{ListedHealth, ListedNode, SignalKind};
 use sim_store::id::NodeId;
 use sim_store::slot::SLOTS;
 
@@ -35,6 +35,14 @@ impl Diagnosis {
             return Some(AdviceBranch::new(RemedyKind::Identify, commands.collect()));
         }
         None
+    }
+
+    /// Returns the command that collects INFO from all nodes, if the input has none.
+    pub(crate) fn info_request(&self) -> Option<String> {
+        let via = self.entry_point()?;
+        let lacks_info = self.cluster().nodes.iter().all(|node| node.facts.info.is_none());
+        (lacks_info && self.moved().is_empty())
+            .then(|| self.shell().manager("call", &[via], &argv!["info"], false))
     }
 
     /// Returns true if every listing is known to lack lines or not to show the current state.
@@ -68,9 +76,7 @@ impl Diagnosis {
     pub(crate) fn question(&self, problem: &Problem) -> Option<AdviceBranch> {
         let (queried, suspects): (Option<NodeId>, &[NodeId]) = match problem {
             Problem::Lone(id) => (Some(*id), &[]),
-            Problem::LostAddress(id)
-                if self.may_have_outdated_addresses() && self.survey.lost.first() == Some(id) =>
-            {
+            Problem::LostAddress(_) if self.may_have_outdated_addresses() => {
                 (self.views.iter().find_map(author), &[])
             }
             Problem::Suspected { asked, suspects } => (*asked, suspects),
@@ -81,14 +87,17 @@ impl Diagnosis {
         Some(self.ask_for_nodes(RemedyKind::Ask, queried, suspects))
     }
 
-    /// Returns true if the only listing has lost the addresses of most masters. Unlike FAIL, `noaddr`
-    /// needs no quorum, so those masters may be serving at other addresses.
+    /// Returns true if only one node's view speaks against the masters without an address. Unlike
+    /// FAIL, `noaddr` needs no quorum, so they may be serving at other addresses.
     pub(crate) fn may_have_outdated_addresses(&self) -> bool {
-        let lost = self.shards().filter(|master| self.survey.lost.contains(&master.id)).count();
-        self.views.len() == 1
-            && self.outsiders.is_empty()
-            && lost > 1
-            && lost * 2 >= self.shards().count()
+        let lost = self.ids(|node| node.slots().is_some() && self.survey.lost.contains(&node.id));
+        let is_unconfirmed = self.entries().any(|entry| {
+            lost.contains(&entry.id)
+                && entry.flags.noaddr
+                && entry.flags.health != ListedHealth::Failed
+        });
+        let are_most_lost = lost.len() > 1 && lost.len() * 2 >= self.shards().count();
+        self.views.len() == 1 && self.outsiders.is_empty() && (is_unconfirmed || are_most_lost)
     }
 
     /// Returns true if no listing has an entry for the node, so that its role and slots are guesses.

@@ -2,14 +2,95 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::diagnosis::evidence::push_if_any;
-use crate::diagnosis::{Diagnosis, OpenSlotMove, Problem};
-use sim_scenario::listing::ListedNode;
+use crate::diagnosis::concerns::implies_cluster_down;
+use crate::diagnosis::evidence::{author, push_if_any};
+use crate::diagnosis::{Concern, Diagnosis, OpenSlotMove, Problem};
+use sim_scenario::listing::{ListedNode, SignalKind};
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
 use sim_store::slot::SlotSet;
 
+/// The state of the slots, as far as the input shows it.
+pub(crate) enum Availability {
+    Served,
+    /// These masters have fewer replicas than `min-replicas-to-write`.
+    ReadOnly(Vec<NodeId>),
+    /// These masters consider the cluster down, by their own listings.
+    Refused(Vec<NodeId>),
+    /// This many slots have no working master.
+    Uncovered(u16),
+    Unknown,
+}
+
 impl Diagnosis {
+    pub(crate) fn availability(&self, problems: &[Problem]) -> Availability {
+        let mut uncovered = self.survey.unowned.clone();
+        if self.lone_node().is_some()
+            || self.request_for_any_plan(&[]).is_some()
+            || self.may_have_outdated_addresses()
+            || (!uncovered.is_empty() && self.may_hide_owners())
+        {
+            return Availability::Unknown;
+        }
+        for slots in self.shards().filter(|node| !node.is_up).filter_map(ListedNode::slots) {
+            uncovered.union_with(slots);
+        }
+        if !uncovered.is_empty() {
+            return Availability::Uncovered(uncovered.len());
+        }
+
+        let down = self.views.iter().filter(|view| !view.is_saved && implies_cluster_down(view));
+        let down = Vec::from_iter(down.filter_map(author));
+        let refusing = self.ids(|node| node.slots().is_some() && down.contains(&node.id));
+        if !refusing.is_empty() {
+            return Availability::Refused(refusing);
+        }
+
+        let setting = self.directives.0.iter().rfind(|directive| {
+            directive.is("min-replicas-to-write") || directive.is("min-slaves-to-write")
+        });
+        let needed = setting.and_then(|setting| setting.value.value.parse().ok()).unwrap_or(0);
+        let unsynced = self.unsynced_replicas();
+        let read_only = self.ids(|node| {
+            let synced = self.live_replicas(node.id).filter(|other| !unsynced.contains(&other.id));
+            let mut own = self.signals.iter().filter(|signal| signal.node == Some(node.id));
+            let is_reported = own.any(|signal| signal.quote == "min_slaves_good_slaves:0");
+            node.slots().is_some() && (is_reported || synced.count() < needed)
+        });
+        if !read_only.is_empty() {
+            return Availability::ReadOnly(read_only);
+        }
+
+        let has_concerns = self.concerns(problems).iter().any(|concern| match concern {
+            Concern::Signal(signal, _) => signal.kind != SignalKind::NotInSync,
+            _ => !matches!(concern, Concern::Credentials(..)),
+        });
+        let is_in_doubt = problems.iter().any(|problem| match problem {
+            Problem::Moved(ids)
+            | Problem::Unreachable(ids)
+            | Problem::Loading(ids)
+            | Problem::Suspected { suspects: ids, .. } => {
+                self.shards().any(|master| ids.contains(&master.id))
+            }
+            _ => matches!(problem, Problem::TwoOwners { .. } | Problem::Stranger { .. }),
+        });
+        if has_concerns || is_in_doubt { Availability::Unknown } else { Availability::Served }
+    }
+
+    /// Returns the failed or suspected nodes whose restart could overwrite a better copy.
+    pub(crate) fn unsafe_to_restart(&self) -> Vec<NodeId> {
+        let mut ids = self.ids(|node| {
+            node.is_up
+                && node.slots().is_some()
+                && self.survey.suspected.contains(&node.id)
+                && self.has_replicas(node.id)
+        });
+        for shard in self.broken_shards().iter().filter(|shard| shard.copies().count() > 1) {
+            ids.extend(shard.copies().filter(|node| !node.is_up).map(|node| node.id));
+        }
+        ids
+    }
+
     /// Returns the problems that currently make slots unavailable.
     pub(super) fn service(&self) -> Vec<Problem> {
         // A master with a lost address only counts as down if redis-cli also failed to reach it.

@@ -27,8 +27,16 @@ const HORIZON: Span = Span::secs(180);
 const FULL_SIZE: usize = 30;
 
 /// The directives that are not passed on. The histories and INFO determine what is on each disk,
-/// and the simulated redis-cli has no password.
-const OVERRIDDEN: [&str; 4] = ["save", "appendonly", "requirepass", "masterauth"];
+/// and the simulated redis-cli has no password. A master without replicas must accept the trial's
+/// keys, and gets its replicas in a later round.
+const OVERRIDDEN: [&str; 6] = [
+    "save",
+    "appendonly",
+    "requirepass",
+    "masterauth",
+    "min-replicas-to-write",
+    "min-slaves-to-write",
+];
 
 /// The data in a running node's memory, or on a stopped node's disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,15 +48,6 @@ pub(super) enum CopyState {
 }
 
 pub(super) const STATES: [CopyState; 3] = [CopyState::Current, CopyState::Stale, CopyState::Empty];
-
-/// The result of a remedy in one history, from worst to best.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum RemedyResult {
-    Fails,
-    /// All actions took effect and all slots are served, but keys are missing.
-    RestoresService,
-    KeepsAllKeys,
-}
 
 /// The uses of simulated addresses that stand for an unknown one.
 #[derive(Debug, Clone, Copy)]
@@ -385,19 +384,17 @@ impl Staging {
         Ok(trial::run(&self.plan(actions)?, seed))
     }
 
-    pub(super) fn judge(
+    /// Returns true if `actions` take effect, and leave all keys served and replicated.
+    pub(super) fn is_repaired_by(
         &self,
         actions: &[Action],
         seed: Seed,
-    ) -> Result<RemedyResult, RemedyError> {
+    ) -> Result<bool, RemedyError> {
         let (run, world) = self.run(actions, seed)?;
-        let has_worked = actions.iter().all(|action| action.has_worked(&world));
-        if run.failure.is_some() || !has_worked || !Score::of(&run).is_served {
-            return Ok(RemedyResult::Fails);
-        }
-        if run.shards.iter().any(|shard| shard.keys.missing() > 0) {
-            return Ok(RemedyResult::RestoresService);
-        }
-        Ok(RemedyResult::KeepsAllKeys)
+        Ok(run.failure.is_none()
+            && actions.iter().all(|action| action.has_worked(&world))
+            && Score::of(&run).is_served
+            && run.shards.iter().all(|shard| shard.keys.missing() == 0)
+            && remedy::is_replication_working(&world))
     }
 }

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use crate::remedy::shell::CliArgument;
 use crate::remedy::{Assumed, Shell};
+use crate::trial::key_in;
 use sim_engine::network::NodeNo;
 use sim_engine::world::World;
 use sim_node::bus::Bus;
@@ -16,6 +17,9 @@ use sim_scenario::step::{ProcessAction, RedisCli, Step, TypedLine};
 use sim_store::id::NodeId;
 use sim_store::slot::{Slot, SlotSet};
 use sim_store::time::Span;
+
+/// The suffixes of the keys that a trial has in an open slot.
+pub(crate) const OPEN_SLOT_KEYS: [&str; 3] = ["", "b", "c"];
 
 /// One step of a remedy. Nodes are identified by their current address.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,6 +59,16 @@ pub enum Action {
         slot: Slot,
         to: NodeId,
     },
+    /// Clears the migration marks of a slot.
+    Stabilize(SocketAddr, Slot),
+    /// Corrects the owner of a slot in the table of a node.
+    SetOwner(SocketAddr, Slot, NodeId),
+    /// Moves all keys of an open slot with MIGRATE.
+    MoveKeys {
+        from: SocketAddr,
+        to: SocketAddr,
+        slot: Slot,
+    },
     ConfigSet {
         on: Vec<SocketAddr>,
         name: &'static str,
@@ -80,6 +94,8 @@ pub enum Action {
     },
     /// Starts stopped servers from their files. It has no command.
     Start(Vec<SocketAddr>),
+    /// Continues paused servers. It has no command.
+    Resume(Vec<SocketAddr>),
     /// Waits for this many seconds.
     Sleep(u64),
 }
@@ -161,6 +177,14 @@ impl Action {
             Action::Start(nodes) => {
                 vec![Step::Process(ProcessAction::Start, nodes.iter().map(node).collect())]
             }
+            Action::Resume(nodes) => {
+                vec![Step::Process(ProcessAction::Resume, nodes.iter().map(node).collect())]
+            }
+            Action::MoveKeys { from, to, slot } => {
+                let mut words = argv!["migrate", to.ip(), to.port(), "", 0, 5_000, "keys"];
+                words.extend(OPEN_SLOT_KEYS.map(|suffix| key_in(*slot) + suffix));
+                vec![RedisCli::to(*from, words).into()]
+            }
             Action::Sleep(seconds) => vec![Step::wait(Span::secs(*seconds))],
             Action::AwaitPromotion(replica) => {
                 vec![Step::wait_for_info(node(replica), "role", "master", Span::secs(60))]
@@ -195,6 +219,7 @@ impl Action {
     /// Fails if a command needs a node ID that the input does not show.
     pub fn commands(&self, shell: &Shell) -> Result<Vec<String>, Assumed> {
         match self {
+            Action::MoveKeys { from, to, slot } => Ok(vec![shell.move_keys(*from, *to, *slot)]),
             Action::Sleep(seconds) => Ok(vec![format!("sleep {seconds}")]),
             Action::AddSlots(master, slots) => {
                 // Ranges are appended without quotes, so that the shell expands their braces.
@@ -244,6 +269,12 @@ impl Action {
                 let words = with_id(argv!["cluster", "setslot", slot, "migrating"], to);
                 vec![CliCall::Node(node, words)]
             }
+            Action::Stabilize(node, slot) => {
+                vec![CliCall::Node(node, plain(argv!["cluster", "setslot", slot, "stable"]))]
+            }
+            Action::SetOwner(node, slot, owner) => {
+                vec![CliCall::Node(node, with_id(argv!["cluster", "setslot", slot, "node"], owner))]
+            }
             Action::Forget { ref on, id } => {
                 CliCall::on_each(on, &with_id(argv!["cluster", "forget"], id))
             }
@@ -280,6 +311,8 @@ impl Action {
             Action::AddSlots(..)
             | Action::AwaitPromotion(_)
             | Action::Start(_)
+            | Action::Resume(_)
+            | Action::MoveKeys { .. }
             | Action::Sleep(_) => Vec::new(),
         }
     }
@@ -288,9 +321,9 @@ impl Action {
     #[must_use]
     pub fn nodes(&self) -> Vec<SocketAddr> {
         match self {
-            Action::Start(nodes) => nodes.clone(),
+            Action::Start(nodes) | Action::Resume(nodes) => nodes.clone(),
             Action::AddSlots(node, _) | Action::AwaitPromotion(node) => vec![*node],
-            Action::Meet { from, to } => vec![*from, *to],
+            Action::Meet { from, to } | Action::MoveKeys { from, to, .. } => vec![*from, *to],
             _ => self.calls().into_iter().flat_map(CliCall::into_addresses).collect(),
         }
     }
@@ -330,14 +363,34 @@ impl Action {
             Action::Rebalance(_) => {
                 running_masters(world).all(|bus| bus.table.peer(bus.myself).slot_count > 0)
             }
-            Action::Start(nodes) => nodes.iter().all(|node| running_at(world, *node).is_some()),
+            Action::Start(nodes) | Action::Resume(nodes) => {
+                nodes.iter().all(|node| running_at(world, *node).is_some())
+            }
             Action::ConfigSet { on, name, value } => {
                 on.iter().all(|node| setting(world, *node, name).as_ref() == Some(value))
             }
-            // The `Fix` that follows a mark clears it again.
-            Action::Import { .. } | Action::Migrate { .. } | Action::Sleep(_) => true,
+            // These only prepare a later action, which is judged instead.
+            Action::Import { .. }
+            | Action::Migrate { .. }
+            | Action::Stabilize(..)
+            | Action::SetOwner(..)
+            | Action::MoveKeys { .. }
+            | Action::Sleep(_) => true,
         }
     }
+}
+
+/// Returns true if every replica of a running master has a link. A trial only sets `masterauth` to
+/// reproduce a link that was broken for an unknown reason, so such replicas are exempt.
+pub(crate) fn is_replication_working(world: &World) -> bool {
+    let view = WorldView(world);
+    let running = Vec::from_iter(running_nodes(world).filter_map(|node| view.id(node)));
+    running_nodes(world).all(|node| {
+        let master = view.myself(node).and_then(|entry| entry.master);
+        let password = setting(world, world.address(node), "masterauth").unwrap_or_default();
+        let needs_link = master.is_some_and(|id| running.contains(&id)) && password.is_empty();
+        !needs_link || view.has_master_link(node)
+    })
 }
 
 fn running_nodes(world: &World) -> impl Iterator<Item = NodeNo> {

@@ -7,6 +7,7 @@ use sim_runner::report::shell;
 use sim_scenario::argv;
 use sim_scenario::listing::{Deployment, ListedCluster, ListedNode, is_synthetic};
 use sim_store::id::NodeId;
+use sim_store::slot::Slot;
 
 /// The port that redis-cli uses without `-p`.
 const DEFAULT_PORT: u16 = 6_379;
@@ -113,6 +114,16 @@ impl Shell {
             (None, _) => argv!["-h", host, "-p", port_argument(port)],
         };
         self.line(pod.as_deref(), false, [&target, words].concat())
+    }
+
+    /// Returns a pipeline that passes the keys of a slot to MIGRATE, a hundred at a time.
+    pub(super) fn move_keys(&self, from: SocketAddr, to: SocketAddr, slot: Slot) -> String {
+        let NodeAccess { host, port, .. } = self.endpoint(to);
+        let list = self.command(from, &argv!["cluster", "getkeysinslot", slot, 1_000_000]);
+        let words = argv!["migrate", host, port_argument(port), "", 0, 5_000, "keys"];
+        let migrate = self.command(from, &words);
+        // redis-cli prints an empty line if there are no keys.
+        format!(r"{list} | grep -a . | tr '\n' '\0' | xargs -0rn100 {migrate}")
     }
 
     /// Returns the command line for `redis-cli --cluster NAME`.

@@ -93,6 +93,10 @@ pub struct NodeState {
     pub is_synced: bool,
     /// Whether the node refuses writes because of `min-replicas-to-write`.
     pub lacks_replicas: bool,
+    /// Whether the node has a process, even a paused one.
+    pub has_process: bool,
+    /// Whether the node lost acknowledged writes by restarting without an AOF.
+    pub has_lost_unsaved_writes: bool,
 }
 
 impl Run {
@@ -149,6 +153,8 @@ impl NodeState {
             is_synced: !is_master
                 && server.is_some_and(|server| !server.replication.lacks_master()),
             lacks_replicas: is_master && server.is_some_and(sim_node::Node::lacks_good_replicas),
+            has_process: server.is_some(),
+            has_lost_unsaved_writes: false,
         }
     }
 }

@@ -11,6 +11,7 @@ use crate::trial::script::PhaseTimes;
 use crate::trial::settling::ActivityWatch;
 use crate::trial::{NodeState, Run, ShardOutcome};
 use sim_engine::stage::Stage;
+use sim_engine::workload::Cause;
 use sim_engine::world::{ClientNo, ProcessStatus, World};
 use sim_runner::runner::{self, Options, Sampler};
 use sim_scenario::plan::Plan;
@@ -51,7 +52,8 @@ struct TrialProbe<'a> {
     /// The longest delay of a step in the script.
     last_delay: Span,
     writes_until: Time,
-    lost_writes: u64,
+    /// The cause of each lost write.
+    losses: Vec<Cause>,
     next_sample: Time,
     next_slow_check: Time,
 }
@@ -73,7 +75,7 @@ pub fn run(plan: &Plan, seed: Seed) -> (Run, World) {
         has_reached_fault: false,
         last_delay: plan.steps.iter().filter_map(|step| step.after).max().unwrap_or_default(),
         writes_until: Time::ZERO,
-        lost_writes: 0,
+        losses: Vec::new(),
         next_sample: Time::ZERO,
         next_slow_check: Time::ZERO,
     };
@@ -142,7 +144,9 @@ impl TrialProbe<'_> {
         }
 
         let summaries = stage.crew.workloads().map(|workload| workload.summary(&stage.world));
-        self.lost_writes = summaries.map(|summary| summary.losses.len() as u64).sum();
+        for summary in summaries {
+            self.losses.extend(summary.losses.iter().map(|loss| summary.events[loss.event].cause));
+        }
         ControlFlow::Break(())
     }
 
@@ -226,7 +230,10 @@ impl TrialProbe<'_> {
         let mut nodes = Vec::new();
         let mut down = Vec::new();
         for node in self.plan.roster.all() {
-            nodes.push(NodeState::of(world, node, self.first_ids[node.index()]));
+            let mut state = NodeState::of(world, node, self.first_ids[node.index()]);
+            state.has_lost_unsaved_writes = self.losses.contains(&Cause::Restart(node))
+                && !self.plan.nodes[node.index()].config.appendonly;
+            nodes.push(state);
             if !matches!(world.status(node), ProcessStatus::Running | ProcessStatus::Blocked) {
                 down.push(node);
             }
@@ -234,7 +241,7 @@ impl TrialProbe<'_> {
 
         Run {
             shards: self.shard_outcomes(world, &downtime, fault_at),
-            lost_writes: self.lost_writes,
+            lost_writes: self.losses.len() as u64,
             down,
             nodes,
             absences: self.roles.absences,

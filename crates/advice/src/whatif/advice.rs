@@ -282,15 +282,15 @@ impl Advisor<'_> {
         self.attempt(&Mitigation { after, ..Mitigation::default() })
     }
 
-    /// Returns the actions that restart the nodes taken down by the fault, or `None` if there are no
-    /// such nodes.
+    /// Returns the actions that resume or restart the nodes taken down by the fault, if any.
     fn start_all(&self) -> Option<Vec<Action>> {
-        let already_down = self.plan().absent();
-        let failed = self.answer.down.iter().filter(|node| !already_down.contains(node));
-        let addresses: Vec<_> = failed.map(|&node| self.plan().roster.address(node)).collect();
-        if addresses.is_empty() {
-            return None;
-        }
-        Some(vec![Action::Start(addresses)])
+        let (paused, stopped) = self.answer.paused_and_stopped();
+        let address = |node| self.plan().roster.address(node);
+        let mut actions = vec![
+            Action::Resume(paused.into_iter().map(address).collect()),
+            Action::Start(stopped.into_iter().map(address).collect()),
+        ];
+        actions.retain(|action| !action.nodes().is_empty());
+        (!actions.is_empty()).then_some(actions)
     }
 }

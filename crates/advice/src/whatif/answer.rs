@@ -136,6 +136,21 @@ impl Answer {
         successors.any(|&(_, node)| self.disconnection(node).is_some())
     }
 
+    /// Counts the runs in which a master falls back to its RDB snapshot. Their number of lost writes
+    /// only reflects the length of the warm-up.
+    pub(crate) fn rollbacks(&self) -> usize {
+        let runs = self.trial.results().iter();
+        runs.filter(|run| run.nodes.iter().any(|node| node.has_lost_unsaved_writes)).count()
+    }
+
+    /// Returns the nodes that the fault leaves paused, and those that it leaves stopped.
+    pub(crate) fn paused_and_stopped(&self) -> (Vec<NodeNo>, Vec<NodeNo>) {
+        let absent = self.plan.absent();
+        let run = self.trial.witness();
+        let failed = self.down.iter().filter(|node| !absent.contains(node));
+        failed.partition(|node| run.is_some_and(|run| run.nodes[node.index()].has_process))
+    }
+
     /// Returns how an operator reaches a node that has moved to `address`.
     fn access_after_move(&self, node: NodeNo, address: SocketAddr) -> NodeAccess {
         let pod = self.plan.roster.pod(node).map(str::to_owned);

@@ -53,10 +53,16 @@ fn current_addresses(views: &[NodeListing]) -> BTreeMap<NodeId, (IpAddr, u16)> {
     addresses
 }
 
-/// Returns the non-loopback address at which a node was queried, if it reaches none of its peers.
+/// Returns the address at which a node was queried, if it reaches none of its peers.
 fn queried_ip_if_isolated(view: &NodeListing) -> Option<IpAddr> {
     let Some(ListedHost::Ip(ip)) = view.queried_host else { return None };
-    if ip.is_loopback() || view.entries.len() <= 1 {
+    // A loopback address is a tunnel or the default, unless the nodes have such addresses themselves.
+    let has_local_nodes = view
+        .entries
+        .iter()
+        .any(|entry| matches!(entry.host, Some(ListedHost::Ip(listed)) if listed.is_loopback()));
+    let may_be_own = has_local_nodes && ip.is_ipv4() && ip != std::net::Ipv4Addr::LOCALHOST;
+    if (ip.is_loopback() && !may_be_own) || view.entries.len() <= 1 {
         return None;
     }
 

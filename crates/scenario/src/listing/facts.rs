@@ -56,6 +56,16 @@ pub struct NodeInfo {
     pub keys: Option<u64>,
     /// The replication offset.
     pub offset: Option<u64>,
+    /// `master_replid`. Offsets only count the same writes if they have the same ID.
+    pub replication_id: Option<String>,
+    /// The address from which a replica tries to replicate.
+    pub master_address: Option<std::net::SocketAddr>,
+    /// Whether a database other than 0 has keys, if the output has a Keyspace section.
+    pub has_other_databases: Option<bool>,
+    /// The bytes that count towards `maxmemory`.
+    pub used_memory: Option<u64>,
+    /// `maxmemory`, which is 0 if there is no limit.
+    pub memory_limit: Option<u64>,
     pub uptime_seconds: Option<u64>,
     /// The server and its version.
     pub origin: Option<Origin>,

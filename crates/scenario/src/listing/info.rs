@@ -167,6 +167,14 @@ impl InfoReply {
             is_loading: self.number("loading").map(|flag| flag != 0).or(info.is_loading),
             keys: self.key_count().or(info.keys),
             offset: self.number("master_repl_offset").or(info.offset),
+            replication_id: self
+                .get("master_replid")
+                .map(str::to_owned)
+                .or(info.replication_id.take()),
+            master_address: self.master_address().or(info.master_address),
+            has_other_databases: self.has_other_databases().or(info.has_other_databases),
+            used_memory: self.counted_memory().or(info.used_memory),
+            memory_limit: self.number("maxmemory").or(info.memory_limit),
             uptime_seconds: self.number("uptime_in_seconds").or(info.uptime_seconds),
             origin: origin.or(info.origin),
         };
@@ -200,6 +208,17 @@ impl InfoReply {
             .filter_map(|(_, value)| part(value, "keys")?.parse().ok())
             .reduce(u64::saturating_add);
         if self.has_keyspace { total.or(Some(0)) } else { total }
+    }
+
+    fn has_other_databases(&self) -> Option<bool> {
+        let mut numbers =
+            self.fields.keys().filter_map(|name| name.strip_prefix("db")?.parse().ok());
+        self.has_keyspace.then(|| numbers.any(|number: u32| number > 0))
+    }
+
+    fn counted_memory(&self) -> Option<u64> {
+        let exempt = self.number("mem_not_counted_for_evict").unwrap_or(0);
+        Some(self.number("used_memory")?.saturating_sub(exempt))
     }
 
     /// Returns the index of the node that sent this reply, if the input identifies it.

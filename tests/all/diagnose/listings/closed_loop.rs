@@ -71,3 +71,11 @@ fn skipping_the_link_check_is_a_silent_loss() {
     let state = State { shards: [unsynced, unsynced, HEALTHY], has_aof: false, shares_host: true };
     enumeration::assert_needed(Meaning::CheckLink, &state, &model);
 }
+
+#[test]
+#[ignore = "slow"]
+fn common_incidents_end_with_all_keys_and_working_replicas() {
+    for (version, backend) in versions() {
+        operator::cases::common_incidents(version, backend);
+    }
+}

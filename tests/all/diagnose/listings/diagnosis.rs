@@ -78,9 +78,9 @@ fn a_dead_master_without_replicas_has_to_start_again() {
     assert!(matches!(findings[0].trouble, Problem::NoHeir(_)), "{report}");
     assert_eq!(findings[0].remedy.as_ref().map(|remedy| remedy.way), Some(RemedyKind::Start));
     assert!(
-        in_one_line(&report).starts_with(
+        in_one_line(&report).contains(
             "1. Slots 5461-10922 are unavailable: 10.0.0.2:6379 and 10.0.0.3:6380 are down (a master and its \
-             replica). -> Fix for 1: Choose each shard's best copy"
+             replica). -> Fix for 1: Back up"
         ),
         "{report}"
     );
@@ -271,9 +271,9 @@ fn a_shard_whose_nodes_have_all_failed_has_to_start_again() {
     assert!(matches!(trouble, Problem::NoHeir(masters) if masters.len() == 1), "{report}");
     assert_eq!(kind, RemedyKind::Start);
     assert!(
-        in_one_line(&report).starts_with(
+        in_one_line(&report).contains(
             "1. Slots 10923-16383 are unavailable: 10.0.0.3:6379 and 10.0.0.1:6380 are down (a master and its \
-             replica). -> Fix for 1: Choose each shard's best copy"
+             replica). -> Fix for 1: Back up"
         ),
         "{report}"
     );
@@ -382,7 +382,7 @@ fn nofailover_replica_is_reported() {
     let (trouble, kind, report) = only_finding(&changed(&[NO_FAILOVER]));
     assert!(matches!(trouble, Problem::NoFailover(masters) if masters.len() == 1), "{report}");
     assert_eq!(kind, RemedyKind::Allow);
-    assert!(report.starts_with("1. 10.0.0.3:6380 has automatic failover disabled"), "{report}");
+    assert!(report.contains("1. 10.0.0.3:6380 has automatic failover disabled"), "{report}");
     assert!(
         report.contains("-h 10.0.0.3 -p 6380 config set cluster-replica-no-failover no"),
         "{report}"

@@ -192,7 +192,7 @@ fn a_master_without_slots_is_checked_before_a_shard_is_given_up() {
         .replace("master - 0 1 2 connected", "master,fail - 1 1 2 disconnected")
         .replace(&format!("slave {} 0 1 2", "2".repeat(40)), "master - 0 1 4");
     let json: Value = serde_json::from_str(&diagnose(&listing).stdout).unwrap();
-    let check = &json["findings"][0]["instructions"][2];
+    let check = &json["findings"][0]["instructions"][3];
     let text = check["text"].as_str().unwrap();
     assert!(text.starts_with("A copy may also be on 10.0.0.5:6379."), "{check}");
     assert_eq!(check["commands"][0], "redis-cli -h 10.0.0.5 -p 6379 info keyspace");

@@ -51,7 +51,8 @@ fn a_master_that_only_its_replica_remembers_counts_as_down() {
 #[test]
 #[ignore = "slow"]
 fn the_most_recent_copy_decides_between_promoting_and_starting() {
-    let remedy = diagnosis(STRANGER).findings().remove(0).remedy.unwrap();
+    let confirmed = STRANGER.replace("master,noaddr", "master,fail,noaddr");
+    let remedy = diagnosis(&confirmed).findings().remove(0).remedy.unwrap();
     let [promote, start, give_up] = &remedy.steps[0][..] else { panic!("{remedy:?}") };
     assert!(matches!(promote.condition, Some(Precondition::HasKeys(..))));
     assert!(matches!(promote.case, Some(BranchCase::HasNewestCopy(_))));
@@ -96,7 +97,7 @@ fn a_master_without_its_identity_is_readmitted_after_the_other_repairs() {
 #[ignore = "slow"]
 fn moved_pods_meet_at_their_new_addresses() {
     let findings = diagnosis(MOVED).findings();
-    assert_eq!((findings.len(), commands(&findings[0]).len()), (1, 5));
+    assert_eq!((findings.len(), commands(&findings[0]).len()), (1, 12));
     let meet = "kubectl exec cache-0 -- redis-cli cluster meet 10.1.0.114 6379";
     assert_eq!(commands(&findings[0])[0], meet);
 }

@@ -6,6 +6,7 @@ mod concerns;
 mod diagnosis;
 mod excerpts;
 mod forms;
+mod hazards;
 mod histories;
 mod kubernetes;
 mod plans;

@@ -39,11 +39,10 @@ fn a_manual_failover_needs_evidence_or_a_check_of_the_link() {
 #[test]
 fn every_shard_is_protected_before_the_first_is_repaired() {
     let phases = [
-        "nodes.conf gives its shard another master or more slots",
-        "127.0.0.12:26323 (100 keys; link down for 37 s)",
-        "127.0.0.13:26324 (1004 keys; link down for 21 s)",
         "26323 bgsave",
         "26324 bgsave",
+        "127.0.0.12:26323 (100 keys; link down for 37 s)",
+        "127.0.0.13:26324 (1004 keys; link down for 21 s)",
         "26323 config set cluster-replica-no-failover yes",
         "26324 config set cluster-replica-no-failover yes",
         "127.0.0.11:26320, 127.0.0.11:26321",
@@ -99,10 +98,14 @@ fn replicas_that_may_migrate_to_a_promoted_master_are_checked_first() {
 
 #[test]
 #[ignore = "slow"]
-fn slots_are_only_given_up_after_a_count_on_the_other_masters() {
+fn slots_are_only_given_up_after_a_check_for_moved_keys() {
     let listing = without(PAIRS, &["26315"]).replace("26812 master", "26812 master,fail");
-    let expected = ["cluster countkeysinslot 10923", "cluster addslots", "cluster bumpepoch"];
-    assert_report(&diagnosis(&listing), &expected, &[]);
+    let expected = ["--cluster check", "cluster addslots", "cluster bumpepoch"];
+    assert_report(&diagnosis(&listing), &expected, &["countkeysinslot", "Choose"]);
+
+    let source = &listing.lines().find(|line| line.contains("fail")).unwrap()[..40];
+    let importing = listing.replace("0-5460", &format!("0-5460 [11000-<-{source}]"));
+    assert_report(&diagnosis(&importing), &["countkeysinslot 11000", "cluster addslots"], &[]);
 }
 
 #[test]

@@ -48,9 +48,9 @@ fn without_info() -> &'static str {
 fn the_master_is_preferred_to_a_replica_that_lost_its_link_earlier() {
     let expected = [
         "Prevent elections",
-        "10.6.0.15:6379 lost its link long before the master failed",
-        "Writes that the chosen copy lacks will be LOST",
         "bgsave",
+        "Writes that the chosen copy lacks will be LOST",
+        "10.6.0.15:6379 lost its link long before the master failed",
         "Start ",
         "failover force",
     ];
@@ -78,13 +78,13 @@ fn a_history_that_fails_over_by_itself_only_justifies_waiting() {
 #[test]
 fn a_migration_is_reopened_towards_the_successor_of_its_target() {
     let expected = [
+        "outside db0",
         "10.6.0.15 -p 6379 cluster setslot 3300 importing d17fab4a",
         "10.6.0.11 -p 6379 cluster setslot 3300 migrating f161dda0",
-        "outside db0",
-        "Stop unless all are on one node",
+        "migrate 10.6.0.15 6379",
+        "Stop if keys are left",
         "10.6.0.11 -p 6379 cluster countkeysinslot 3300",
         "10.6.0.13 -p 6379 cluster countkeysinslot 3300",
-        "10.6.0.15 -p 6379 cluster countkeysinslot 3300",
         "--cluster fix",
     ];
     assert_report(&diagnosis(OPEN), &expected, &[]);
@@ -124,12 +124,8 @@ fn no_uptime_of_the_master_vouches_for_the_files_of_a_stopped_replica() {
 
     // The master may have been a replica in between, and the replica may have promoted itself.
     let guarded = [
-        "Stop if a down node is running",
-        "Stop if they have writes",
-        "LOST",
         "data directory",
-        "nodes.conf of 10.6.0.16:6379",
-        "any line disputes",
+        "Stop if the data of 10.6.0.16:6379 has writes",
         "Restart 10.6.0.16:6379",
         "cluster forget 2ad54015",
     ];
@@ -169,8 +165,8 @@ fn reconnection_is_tested_with_stale_and_empty_copies() {
             input += "\n";
         }
     }
-    let expected = ["LOST", "no-failover yes", "cluster meet 10.7.0.12", "no-failover no"];
+    let expected = ["master_replid", "no-failover yes", "cluster meet 10.7.0.12", "no-failover no"];
     assert_report(&diagnosis(&input), &expected, &[]);
     let tested = histories(&diagnosis(&input));
-    assert!(tested.contains(&"a stale replica") && tested.contains(&"an empty master"));
+    assert!(tested.contains(&"a stale replica") && tested.contains(&"an empty replica"));
 }

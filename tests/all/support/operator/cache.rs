@@ -4,13 +4,16 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::Mutex;
 
+use super::reader::words::number;
+
 /// The INFO fields that distinguish the enumerated states.
 const FIELDS: [&str; 6] =
     ["role", "master_port", "master_link_status", "loading", "aof_enabled", "cluster_known_nodes"];
 
-/// Reduces an input to its commands, errors, roles, flags, slots, links and key counts.
+/// Reduces an input to its commands, errors, roles, flags, slots, links and key counts, and to
+/// the order of the offsets in each shard.
 pub fn normalised(input: &str) -> String {
-    let mut text = String::new();
+    let mut text = relative_positions(input);
     for reply in input.split('$') {
         let mut lines = Vec::new();
         for line in reply.lines() {
@@ -28,6 +31,23 @@ pub fn normalised(input: &str) -> String {
         }
         lines.sort();
         text += &(lines.join("\n") + "\n");
+    }
+    text
+}
+
+/// Compares the replication ID and offset of each disconnected replica with its master's.
+fn relative_positions(input: &str) -> String {
+    let id = |info: &str| info.split_once("master_replid:").map(|(_, rest)| rest[..40].to_owned());
+    let mut text = String::new();
+    for replica in input.split('$').filter(|info| info.contains("master_link_status:down")) {
+        let port = number(replica, "master_port:");
+        for master in input.split('$').filter(|info| number(info, "tcp_port:") == port) {
+            let [own, upstream] = [replica, master].map(|info| number(info, "master_repl_offset:"));
+            text += &format!(
+                "{:?}",
+                (own.cmp(&upstream), upstream == Some(0), id(replica) == id(master))
+            );
+        }
     }
     text
 }

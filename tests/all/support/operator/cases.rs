@@ -1,9 +1,10 @@
-//! Closed loops for two histories in which the obvious repair loses keys.
+//! Closed loops for histories in which the obvious repair loses keys.
 
 use sim_advice::trial::key_in;
 use sim_store::slot::Slot;
 
 use super::cluster::{Backend, TestCluster};
+use super::snapshot::Snapshot;
 
 fn cluster<'b>(version: &'static str, backend: Backend<'b>) -> TestCluster<'b> {
     let text = format!(
@@ -15,7 +16,7 @@ fn cluster<'b>(version: &'static str, backend: Backend<'b>) -> TestCluster<'b> {
 }
 
 /// Asserts that the advice ends with every key at `value`, and that no step loses anything.
-fn assert_repaired(mut cluster: TestCluster<'_>, value: u8) {
+fn assert_repaired(mut cluster: TestCluster<'_>, value: u8) -> Snapshot {
     let before = cluster.observe();
     let result = super::repair(&mut cluster, before, 1);
     let after = cluster.observe();
@@ -25,6 +26,8 @@ fn assert_repaired(mut cluster: TestCluster<'_>, value: u8) {
         cluster.log
     );
     assert_eq!(result.announced_losses + result.silent_losses, 0, "{}", cluster.log);
+    assert_eq!(result.stops, 0, "{}", cluster.log);
+    after
 }
 
 /// Replication breaks, writes continue, and the master dies with an intact AOF.
@@ -39,6 +42,15 @@ pub fn stale_replica(version: &'static str, backend: Backend<'_>) {
 
 /// The target of a migration fails over when it has most of the slot's keys.
 pub fn failed_over_target(version: &'static str, backend: Backend<'_>, target_returns: bool) {
+    let mut cluster = half_moved(version, backend);
+    let sequel = if target_returns { "start 7001" } else { "lose disk 7001" };
+    cluster
+        .steps
+        .extend(["wait 1s", "kill 7001", "wait until 7004 is master", sequel].map(str::to_owned));
+    assert_repaired(cluster, 1);
+}
+
+fn half_moved<'b>(version: &'static str, backend: Backend<'b>) -> TestCluster<'b> {
     let mut cluster = cluster(version, backend);
     cluster.send(7_001, "cluster setslot 0 importing {7000.id}");
     cluster.send(7_000, "cluster setslot 0 migrating {7001.id}");
@@ -46,9 +58,37 @@ pub fn failed_over_target(version: &'static str, backend: Backend<'_>, target_re
     for number in 0..7 {
         cluster.send(7_000, &format!("migrate 127.0.0.1 7001 {key}{number} 0 5000"));
     }
-    let sequel = if target_returns { "start 7001" } else { "lose disk 7001" };
     cluster
-        .steps
-        .extend(["wait 1s", "kill 7001", "wait until 7004 is master", sequel].map(str::to_owned));
-    assert_repaired(cluster, 1);
+}
+
+/// All nodes restart at new addresses.
+fn moved<'b>(version: &'static str, backend: Backend<'b>, empties_master: bool) -> TestCluster<'b> {
+    let mut cluster = cluster(version, backend);
+    cluster.steps.extend((7_001..7_006).map(|port| format!("stop {port}")));
+    if empties_master {
+        cluster.send(7_000, "flushall");
+    }
+    cluster.steps.push("kill 7000".to_owned());
+    for (port, host) in (7_000..).zip(11..17) {
+        cluster.relocate(port, [127, 0, 0, host].into());
+    }
+    cluster
+}
+
+/// Asserts that four common incidents end with all keys, and with a working replica in each shard.
+pub fn common_incidents(version: &'static str, backend: Backend<'_>) {
+    let mut no_quorum = cluster(version, backend);
+    no_quorum.steps.extend(["kill 7000", "kill 7001"].map(str::to_owned));
+    let mut dead_source = half_moved(version, backend);
+    dead_source.steps.extend(["wait 1s", "kill 7000"].map(str::to_owned));
+
+    for cluster in
+        [moved(version, backend, false), moved(version, backend, true), no_quorum, dead_source]
+    {
+        let after = assert_repaired(cluster, 1);
+        let linked =
+            after.servers.iter().filter(|node| node.info.contains("master_link_status:up"));
+        assert_eq!(linked.count(), 3, "{version}\n{}", after.describe());
+        assert!(!after.has_diverged_copy(), "{version}\n{}", after.describe());
+    }
 }

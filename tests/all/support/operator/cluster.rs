@@ -180,6 +180,12 @@ impl<'b> TestCluster<'b> {
         self.steps.push(format!("start {name}"));
     }
 
+    /// Starts a stopped node on another host.
+    pub fn relocate(&mut self, name: u16, host: IpAddr) {
+        self.hosts.insert(name, host);
+        self.start(name, name);
+    }
+
     pub fn write(&mut self, generation: u8, port: u16, prefix: &str) {
         for keys in self.keys.chunk_by(|a, b| a.0 == b.0) {
             let pairs: String =

@@ -82,14 +82,16 @@ fn simulate<'b>(state: &State, model: Backend<'b>) -> (TestCluster<'b>, Snapshot
 }
 
 fn print_run(number: usize, state: &State, variant: Variant, result: &LoopResult, log: &str) {
-    if result.silent_losses > 0 || setting("ADVICE_STATE").is_some() {
+    if result.silent_losses + result.announced_losses + result.needless_stops > 0
+        || setting("ADVICE_STATE").is_some()
+    {
         println!("== state {number}, {variant:?}: {state:?}: {result:?}\n{log}");
     } else if !result.has_recovered {
         println!("not recovered: state {number}, {variant:?}: {state:?}");
     }
 }
 
-/// Prints the totals. Panics on a silent loss, or if no advice was followed.
+/// Prints the totals. Panics on any loss, on a needless stop, or if no advice was followed.
 fn conclude(results: &[LoopResult]) {
     let count = |test: fn(&LoopResult) -> bool| results.iter().filter(|run| test(run)).count();
     let recovered = count(|run| run.has_recovered);
@@ -105,6 +107,9 @@ fn conclude(results: &[LoopResult]) {
         count(|run| run.announced_losses > 0),
     );
     assert_eq!(silent, 0, "values were lost without a warning");
+    // Every state has a best copy, so no warning can justify a loss.
+    assert_eq!(count(|run| run.announced_losses > 0), 0, "values were lost");
+    assert_eq!(count(|run| run.needless_stops > 0), 0, "a harmless cluster was stopped");
     assert!(count(|run| run.steps > 0) > 0, "no advice was followed");
 }
 
@@ -161,6 +166,7 @@ impl Enumeration {
             has_recovered: sequel.has_recovered,
             steps: first.steps + sequel.steps,
             stops: first.stops + sequel.stops,
+            needless_stops: first.needless_stops + sequel.needless_stops,
             warnings: first.warnings + sequel.warnings,
             announced_losses: first.announced_losses + sequel.announced_losses,
             silent_losses: first.silent_losses + sequel.silent_losses,
@@ -226,12 +232,13 @@ pub fn check_model(default_stride: usize, model: fn(&Plan, &mut dyn Sink)) {
     let by_state = results.chunks(VARIANTS.len());
     println!(
         "{selected} of {} states: {} have no running node, {} cannot last, {} were run, and {} \
-         recovered in all four runs",
+         recovered in all four runs; {} were stopped in some run",
         State::all().len(),
         selected - running,
         running - states.len(),
         states.len(),
-        by_state.filter(|runs| runs.iter().all(|run| run.has_recovered)).count(),
+        by_state.clone().filter(|runs| runs.iter().all(|run| run.has_recovered)).count(),
+        by_state.filter(|runs| runs.iter().any(|run| run.stops > 0)).count(),
     );
     println!(
         "cached {} reports and {} sequels; {} of {} audited reports differed",

@@ -37,6 +37,8 @@ pub struct LoopResult {
     warnings: usize,
     /// The number of plans that a check ended.
     stops: usize,
+    /// The stops at which all copies agreed with their running masters.
+    needless_stops: usize,
     announced_losses: usize,
     pub silent_losses: usize,
 }
@@ -141,6 +143,8 @@ impl<'a, 'b> Repair<'a, 'b> {
             self.previous_report = report;
             self.result.steps += outcome.steps;
             self.result.stops += usize::from(outcome.was_stopped);
+            self.result.needless_stops +=
+                usize::from(outcome.was_stopped && !self.now.has_diverged_copy());
             if outcome.steps > 0 {
                 self.judge(&outcome.floors);
                 return true;

@@ -6,6 +6,7 @@ use serde_json::Value;
 use sim_advice::report::diagnosis::DiagnosisReport;
 
 use super::cluster::TestCluster;
+use super::reader::words::names;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Meaning {
@@ -29,7 +30,6 @@ pub enum Meaning {
     Wait,
     StopIfRecovered,
     StopIfNoChoice,
-    StopIfOtherView,
     Copies,
     OtherHolders,
     StopIfMasterAnswers,
@@ -39,6 +39,9 @@ pub enum Meaning {
     Branch,
 
     // Checks.
+    /// The input already shows a danger.
+    Danger,
+    CheckDisputedWrites,
     CheckLink,
     CheckInSync,
     CheckStopped,
@@ -52,24 +55,21 @@ pub enum Meaning {
     CheckKeysInSlots,
     StopIfKeysOnDisk,
 
-    // Announced losses, and other ways past a check.
+    // Announced losses.
     LosesUnchosen,
     LosesShardWithoutCopy,
-    LosesReplicaWrites,
     LosesStoppedWrites,
-    LosesKeysInSlots,
     LosesKeysWithoutMaster,
-    LosesOwnersKeys,
-    GatherKeys,
 }
 
 /// The lowercase phrases of each meaning. The first match counts.
 #[rustfmt::skip]
 const PHRASES: &[(Meaning, &[&str])] = &[
     (Meaning::Branch, &["if you chose", "if there is no copy"]),
+    (Meaning::Danger, &["stop here: "]),
+    (Meaning::CheckDisputedWrites, &["rival owner lacks"]),
     (Meaning::Wait, &["normally elected", "wait for this to finish"]),
     (Meaning::StopIfRecovered, &["outage persists"]),
-    (Meaning::StopIfOtherView, &["or more slots"]),
     (Meaning::StopIfNoChoice, &["only partitioned"]),
     (Meaning::OtherHolders, &["may also be on"]),
     (Meaning::StopOldMaster, &["shut it down"]),
@@ -79,26 +79,22 @@ const PHRASES: &[(Meaning, &[&str])] = &[
     (Meaning::PreventElections, &["prevent elections"]),
     (Meaning::AllowElections, &["allow elections"]),
     (Meaning::CheckLink, &["master_link_status:up"]),
-    (Meaning::CheckInSync, &["empty keyspace"]),
+    (Meaning::CheckInSync, &["master_replid"]),
     (Meaning::CheckStopped, &["down node is running"]),
     (Meaning::CheckDatabases, &["outside db0"]),
-    (Meaning::CheckFiles, &["writes that the cluster lacks"]),
+    (Meaning::CheckFiles, &["writes that the cluster lacks", "restarted from older data"]),
     (Meaning::CheckSavedClaims, &["has an importing mark"]),
     (Meaning::CheckClaims, &["other roles"]),
     (Meaning::CheckNoKeys, &["without slots has keys"]),
     (Meaning::CheckOpenSlots, &["reports an open slot"]),
-    (Meaning::CheckOpenSlotCounts, &["all are on one node"]),
-    (Meaning::CheckKeysInSlots, &["another one may get"]),
+    (Meaning::CheckOpenSlotCounts, &["outside the destination"]),
+    (Meaning::CheckKeysInSlots, &["a slot has keys on"]),
     (Meaning::StopIfKeysOnDisk, &["has them on disk"]),
-    (Meaning::LosesUnchosen, &["chosen copy lacks"]),
+    (Meaning::LosesUnchosen, &["chosen copy lacks", "not saved to disk"]),
     (Meaning::LosesShardWithoutCopy, &["without a copy are lost"]),
-    (Meaning::LosesReplicaWrites, &["only a replica has"]),
-    (Meaning::LosesStoppedWrites, &["only a stopped node has"]),
-    (Meaning::LosesKeysInSlots, &["such keys are lost"]),
+    (Meaning::LosesStoppedWrites, &["only it had"]),
     (Meaning::LosesKeysWithoutMaster, &["no running master has"]),
-    (Meaning::LosesOwnersKeys, &["owner's keys can be"]),
-    (Meaning::GatherKeys, &["to pass the check"]),
-    (Meaning::BackUp, &["back up"]),
+    (Meaning::BackUp, &["back up:"]),
     (Meaning::RemoveIfGone, &["gone for good"]),
     (Meaning::RepairNetwork, &["bus ports"]),
     (Meaning::RepairLink, &["`masterauth`"]),
@@ -112,25 +108,27 @@ const PHRASES: &[(Meaning, &[&str])] = &[
         "--cluster create",
     ]),
     (Meaning::RunCommands, &[
-        "mark the slot as importing", "assign each slot", "assign the slots", "join each empty",
+        "move the keys", "assign each slot", "assign the slots", "join each empty",
         "enable failover", "close the slots", "connect the nodes", "move masters", "move replicas",
         "use spare nodes", "attach it", "attach them", "rebalance", "with cluster forget",
+        "promote the replica first", "outdated `master_host`",
     ]),
     (Meaning::Remark, &[
         // The repair of shards.
-        "best copy", "standalone server", "can be stranded", "lost its link long before",
+        "best copy", "standalone server", "automatic restarts", "lost its link long before",
         "if it is the best", "lacks its nodes.conf", "reconnect the masters", "promote only",
         "readmit a chosen", "as a last resort", "another node's address",
         // Checks.
-        "a resync may replace", "read the nodes.conf", "count the keys", "keep its files",
+        "add the replies", "which copy is newer", "run bgsave", "`sim diagnose` again",
+        "count the keys", "keep its files",
         // Requests for input.
         "repair depends on", "may be an excerpt", "can omit nodes", "connection error",
         "do not assign slots", "has to join with", "forget nothing yet", "under the same ids",
         "real id", "its old address",
         // Other repairs.
         "no tested fix", "no fix could be tested", "confirmed no repair", "do not promote",
-        "probably stale", "keep clients away", "one command for each", "can lose its mark",
-        "check again in a minute", "different values on", "loopback addresses",
+        "probably stale", "keep clients away", "one forget for each",
+        "check again in a minute", "busykey", "loopback addresses",
         "returns after this command", "replace such a master",
     ]),
 ];
@@ -142,6 +140,9 @@ fn meaning(sentence: &str) -> Meaning {
     }
     if lowercase.starts_with("slot") || lowercase.starts_with("the shard of slot") {
         return Meaning::Copies;
+    }
+    if lowercase.starts_with("start ") && !names(sentence).is_empty() {
+        return Meaning::StartChosen;
     }
     let mut table = PHRASES.iter();
     let known = table.find(|(_, phrases)| phrases.iter().any(|phrase| lowercase.contains(phrase)));

@@ -183,6 +183,18 @@ impl Snapshot {
         !self.serves(&vec![0; self.slots.len()])
     }
 
+    /// Returns true if a running master and another copy of its shard have different data.
+    pub fn has_diverged_copy(&self) -> bool {
+        let mut values = self.owned().into_iter().zip(self.newest());
+        values.any(|(owned, newest)| owned.is_some_and(|value| value < newest))
+            || self.servers.iter().any(|replica| {
+                let id = replica.own_entry().split(' ').nth(3).unwrap();
+                self.masters().any(|master| {
+                    master.own_entry().starts_with(id) && master.values != replica.values
+                })
+            })
+    }
+
     pub fn describe(&self) -> String {
         let digits = |values: &Values| values.iter().map(u8::to_string).collect::<String>();
         let running =

@@ -1,4 +1,5 @@
-//! Covers each hazard with evidence from the input, or else with a printed safeguard.
+//! Gives each hazard one of three outcomes: no safeguard if the input rules it out, a failed one if
+//! the input shows it, and otherwise a check that passes on a harmless cluster.
 //!
 //! Only a node's own listing or INFO counts as evidence, so there is none for a stopped node. A check
 //! must stay true while the operator pauses and clients write. Keys are counted with INFO, because
@@ -8,6 +9,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use crate::diagnosis::evidence::author;
+use crate::diagnosis::safety::copies::{Position, info, key_count, lacks_memory, position};
 use crate::diagnosis::safety::hazards::Hazard;
 use crate::diagnosis::safety::{NO_FAILOVER, SafetyReview, UnsafeStep};
 use crate::diagnosis::shards::BrokenShard;
@@ -18,17 +20,17 @@ use sim_scenario::listing::ListedNode;
 use sim_store::id::NodeId;
 use sim_store::keys::keyspace::CLUSTER_HAS_DATABASES;
 use sim_store::rules::Version;
-use sim_store::slot::SlotSet;
+use sim_store::slot::{SLOTS, SlotSet};
 
 /// With more masters than this, one command checks all of them.
 const COUNTED_SINGLY_MAX: usize = 10;
 
-fn key_count(node: &ListedNode) -> Option<u64> {
-    node.facts.info.as_ref()?.keys
+fn is_link_up(node: &ListedNode) -> Option<bool> {
+    info(node)?.is_link_up
 }
 
-fn is_link_up(node: &ListedNode) -> Option<bool> {
-    node.facts.info.as_ref()?.is_link_up
+fn failed(test: SafetyTest, nodes: Vec<NodeId>) -> Safeguard {
+    Safeguard { has_failed: true, ..Safeguard::new(test, nodes) }
 }
 
 /// Returns false if INFO shows a version that has only database 0 in cluster mode.
@@ -41,44 +43,42 @@ fn may_have_databases(node: &ListedNode) -> bool {
 impl SafetyReview<'_> {
     /// Returns the safeguards against `hazard`. There are none if the input rules it out.
     pub(super) fn cover(&self, hazard: &Hazard) -> Result<Vec<Safeguard>, UnsafeStep> {
-        let mut guards =
-            match hazard {
-                Hazard::ChoiceOfCopy(index) => {
-                    let shard = &self.broken[*index];
-                    vec![self.guard_shard(shard), self.guard_other_holders(shard)]
-                }
-                Hazard::Elections => vec![self.guard_elections()],
-                Hazard::Handover(replica) => vec![self.guard_handover(*replica)?],
-                Hazard::Resync(ids) => {
-                    vec![self.guard_resyncs(|node| {
-                        ids.contains(&node.id) && is_link_up(node) != Some(true)
-                    })]
-                }
-                Hazard::ReplicaMigration { gaining } => vec![self.guard_migrants(gaining)],
-                Hazard::RestoredLinks => self.guard_restored_links(),
-                Hazard::Rejoin(ids) => vec![
-                    Safeguard::new(SafetyTest::Stopped, ids.clone()),
-                    Safeguard::new(SafetyTest::Files, ids.clone()),
-                    Safeguard::new(SafetyTest::SavedClaims, ids.clone()),
-                ],
-                Hazard::DisputedSlots => self.guard_disputes(),
-                Hazard::Claims(master) => vec![self.guard_claims(&[*master])],
-                Hazard::ForeignClaims(index) => {
-                    Vec::from_iter(self.guard_foreign_claims(&self.broken[*index])?)
-                }
-                Hazard::Assignment { slots, to } => vec![self.guard_assignment(slots, *to)],
-                Hazard::SlotlessMaster(address, id) => {
-                    Vec::from_iter(self.guard_emptiness(*address, *id))
-                }
-                Hazard::OtherDatabases => Vec::from_iter(self.guard_databases()),
-                Hazard::OpenSlots => {
-                    let mut guards = Vec::from(self.guard_absent_parties());
-                    guards.extend([self.guard_unlisted_marks(), self.guard_open_slots()]);
-                    guards
-                }
-                Hazard::MigrationMarks(id) => vec![self.guard_marks(*id)?],
-                Hazard::Unknown => return Err(UnsafeStep),
-            };
+        let mut guards = match hazard {
+            Hazard::ChoiceOfCopy(index) => {
+                let shard = &self.broken[*index];
+                let holders = self.guard_other_holders(shard);
+                let copies = shard.copies().map(|node| node.id).chain(holders.nodes.clone());
+                vec![self.guard_shard(shard), holders, self.backup(copies.collect())]
+            }
+            Hazard::Elections => vec![self.guard_elections()],
+            Hazard::Handover(replica) => vec![self.guard_handover(*replica)?],
+            Hazard::Eviction(address) => vec![failed(
+                SafetyTest::Memory,
+                self.input.ids(|node| {
+                    node.address == *address && lacks_memory(node, self.input.master_of(node))
+                }),
+            )],
+            Hazard::Resync(ids) => {
+                self.guard_resyncs(|node| ids.contains(&node.id) && is_link_up(node) != Some(true))
+            }
+            Hazard::ReplicaMigration { gaining } => self.guard_migrants(gaining),
+            Hazard::RestoredLinks => self.guard_restored_links(),
+            Hazard::Rejoin(ids) => self.guard_rejoin(ids),
+            Hazard::DisputedSlots => self.guard_disputes(),
+            Hazard::Claims(master) => vec![self.guard_claims(&[*master])],
+            Hazard::ForeignClaims(index) => {
+                Vec::from_iter(self.guard_foreign_claims(&self.broken[*index])?)
+            }
+            Hazard::Assignment { slots, to } => self.guard_assignment(slots, *to),
+            Hazard::SlotlessMaster(address, id) => {
+                Vec::from_iter(self.guard_emptiness(*address, *id))
+            }
+            Hazard::OtherDatabases => Vec::from_iter(self.guard_databases()),
+            Hazard::OpenSlots => self.guard_open_slots(),
+            Hazard::UnmovedKeys => self.guard_unmoved_keys(),
+            Hazard::MigrationMarks(id) => vec![self.guard_marks(*id)?],
+            Hazard::Unknown => return Err(UnsafeStep::default()),
+        };
         guards.retain(|guard| !guard.nodes.is_empty());
         Ok(guards)
     }
@@ -88,15 +88,8 @@ impl SafetyReview<'_> {
         let mut guard = self.guard(test, shard.copies().map(|node| node.id).collect(), &[]);
         guard.slots = shard.slots.clone();
 
-        let live: Vec<NodeId> = shard.live.iter().map(|replica| replica.id).collect();
-        guard.checks = self.guard_claims(&live).checks;
-
-        // A replica that was recently moved may still have the keys of another shard.
-        for replica in shard.live.iter().filter(|replica| key_count(replica) != Some(0)) {
-            if key_count(replica).is_none() || is_link_up(replica).is_none() {
-                guard.checks.push(self.shell.command(replica.address, &argv!["info"]));
-            }
-            guard.checks.push(self.shell.command(replica.address, &argv!["randomkey"]));
+        for replica in shard.live.iter().filter(|replica| key_count(replica).is_none()) {
+            guard.checks.push(self.shell.command(replica.address, &argv!["info"]));
         }
 
         // The claimant is the master under a new ID.
@@ -146,33 +139,74 @@ impl SafetyReview<'_> {
     fn guard_handover(&self, id: NodeId) -> Result<Safeguard, UnsafeStep> {
         // A node that the plan has only just added cannot be named.
         let (Some(_), Some(replica)) = (self.input.node(id), self.layout.node(id)) else {
-            return Err(UnsafeStep);
+            return Err(UnsafeStep::default());
         };
         if self.input.unsynced_replicas().contains(&id) {
-            return Err(UnsafeStep);
+            return Err(UnsafeStep::default());
         }
         let unverified = if is_link_up(replica) == Some(true) { Vec::new() } else { vec![id] };
         Ok(self.guard(SafetyTest::LinkUp, unverified, &[argv!["info", "replication"]]))
     }
 
-    fn guard_resyncs(&self, may_differ: impl Fn(&ListedNode) -> bool) -> Safeguard {
-        let at_risk = self.layout.ids(|node| {
+    fn guard_resyncs(&self, may_differ: impl Fn(&ListedNode) -> bool) -> Vec<Safeguard> {
+        let mut guards = Vec::new();
+        for node in self.layout.cluster().nodes.iter().filter(|node| node.is_up) {
             let is_replica = node.master().is_some() || node.facts.is_orphan;
-            node.is_up && is_replica && key_count(node) != Some(0) && may_differ(node)
+            if !is_replica || key_count(node) == Some(0) || !may_differ(node) {
+                continue;
+            }
+
+            let ids = vec![node.id];
+            let Some(master) = self.layout.master_of(node).filter(|master| master.is_up) else {
+                guards.extend([self.backup(ids.clone()), Safeguard::new(SafetyTest::Files, ids)]);
+                continue;
+            };
+            let rescuer = self.rescuers.iter().find(|other| other.master() == node.master());
+            guards.push(match position(node, rescuer.unwrap_or(&master)) {
+                _ if rescuer == Some(&node) => self.backup(ids),
+                Some(Position::NotAhead) => continue,
+                Some(Position::Ahead) => failed(SafetyTest::InSync, ids),
+                Some(Position::Inconclusive) => Safeguard::new(SafetyTest::NoRollback, ids),
+                None => self.guard(SafetyTest::InSync, vec![node.id, master.id], &[argv!["info"]]),
+            });
+        }
+        guards
+    }
+
+    /// A replaced master only has writes that its failover has dropped already, unless its successor
+    /// is empty. A replica may have missed a restart of its master, which no input rules out.
+    fn guard_rejoin(&self, ids: &[NodeId]) -> Vec<Safeguard> {
+        let replaced = self
+            .input
+            .ids(|node| ids.contains(&node.id) && node.master().is_none() && !node.facts.is_orphan);
+        let successors = self.input.ids(|node| {
+            !replaced.is_empty() && node.slots().is_some() && !self.input.has_replicas(node.id)
         });
-        self.guard(SafetyTest::InSync, at_risk, &[argv!["info"]])
+
+        let mut doubtful = ids.to_vec();
+        if successors.iter().all(|id| self.input.node(*id).and_then(key_count) != Some(0)) {
+            doubtful.retain(|id| !replaced.contains(id));
+        }
+        let mut guards = vec![
+            self.backup([ids, &successors].concat()),
+            Safeguard::new(SafetyTest::Files, doubtful),
+        ];
+        if !self.input.disagreements().is_empty() {
+            guards.push(Safeguard::new(SafetyTest::SavedClaims, ids.to_vec()));
+        } else if self.input.shows_resharding() {
+            guards.push(Safeguard::new(SafetyTest::SavedClaims, replaced));
+        }
+        guards
     }
 
     /// The replicas of a broken shard are covered by the choice of its copy.
-    fn guard_migrants(&self, gaining: &[NodeId]) -> Safeguard {
+    fn guard_migrants(&self, gaining: &[NodeId]) -> Vec<Safeguard> {
         let mut replica_counts: BTreeMap<NodeId, usize> = BTreeMap::new();
         let listed = self.layout.cluster().nodes.iter().filter_map(ListedNode::master);
         for master in listed.chain(gaining.iter().copied()) {
             *replica_counts.entry(master).or_default() += 1;
         }
-        for shard in self.broken {
-            replica_counts.remove(&shard.master.id);
-        }
+        replica_counts.retain(|id, _| self.layout.node(*id).is_some_and(|master| master.is_up));
 
         self.guard_resyncs(|node| {
             let count = node.master().and_then(|master| replica_counts.get(&master));
@@ -182,12 +216,17 @@ impl SafetyReview<'_> {
 
     fn guard_restored_links(&self) -> Vec<Safeguard> {
         let ends = self.layout.with_replicas(&self.input.ends_of_broken_links());
-        vec![
-            Safeguard::new(SafetyTest::Stopped, self.input.ids(|node| !node.is_up)),
-            self.guard_claims(&ends),
-            // A link that is cut silently stays `up` until `repl-timeout`.
-            self.guard_resyncs(|node| ends.contains(&node.id)),
-        ]
+        let replicas = self.layout.ids(|node| {
+            node.is_up
+                && ends.contains(&node.id)
+                && self.layout.master_of(node).is_some_and(|master| master.is_up)
+        });
+
+        // A link that is cut silently stays `up` until `repl-timeout`.
+        let mut guards = self.guard_resyncs(|node| replicas.contains(&node.id));
+        guards.push(Safeguard::new(SafetyTest::Stopped, self.input.ids(|node| !node.is_up)));
+        guards.extend([self.guard_claims(&ends), self.backup(replicas)]);
+        guards
     }
 
     fn guard_claims(&self, ids: &[NodeId]) -> Safeguard {
@@ -198,15 +237,23 @@ impl SafetyReview<'_> {
     }
 
     fn guard_emptiness(&self, address: SocketAddr, id: NodeId) -> Option<Safeguard> {
-        if self.layout.node(id).and_then(key_count) == Some(0) {
-            return None;
+        if let Some(keys) = self.layout.node(id).and_then(key_count) {
+            return (keys > 0).then(|| failed(SafetyTest::NoKeys, vec![id]));
         }
         let checks = vec![self.shell.command(address, &argv!["info", "keyspace"])];
         Some(Safeguard { checks, ..Safeguard::new(SafetyTest::NoKeys, vec![id]) })
     }
 
     fn guard_databases(&self) -> Option<Safeguard> {
-        let masters = self.input.running_masters().filter(|node| may_have_databases(node));
+        let has_others = |node: &ListedNode| info(node)?.has_other_databases;
+        let shown =
+            self.input.ids(|node| node.master().is_none() && has_others(node) == Some(true));
+        if !shown.is_empty() {
+            return Some(failed(SafetyTest::OneDatabase, shown));
+        }
+
+        let masters = self.input.running_masters();
+        let masters = masters.filter(|node| has_others(node).is_none() && may_have_databases(node));
         let mut guard =
             Safeguard::new(SafetyTest::OneDatabase, masters.map(|node| node.id).collect());
         let via = self.input.entry_point()?;
@@ -227,34 +274,45 @@ impl SafetyReview<'_> {
                     })
             });
 
-            let losers =
-                rivals.iter().filter(|rival| rival.is_up && Some(**rival) != certain_winner);
-            guards.push(self.guard_slots(losers.map(|rival| rival.id).collect(), &slots));
+            let losers = self.input.ids(|node| {
+                rivals.contains(&node)
+                    && node.is_up
+                    && Some(node) != certain_winner
+                    && key_count(node) != Some(0)
+            });
+            guards.push(self.backup(losers.clone()));
+            guards.push(Safeguard { slots, ..Safeguard::new(SafetyTest::DisputedWrites, losers) });
         }
         guards
     }
 
     fn guard_foreign_claims(&self, shard: &BrokenShard) -> Result<Option<Safeguard>, UnsafeStep> {
-        let (Some(address), Some(claim)) = (shard.claimant, &shard.claim) else { return Ok(None) };
+        let Some(claim) = &shard.claim else { return Ok(None) };
         let slots = claim.slots.without(&shard.slots);
-        let Some(first) = slots.iter().next() else { return Ok(None) };
+        if slots.is_empty() {
+            return Ok(None);
+        }
 
         // A node that has lost its nodes.conf has epoch 0, so normally only its own keys are at stake.
         let mut owners = slots.iter().filter_map(|slot| self.input.owner_of_slot(slot));
         if owners.any(|owner| !owner.is_up || owner.config_epoch <= claim.config_epoch) {
-            return Err(UnsafeStep);
+            return Err(UnsafeStep::default());
         }
 
-        let mut guard = Safeguard::new(SafetyTest::KeysInSlots, vec![claim.id]);
-        guard.slots = slots.clone();
-        guard.checks.push(self.shell.command(address, &argv!["cluster", "countkeysinslot", first]));
-        guard.backups.push(self.shell.command(address, &argv!["bgsave"]));
-        Ok(Some(guard))
+        let guard = Safeguard::new(SafetyTest::DisputedWrites, vec![claim.id]);
+        Ok(Some(Safeguard { slots: slots.clone(), ..guard }))
     }
 
     /// Any master may have keys of a slot that it does not own, including one that the plan brings
     /// back for another shard.
-    fn guard_assignment(&self, slots: &SlotSet, to: Option<SocketAddr>) -> Safeguard {
+    fn guard_assignment(&self, slots: &SlotSet, to: Option<SocketAddr>) -> Vec<Safeguard> {
+        // While a slot has an owner, only a migration puts its keys elsewhere.
+        let mut exposed: SlotSet =
+            self.input.open_slots_of_masters().iter().map(|open| open.slot).collect();
+        exposed.union_with(&self.input.survey.unowned);
+        let exposed = exposed.intersection(slots);
+        let Some(first) = exposed.iter().next() else { return vec![self.guard_unlisted_marks()] };
+
         let others = self
             .layout
             .running_masters()
@@ -262,48 +320,43 @@ impl SafetyReview<'_> {
         let repaired =
             self.broken.iter().filter(|shard| shard.slots.intersection(slots).is_empty());
         let masters = others.chain(repaired.map(|shard| &shard.master));
-        self.guard_slots(masters.map(|master| master.id).collect(), slots)
-    }
+        let masters = Vec::from_iter(masters.map(|master| master.id));
 
-    fn guard_slots(&self, masters: Vec<NodeId>, slots: &SlotSet) -> Safeguard {
-        let Some(first) = slots.iter().next() else {
-            return Safeguard::new(SafetyTest::KeysInSlots, Vec::new());
-        };
+        let test = if to.is_some() { SafetyTest::KeysInSlots } else { SafetyTest::OneHolder };
         let checks = [argv!["cluster", "countkeysinslot", first], argv!["info", "keyspace"]];
-        let mut guard = self.guard_masters(SafetyTest::KeysInSlots, masters, &checks);
-        guard.slots = slots.clone();
-        guard
+        vec![Safeguard { slots: exposed.clone(), ..self.guard_masters(test, masters, &checks) }]
     }
 
     /// redis-cli gives an open slot to the master with the most keys in it, whatever the marks are.
-    fn guard_open_slots(&self) -> Safeguard {
-        let test = SafetyTest::OpenSlotCounts;
+    fn guard_unmoved_keys(&self) -> Vec<Safeguard> {
         let mut guards = Vec::new();
         for open in &self.input.open_slots_of_masters() {
+            let destination = self.input.destination(open);
+            let others = self.input.running_masters().filter(|node| Some(*node) != destination);
             let count = [argv!["cluster", "countkeysinslot", open.slot]];
-            let owner = self.input.owner_of_open(open).map(|owner| owner.id);
-            let masters = self.input.running_masters().map(|master| master.id).collect();
-            guards.push(self.guard(test, Vec::from_iter(owner), &count));
-            guards.push(self.guard_masters(test, masters, &count));
+            let others = others.map(|master| master.id).collect();
+            guards.push(self.guard_masters(SafetyTest::OpenSlotCounts, others, &count));
         }
-        Safeguard::merge(&guards).pop().unwrap_or_else(|| Safeguard::new(test, Vec::new()))
+        guards
     }
 
     /// Protects the moved keys that redis-cli cannot see, because their master is down. A master
     /// without slots gets no failover, so its replicas may still have them.
-    fn guard_absent_parties(&self) -> [Safeguard; 2] {
+    fn guard_open_slots(&self) -> Vec<Safeguard> {
         let moves = self.input.open_slots_of_masters();
-        let parties = Vec::from_iter(moves.iter().flat_map(|open| [open.from, open.to]).flatten());
-        let absent = self.input.ids(|node| !node.is_up && parties.contains(&node.id));
+        let absent =
+            self.input.ids(|node| !node.is_up && moves.iter().any(|open| open.to == Some(node.id)));
 
-        let nodes = self.input.with_replicas(&absent);
-        let stopped = self.input.ids(|node| nodes.contains(&node.id) && !node.is_up);
-        let running = self
-            .input
-            .ids(|node| nodes.contains(&node.id) && node.is_up && key_count(node) != Some(0));
-        [
-            self.guard(SafetyTest::NoKeys, running, &[argv!["info", "keyspace"]]),
-            Safeguard::new(SafetyTest::Files, stopped),
+        let mut holders = Vec::new();
+        for open in &moves {
+            let masters = self.input.counterparts(open).into_iter();
+            holders.extend(masters.chain(self.input.owner_of_open(open)).map(|node| node.id));
+        }
+        let unseen = self.input.with_replicas(&absent);
+        vec![
+            self.backup(self.input.ids(|node| holders.contains(&node.id))),
+            Safeguard::new(SafetyTest::Files, unseen),
+            self.guard_unlisted_marks(),
         ]
     }
 
@@ -313,7 +366,7 @@ impl SafetyReview<'_> {
             let mut holders =
                 self.input.owner_of_open(open).into_iter().chain(self.input.counterparts(open));
             if open.from == Some(id) || open.to == Some(id) || holders.any(|node| node.id == id) {
-                return Err(UnsafeStep);
+                return Err(UnsafeStep::default());
             }
         }
         Ok(self.guard_unlisted_marks())
@@ -355,31 +408,40 @@ impl SafetyReview<'_> {
 
         let mut guard = Safeguard::new(test, ids);
         guard.checks.extend(checks.iter().map(on_all));
-        guard.backups.push(on_all(&argv!["bgsave"]));
         guard
     }
 
-    /// Returns a safeguard that runs `checks` on each running node of `ids`, and backs it up.
+    /// Returns a safeguard that runs `checks` on each running node of `ids`.
     fn guard(&self, test: SafetyTest, ids: Vec<NodeId>, checks: &[Vec<String>]) -> Safeguard {
-        let mut guard = Safeguard::new(test, ids);
-        for node in guard.nodes.iter().filter_map(|id| self.layout.node(*id)) {
-            if node.is_up {
-                guard
-                    .checks
-                    .extend(checks.iter().map(|words| self.shell.command(node.address, words)));
-                guard.backups.push(self.shell.command(node.address, &argv!["bgsave"]));
-            }
+        let mut commands = Vec::new();
+        for node in ids.iter().filter_map(|id| self.layout.node(*id)).filter(|node| node.is_up) {
+            commands.extend(checks.iter().map(|words| self.shell.command(node.address, words)));
         }
-        guard
+        Safeguard { checks: commands, ..Safeguard::new(test, ids) }
+    }
+
+    /// The backup precedes the whole plan, so only the nodes that are running now can save.
+    fn backup(&self, ids: Vec<NodeId>) -> Safeguard {
+        let running = ids.iter().filter_map(|id| self.input.node(*id)).filter(|node| node.is_up);
+        let backups = running.map(|node| self.shell.command(node.address, &argv!["bgsave"]));
+        Safeguard { backups: backups.collect(), ..Safeguard::new(SafetyTest::Backup, ids) }
     }
 }
 
 impl Diagnosis {
     /// Returns true if the input has the node's own, current listing.
-    fn has_listing(&self, node: &ListedNode) -> bool {
+    pub(in crate::diagnosis) fn has_listing(&self, node: &ListedNode) -> bool {
         self.views.iter().any(|view| {
             view.has_epochs() && view.shows_current_state() && author(view) == Some(node.id)
         })
+    }
+
+    /// Returns true unless the slots are still divided as `--cluster create` divides them.
+    fn shows_resharding(&self) -> bool {
+        let share = usize::from(SLOTS) / self.shards().count().max(1);
+        let mut owned = self.shards().filter_map(ListedNode::slots);
+        !self.open_slots().is_empty()
+            || owned.any(|slots| slots.runs().count() > 1 || share.abs_diff(slots.len().into()) > 1)
     }
 
     /// Returns the nodes that cannot reach some of their peers. Gossip can restore all such links

@@ -21,6 +21,8 @@ pub(super) enum Hazard {
     /// This replica's data replaces its running master's. If both offsets are 0, a replica that has
     /// never synced counts as up to date.
     Handover(NodeId),
+    /// The replica at this address starts to enforce its `maxmemory`.
+    Eviction(SocketAddr),
     /// The data of these running replicas is replaced by a master's.
     Resync(Vec<NodeId>),
     /// The nodes at the ends of broken links resync or assert their claims. So do nodes that only
@@ -43,8 +45,10 @@ pub(super) enum Hazard {
     SlotlessMaster(SocketAddr, NodeId),
     /// redis-cli and the checks only count the keys of database 0.
     OtherDatabases,
-    /// redis-cli closes every open slot, and may reassign one before its keys have moved.
+    /// redis-cli closes every open slot, including those with keys that it cannot see.
     OpenSlots,
+    /// redis-cli may reassign an open slot before its keys have moved.
+    UnmovedKeys,
     /// The marks of a migration from or to this node are cleared, which strands the moved keys.
     MigrationMarks(NodeId),
     /// The input does not show what the action would erase.
@@ -73,10 +77,13 @@ impl SafetyReview<'_> {
         match action {
             Action::Failover(replica, FailoverMode::Planned) => self.of_planned_failover(*replica),
             Action::Failover(replica, FailoverMode::Force | FailoverMode::Takeover) => {
-                match self.broken_shard_at(*replica) {
+                let mut hazards = match self.broken_shard_at(*replica) {
                     Some(shard) => Hazard::of_shard_repair(shard),
+                    None if self.rescuers.iter().any(|node| node.address == *replica) => Vec::new(),
                     None => vec![Hazard::Unknown],
-                }
+                };
+                hazards.push(Hazard::Eviction(*replica));
+                hazards
             }
             Action::Start(nodes) => nodes.iter().flat_map(|node| self.of_start(*node)).collect(),
             Action::Meet { from, .. } => self.of_meet(*from),
@@ -99,7 +106,8 @@ impl SafetyReview<'_> {
             // redis-cli would also offer to assign the slots that have no working owner.
             Action::Fix { .. } if self.has_uncovered_slots() => vec![Hazard::Unknown],
             Action::Fix { .. } if self.may_demote_importer() => vec![Hazard::Unknown],
-            Action::Fix { .. } => vec![Hazard::OtherDatabases, Hazard::OpenSlots],
+            Action::Fix { .. } => vec![Hazard::UnmovedKeys],
+            Action::MoveKeys { .. } => vec![Hazard::OtherDatabases, Hazard::OpenSlots],
             Action::BumpEpoch(master) => {
                 let claims = self.ids_at(*master).into_iter().map(Hazard::Claims);
                 // The advice for a dispute also has the operator repair the network.
@@ -118,6 +126,7 @@ impl SafetyReview<'_> {
                 ]);
                 hazards
             }
+            Action::Resume(_) => vec![Hazard::Unknown],
             Action::ConfigSet { on, name, .. } => self.of_setting(on, name),
 
             // redis-cli only adds a node that is empty.
@@ -127,6 +136,8 @@ impl SafetyReview<'_> {
 
             Action::Import { .. }
             | Action::Migrate { .. }
+            | Action::Stabilize(..)
+            | Action::SetOwner(..)
             | Action::AwaitPromotion(_)
             | Action::Sleep(_) => Vec::new(),
         }
@@ -141,14 +152,21 @@ impl SafetyReview<'_> {
 
         let siblings =
             self.layout.ids(|node| node.master() == Some(master) && node.id != replica.id);
-        vec![Hazard::MigrationMarks(master), Hazard::Resync(siblings), Hazard::Handover(replica.id)]
+        vec![
+            Hazard::MigrationMarks(master),
+            Hazard::Resync(siblings),
+            Hazard::Handover(replica.id),
+            Hazard::Eviction(address),
+        ]
     }
 
     fn of_replicate(&self, address: SocketAddr, master: NodeId) -> Vec<Hazard> {
         let mut hazards =
             self.of_slotless_masters(|node| node.address == address && !node.facts.is_orphan);
         hazards.push(Hazard::Resync(self.layout.with_replicas(&self.ids_at(address))));
-        hazards.push(Hazard::ReplicaMigration { gaining: vec![master] });
+        if self.layout.replicas(master).all(|replica| replica.address != address) {
+            hazards.push(Hazard::ReplicaMigration { gaining: vec![master] });
+        }
         hazards
     }
 
@@ -166,17 +184,7 @@ impl SafetyReview<'_> {
         }
         let started = self.ids_at(address);
 
-        // The listings do not show which master a former master will replicate.
-        let mut gaining = Vec::new();
-        if started.iter().filter_map(|id| self.layout.node(*id)).any(|node| node.master().is_none())
-        {
-            gaining.extend(self.layout.shards().map(|master| master.id));
-        }
-        vec![
-            Hazard::Resync(self.layout.with_replicas(&started)),
-            Hazard::ReplicaMigration { gaining },
-            Hazard::Rejoin(started),
-        ]
+        vec![Hazard::Resync(self.layout.with_replicas(&started)), Hazard::Rejoin(started)]
     }
 
     fn of_meet(&self, from: SocketAddr) -> Vec<Hazard> {

@@ -1,13 +1,16 @@
 //! Decides whether a step may be printed.
 //!
-//! Each action declares its [hazards]. Each hazard must be ruled out by the input or get a
-//! [safeguard](guards).
+//! Each action declares its [hazards]. The input rules a hazard out, shows it, or leaves it to a
+//! [check](guards). A step with a hazard that the input shows is withheld.
 //!
 //! *Architecture invariant:* an action only becomes a printed command through [`ApprovedStep`], which
 //! only [`SafetyReview::approve`] creates.
 
+mod copies;
 mod guards;
 mod hazards;
+
+pub(super) use copies::has_only_copy;
 
 use crate::diagnosis::shards::BrokenShard;
 use crate::diagnosis::{AdviceBranch, Diagnosis, Problem, RemedyKind, Safeguard};
@@ -26,14 +29,27 @@ pub(super) struct SafetyReview<'a> {
     earlier: &'a [Action],
     /// The shards for which the operator chooses a copy.
     broken: &'a [BrokenShard],
+    /// The replicas that replace an empty master before it can reach them.
+    rescuers: &'a [&'a ListedNode],
     /// The replicas that an election could promote.
     candidates: Vec<&'a ListedNode>,
     shell: Shell,
 }
 
 /// The error for a step that the input shows to be harmful, or whose harm no check can rule out.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct UnsafeStep;
+#[derive(Debug, Default)]
+pub(super) struct UnsafeStep {
+    /// The tests that the input fails.
+    pub(super) dangers: Vec<Safeguard>,
+}
+
+impl UnsafeStep {
+    /// Returns the advice that takes the place of the step.
+    pub(super) fn branch(&self) -> AdviceBranch {
+        let safeguards = self.dangers.clone();
+        AdviceBranch { safeguards, ..AdviceBranch::new(RemedyKind::Untested, Vec::new()) }
+    }
+}
 
 /// Actions whose hazards are all covered.
 #[derive(Debug)]
@@ -61,6 +77,7 @@ impl<'a> SafetyReview<'a> {
             layout: input,
             earlier: &[],
             broken: &[],
+            rescuers: &[],
             candidates: input.election_candidates(),
             shell: input.shell(),
         }
@@ -72,6 +89,13 @@ impl<'a> SafetyReview<'a> {
 
     pub(super) fn repairing(self, broken: &'a [BrokenShard]) -> Self {
         SafetyReview { broken, ..self }
+    }
+
+    pub(super) fn rescuing(mut self, rescuers: &'a [&'a ListedNode]) -> Self {
+        self.candidates.retain(|replica| !rescuers.contains(replica));
+        // An empty master becomes a replica, and must not be elected before it has synced.
+        self.candidates.extend(rescuers.iter().filter_map(|node| self.input.master_of(node)));
+        SafetyReview { rescuers, ..self }
     }
 
     pub(super) fn approve(
@@ -117,7 +141,8 @@ impl<'a> SafetyReview<'a> {
                 covered.push(hazard);
             }
         }
-        Ok(Safeguard::merge(&guards))
+        let dangers = Safeguard::merge(guards.iter().filter(|guard| guard.has_failed));
+        if dangers.is_empty() { Ok(Safeguard::merge(&guards)) } else { Err(UnsafeStep { dangers }) }
     }
 }
 
@@ -129,6 +154,6 @@ impl Diagnosis {
             Problem::LinkDown(replicas) => vec![Hazard::Resync(replicas.clone())],
             _ => return Vec::new(),
         };
-        SafetyReview::new(self).cover_all(hazards).expect("these hazards always have a check")
+        SafetyReview::new(self).cover_all(hazards).unwrap_or_else(|step| step.dangers)
     }
 }

@@ -1,6 +1,8 @@
 //! The instructions that resolve each problem.
 
-use crate::diagnosis::{AdviceBranch, BranchCase, Finding, KeyLoss, Problem, RemedyKind};
+use crate::diagnosis::{
+    AdviceBranch, BranchCase, Finding, KeyLoss, Problem, RemedyKind, SafetyTest,
+};
 use crate::report::diagnosis::recovery::WAIT;
 use crate::report::diagnosis::{DiagnosisReport, placement, words};
 use crate::report::words::access_reminder;
@@ -39,6 +41,17 @@ impl DiagnosisReport<'_> {
             }
         }
 
+        // The repair of shards has the backup after its urgent steps.
+        let first_risk = self.findings.iter().position(|finding| {
+            self.guards_of(finding).iter().any(|guard| guard.test == SafetyTest::Backup)
+        });
+        if let Some((index, backup)) = first_risk.zip(self.backup())
+            && fixes.iter().all(|fix| !fix.paragraphs.contains(&backup))
+            && let Some(fix) = fixes.iter_mut().find(|fix| fix.numbers.contains(&(index + 1)))
+        {
+            fix.paragraphs.insert(0, backup);
+        }
+
         // The reminder appears once, in the first fix that has commands.
         let deployment = &self.diagnosis.cluster().deployment;
         let has_commands =
@@ -60,7 +73,16 @@ impl DiagnosisReport<'_> {
         let mut paragraphs = Vec::new();
         for branch in remedy.steps.iter().flatten() {
             let step = (self.branch(&finding.trouble, branch), branch.commands.clone());
-            paragraphs.extend(self.guarded(&branch.safeguards, step));
+            if branch.case == Some(BranchCase::IsGone)
+                && let [guard] = &branch.safeguards[..]
+            {
+                // Only the alternative needs this check, so it must not read as a step of its own.
+                let text =
+                    step.0.replacen("instead", "instead, unless the check finds an open slot", 1);
+                paragraphs.push((text, [guard.checks.clone(), step.1].concat()));
+            } else {
+                paragraphs.extend(self.guarded(&branch.safeguards, step));
+            }
         }
         paragraphs
     }
@@ -70,26 +92,26 @@ impl DiagnosisReport<'_> {
         if text.is_empty() {
             return Vec::new();
         }
-        let guards = self.diagnosis.safeguards_of_manual_repair(&finding.trouble);
-        self.guarded(&guards, (text, Vec::new()))
+        self.guarded(&self.guards_of(finding), (text, Vec::new()))
     }
 
     /// Returns the text that belongs before the commands of a finding's remedy.
     pub(in crate::report) fn advice(&self, finding: &Finding) -> String {
+        if let Some(guard) = self.guards_of(finding).iter().find(|guard| guard.has_failed) {
+            return capitalize(&self.danger(guard)) + ".";
+        }
         let Some(remedy) = &finding.remedy else { return self.without_remedy(finding) };
         let mut texts = Vec::new();
         let branches = remedy.steps.iter().filter_map(|step| step.first());
         if branches.clone().any(|branch| !branch.safeguards.is_empty()) {
-            texts.push(
-                "Keys can be LOST: first do the checks and backups in `instructions`.".to_owned(),
-            );
+            texts.push("First do the checks and backups in `instructions`.".to_owned());
         }
         texts.extend(branches.map(|branch| self.branch(&finding.trouble, branch)));
         texts.join(" ")
     }
 
     /// Returns the advice for a finding that has no tested fix, or an empty string if none is due.
-    fn without_remedy(&self, finding: &Finding) -> String {
+    pub(super) fn without_remedy(&self, finding: &Finding) -> String {
         if let Some(error) = &finding.error {
             return format!("No fix could be tested in simulation ({error}).");
         }
@@ -157,7 +179,9 @@ impl DiagnosisReport<'_> {
                 BranchCase::IsGone => "a node is gone for good".to_owned(),
             });
         }
-        if matches!(branch.way, RemedyKind::TakeOver | RemedyKind::StartReplica) {
+        if matches!(branch.way, RemedyKind::TakeOver | RemedyKind::StartReplica)
+            && branch.master.is_some()
+        {
             conditions.push(format!("{master} is really down and not just partitioned"));
         }
 
@@ -189,8 +213,11 @@ impl DiagnosisReport<'_> {
 
     /// Returns the instruction to restart `ids`, with a warning for nodes whose pods are gone.
     fn restart(&self, ids: &[NodeId]) -> String {
-        let names: Vec<String> = ids.iter().map(|id| self.diagnosis.name(*id)).collect();
-        let mut text = format!("restart {}", names.join(", "));
+        let mut text = format!("restart {}", self.holders(ids));
+        text += match ids {
+            [_] => ". It normally rejoins as a replica, and drops any writes that only it had",
+            _ => ". Each normally rejoins as a replica, and drops any writes that only it had",
+        };
 
         let nodes = &self.diagnosis.cluster().nodes;
         let has_pod_table = nodes.iter().any(|node| node.facts.pod_status.is_some());
@@ -229,17 +256,34 @@ impl DiagnosisReport<'_> {
             }
             (RemedyKind::Identify, _) => IDENTIFY,
             (RemedyKind::Forget, _) if branch.case == Some(BranchCase::IsGone) => {
-                "remove it instead. There is one command for each node, in the same order"
+                if branch.commands.len() == 1 {
+                    "remove it instead"
+                } else {
+                    "remove it instead. There is one FORGET for each node, in the same order"
+                }
             }
-            // Of the two steps that close an open slot, only the second has safeguards.
-            (RemedyKind::Fix, _) if branch.safeguards.is_empty() => {
-                "mark the slot as importing on the masters that may have moved keys. A target can lose its mark \
-                    in a failover, and redis-cli may then overlook its keys"
+            (RemedyKind::Fix, _)
+                if branch
+                    .safeguards
+                    .iter()
+                    .any(|guard| guard.test == SafetyTest::OpenSlotCounts) =>
+            {
+                "close the slots with redis-cli"
             }
-            (
-                RemedyKind::Wait | RemedyKind::TakeOver | RemedyKind::Promote | RemedyKind::Claim,
-                _,
-            ) => {
+            (RemedyKind::Fix, _) if self.diagnosis.cluster().deployment.needs_password => {
+                "move the keys of each open slot to one master, with `auth PASSWORD` before `keys`"
+            }
+            (RemedyKind::Fix, _) => "move the keys of each open slot to one master",
+            (RemedyKind::TakeOver, _) => {
+                let ids = Vec::from_iter(self.diagnosis.rescuers().iter().map(|node| node.id));
+                let figures = self.figures(&ids);
+                return format!("promote the replica first, or a resync erases it: {figures}");
+            }
+            (RemedyKind::Meet, Problem::Moved(_)) => "connect the nodes at their new addresses",
+            (RemedyKind::Replicate, Problem::LinkDown(_)) => {
+                "replace the outdated `master_host` with the master's current address"
+            }
+            (RemedyKind::Wait | RemedyKind::Promote | RemedyKind::Claim, _) => {
                 "check again in a minute: connected nodes usually converge on their own. If they \
                  still disagree, check that they can reach each other's bus ports (after the \
                  `@`), then bump the owner's config epoch"
@@ -286,10 +330,6 @@ impl DiagnosisReport<'_> {
             (RemedyKind::Join, _) => "join each empty node as a replica",
             (RemedyKind::Allow, _) => {
                 "if this is unintended, enable failover, and update redis.conf to match"
-            }
-            (RemedyKind::Fix, _) => {
-                "close the slots with redis-cli. If it stops because a key has different values on \
-                 two nodes, delete the outdated copy (after ASKING on an importing node) and rerun it"
             }
             (RemedyKind::AddSlots, _) => {
                 "assign the slots to the master that probably had them before"

@@ -38,6 +38,7 @@ pub fn write_json(excerpt: &Excerpt, out: &mut dyn Write) -> io::Result<()> {
     let record = DiagnosisRecord {
         v: VERSION,
         healthy: false,
+        summary: None,
         unknown: Some(LIMITS),
         caveats: vec![limitation(excerpt)],
         listings: 0,

@@ -3,6 +3,7 @@
 mod advice;
 pub mod concerns;
 pub mod excerpt;
+mod headline;
 pub mod placement;
 mod recovery;
 mod safeguards;
@@ -37,6 +38,9 @@ const CLUSTER_SLOTS_WARNING: &str = "CLUSTER SLOTS does not show which nodes are
 struct DiagnosisRecord {
     v: u32,
     healthy: bool,
+    /// The state of the slots and the remedy, if there are findings.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    summary: Option<String>,
     /// A warning about information that is missing from the listings.
     #[serde(skip_serializing_if = "Option::is_none")]
     unknown: Option<&'static str>,
@@ -83,13 +87,17 @@ impl DiagnosisReport<'_> {
         self.plan(out)
     }
 
-    /// Writes the first part of the text, which needs no findings.
+    /// Writes the first part of the text. Without findings, it omits the summary of the remedy.
     ///
     /// # Errors
     /// Fails if writing to `out` fails.
     pub fn problems(&self, troubles: &[Problem], out: &mut dyn Write) -> io::Result<()> {
         if self.diagnosis.is_blind_to_failures() {
             wrapped(out, "", CLUSTER_SLOTS_WARNING)?;
+            writeln!(out)?;
+        } else if !troubles.is_empty() {
+            wrapped(out, "", &self.headline(troubles))?;
+            wrapped(out, "", &self.restart_warning().unwrap_or_default())?;
             writeln!(out)?;
         }
 
@@ -113,7 +121,7 @@ impl DiagnosisReport<'_> {
             } else if troubles.is_empty() {
                 "The cluster may not be healthy:"
             } else {
-                "\nAlso in the input, and not covered by any fix:"
+                "\nAlso in the input:"
             };
             writeln!(out, "{heading}")?;
             concerns::write_list(self.diagnosis, &concerns, out)?;
@@ -126,7 +134,9 @@ impl DiagnosisReport<'_> {
     /// # Errors
     /// Fails if writing to `out` fails.
     pub fn plan(&self, out: &mut dyn Write) -> io::Result<()> {
-        for fix in self.fixes() {
+        let warning = self.restart_warning();
+        for mut fix in self.fixes() {
+            fix.paragraphs.retain(|(text, _)| Some(text) != warning.as_ref());
             let numbers = join_names(&Vec::from_iter(fix.numbers.iter().map(usize::to_string)));
             for (index, (text, commands)) in fix.paragraphs.iter().enumerate() {
                 if index == 0 {
@@ -142,7 +152,18 @@ impl DiagnosisReport<'_> {
         }
 
         wrapped(out, "", &self.footer())?;
-        for caveat in placement::caveats(self.diagnosis.cluster()) {
+        if let Some(command) = self.assumptions().and(self.diagnosis.info_request()) {
+            writeln!(out, "For a fuller check, add the output of:")?;
+            write_command(out, "     ", &command)?;
+        }
+
+        // Doubts about the placement can wait until all nodes are running.
+        let cluster = self.diagnosis.cluster();
+        let mut caveats = placement::caveats(cluster);
+        if cluster.deployment.managed.is_none() && cluster.nodes.iter().any(|node| !node.is_up) {
+            caveats = Vec::from_iter(placement::settings_caveat(cluster));
+        }
+        for caveat in caveats {
             wrapped(out, "", &caveat)?;
         }
         concerns::write_ignored_lines(self.diagnosis, out)
@@ -176,6 +197,7 @@ impl DiagnosisReport<'_> {
         let record = DiagnosisRecord {
             v: VERSION,
             healthy: self.is_all_clear(),
+            summary: (!self.findings.is_empty()).then(|| self.headline(&self.troubles())),
             unknown: diagnosis.is_blind_to_failures().then_some(CLUSTER_SLOTS_WARNING),
             caveats,
             listings: diagnosis.listing_count(),
@@ -313,10 +335,7 @@ impl DiagnosisReport<'_> {
         let version = self.diagnosis.version();
         let settings = if self.diagnosis.has_settings() { "your" } else { "default" };
         let size = if self.diagnosis.is_scaled_down() { " and fewer healthy shards" } else { "" };
-        Some(format!(
-            "The repairs were simulated on {version} with {settings} timeouts{size}, assuming that \
-             every check passes and nothing else fails."
-        ))
+        Some(format!("The repairs were simulated on {version} with {settings} timeouts{size}."))
     }
 
     /// Lists the numbers of the findings that are deferred for this reason.

@@ -10,15 +10,13 @@ const NAMES_MAX: usize = 3;
 /// Returns the limits of any conclusion about the cluster's hosts, zones and settings.
 #[must_use]
 pub fn caveats(cluster: &ListedCluster) -> Vec<String> {
-    let mut caveats = placement_caveats(cluster);
-    let unknown = &cluster.deployment.unknown_settings;
-    if !unknown.is_empty() {
-        let names = unknown.join(", ");
-        caveats.push(format!(
-            "Not understood in --config, so neither checked nor simulated: {names}."
-        ));
-    }
-    caveats
+    placement_caveats(cluster).into_iter().chain(settings_caveat(cluster)).collect()
+}
+
+pub(super) fn settings_caveat(cluster: &ListedCluster) -> Option<String> {
+    let names = cluster.deployment.unknown_settings.join(", ");
+    (!names.is_empty())
+        .then(|| format!("Not understood in --config, so neither checked nor simulated: {names}."))
 }
 
 /// Returns warnings about the hosts and zones that the input does not show reliably.

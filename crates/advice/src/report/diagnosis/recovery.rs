@@ -5,7 +5,7 @@ use crate::diagnosis::{
     link_down_seconds,
 };
 use crate::report::diagnosis::advice::{AdviceParagraph, IDENTIFY, paragraph};
-use crate::report::diagnosis::safeguards::{backup_method, release};
+use crate::report::diagnosis::safeguards::release;
 use crate::report::diagnosis::{DiagnosisReport, words};
 use sim_runner::story::narration::capitalize;
 use sim_scenario::units::plural;
@@ -15,14 +15,12 @@ use sim_store::slot::SlotSet;
 
 pub(super) const WAIT: &str = "A replica that was in sync is normally elected within seconds. Go on only if the outage persists";
 
-const INSPECT: &str = "Choose each shard's best copy, by key counts and recent values in its own slots. \
-    To read a down node's files, load a copy into a standalone server with the same `appendonly`. Stop \
-    if a down node is only partitioned, a replica has become master, or no single copy has all needed \
-    keys. Also stop if the chosen node's listing or nodes.conf gives its shard another master or more \
-    slots, or disputes any owner with an equal or greater epoch: if you go on, the keys of those \
-    slots can be LOST";
+const INSPECT: &str = "Choose each shard's best copy, normally a running replica that was in sync until the \
+    failure. If in doubt, compare key counts and recent values, with a copy of a down node's files in \
+    a standalone server. Writes that the chosen copy lacks will be LOST. Stop if a down node is only \
+    partitioned, a replica has become master, or no single copy has all needed keys";
 
-/// Returns true for the safeguards that come before the backup.
+/// Returns true for the safeguards that list the copies to choose from.
 fn is_inspection(guard: &Safeguard) -> bool {
     matches!(guard.test, SafetyTest::NewestCopy(_) | SafetyTest::OtherHolders)
 }
@@ -50,8 +48,7 @@ fn chosen_node(branch: &AdviceBranch) -> Option<NodeId> {
 fn heading(phase: Phase, branches: &[&AdviceBranch]) -> String {
     let mut text = match phase {
         Phase::BringBack => "Reconnect the masters that you started, using their current addresses",
-        Phase::Promote => "Promote only the chosen replicas. If the master's nodes.conf has migration marks, the moved \
-             keys can be stranded until you set them again",
+        Phase::Promote => "Promote only the chosen replicas",
         Phase::Readmit => "Readmit a chosen lone node under its new ID, and answer `yes` to any question",
         Phase::GiveUp => {
             "As a last resort, give the slots to another master if no copy exists. Stop if an unlisted node \
@@ -83,9 +80,10 @@ impl DiagnosisReport<'_> {
             guards.iter().partition(|guard| is_inspection(guard));
         inspections.shared_sort_by_key(|guard| guard.test == SafetyTest::OtherHolders);
 
-        let mut paragraphs = Vec::new();
+        let mut paragraphs = Vec::from_iter(self.restart_warning().map(|text| (text, Vec::new())));
         // An election that goes ahead erases the other running replicas of its shard.
-        let has_siblings = inspections.iter().any(|guard| guard.backups.len() > 1);
+        let mut all_guards = branches.iter().flat_map(|branch| &branch.safeguards);
+        let has_siblings = all_guards.any(|guard| guard.backups.len() > 1);
         if !has_siblings && branches.iter().any(|branch| branch.way == RemedyKind::Wait) {
             paragraphs.push(paragraph(WAIT, &[]));
         }
@@ -97,9 +95,13 @@ impl DiagnosisReport<'_> {
         let (urgent, precautions): (Vec<_>, Vec<_>) = precautions
             .into_iter()
             .partition(|guard| has_quorum && guard.test == SafetyTest::Election);
-        paragraphs.extend(urgent.iter().flat_map(|guard| self.safeguard(guard)));
-        paragraphs.extend(self.inspect_and_back_up(&inspections));
-        paragraphs.extend(precautions.iter().flat_map(|guard| self.safeguard(guard)));
+        paragraphs.extend(urgent.iter().filter_map(|guard| self.safeguard(guard)));
+        paragraphs.extend(self.backup());
+        if self.has_choice() && !inspections.is_empty() {
+            paragraphs.push(paragraph(INSPECT, &[]));
+        }
+        paragraphs.extend(inspections.iter().filter_map(|guard| self.safeguard(guard)));
+        paragraphs.extend(precautions.iter().filter_map(|guard| self.safeguard(guard)));
         paragraphs.extend(self.starts(&branches));
         for phase in [Phase::BringBack, Phase::Promote, Phase::Readmit, Phase::GiveUp] {
             paragraphs.extend(self.phase(phase, &branches));
@@ -109,20 +111,16 @@ impl DiagnosisReport<'_> {
         paragraphs
     }
 
-    fn inspect_and_back_up(&self, guards: &[&Safeguard]) -> Vec<AdviceParagraph> {
-        if guards.is_empty() {
-            return Vec::new();
-        }
-        let mut paragraphs = vec![paragraph(INSPECT, &[])];
-        paragraphs.extend(guards.iter().flat_map(|guard| self.safeguard(guard)));
-
-        let backups: Vec<String> = guards.iter().flat_map(|guard| guard.backups.clone()).collect();
-        let text = format!(
-            "Writes that the chosen copy lacks will be LOST, and its keys of other slots may be. Back up these nodes: {}",
-            backup_method(&backups)
-        );
-        paragraphs.push(paragraph(&text, &backups));
-        paragraphs
+    /// Returns false if each broken shard only has its stopped master, which only needs a start.
+    pub(super) fn has_choice(&self) -> bool {
+        self.shard_branches().iter().any(|branch| {
+            let is_plain_start = branch.way == RemedyKind::Start && branch.commands.is_empty();
+            let has_rivals = branch
+                .safeguards
+                .iter()
+                .any(|guard| is_inspection(guard) && guard.nodes != branch.master.as_slice());
+            has_rivals || (!is_plain_start && branch.case != Some(BranchCase::NoCopy))
+        })
     }
 
     /// Lists the nodes of a shard, with what the input shows about their data.
@@ -141,6 +139,7 @@ impl DiagnosisReport<'_> {
             Some(Staleness::Wiped) => {
                 text += ". The logs show that a replica copied an empty master"
             }
+            None if !self.has_choice() => text += " has the only listed copy",
             None => {}
         }
         text
@@ -178,11 +177,16 @@ impl DiagnosisReport<'_> {
             text += "Before you start a replica, stop if a server answers at the master's address in its \
                      nodes.conf. If that server has no keys and no peers, shut it down instead. ";
         }
-        text += &format!(
-            "Start only the chosen nodes among {}. Never give one another node's address. If one lacks \
-             its nodes.conf, start it at a new address, stop here and add its listing to the input",
-            self.holders(&stopped)
-        );
+        let names = self.holders(&stopped);
+        text += &if self.has_choice() {
+            format!(
+                "Start only the chosen nodes among {names}. Never give one another node's address"
+            )
+        } else {
+            format!("Start {names}. Writes that were not saved to disk are LOST")
+        };
+        text += ". If a node lacks its nodes.conf, start it at a new address, stop here and add \
+                 its listing to the input";
         Some(paragraph(&text, &[]))
     }
 
@@ -199,7 +203,7 @@ impl DiagnosisReport<'_> {
         let guards = branches.iter().flat_map(|branch| &branch.safeguards);
         let guards = Safeguard::merge(guards.filter(|guard| !printed.contains(guard)));
         let mut paragraphs = vec![paragraph(&heading(phase, &branches), &[])];
-        paragraphs.extend(guards.iter().flat_map(|guard| self.safeguard(guard)));
+        paragraphs.extend(guards.iter().filter_map(|guard| self.safeguard(guard)));
 
         while let Some(&first) = branches.first() {
             let (same, others): (Vec<_>, Vec<_>) =
@@ -214,6 +218,13 @@ impl DiagnosisReport<'_> {
     fn unrepaired(&self, branches: &[&AdviceBranch]) -> Vec<AdviceParagraph> {
         let untested = "leave that shard as it is: no safe repair was found for this case";
         let mut paragraphs = Vec::new();
+        let (withheld, branches): (Vec<&AdviceBranch>, Vec<_>) = branches
+            .iter()
+            .partition(|branch| branch.safeguards.iter().any(|guard| guard.has_failed));
+        for branch in withheld {
+            let danger = self.danger(&branch.safeguards[0]);
+            paragraphs.push(paragraph(&format!("{}, {danger}", self.condition(&[branch])), &[]));
+        }
         for (kind, instruction) in
             [(RemedyKind::Untested, untested), (RemedyKind::Identify, IDENTIFY)]
         {

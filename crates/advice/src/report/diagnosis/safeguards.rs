@@ -1,16 +1,11 @@
 //! The checks and backups around a step that can erase a copy. Each check says when to stop.
 
-use crate::diagnosis::{Safeguard, SafetyTest};
+use crate::diagnosis::{Finding, Safeguard, SafetyTest};
 use crate::report::diagnosis::advice::{AdviceParagraph, paragraph};
 use crate::report::diagnosis::{DiagnosisReport, words};
-
-/// Returns the instruction to back up nodes, as a lowercase clause. `commands` are their BGSAVEs.
-pub(super) fn backup_method(commands: &[String]) -> &'static str {
-    if commands.is_empty() {
-        return "copy each data directory";
-    }
-    "copy each data directory, then run BGSAVE and also copy the finished RDB file"
-}
+use sim_runner::story::narration::capitalize;
+use sim_scenario::units::plural;
+use sim_store::id::NodeId;
 
 /// Returns the instruction that ends a safeguard against elections.
 pub(super) fn release(guard: &Safeguard) -> Option<AdviceParagraph> {
@@ -22,99 +17,168 @@ pub(super) fn release(guard: &Safeguard) -> Option<AdviceParagraph> {
     Some(paragraph(text, &guard.releases))
 }
 
-/// Returns what an operator does about a failed check, unless there is no way to go on.
-fn way_past(test: SafetyTest) -> Option<&'static str> {
-    match test {
-        SafetyTest::InSync => Some(
-            "If you go on regardless, writes that only a replica has are LOST, until you restore them",
-        ),
-        SafetyTest::MasterUptime | SafetyTest::Files => {
-            Some("If you go on, writes that only a stopped node has are LOST")
-        }
-        SafetyTest::OpenSlotCounts => Some(
-            "To pass the check, MIGRATE the keys that CLUSTER GETKEYSINSLOT lists on the other nodes. \
-             If you leave that to redis-cli, the owner's keys can be LOST",
-        ),
-        SafetyTest::KeysInSlots => Some("If you go on regardless, such keys are LOST"),
-        SafetyTest::Stopped
-        | SafetyTest::OneDatabase
-        | SafetyTest::NewestCopy(_)
-        | SafetyTest::OtherHolders
-        | SafetyTest::Election
-        | SafetyTest::LinkUp
-        | SafetyTest::NoOtherOpenSlots
-        | SafetyTest::Claims
-        | SafetyTest::SavedClaims
-        | SafetyTest::NoKeys => None,
-    }
-}
-
 impl DiagnosisReport<'_> {
-    /// Surrounds a step with its safeguards.
+    /// Surrounds a step with its safeguards, or replaces it with those that have failed.
     pub(super) fn guarded(
         &self,
         guards: &[Safeguard],
         step: AdviceParagraph,
     ) -> Vec<AdviceParagraph> {
-        let mut paragraphs = Vec::from_iter(guards.iter().flat_map(|guard| self.safeguard(guard)));
-        paragraphs.push(step);
+        let mut paragraphs =
+            Vec::from_iter(guards.iter().filter_map(|guard| self.safeguard(guard)));
+        if guards.iter().all(|guard| !guard.has_failed) {
+            paragraphs.push(step);
+        }
         paragraphs.extend(guards.iter().filter_map(release));
         paragraphs
     }
 
-    /// Returns the check, and then the backup for an operator who goes on although it fails.
-    pub(super) fn safeguard(&self, guard: &Safeguard) -> Vec<AdviceParagraph> {
-        let commands = [&guard.checks[..], &guard.holds].concat();
-        let mut paragraphs = vec![paragraph(&self.check(guard), &commands)];
-        if let Some(risk) = way_past(guard.test) {
-            let method = backup_method(&guard.backups);
-            paragraphs.push(paragraph(&format!("{risk}. Back up first: {method}"), &guard.backups));
+    pub(super) fn guards_of(&self, finding: &Finding) -> Vec<Safeguard> {
+        match &finding.remedy {
+            Some(remedy) => {
+                remedy.steps.iter().flatten().flat_map(|step| step.safeguards.clone()).collect()
+            }
+            None if self.without_remedy(finding).is_empty() => Vec::new(),
+            None => self.diagnosis.safeguards_of_manual_repair(&finding.trouble),
         }
-        paragraphs
     }
 
-    fn check(&self, guard: &Safeguard) -> String {
+    /// Returns the one backup that covers the whole plan.
+    pub(super) fn backup(&self) -> Option<AdviceParagraph> {
+        let mut guards =
+            Vec::from_iter(self.findings.iter().flat_map(|finding| self.guards_of(finding)));
+        guards.retain(|guard| guard.test == SafetyTest::Backup || !guard.backups.is_empty());
+        guards.iter_mut().for_each(|guard| guard.test = SafetyTest::Backup);
+        let all = Safeguard::merge(&guards).pop()?;
+
+        // BGSAVE overwrites a snapshot that may be the better copy.
+        let mut text = format!(
+            "Back up: copy the data directory of {}, where reachable",
+            self.holders(&all.nodes)
+        );
+        if !all.backups.is_empty() {
+            text += ". Then run BGSAVE, and copy the finished RDB file";
+        }
+        Some(paragraph(&text, &all.backups))
+    }
+
+    /// Returns the numbers that make a test fail, and the way forward.
+    pub(super) fn danger(&self, guard: &Safeguard) -> String {
+        let mut facts = Vec::new();
+        for node in guard.nodes.iter().filter_map(|id| self.diagnosis.node(*id)) {
+            let name = self.holder(node.id);
+            let info = node.facts.info.clone().unwrap_or_default();
+            facts.push(match (guard.test, info.used_memory.zip(info.memory_limit)) {
+                (SafetyTest::Memory, Some((used, limit))) => {
+                    format!("{name} uses {used} bytes, but its `maxmemory` is {limit}")
+                }
+                (SafetyTest::OneDatabase, _) => format!("{name} has keys outside db0"),
+                _ => self.figures(&[node.id]),
+            });
+        }
+        let sequel = match guard.test {
+            SafetyTest::Memory => {
+                "As a master it would evict keys or refuse writes, so raise the limit"
+            }
+            SafetyTest::OneDatabase => {
+                "redis-cli can leave those behind, so move the slots by hand"
+            }
+            SafetyTest::NoKeys => {
+                "The repair needs an empty node, so back up and remove those keys"
+            }
+            _ => {
+                "A resync would erase the replica's data, so back up both nodes, shut down the one \
+                 with the worse copy"
+            }
+        };
+        format!("stop here: {}. {sequel}, and run `sim diagnose` again", facts.join("; "))
+    }
+
+    /// States the key count and offset of each node, and those of its master.
+    pub(super) fn figures(&self, ids: &[NodeId]) -> String {
+        let describe = |id: &NodeId| {
+            let node = self.diagnosis.node(*id)?;
+            let info = node.facts.info.as_ref()?;
+            let mut text =
+                format!("{} has {}", self.holder(*id), plural(info.keys? as usize, "key"));
+            text.extend(info.offset.map(|offset| format!(" at offset {offset}")));
+            text.extend(
+                node.master().map(|id| format!(", and its master {}", self.figures(&[id]))),
+            );
+            Some(text)
+        };
+        Vec::from_iter(ids.iter().filter_map(describe)).join("; ")
+    }
+
+    pub(super) fn safeguard(&self, guard: &Safeguard) -> Option<AdviceParagraph> {
         let names = self.holders(&guard.nodes);
         let slots = words::slots(&guard.slots);
-        match guard.test {
-            SafetyTest::NewestCopy(staleness) => self.copies(guard, staleness),
-            SafetyTest::OtherHolders => format!(
-                "A copy may also be on {names}. If it is the best, stop: start a new node with only \
-                 its AOF or RDB file, and add that node's listing to the input"
+        let text = match guard.test {
+            _ if guard.has_failed => &capitalize(&self.danger(guard)),
+            SafetyTest::Backup | SafetyTest::Memory => return None,
+            SafetyTest::NewestCopy(staleness) => &self.copies(guard, staleness),
+            SafetyTest::OtherHolders => &format!(
+                "A copy may also be on {names}. If it is the best, stop: start a new node with \
+                 only its AOF or RDB file, and add that node's listing to the input"
             ),
-            SafetyTest::Election => "Prevent elections now, and stop if this fails".to_owned(),
-            SafetyTest::LinkUp => "Stop unless each reply has `master_link_status:up`, because the \
-                                   promotion of an unsynced replica erases its master's keys"
-                .to_owned(),
-            SafetyTest::InSync => "A resync may replace the data of these replicas. Stop unless each \
-                 has an empty Keyspace section, or `master_last_io_seconds_ago` from 0 to 10"
-                .to_owned(),
-            SafetyTest::MasterUptime | SafetyTest::Files => format!(
-                "Load a copy of the files of {names} into a standalone server, and compare key counts \
-                 and recent values. Stop if they have writes that the cluster lacks"
-            ),
-            SafetyTest::SavedClaims => format!(
-                "Read the nodes.conf of {names}. Stop if it has an importing mark, or if any line \
-                 disputes a slot's owner with an equal or greater config epoch. Such a node can make \
-                 the owner delete its keys, so keep its files and add an empty node instead"
-            ),
-            SafetyTest::Claims => "Stop if a reply shows other roles or slots than the input, and add that reply".to_owned(),
-            SafetyTest::Stopped => format!("Stop if a down node is running ({names}), and add its listing to the input"),
-            SafetyTest::OneDatabase => "Stop if a node has keys outside db0, which redis-cli can leave behind".to_owned(),
-            SafetyTest::NoKeys => "Stop if a node of a shard without slots has keys".to_owned(),
-            SafetyTest::NoOtherOpenSlots => {
-                let exception =
-                    if guard.slots.is_empty() { String::new() } else { format!(" besides {slots}") };
-                format!("Stop if this reports an open slot{exception}, and add its output to the input")
+            SafetyTest::Election => "Prevent elections now, and stop if this fails",
+            SafetyTest::LinkUp => {
+                "Stop unless each reply has `master_link_status:up`, because the promotion of an \
+                 unsynced replica erases its master's keys"
             }
-            SafetyTest::OpenSlotCounts => "Count the keys of each open slot, first on its owner. Stop unless all are on \
-                 one node: the target if the owner marks the slot as migrating, and otherwise the owner".to_owned(),
-            SafetyTest::KeysInSlots => format!(
-                "Count the keys of {slots} on the other masters, including any that you started or \
-                 promoted, one slot at a time. Stop if a master has keys in a slot that another one may \
-                 get, has any key and may lose its last slot, or hides keys, as Redis 8.4 and later do: \
-                 `redis-cli --scan` then lists fewer than INFO counts"
+            SafetyTest::InSync => {
+                "Stop if a replica has another `master_replid` than its master, and also more keys \
+                 or a greater offset. In that case, add the replies to the input"
+            }
+            SafetyTest::NoRollback => &format!(
+                "INFO does not show which copy is newer: {}. Stop if a master has restarted from \
+                 older data than its replica has",
+                self.figures(&guard.nodes)
             ),
-        }
+            SafetyTest::Files => &format!(
+                "Stop if the data of {names} has writes that the cluster lacks, as it can after a \
+                 restart or failover of the shard's master"
+            ),
+            SafetyTest::DisputedWrites => &format!(
+                "Stop if the data of {names} has writes in {slots} that the rival owner lacks, \
+                 because a node deletes the keys of a slot that it loses"
+            ),
+            SafetyTest::SavedClaims => &format!(
+                "Stop if the nodes.conf of {names} has an importing mark, or disputes a slot's \
+                 owner with an equal or greater config epoch. In that case, keep its files and add \
+                 an empty node instead"
+            ),
+            SafetyTest::Claims => {
+                "Stop if a reply shows other roles or slots than the input, and add that reply"
+            }
+            SafetyTest::Stopped => &format!(
+                "Stop if a down node is running ({names}), and add its listing to the input"
+            ),
+            SafetyTest::OneDatabase => {
+                "Stop if a node has keys outside db0, which redis-cli can leave behind"
+            }
+            SafetyTest::NoKeys => "Stop if a node of a shard without slots has keys",
+            SafetyTest::NoOtherOpenSlots => {
+                let exception = if guard.slots.is_empty() {
+                    String::new()
+                } else {
+                    format!(" besides {slots}")
+                };
+                &format!(
+                    "Stop if this reports an open slot{exception}, and add its output to the input"
+                )
+            }
+            SafetyTest::OpenSlotCounts => {
+                "Stop if keys are left outside the destination. After a BUSYKEY error, delete the \
+                 outdated copy (after ASKING on an importing node) and repeat the MIGRATE"
+            }
+            SafetyTest::KeysInSlots | SafetyTest::OneHolder => &format!(
+                "Count the keys of {slots} on these masters and any that you started or promoted, \
+                 one slot at a time. Stop if a slot has keys on {} of them, or if one hides keys, \
+                 as Redis 8.4 and later do: `redis-cli --scan` then lists fewer than INFO counts",
+                if guard.test == SafetyTest::OneHolder { "two" } else { "any" }
+            ),
+        };
+        Some(paragraph(text, &[&guard.checks[..], &guard.holds].concat()))
     }
 }

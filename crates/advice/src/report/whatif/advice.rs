@@ -107,10 +107,10 @@ impl WhatifReport<'_> {
                 self.write_partial_recovery(advice, served_after, out)
             }
             Advice::StartSoon(unprotected) => {
-                let hosts = self.failed_nodes().names;
+                let revive = self.revival();
                 let masters = join_names(&names(plan, unprotected));
                 let has = if masters.contains(" and ") { "have" } else { "has" };
-                let text = format!("Restart {hosts} soon: until then, {masters} {has} no replica.");
+                let text = format!("{revive} soon: until then, {masters} {has} no replica.");
                 wrapped(out, "Do", &text)
             }
             Advice::FailOverFirst { replicas, outage, lost: _ } => {
@@ -241,11 +241,12 @@ impl WhatifReport<'_> {
             let their = if is_single { "its" } else { "their" };
             format!("{their} masters reload their last RDB snapshots, and the replicas")
         };
-        format!(
-            "{action}: {reload} resync from that stale data ({} acknowledged writes lost in \
-             simulation).",
-            count(lost_writes.median())
-        )
+        let loss = if self.hit_masters_have_aof() {
+            format!("{} acknowledged writes lost in simulation", count(lost_writes.median()))
+        } else {
+            "every write since the last snapshot is lost".to_owned()
+        };
+        format!("{action}: {reload} resync from that stale data ({loss}).")
     }
 
     /// Advises restarting the failed nodes, and warns of the keys or writes that this loses.
@@ -257,17 +258,22 @@ impl WhatifReport<'_> {
         lost_shards: &[usize],
         out: &mut WrappingWriter<'_>,
     ) -> io::Result<()> {
-        let FailedNodes { names, is_single } = self.failed_nodes();
+        let is_single = self.failed_nodes().is_single;
+        let revive = self.revival();
         let warning = self.key_loss_warning(lost_shards);
         let delay = median_and_worst(served_after);
-        let text =
-            format!("{warning}Restart {names}. All slots are available again after {delay}.");
+        let text = format!("{warning}{revive}. All slots are available again after {delay}.");
         let is_alternative =
             self.answer.advice.iter().any(|advice| matches!(advice, Advice::Force { .. }));
         wrapped(out, if is_alternative { "Or" } else { "Do" }, &text)?;
 
         // Lost writes need no mention if the report already warns of lost keys.
-        if lost_writes.median() == 0 || !lost_shards.is_empty() || self.loses_keys() {
+        let (_, stopped) = self.answer.paused_and_stopped();
+        if lost_writes.median() == 0
+            || stopped.is_empty()
+            || !lost_shards.is_empty()
+            || self.loses_keys()
+        {
             return Ok(());
         }
 
@@ -349,6 +355,19 @@ impl WhatifReport<'_> {
         self.write_commands(advice, out)?;
         let text = format!("Wait until {reports} `master` in `redis-cli … role`; {impact}.");
         wrapped(out, "", &text)
+    }
+
+    /// Returns the instruction that brings the failed nodes back.
+    fn revival(&self) -> String {
+        let (paused, stopped) = self.answer.paused_and_stopped();
+        let mut clauses = Vec::new();
+        for (verb, nodes) in [("resume", paused), ("restart", stopped)] {
+            if !nodes.is_empty() {
+                let names = join_names(&display_names(&self.answer.plan, &nodes));
+                clauses.push(format!("{verb} {names}"));
+            }
+        }
+        capitalize(&clauses.join(", and "))
     }
 
     fn hit_masters_have_aof(&self) -> bool {

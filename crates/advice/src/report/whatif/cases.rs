@@ -430,6 +430,9 @@ fn describe_failovers(answer: &Answer) -> String {
     if answer.promotes_disconnected(trial) {
         return "disconnected replica promoted: writes LOST".to_owned();
     }
+    if answer.rollbacks() > 0 {
+        return "writes since the last snapshot LOST".to_owned();
+    }
     let lost_writes = trial.lost().median();
     if lost_writes > 0 {
         return format!("{} writes lost", count(lost_writes));

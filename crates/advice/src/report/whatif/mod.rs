@@ -103,8 +103,7 @@ impl WhatifReport<'_> {
         match &self.answer.verdict {
             FaultOutcome::DownAlready => {
                 format!(
-                    "{server} is already down: {unserved} before the fault. Fix that first, \
-                        then rerun this command."
+                    "{server} is already down before the fault. Fix that first, then rerun this command."
                 )
             }
             FaultOutcome::Unnoticed if self.answer.stalls() => {
@@ -191,6 +190,18 @@ impl WhatifReport<'_> {
             return " A disconnected replica can win the election, which LOSES every write since \
                 its last sync. The count below omits those that it has missed so far."
                 .to_owned();
+        }
+        let rollbacks = self.answer.rollbacks();
+        if rollbacks > 0 {
+            let runs = self.answer.trial.runs();
+            let frequency = if rollbacks < runs {
+                format!(" in {rollbacks} of {runs} runs")
+            } else {
+                String::new()
+            };
+            return format!(
+                " A restarted master's shard LOSES every write since the last snapshot{frequency}."
+            );
         }
         if lost.median() == 0 {
             return String::new();
@@ -347,6 +358,9 @@ impl WhatifReport<'_> {
                 figures: PERCENTILES.map(|rank| format!("{} %", share.percentile(rank.into()))),
                 note: String::new(),
             });
+        }
+        if self.answer.rollbacks() > 0 {
+            return rows;
         }
         rows.push(ImpactRow {
             label: "acknowledged writes lost".to_owned(),

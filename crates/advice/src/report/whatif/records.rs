@@ -42,6 +42,7 @@ pub fn json(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
             "outage_us": spans(&trial.outage(&answer.hit)),
             "others_outage_us": spans(&trial.outage(&answer.others)),
             "lost_writes": numbers(&trial.lost()),
+            "runs_losing_unsaved_writes": answer.rollbacks(),
             "slots_losing_keys": slots(answer, &trial.shards_losing_keys()),
             "lost_keys_percent": numbers(&trial.lost_share(&trial.shards_losing_keys())),
             "separate_outages": answer.separate_outages(&answer.most_affected()),

@@ -112,10 +112,12 @@ impl Varied<'_> {
                 "indefinitely".to_owned()
             };
             let other_outage = outage_cell(&trial.outage(others));
-            let lost = if trial.shards_losing_keys().is_empty() {
-                count(trial.lost().median())
-            } else {
+            let lost = if !trial.shards_losing_keys().is_empty() {
                 "all keys".to_owned()
+            } else if case.answer.rollbacks() > 0 {
+                "unsaved".to_owned()
+            } else {
+                count(trial.lost().median())
             };
 
             let cells = [self.value(&case.name), affected_outage, other_outage, lost];

@@ -10,7 +10,8 @@ impl Advice {
     /// shard, should the real state differ from the simulated one.
     pub(crate) fn needs_diagnosis(&self, answer: &Answer) -> bool {
         match self {
-            Advice::TakeOver { .. } | Advice::Force { .. } | Advice::Start { .. } => true,
+            Advice::TakeOver { .. } | Advice::Force { .. } => true,
+            Advice::Start { .. } => !answer.paused_and_stopped().1.is_empty(),
             Advice::Repair { repair, .. } => !repair.meet.is_empty() || !repair.promote.is_empty(),
             // A replaced master resyncs from its successor, which may lack some of its writes.
             Advice::StartSoon(_) => answer.trial.replaced() > 0,

@@ -61,6 +61,10 @@ impl Advisor<'_> {
 
     /// Returns a warning if restarting the failed masters before a failover loses data.
     pub(super) fn do_not_start(&self) -> Vec<Advice> {
+        let (_, stopped) = self.answer.paused_and_stopped();
+        if stopped.is_empty() {
+            return Vec::new();
+        }
         let Some(trial) = self.attempt_restart() else { return Vec::new() };
         let lost = trial.lost();
         if lost.median() == 0 && self.extra_losses(&trial).is_empty() {

@@ -50,8 +50,7 @@ impl InfoReply {
     fn out_of_memory(&self, author: Option<NodeId>) -> Option<Signal> {
         let used = self.number("used_memory")?;
         let limit = self.number("maxmemory")?;
-        let exempt = self.number("mem_not_counted_for_evict").unwrap_or(0);
-        let is_over_limit = limit != 0 && used.saturating_sub(exempt) > limit;
+        let is_over_limit = limit != 0 && self.counted_memory()? > limit;
         if !is_over_limit || self.get("maxmemory_policy") != Some("noeviction") {
             return None;
         }
@@ -133,7 +132,7 @@ impl InfoReply {
         }
     }
 
-    fn master_address(&self) -> Option<SocketAddr> {
+    pub(super) fn master_address(&self) -> Option<SocketAddr> {
         let ip: IpAddr = self.get("master_host")?.parse().ok()?;
         let port = self.get("master_port")?.parse().ok()?;
         Some(SocketAddr::new(ip, port))

@@ -1,15 +1,18 @@
-//! Evaluates the printed checks. A failed one ends the plan, unless the next paragraph offers a way
-//! on. The operator always takes it, and accepts only the loss that it names.
+//! Evaluates the printed checks. A failed one always ends the plan.
 
-use super::words::{Name, includes, names, number, port_of};
-use super::{Operator, Stop, has_recent_io, stop_if};
+use super::words::{includes, names, number, port_of};
+use super::{Operator, Stop, stop_if};
 use crate::support::operator::report::{Meaning, Paragraph};
 use crate::support::operator::snapshot::{Server, Values, has_slot, ranges};
 
-struct SlotCount {
-    slot: i64,
-    port: u16,
-    keys: i64,
+/// Compares the INFO of a replica and its master.
+fn is_ahead(replica: &str, master: &str) -> bool {
+    let id = |info: &str| info.split_once("master_replid:").map(|(_, rest)| rest[..40].to_owned());
+    let figure = |info: &str, label| number(&info.replace(',', " "), label);
+    id(replica) != id(master)
+        && ["db0:keys=", "master_repl_offset:"]
+            .into_iter()
+            .any(|label| figure(replica, label) > figure(master, label))
 }
 
 fn config_epoch(entry: &str) -> u64 {
@@ -29,19 +32,6 @@ fn extra_writes(copy: &Values, reference: &Values) -> Vec<(usize, u8)> {
 }
 
 impl Operator<'_, '_> {
-    fn go_on(
-        &mut self,
-        next: Option<&Paragraph>,
-        way: Meaning,
-        losses: &[(usize, u8)],
-    ) -> Result<(), Stop> {
-        self.back_up(next.filter(|paragraph| paragraph.has(way)).ok_or(Stop)?);
-        for &(key, remaining) in losses {
-            self.accept_loss(key, remaining);
-        }
-        Ok(())
-    }
-
     pub(super) fn check_links(&mut self, check: &Paragraph) -> Result<(), Stop> {
         let replies = self.cluster.run(&check.commands);
         stop_if(!replies.iter().all(|info| info.contains("master_link_status:up")))
@@ -51,46 +41,41 @@ impl Operator<'_, '_> {
         stop_if(self.cluster.run(&check.commands).iter().any(|info| info.contains("keys=")))
     }
 
-    pub(super) fn check_in_sync(
-        &mut self,
-        check: &Paragraph,
-        next: Option<&Paragraph>,
-    ) -> Result<(), Stop> {
+    pub(super) fn check_in_sync(&mut self, check: &Paragraph) -> Result<(), Stop> {
         let replies = self.cluster.run(&check.commands);
-        let mut failed = Vec::new();
-        for (command, info) in check.commands.iter().zip(replies) {
-            if info.contains(":keys=") && !has_recent_io(&info) {
-                failed.extend(self.state.server(port_of(command)));
+        let replies = Vec::from_iter(check.commands.iter().zip(&replies));
+        let is_ahead = replies.iter().any(|(_, replica)| {
+            let port = number(replica, "master_port:");
+            let master = replies.iter().find(|(_, info)| number(info, "tcp_port:") == port);
+            master.is_some_and(|(_, master)| is_ahead(replica, master))
+        });
+        if is_ahead {
+            self.outcome
+                .more_input
+                .extend(replies.iter().map(|(command, info)| format!("$ {command}\n{info}\n")));
+        }
+        stop_if(is_ahead)
+    }
+
+    /// Returns the writes that the named nodes have, and the running masters lack.
+    pub(super) fn unique_writes(&self, paragraph: &Paragraph) -> Vec<(usize, u8)> {
+        let on_masters = self.state.on_masters();
+        let copies = names(&paragraph.text).into_iter().filter_map(|name| {
+            let on_disk = self.stopped(&name).map(|node| &node.values);
+            on_disk.or_else(|| Some(&self.running(&name)?.values))
+        });
+        copies.flat_map(|values| extra_writes(values, &on_masters)).collect()
+    }
+
+    pub(super) fn check_disputed_writes(&self, check: &Paragraph) -> Result<(), Stop> {
+        for loser in names(&check.text).iter().filter_map(|name| self.running(name)) {
+            for (key, &slot) in self.state.slots.iter().enumerate() {
+                let mut rivals = self.state.masters().filter(|master| master.claims(slot));
+                let is_newer = rivals.any(|rival| rival.values[key] < loser.values[key]);
+                stop_if(is_newer && includes(&check.text, slot.number()))?;
             }
         }
-        if failed.is_empty() {
-            return Ok(());
-        }
-
-        let on_masters = self.state.on_masters();
-        let losses = Vec::from_iter(
-            failed.iter().flat_map(|replica| extra_writes(&replica.values, &on_masters)),
-        );
-        self.go_on(next, Meaning::LosesReplicaWrites, &losses)
-    }
-
-    /// Returns the writes that the named stopped nodes have, and the running masters lack.
-    fn writes_only_in_files(&self, check: &Paragraph) -> Vec<(usize, u8)> {
-        let on_masters = self.state.on_masters();
-        let nodes = names(&check.text).into_iter().filter_map(|name| self.stopped(&name));
-        nodes.flat_map(|node| extra_writes(&node.values, &on_masters)).collect()
-    }
-
-    pub(super) fn check_files(
-        &mut self,
-        check: &Paragraph,
-        next: Option<&Paragraph>,
-    ) -> Result<(), Stop> {
-        let losses = self.writes_only_in_files(check);
-        if losses.is_empty() {
-            return Ok(());
-        }
-        self.go_on(next, Meaning::LosesStoppedWrites, &losses)
+        Ok(())
     }
 
     pub(super) fn check_saved_claims(&self, check: &Paragraph) -> Result<(), Stop> {
@@ -101,7 +86,7 @@ impl Operator<'_, '_> {
     }
 
     /// Returns true if a line of `table` claims a listed owner's slot with at least its config epoch.
-    pub(super) fn disputes_owner(&self, table: &str) -> bool {
+    fn disputes_owner(&self, table: &str) -> bool {
         let members = self.state.servers.iter().filter(|server| server.is_member());
         let entries = members.take(1).flat_map(Server::entries);
         entries.filter_map(|entry| self.listed_entry(&entry[..40])).any(|owner| {
@@ -152,76 +137,26 @@ impl Operator<'_, '_> {
         Ok(())
     }
 
-    pub(super) fn check_open_slot_counts(
-        &mut self,
-        check: &Paragraph,
-        next: Option<&Paragraph>,
-    ) -> Result<(), Stop> {
-        let mut counts = Vec::new();
-        for (command, output) in check.commands.iter().zip(self.cluster.run(&check.commands)) {
-            counts.push(SlotCount {
-                slot: number(command, "countkeysinslot").unwrap(),
-                port: port_of(command),
-                keys: number(&output, "(integer)").unwrap_or(0),
-            });
-        }
-
-        for counts in counts.chunk_by(|a, b| a.slot == b.slot) {
-            let slot = counts[0].slot;
-            let owner = self.state.server(counts[0].port).ok_or(Stop)?.clone();
-            let home = match owner.own_entry().split_once(&format!("[{slot}->-")) {
-                Some((_, id)) => {
-                    self.running(&Name::IdPrefix(id[..40].to_owned())).map(|node| node.port)
-                }
-                None => Some(owner.port),
-            };
-            for stray in counts.iter().filter(|count| count.keys > 0 && Some(count.port) != home) {
-                self.go_on(next, Meaning::GatherKeys, &[])?;
-                if home.is_some_and(|port| self.migrate(stray, port)) {
-                    continue;
-                }
-
-                let mut losses = extra_writes(&owner.values, &vec![0; owner.values.len()]);
-                losses.retain(|(key, _)| i64::from(self.state.slots[*key].number()) == slot);
-                self.go_on(next, Meaning::LosesOwnersKeys, &losses)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Moves the counted keys to another node. Returns false if that fails.
-    fn migrate(&mut self, from: &SlotCount, to: u16) -> bool {
-        let list = format!("cluster getkeysinslot {} {}", from.slot, from.keys);
-        let listed = self.cluster.run(&[self.cluster.cli(from.port, &list)]).remove(0);
-        let keys = Vec::from_iter(listed.split('"').skip(1).step_by(2)).join(" ");
-        let migrate = format!("migrate {} {to} '' 0 5000 keys {keys}", self.cluster.host(to));
-        self.begin_step();
-        self.cluster.run(&[self.cluster.cli(from.port, &migrate)])[0].trim() == "OK"
+    pub(super) fn check_open_slot_counts(&mut self, check: &Paragraph) -> Result<(), Stop> {
+        let replies = self.cluster.run(&check.commands);
+        stop_if(replies.iter().any(|reply| number(reply, "(integer)") != Some(0)))
     }
 
     /// Reads the masters' data, instead of counting each of thousands of slots.
-    pub(super) fn check_keys_in_slots(
-        &mut self,
-        check: &Paragraph,
-        next: Option<&Paragraph>,
-    ) -> Result<(), Stop> {
+    pub(super) fn check_keys_in_slots(&mut self, check: &Paragraph) -> Result<(), Stop> {
         self.cluster.steps.extend(check.commands.clone());
-        let state = &self.state;
-        let mut losses = Vec::new();
-        for master in check.commands.iter().filter_map(|command| state.server(port_of(command))) {
-            for (key, &slot) in state.slots.iter().enumerate() {
-                if master.values[key] > 0 && includes(&check.text, slot.number()) {
-                    let rivals = state
-                        .masters()
-                        .filter(|other| other.port != master.port && other.claims(slot));
-                    losses.push((key, rivals.map(|rival| rival.values[key]).min().unwrap_or(0)));
-                }
-            }
+        let ports = Vec::from_iter(check.commands.iter().map(|command| port_of(command)));
+        let allowed = usize::from(check.text.contains("two of them"));
+        let slots = &self.state.slots;
+        for slot in slots.iter().filter(|slot| includes(&check.text, slot.number())) {
+            let holders = self.state.masters().filter(|master| {
+                let mut keys = slots.iter().zip(&master.values);
+                ports.contains(&master.port)
+                    && keys.any(|(other, value)| other == slot && *value > 0)
+            });
+            stop_if(holders.count() > allowed)?;
         }
-        if losses.is_empty() {
-            return Ok(());
-        }
-        self.go_on(next, Meaning::LosesKeysInSlots, &losses)
+        Ok(())
     }
 
     pub(super) fn check_unowned_keys(&mut self, paragraph: &Paragraph) -> Result<(), Stop> {

@@ -84,7 +84,11 @@ impl<'a, 'b> Operator<'a, 'b> {
         if was_stopped {
             cluster.log += &format!("=> stopped at {:?}\n", read.last().unwrap());
         }
-        Outcome { was_stopped, ..outcome }
+        // A plan that ends because the outage is over was not stopped by a check.
+        Outcome {
+            was_stopped: was_stopped && read.last() != Some(&Meaning::StopIfRecovered),
+            ..outcome
+        }
     }
 
     fn follow_fix(&mut self, fix: &Fix) -> Result<(), Stop> {
@@ -108,7 +112,7 @@ impl<'a, 'b> Operator<'a, 'b> {
 
     fn follow_sentence(&mut self, meaning: Meaning, fix: &Fix, index: usize) -> Result<(), Stop> {
         let paragraph = &fix.paragraphs[index];
-        let next = fix.paragraphs.get(index + 1);
+
         match meaning {
             Meaning::AskForInput | Meaning::AskFirst => self.collect_input(paragraph),
             Meaning::RepairNetwork => {
@@ -117,9 +121,10 @@ impl<'a, 'b> Operator<'a, 'b> {
             }
             Meaning::RepairLink => self.repair_links(&fix.problem),
             Meaning::Restart => self.restart(paragraph),
-            Meaning::RemoveIfGone => {
-                for at in std::mem::take(&mut self.gone) {
-                    self.type_in(&paragraph.commands[at..=at]);
+            Meaning::RemoveIfGone => self.remove_gone(paragraph),
+            Meaning::LosesStoppedWrites => {
+                for (key, remaining) in self.unique_writes(paragraph) {
+                    self.accept_loss(key, remaining);
                 }
             }
             Meaning::PreventElections => self.prevent_elections(paragraph)?,
@@ -132,40 +137,36 @@ impl<'a, 'b> Operator<'a, 'b> {
             Meaning::StopIfRecovered => stop_if(!self.state.has_outage())?,
             Meaning::Copies => self.choose_copy(paragraph, fix)?,
             Meaning::OtherHolders => self.inspect_other_holders(paragraph)?,
-            Meaning::LosesUnchosen => self.back_up(paragraph),
+            Meaning::BackUp => self.back_up(paragraph),
             Meaning::StartChosen => self.start_chosen(paragraph)?,
             Meaning::StopIfUnlistedCopy => self.look_for_unlisted_copies()?,
             Meaning::Branch => self.follow_branch(paragraph),
 
             Meaning::CheckLink => self.check_links(paragraph)?,
-            Meaning::CheckInSync => self.check_in_sync(paragraph, next)?,
+            Meaning::CheckInSync => self.check_in_sync(paragraph)?,
             Meaning::CheckStopped => self.check_stopped(paragraph)?,
             Meaning::CheckDatabases => self.check_databases(paragraph)?,
-            Meaning::CheckFiles => self.check_files(paragraph, next)?,
+            Meaning::CheckFiles => stop_if(!self.unique_writes(paragraph).is_empty())?,
+            Meaning::CheckDisputedWrites => self.check_disputed_writes(paragraph)?,
+            Meaning::Danger => return Err(Stop),
             Meaning::CheckSavedClaims => self.check_saved_claims(paragraph)?,
             Meaning::CheckClaims => self.check_claims(paragraph)?,
             Meaning::CheckNoKeys => self.check_no_keys(paragraph)?,
             Meaning::CheckOpenSlots => self.check_open_slots(paragraph)?,
-            Meaning::CheckOpenSlotCounts => self.check_open_slot_counts(paragraph, next)?,
-            Meaning::CheckKeysInSlots => self.check_keys_in_slots(paragraph, next)?,
+            Meaning::CheckOpenSlotCounts => self.check_open_slot_counts(paragraph)?,
+            Meaning::CheckKeysInSlots => self.check_keys_in_slots(paragraph)?,
             Meaning::StopIfKeysOnDisk => self.check_unowned_keys(paragraph)?,
 
             // These take effect as part of another instruction, if at all.
             Meaning::Remark
             | Meaning::OutOfReach
             | Meaning::RunCommands
-            | Meaning::BackUp
+            | Meaning::LosesUnchosen
             | Meaning::StopIfNoChoice
-            | Meaning::StopIfOtherView
             | Meaning::StopIfMasterAnswers
             | Meaning::StopOldMaster
             | Meaning::LosesShardWithoutCopy
-            | Meaning::LosesReplicaWrites
-            | Meaning::LosesStoppedWrites
-            | Meaning::LosesKeysInSlots
-            | Meaning::LosesKeysWithoutMaster
-            | Meaning::LosesOwnersKeys
-            | Meaning::GatherKeys => {}
+            | Meaning::LosesKeysWithoutMaster => {}
         }
         Ok(())
     }
@@ -198,6 +199,26 @@ impl<'a, 'b> Operator<'a, 'b> {
                 None if self.running(name).is_some() => {}
                 None => self.gone.push(at),
             }
+        }
+    }
+
+    fn remove_gone(&mut self, paragraph: &Paragraph) {
+        let has_check = paragraph.text.contains("unless the check");
+        let (check, removals) = paragraph.commands.split_at(has_check.into());
+        for at in std::mem::take(&mut self.gone) {
+            if !self.cluster.run(check).concat().contains("slots are open") {
+                self.type_in(&removals[at..=at]);
+            }
+        }
+    }
+
+    /// Does the work of a shell for a pipeline that passes keys to MIGRATE.
+    fn pipe_keys(&mut self, list: &str, filters: &str) {
+        let listed = self.cluster.run(&[list.to_owned()]).remove(0);
+        let keys = Vec::from_iter(listed.split('"').skip(1).step_by(2)).join(" ");
+        let migrate = &filters[filters.find("redis-cli").unwrap()..];
+        if !keys.is_empty() {
+            self.cluster.mark(format!("{migrate} {keys}"));
         }
     }
 
@@ -308,6 +329,10 @@ impl<'a, 'b> Operator<'a, 'b> {
                 self.outcome.steps += 1;
             } else {
                 self.begin_step();
+            }
+            if let Some((list, filters)) = command.split_once(" | ") {
+                self.pipe_keys(list, filters);
+                continue;
             }
             self.cluster.mark(command.clone());
             if command.contains("--cluster fix") {

@@ -3,13 +3,13 @@
 use super::words::{Name, keys_of, names};
 use super::{Operator, Stop, stop_if};
 use crate::support::operator::report::{Fix, Meaning, Paragraph};
-use crate::support::operator::snapshot::{Values, has_slot, own_entry};
+use crate::support::operator::snapshot::{Values, own_entry};
 
 pub struct Shard {
     /// The lowercase phrase for its slots.
     slots: String,
     keys: Vec<usize>,
-    master: Name,
+
     chosen: Option<Name>,
     /// The values of the chosen copy.
     values: Values,
@@ -84,64 +84,12 @@ impl Operator<'_, '_> {
         stop_if(self.read.contains(&Meaning::StopIfNoChoice) && (is_misjudged || is_split))?;
 
         let chosen = best.map(|(name, _)| name.clone());
-        let master = names(list).remove(0);
+
         let slots = slots.to_lowercase();
-        let shard = Shard { slots, keys, master, chosen, values, started_at: None };
-        if self.read.contains(&Meaning::StopIfOtherView) && self.has_other_view(&shard) {
-            self.accept_disputed_slots(&shard);
-        }
+        let shard = Shard { slots, keys, chosen, values, started_at: None };
+
         self.shards.push(shard);
         Ok(())
-    }
-
-    fn table_of_chosen(&self, shard: &Shard) -> Option<&str> {
-        let chosen = shard.chosen.as_ref()?;
-        match self.stopped(chosen) {
-            Some(node) => Some(&node.nodes_conf),
-            None => Some(&self.running(chosen).unwrap().listing),
-        }
-    }
-
-    /// Accepts the loss of the slots on whose owner the chosen node and a member disagree.
-    fn accept_disputed_slots(&mut self, shard: &Shard) {
-        let table = self.table_of_chosen(shard).unwrap().to_owned();
-        for (key, slot) in self.state.slots.clone().into_iter().enumerate() {
-            let owner = |table: &str| {
-                let entry = table.lines().find(|entry| has_slot(entry, slot.number()))?;
-                Some(entry[..40].to_owned())
-            };
-            let Some(claimed) = owner(&table) else { continue };
-            // A lone node's new ID is no reason to doubt its own shard.
-            if shard.keys.contains(&key) && table.trim().lines().count() == 1 {
-                continue;
-            }
-            let members = self.state.servers.iter().filter(|server| server.is_member());
-            if members.filter_map(|server| owner(&server.listing)).any(|listed| listed != claimed) {
-                self.accept_loss(key, 0);
-            }
-        }
-    }
-
-    /// Returns true if the chosen node's own table gives its shard another master or more slots,
-    /// or disputes an owner.
-    fn has_other_view(&self, shard: &Shard) -> bool {
-        let Some(table) = self.table_of_chosen(shard) else { return false };
-        if self.disputes_owner(table) {
-            return true;
-        }
-        let Some(own) = own_entry(table) else { return false };
-        let id = if own.contains("master") { &own[..40] } else { own.split(' ').nth(3).unwrap() };
-        let Some(master) = table.lines().find(|entry| entry.starts_with(id)) else { return false };
-
-        let is_same_master = match &shard.master {
-            Name::Port(port) => master.contains(&format!(":{port}@")),
-            Name::IdPrefix(prefix) => id.starts_with(prefix),
-            Name::ForgottenMaster => self.listed_entry(id).is_none(),
-        };
-        let mut slots = self.state.slots.iter().enumerate();
-        !is_same_master
-            || slots
-                .any(|(key, slot)| has_slot(master, slot.number()) && !shard.keys.contains(&key))
     }
 
     pub(super) fn inspect_other_holders(&mut self, paragraph: &Paragraph) -> Result<(), Stop> {

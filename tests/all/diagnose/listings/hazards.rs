@@ -1,0 +1,112 @@
+//! Tests each hazard on output from real servers, and on the same cluster without the danger.
+
+use super::safeguards::{assert_report, diagnosis, report};
+
+const MOVED: &str = include_str!("../../../data/diagnose/moved-intact.txt");
+const EMPTY_MASTER: &str = include_str!("../../../data/diagnose/moved-empty-master.txt");
+const AFTER_MEETS: &str = include_str!("../../../data/diagnose/after-the-meets.txt");
+const SMALL_REPLICA: &str = include_str!("../../../data/diagnose/small-replica.txt");
+const DEAD_HOST: &str = include_str!("../../../data/diagnose/host-may-return.txt");
+const FAILOVER: &str = include_str!("../../../data/diagnose/plain-failover.txt");
+const DEAD_SOURCE: &str = include_str!("../../../data/diagnose/source-crashed.txt");
+const NOADDR: &str = include_str!("../../../data/diagnose/one-noaddr.txt");
+
+#[test]
+fn intact_nodes_are_reconnected_without_a_warning() {
+    let expected =
+        ["no slot is served", "Back up", "cluster meet", "14 -p 22500 cluster replicate"];
+    let absent = ["Stop", "LOST", "takeover", "Take both again"];
+    assert_report(&diagnosis(MOVED), &expected, &absent);
+
+    assert_report(&diagnosis(&MOVED.replace("10.0.25.", "127.0.25.")), &expected, &absent);
+
+    // A master drops expired keys when it loads them, and a replica does not.
+    assert_report(&diagnosis(&MOVED.replacen("keys=1005", "keys=900", 1)), &expected, &absent);
+}
+
+#[test]
+fn an_empty_master_is_replaced_before_the_first_meet() {
+    let expected = [
+        "has 1005 keys",
+        "has 0 keys",
+        "14 -p 22500 cluster failover takeover",
+        "cluster meet",
+        "11 -p 22500 cluster replicate",
+    ];
+    assert_report(&diagnosis(EMPTY_MASTER), &expected, &["Stop"]);
+}
+
+#[test]
+fn a_master_that_is_behind_is_not_reconnected() {
+    let reset = MOVED.replacen("master_repl_offset:30795", "master_repl_offset:0", 1);
+    assert_report(&diagnosis(&reset), &["Stop if a master has restarted", "cluster meet"], &[]);
+
+    let behind = reset.replacen("keys=1005", "keys=900", 1);
+    assert_report(&diagnosis(&behind), &["Stop here", "1005 keys", "900 keys"], &["cluster meet"]);
+}
+
+#[test]
+fn a_replica_with_an_outdated_address_is_redirected() {
+    let expected = ["15 -p 22520 cluster replicate", "16 -p 22520 cluster replicate"];
+    assert_report(&diagnosis(AFTER_MEETS), &expected, &["Stop", "masterauth", "Take both again"]);
+}
+
+#[test]
+fn a_replica_is_only_promoted_if_its_data_fits() {
+    let expected = ["10.0.25.3:22524 uses", "`maxmemory` is 8388608"];
+    assert_report(&diagnosis(SMALL_REPLICA), &expected, &["cluster failover"]);
+
+    let roomy = SMALL_REPLICA.replace("8388608", "67108864");
+    let full_cache = roomy.replace("67108864", "22500000");
+    for twin in [roomy, full_cache] {
+        assert_report(&diagnosis(&twin), &["cluster failover"], &["Stop"]);
+    }
+
+    let outage = DEAD_HOST.replace("maxmemory:0", "maxmemory:1000");
+    assert_report(&diagnosis(&outage), &["`maxmemory` is 1000"], &["cluster failover"]);
+}
+
+#[test]
+fn restarts_are_prevented_before_the_backup_and_the_inspection() {
+    let expected = ["Prevent automatic restarts", "1. Slots", "Back up", "Choose", "takeover"];
+    assert_report(&diagnosis(DEAD_HOST), &expected, &[]);
+}
+
+#[test]
+fn a_completed_failover_gets_a_short_answer() {
+    let text = report(&diagnosis(FAILOVER));
+    assert!(text.starts_with("All slots are served. Restart 127.0.25.1:22510."), "{text}");
+    assert!(text.split_whitespace().count() <= 160 && !text.contains("Stop"), "{text}");
+}
+
+#[test]
+fn an_importer_learns_the_new_owner_before_its_keys_move() {
+    let expected = [
+        "CLUSTERDOWN from 10.0.25.2:22550",
+        "cluster setslot 1 node d0dbc629",
+        "migrate 10.0.25.4 22550",
+        "--cluster fix",
+    ];
+    assert_report(&diagnosis(DEAD_SOURCE), &expected, &[]);
+}
+
+#[test]
+fn one_noaddr_entry_needs_a_second_listing() {
+    assert_report(&diagnosis(NOADDR), &["cluster nodes"], &["unavailable", "cluster failover"]);
+    let confirmed = NOADDR.replace("master,noaddr", "master,fail,noaddr");
+    assert_report(&diagnosis(&confirmed), &["unavailable", "cluster failover"], &[]);
+}
+
+#[test]
+fn the_nodes_conf_of_a_replaced_master_is_only_checked_after_a_reshard() {
+    let resharded = FAILOVER.replace("0-5460", "0-5460 16383").replace("-16383", "-16382");
+    assert_report(&diagnosis(&resharded), &["has an importing mark", "Restart"], &[]);
+}
+
+#[test]
+fn keys_in_another_database_keep_redis_cli_from_closing_a_slot() {
+    let with_line =
+        |line| diagnosis(&DEAD_SOURCE.replace("# Keyspace", &format!("# Keyspace\n{line}")));
+    assert_report(&with_line("db1:keys=5"), &["has keys outside db0"], &["--cluster fix"]);
+    assert_report(&with_line("db0_distrib_strings_sizes:1=5"), &["--cluster fix"], &["db0"]);
+}
