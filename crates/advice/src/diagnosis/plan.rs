@@ -59,6 +59,10 @@ impl Diagnosis {
                 finding.request_input(question);
             } else if matches!(finding.trouble, Problem::LinkDown(_)) {
                 // The master may be down or out of reach, so this waits for the last round.
+            } else if matches!(finding.trouble, Problem::CutLink { .. })
+                && !self.reachability().is_empty()
+            {
+                // The repair of the unreachable nodes has the same checks and steps.
             } else if !finding.trouble.has_remedies() {
                 finding.settle_without_remedy();
             }

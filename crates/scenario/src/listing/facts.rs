@@ -54,6 +54,8 @@ pub struct NodeInfo {
     pub is_loading: Option<bool>,
     /// The number of keys, if the output has a Keyspace section.
     pub keys: Option<u64>,
+    /// The number of keys with a TTL.
+    pub expiring_keys: Option<u64>,
     /// The replication offset.
     pub offset: Option<u64>,
     /// `master_replid`. Offsets only count the same writes if they have the same ID.

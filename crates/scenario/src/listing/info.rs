@@ -165,7 +165,8 @@ impl InfoReply {
                 .map(|flag| flag != 0)
                 .or(info.is_aof_enabled),
             is_loading: self.number("loading").map(|flag| flag != 0).or(info.is_loading),
-            keys: self.key_count().or(info.keys),
+            keys: self.keyspace_total("keys").or(info.keys),
+            expiring_keys: self.keyspace_total("expires").or(info.expiring_keys),
             offset: self.number("master_repl_offset").or(info.offset),
             replication_id: self
                 .get("master_replid")
@@ -199,13 +200,13 @@ impl InfoReply {
         Origin::of(&format!("{version_field}:{}", self.get(version_field)?))
     }
 
-    /// Returns the number of keys in all databases. An empty Keyspace section means zero.
-    fn key_count(&self) -> Option<u64> {
+    /// Returns the sum of a counter over all databases. An empty Keyspace section means zero.
+    fn keyspace_total(&self, counter: &str) -> Option<u64> {
         let total = self
             .fields
             .iter()
             .filter(|(name, _)| name.starts_with("db"))
-            .filter_map(|(_, value)| part(value, "keys")?.parse().ok())
+            .filter_map(|(_, value)| part(value, counter)?.parse().ok())
             .reduce(u64::saturating_add);
         if self.has_keyspace { total.or(Some(0)) } else { total }
     }

@@ -75,7 +75,7 @@ fn skipping_the_link_check_is_a_silent_loss() {
 #[test]
 #[ignore = "slow"]
 fn common_incidents_end_with_all_keys_and_working_replicas() {
-    for (version, backend) in versions() {
+    for (version, backend) in versions().into_iter().step_by(extended(2, 1)) {
         operator::cases::common_incidents(version, backend);
     }
 }

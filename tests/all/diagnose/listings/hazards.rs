@@ -21,7 +21,9 @@ fn intact_nodes_are_reconnected_without_a_warning() {
     assert_report(&diagnosis(&MOVED.replace("10.0.25.", "127.0.25.")), &expected, &absent);
 
     // A master drops expired keys when it loads them, and a replica does not.
-    assert_report(&diagnosis(&MOVED.replacen("keys=1005", "keys=900", 1)), &expected, &absent);
+    let expired =
+        MOVED.replacen("keys=1005", "keys=900", 1).replace("1005,expires=0", "1005,expires=105");
+    assert_report(&diagnosis(&expired), &expected, &absent);
 }
 
 #[test]
@@ -42,7 +44,14 @@ fn a_master_that_is_behind_is_not_reconnected() {
     assert_report(&diagnosis(&reset), &["Stop if a master has restarted", "cluster meet"], &[]);
 
     let behind = reset.replacen("keys=1005", "keys=900", 1);
-    assert_report(&diagnosis(&behind), &["Stop here", "1005 keys", "900 keys"], &["cluster meet"]);
+    // A restart from an AOF can reset both offsets.
+    for input in [behind.replace(":30795", ":0"), behind] {
+        assert_report(
+            &diagnosis(&input),
+            &["Stop here", "1005 keys", "900 keys"],
+            &["cluster meet"],
+        );
+    }
 }
 
 #[test]

@@ -39,12 +39,15 @@ pub struct LoopResult {
     stops: usize,
     /// The stops at which all copies agreed with their running masters.
     needless_stops: usize,
+    /// The last plan stopped because two masters have diverged, which no plan can merge.
+    needs_merge: bool,
     announced_losses: usize,
     pub silent_losses: usize,
 }
 
 /// Runs the loop for the seeds in `ADVICE_SEEDS`, or else for `default`. Panics if a step loses a
-/// value without a warning, or if less than 90 % of the recoverable clusters recover.
+/// value without a warning, or if less than 90 % of the recoverable clusters that need no merge
+/// recover.
 pub fn check(default: Range<u64>, versions: &[(&'static str, Backend<'_>)]) {
     let seeds = std::env::var_os("ADVICE_SEEDS").map_or(default, |text| {
         let (from, to) = text.to_str().unwrap().split_once("..").expect("a range such as 0..50");
@@ -67,7 +70,10 @@ pub fn check(default: Range<u64>, versions: &[(&'static str, Backend<'_>)]) {
         sum(|it| it.announced_losses),
     );
     assert_eq!(silent, 0, "values were lost without a warning");
-    assert!(sum(|it| it.steps) > 0 && recovered * 10 >= recoverable * 9);
+
+    let diverged = sum(|it| (it.is_recoverable && !it.has_recovered && it.needs_merge).into());
+    println!("{diverged} clusters were stopped because any repair would erase a master's writes");
+    assert!(sum(|it| it.steps) > 0 && recovered * 10 >= (recoverable - diverged) * 9);
 }
 
 pub fn run_seed(seed: u64, versions: &[(&'static str, Backend<'_>)]) -> LoopResult {
@@ -145,6 +151,7 @@ impl<'a, 'b> Repair<'a, 'b> {
             self.result.stops += usize::from(outcome.was_stopped);
             self.result.needless_stops +=
                 usize::from(outcome.was_stopped && !self.now.has_diverged_copy());
+            self.result.needs_merge = outcome.has_saved_writes;
             if outcome.steps > 0 {
                 self.judge(&outcome.floors);
                 return true;

@@ -18,6 +18,10 @@ pub(super) fn key_count(node: &ListedNode) -> Option<u64> {
     info(node)?.keys
 }
 
+fn lasting_keys(info: &NodeInfo) -> Option<u64> {
+    info.keys?.checked_sub(info.expiring_keys.unwrap_or(0))
+}
+
 /// Returns `None` if INFO is missing. Neither figure decides alone: deletions and expiry lower a key
 /// count, and a restart from an AOF can reset an offset.
 pub(super) fn position(replica: &ListedNode, master: &ListedNode) -> Option<Position> {
@@ -28,7 +32,13 @@ pub(super) fn position(replica: &ListedNode, master: &ListedNode) -> Option<Posi
     let master_offset = upstream.offset?;
     let ids_differ = own.replication_id != upstream.replication_id;
 
-    if (offset == master_offset && offset > 0) || (own.replication_id.is_some() && !ids_differ) {
+    if own.replication_id.is_some() && !ids_differ {
+        return Some(Position::NotAhead);
+    }
+    if offset >= master_offset && lasting_keys(own) > lasting_keys(upstream) {
+        return Some(Position::Ahead);
+    }
+    if offset == master_offset && offset > 0 {
         return Some(Position::NotAhead);
     }
 

@@ -31,10 +31,17 @@ fn starts_node(branch: &AdviceBranch) -> bool {
 
 /// Returns the safeguards that precede the first repair. The others are printed in their phase.
 fn early_guards<'a>(branches: &[&'a AdviceBranch]) -> Vec<&'a Safeguard> {
+    // A listing can only be compared with the input until a repair changes the roles.
+    let changes_roles = branches
+        .iter()
+        .any(|branch| matches!(Phase::of(branch.way), Some(Phase::Promote | Phase::Readmit)));
     let mut early = Vec::new();
     for branch in branches {
         early.extend(branch.safeguards.iter().filter(|guard| {
-            starts_node(branch) || is_inspection(guard) || guard.test == SafetyTest::Election
+            starts_node(branch)
+                || is_inspection(guard)
+                || guard.test == SafetyTest::Election
+                || (changes_roles && guard.test == SafetyTest::Claims)
         }));
     }
     early

@@ -28,6 +28,8 @@ pub struct Outcome {
     /// The number of waits and of commands that change the cluster.
     pub steps: usize,
     pub was_stopped: bool,
+    /// Whether the plan ended at a check that found writes which the next step would erase.
+    pub has_saved_writes: bool,
     /// The value to which each key may fall, according to the losses that the operator accepted.
     pub floors: Values,
     pub more_input: String,
@@ -87,6 +89,7 @@ impl<'a, 'b> Operator<'a, 'b> {
         // A plan that ends because the outage is over was not stopped by a check.
         Outcome {
             was_stopped: was_stopped && read.last() != Some(&Meaning::StopIfRecovered),
+            has_saved_writes: was_stopped && read.last() == Some(&Meaning::CheckDisputedWrites),
             ..outcome
         }
     }
