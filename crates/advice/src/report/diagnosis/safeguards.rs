@@ -48,7 +48,9 @@ impl DiagnosisReport<'_> {
         let mut guards =
             Vec::from_iter(self.findings.iter().flat_map(|finding| self.guards_of(finding)));
         guards.retain(|guard| guard.test == SafetyTest::Backup || !guard.backups.is_empty());
-        guards.iter_mut().for_each(|guard| guard.test = SafetyTest::Backup);
+        for guard in &mut guards {
+            guard.test = SafetyTest::Backup;
+        }
         let all = Safeguard::merge(&guards).pop()?;
 
         // BGSAVE overwrites a snapshot that may be the better copy.
