@@ -1,5 +1,6 @@
 use super::*;
 use sim_runner::report::timeline::TimelineReport;
+use sim_runner::report::width::Width;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
 use sim_runner::story::{Story, Timeline};
@@ -163,11 +164,12 @@ fn failed_attempt_reports_the_outcome_of_the_timeline() {
         let timeline = Timeline::of(&story);
         let mut text = Vec::new();
         TimelineReport { story: &story, timeline: &timeline, from: None, to: None }
-            .text(&mut text)
+            .full_text_within(Width::default(), &mut text)
             .unwrap();
-        let words = str::from_utf8(&text).unwrap().split_whitespace().filter(|&word| word != "-");
-        let heading: Vec<&str> = words.take_while(|&word| word != "Seconds").collect();
-        assert!(why.contains(&heading.join(" ")), "{why}\n{heading:?}");
+        let (heading, _) = str::from_utf8(&text).unwrap().split_once("\n\nSeconds").unwrap();
+        let (_, figures) = heading.rsplit_once("\n\n").unwrap();
+        let words = Vec::from_iter(figures.split_whitespace().filter(|&word| word != "-"));
+        assert!(why.contains(&words.join(" ")), "{why}\n{figures}");
     }
 }
 

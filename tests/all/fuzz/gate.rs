@@ -1,7 +1,7 @@
 //! Tests `sim fuzz` as a CI gate: a promise is red if it can be broken, and green only if it was
 //! tested.
 
-use crate::support::project::{Finished, Project};
+use crate::support::project::{Finished, Project, unwrapped};
 
 const ONE_CASE: &str = "--exhaustive 1 --between zones --shapes two-way --runs 1 --durations";
 
@@ -19,13 +19,6 @@ fn project(steps: &[&str]) -> Project {
 /// Runs the gate, and undoes the wrapping of its report.
 fn gate(project: &Project, args: &str) -> Finished {
     unwrapped(project.sim(&format!("fuzz a.toml --fail-on promises {args}")))
-}
-
-fn unwrapped(finished: Finished) -> Finished {
-    Finished {
-        stdout: finished.stdout.split_whitespace().collect::<Vec<_>>().join(" "),
-        ..finished
-    }
 }
 
 #[test]

@@ -6,6 +6,7 @@ use sim_scenario::plan::Plan;
 use sim_servers::virtual_time::{self, Servers};
 
 use crate::support::operator::{self, Backend};
+use crate::support::size::extended;
 
 fn with_backends(test: impl FnOnce(&[(&'static str, Backend<'_>)])) {
     let servers = super::servers().into_iter().map(|path| Servers::single(&path).unwrap());
@@ -49,7 +50,7 @@ fn no_value_is_lost_to_a_stale_replica_or_a_failed_over_target() {
 #[ignore = "real servers"]
 fn common_incidents_end_with_all_keys_and_working_replicas() {
     with_backends(|backends| {
-        for &(version, backend) in backends {
+        for &(version, backend) in backends.iter().step_by(extended(2, 1)) {
             operator::cases::common_incidents(version, backend);
         }
     });

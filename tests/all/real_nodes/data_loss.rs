@@ -15,7 +15,7 @@ use crate::real_nodes::run::{scenario, with_real_servers};
 use crate::real_nodes::servers;
 use crate::run::data_loss::closed_loop::{self, Acknowledgements, Comparison, Reader};
 use crate::run::data_loss::{DETACH, STEAL_SLOT, WRITE};
-use crate::support::project::{Finished, Project};
+use crate::support::project::{Finished, Project, unwrapped};
 
 const CLUSTER: &str = "\
     config = { cluster-node-timeout = 1000, repl-diskless-sync = 'no', repl-timeout = 12, save = '' }\n\
@@ -65,7 +65,8 @@ fn clients_miss_exactly_the_lost_keys() {
 fn assert_output(command: &str, steps: &[&str], code: i32, text: &str) {
     let (project, servers) = with_real_servers(&scenario(CLUSTER, steps));
     for server in servers {
-        project.sim(&format!("{command} a.toml --server {server}")).assert(code, &[text]);
+        unwrapped(project.sim(&format!("{command} a.toml --server {server}")))
+            .assert(code, &[text]);
     }
 }
 

@@ -87,3 +87,10 @@ impl Finished {
         self
     }
 }
+
+pub fn unwrapped(finished: Finished) -> Finished {
+    Finished {
+        stdout: finished.stdout.split_whitespace().collect::<Vec<_>>().join(" "),
+        ..finished
+    }
+}

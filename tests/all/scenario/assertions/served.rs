@@ -18,7 +18,7 @@ const CASES: &[(&str, &str)] = &[
         "7003, which replies NOREPLICAS to writes because of min-replicas-to-write",
     ),
     ("set b 1; on 7000 config set maxmemory 1; expect slots are served", "because of maxmemory"),
-    ("on 7000 client pause 60000 write; expect cluster is healthy", "because of CLIENT PAUSE"),
+    ("on 7000 client pause 60000 write; expect cluster is healthy", "7000, which holds writes"),
     ("on 7000 client pause 300 write; expect cluster is healthy for 2s", ""),
     ("on 7003 client pause 60000 write; expect cluster is healthy for 2s", ""),
     (
@@ -53,6 +53,10 @@ pub fn check_cases(run: &dyn Fn(&Plan) -> Summary) {
 #[test]
 fn refused_and_held_writes_are_not_healthy() {
     check_cases(&run_on_model);
+
+    // Older servers do not report the reason for a pause.
+    let paused = plan(SETTINGS, &["on 7000 client pause 60000 write", "expect cluster is healthy"]);
+    assert!(format!("{:?}", run_on_model(&paused).failure).contains("because of CLIENT PAUSE"));
 }
 
 #[test]
