@@ -76,6 +76,7 @@ static void receive_data(uint32_t id, size_t length) {
     socket->start = 0;
     receive(node->buffers[id] + socket->length, length);
     socket->length += length;
+    mark_ready(socket);
     wake_io();
 }
 

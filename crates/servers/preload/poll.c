@@ -13,19 +13,8 @@ static struct interest {
     bool is_set;
     int epoll;
     struct epoll_event event;
-    uint64_t number; /* Counts up in order of registration. */
 } interests[MAX_FDS];
 static int interest_limit;
-static uint64_t registrations;
-
-/* After a pause, one poll finds the waiting connections, and the next one finds their data. */
-enum { CATCH_UP_POLLS = 2 };
-
-static struct catch_up {
-    uint32_t resumptions;
-    int polls_left;
-    uint64_t registrations; /* The count before the first of these polls. */
-} catch_up;
 
 struct event_loop event_loop;
 
@@ -96,6 +85,17 @@ EXPORT int select(int limit, fd_set *reads, fd_set *writes, fd_set *errors, stru
 
 void epoll_forget(int fd) { interests[fd].is_set = false; }
 
+/* Appends the socket to epoll's ready list, unless it is there already. The order matters because
+ * two peers have two links, and the packet that is read last decides the sender's role. */
+void mark_ready(struct socket *socket) {
+    if (!socket->ready_rank) socket->ready_rank = ++node->last_ready_rank;
+}
+
+/* The EPOLL constants have the same values as the POLL constants. */
+static uint32_t pending_events(int fd) {
+    return socket_events(socket_of(fd)) & (interests[fd].event.events | POLLERR | POLLHUP);
+}
+
 EXPORT int epoll_ctl(int epoll, int operation, int fd, struct epoll_event *event) {
     if (!socket_of(fd)) return REAL(epoll_ctl)(epoll, operation, fd, event);
     struct interest *interest = &interests[fd];
@@ -108,49 +108,38 @@ EXPORT int epoll_ctl(int epoll, int operation, int fd, struct epoll_event *event
         return 0;
     }
     if (event->events & (EPOLLET | EPOLLONESHOT)) unsupported("edge-triggered or one-shot epoll");
-    uint64_t number = interest->is_set ? interest->number : ++registrations;
-    *interest = (struct interest){true, epoll, *event, number};
+    *interest = (struct interest){true, epoll, *event};
+    if (operation == EPOLL_CTL_ADD) socket_of(fd)->ready_rank = 0;
+    if (pending_events(fd)) mark_ready(socket_of(fd));
     if (fd >= interest_limit) interest_limit = fd + 1;
     wake_io();
     return 0;
 }
 
-/* Linux reports sockets in the order in which they became ready. After a pause, that decides
- * whether a server reads its new clients or its new bus links first. Otherwise, the sockets of one
- * poll are treated as simultaneous, and have the same rank. */
-static uint64_t rank_of(int fd) {
-    if (!catch_up.polls_left) return 0;
-    const struct socket *socket = socket_of(fd);
-    if (socket->state == LISTENING) return registrations + socket->position;
-    return interests[fd].number > catch_up.registrations ? interests[fd].number : 0;
-}
-
-/* Stores the events of the simulated sockets by rank, then by descriptor. Returns their number. */
+/* Stores the events of the simulated sockets in the order of the ready list, and returns their
+ * number. As on Linux, a socket only leaves that list when a poll finds it without events. */
 static int collect_events(int epoll, struct epoll_event *events, int capacity) {
     static uint64_t ranks[MAX_FDS];
-    if (catch_up.resumptions != node->resumptions) {
-        catch_up = (struct catch_up){node->resumptions, CATCH_UP_POLLS, registrations};
-    }
-
     int count = 0;
     for (int fd = 0; fd < interest_limit && count < capacity; fd++) {
         const struct interest *it = &interests[fd];
         if (!it->is_set || it->epoll != epoll) continue;
-        /* The EPOLL constants have the same values as the POLL constants. */
-        uint32_t found = socket_events(socket_of(fd)) & (it->event.events | POLLERR | POLLHUP);
-        if (!found) continue;
+        struct socket *socket = socket_of(fd);
+        uint32_t found = pending_events(fd);
+        if (!found) {
+            socket->ready_rank = 0;
+            continue;
+        }
 
-        uint64_t rank = rank_of(fd);
+        mark_ready(socket);
         int at = count++;
-        for (; at > 0 && ranks[at - 1] > rank; at--) {
+        for (; at > 0 && ranks[at - 1] > socket->ready_rank; at--) {
             ranks[at] = ranks[at - 1];
             events[at] = events[at - 1];
         }
-        ranks[at] = rank;
+        ranks[at] = socket->ready_rank;
         events[at] = (struct epoll_event){found, it->event.data};
     }
-
-    if (count && catch_up.polls_left) catch_up.polls_left--;
     return count;
 }
 

@@ -82,7 +82,8 @@ struct socket {
     int error;
     uint64_t local, peer; /* An IPv4 address shifted left by 16 bits, plus the port. */
     uint32_t listener;    /* For a QUEUED socket, the listener and the position in its queue. */
-    uint64_t position;    /* A listener has the position of the socket that made it readable. */
+    uint64_t position;
+    uint64_t ready_rank; /* The position in epoll's ready list, or 0. */
     bool ended_in_queue;
     uint32_t backlog; /* For a listener, the number of QUEUED sockets. */
     uint64_t read_timeout, write_timeout;
@@ -107,7 +108,7 @@ struct node {
     bool has_stray_thread;
     uint32_t resumptions; /* The number of times that the node has continued after a pause. */
     int64_t wall_offset;
-    uint64_t random, accepted;
+    uint64_t random, accepted, last_ready_rank;
     uint32_t ip;
     pid_t last_pid;
     int task_count;
@@ -223,3 +224,4 @@ extern struct event_loop {
 bool is_blocking(int fd);
 bool wait_for_fd(int fd, short events, uint64_t deadline);
 void epoll_forget(int fd);
+void mark_ready(struct socket *socket);

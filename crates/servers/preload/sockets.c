@@ -78,10 +78,11 @@ void socket_event(const struct record *record) {
         *socket = (struct socket){QUEUED, .peer = record->a, .listener = record->b};
         socket->local = (uint64_t)node->ip << 16 | (uint16_t)listener->local;
         socket->position = ++node->accepted;
-        if (!listener->backlog) listener->position = socket->position;
         listener->backlog++;
+        mark_ready(listener);
     } else if (record->kind == CONNECTED) {
         socket->state = OPEN, socket->local = record->a;
+        mark_ready(socket);
     } else if (record->kind == DRAINED) {
         socket->in_flight -= record->a;
     } else {
@@ -89,6 +90,7 @@ void socket_event(const struct record *record) {
         /* A connection that ends before it is accepted stays in the queue. */
         if (socket->state == QUEUED) socket->ended_in_queue = true;
         else socket->state = FINISHED;
+        mark_ready(socket);
     }
     wake_io();
 }

@@ -383,3 +383,24 @@ fn a_push_message_can_complete_a_command() {
         project.sim(&format!("run a.toml --server {server}")).assert(0, &[]);
     }
 }
+
+/// The resumed node pings as a master, and then replies as a replica on its other link. On real
+/// sockets, its peers read the two packets in that order.
+#[test]
+#[ignore = "real servers"]
+fn packets_on_different_links_are_read_in_order_of_arrival() {
+    let cluster = "cluster = { masters = 3, replicas-per-master = 1, formed = true }\n\
+                   config.cluster-node-timeout = 3000\n";
+    let steps = [
+        "wait 2s..3s",
+        "pause 7000",
+        "wait 12s",
+        "resume 7000",
+        "wait 400ms",
+        "expect 7001,7002,7003,7004,7005 see 7000 replica",
+    ];
+    let (project, servers) = with_real_servers(&scenario(cluster, &steps));
+    for seed in 1..=4 {
+        project.sim(&format!("run a.toml --seed {seed} --server {}", servers[0])).assert(0, &[]);
+    }
+}

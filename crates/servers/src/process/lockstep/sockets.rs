@@ -60,6 +60,41 @@ struct Hidden {
     undrained: usize,
 }
 
+/// The input for a node's next turn, in the order of arrival, which epoll preserves.
+#[derive(Debug, Default)]
+struct Arrivals {
+    queue: Vec<Arrival>,
+    /// The sockets that have an `Input` in the queue.
+    readable: BTreeSet<u32>,
+}
+
+#[derive(Debug)]
+enum Arrival {
+    Record(DriverRecord<'static>),
+    /// This socket has data, or has reached the end of its stream.
+    Input(u32),
+}
+
+impl Arrivals {
+    fn add_record(&mut self, record: DriverRecord<'static>) {
+        self.queue.push(Arrival::Record(record));
+    }
+
+    fn add_input(&mut self, socket: u32) {
+        let is_new = self.readable.insert(socket);
+        if is_new {
+            self.queue.push(Arrival::Input(socket));
+        }
+    }
+
+    fn remove_input(&mut self, socket: u32) {
+        let was_queued = self.readable.remove(&socket);
+        if was_queued {
+            self.queue.retain(|arrival| !matches!(arrival, Arrival::Input(id) if *id == socket));
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct NodeSockets {
     node: NodeNo,
@@ -67,10 +102,7 @@ pub(super) struct NodeSockets {
     listeners: BTreeMap<u32, SocketAddr>,
     connections: BTreeMap<u32, NodeConnection>,
     by_link: BTreeMap<LinkId, u32>,
-    /// Encoded `Accepted`, `Connected` and `Drained` records, in the order in which they occurred.
-    events: Vec<u8>,
-    /// The connections for which `has_input` is true.
-    ready: BTreeSet<u32>,
+    arrivals: Arrivals,
     hidden: Hidden,
     /// The bus packets of the current turn.
     pub(super) tapped: Vec<Tapped>,
@@ -84,8 +116,7 @@ impl NodeSockets {
             listeners: BTreeMap::new(),
             connections: BTreeMap::new(),
             by_link: BTreeMap::new(),
-            events: Vec::new(),
-            ready: BTreeSet::new(),
+            arrivals: Arrivals::default(),
             hidden: Hidden::default(),
             tapped: Vec::new(),
         }
@@ -96,13 +127,19 @@ impl NodeSockets {
     }
 
     pub(super) fn has_input(&self) -> bool {
-        !self.events.is_empty() || !self.ready.is_empty()
+        !self.arrivals.queue.is_empty()
     }
 
     /// Encodes the queued events, with as much data as fits into the library's buffers.
     pub(super) fn write_input(&mut self, out: &mut Vec<u8>) {
-        out.append(&mut self.events);
-        while let Some(socket) = self.ready.pop_first() {
+        for arrival in std::mem::take(&mut self.arrivals).queue {
+            let socket = match arrival {
+                Arrival::Record(record) => {
+                    record.write(out);
+                    continue;
+                }
+                Arrival::Input(socket) => socket,
+            };
             let Some(connection) = self.connections.get_mut(&socket) else { continue };
             while !connection.inbox.is_empty() && connection.buffered < WINDOW {
                 let (front, _) = connection.inbox.as_slices();
@@ -141,11 +178,11 @@ impl NodeSockets {
             StreamEvent::Accepted => unreachable!("handled above"),
             StreamEvent::Connected => {
                 let (local, _peer) = net.addresses(link);
-                DriverRecord::Connected { socket, local }.write(&mut self.events);
+                self.arrivals.add_record(DriverRecord::Connected { socket, local });
             }
             StreamEvent::Data(bytes) => connection.inbox.extend(&bytes),
             StreamEvent::Drained(count) => {
-                DriverRecord::Drained { socket, count }.write(&mut self.events);
+                self.arrivals.add_record(DriverRecord::Drained { socket, count });
             }
             StreamEvent::Closed => connection.end = Some(Ok(())),
             StreamEvent::Reset => connection.end = Some(Err(Errno::CONNRESET)),
@@ -154,7 +191,7 @@ impl NodeSockets {
         }
 
         if connection.has_input() {
-            self.ready.insert(socket);
+            self.arrivals.add_input(socket);
         }
     }
 
@@ -174,7 +211,7 @@ impl NodeSockets {
         // The library allocates the even IDs.
         let socket = (1..MAX_SOCKETS).step_by(2).find(|id| !self.connections.contains_key(id))?;
         self.connections.insert(socket, NodeConnection::new(link));
-        DriverRecord::Accepted { socket, peer, listener }.write(&mut self.events);
+        self.arrivals.add_record(DriverRecord::Accepted { socket, peer, listener });
         Some(socket)
     }
 
@@ -198,7 +235,7 @@ impl NodeSockets {
         let Some(connection) = self.connections.get_mut(&socket) else { return };
         connection.inbox.extend(bytes);
         if connection.has_input() {
-            self.ready.insert(socket);
+            self.arrivals.add_input(socket);
         }
     }
 
@@ -209,7 +246,7 @@ impl NodeSockets {
             && self.hidden.undrained >= DRAIN_STEP
         {
             let count = std::mem::take(&mut self.hidden.undrained);
-            DriverRecord::Drained { socket, count }.write(&mut self.events);
+            self.arrivals.add_record(DriverRecord::Drained { socket, count });
         }
         std::mem::take(&mut self.hidden.received)
     }
@@ -274,7 +311,7 @@ impl NodeSockets {
                     net.consume(now, link, count);
                 }
                 if connection.has_input() {
-                    self.ready.insert(socket);
+                    self.arrivals.add_input(socket);
                 }
             }
             (SocketCall::Shutdown, Some(_)) => self.disconnect(now, net, socket),
@@ -310,7 +347,7 @@ impl NodeSockets {
 
         connection.inbox = VecDeque::new();
         connection.end = None;
-        self.ready.remove(&socket);
+        self.arrivals.remove_input(socket);
         if self.hidden.socket == Some(socket) {
             self.hidden.socket = None;
         }
