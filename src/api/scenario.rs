@@ -1,9 +1,7 @@
 //! Runs a whole scenario as a test.
 
 use crate::api::error::{Error, ErrorKind, Result};
-use sim_advice::traffic::audited_story;
-use sim_runner::report::width::Width;
-use sim_runner::report::{cause, snapshot};
+use sim_runner::report::snapshot;
 use sim_runner::runner::warnings::{self, ScenarioWarnings};
 use sim_runner::runner::{self, Halt, Options};
 use sim_scenario::diagnostic::{Diagnostic, one_line};
@@ -41,12 +39,24 @@ pub fn transcript(plan: &Plan) -> Result<String> {
 pub(super) fn explained(plan: &Plan, halt: Halt) -> Error {
     let seed = plan.header.seed;
     let cause = match &halt {
-        Halt::Failed(_, failure) => {
-            cause::describe(plan, seed, failure, audited_story, Width::default())
-        }
+        Halt::Failed(_, failure) => cause_of(plan, failure),
         Halt::TimeUp | Halt::Cancelled => String::new(),
     };
     Error::from_halt(halt, &plan.source).followed_by(&format!("{cause}seed: {}", seed.0))
+}
+
+#[cfg(not(target_family = "wasm"))]
+fn cause_of(plan: &Plan, failure: &Diagnostic) -> String {
+    use sim_advice::traffic::audited_story;
+    use sim_runner::report::{cause, width::Width};
+
+    cause::describe(plan, plan.header.seed, failure, audited_story, Width::default())
+}
+
+/// The browser build lacks the audit of clients, which a cause may need.
+#[cfg(target_family = "wasm")]
+fn cause_of(_plan: &Plan, _failure: &Diagnostic) -> String {
+    String::new()
 }
 
 /// Fails if a plan denies warnings, and has some from loading or from its run.
