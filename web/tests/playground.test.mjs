@@ -352,7 +352,7 @@ test("a click on a step shows that step, not the restart that follows at the sam
   const page = await open(t, `${NATIVE}#scenario=node_down`);
   await page.locator("#script-steps").getByRole("button", { name: "cluster nodes" }).first().click();
   assert.match(await page.locator("#script-steps [aria-current]").textContent(), /cluster nodes/);
-  assert.match(await page.locator("body").innerText(), /7002 is down/);
+  assert.match(await headline(page), /7002 is down/);
 });
 
 test("a reload picks up an edit of the file, and an invalid edit loses nothing", async (t) => {

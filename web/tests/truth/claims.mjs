@@ -44,6 +44,11 @@ export function stateClaims(world) {
       list,
       where(({ up, election }) => up && election === phase),
     );
+  const isOfPhase = (sentence) =>
+    service.has_outage &&
+    run.outcome.phases.some(
+      ({ text, from_us, to_us }) => text.split(". ").includes(sentence) && from_us <= world.at && world.at < to_us,
+    );
   const isFault = ({ is }) => ["down", "partition", "cut"].includes(is);
   return [
     [/^All nodes are healthy\.$/, () => !where(({ up, ok }) => !up || !ok).length && !cuts.size && hasNoFlags()],
@@ -81,6 +86,8 @@ export function stateClaims(world) {
       /^((?:(?:All|No|\d+) slots are|Slots? \d|Writes (?:to|held|refused)|Down \().*)$/,
       (sentence) => [service.headline, ...service.causes].some((text) => text.includes(sentence)),
     ],
+    [/^(On (?:the majority|that) side, .*)$/, (sentence) => service.headline.includes(sentence)],
+    [/^(Clients that stayed behind .*)$/, (sentence) => service.causes.includes(sentence)],
     [
       /^Slots are moving between masters\.$/,
       () => run.events.some(({ is, from, at }) => is === "slots" && from !== null && Math.abs(at - world.at) <= 1e6),
@@ -151,10 +158,9 @@ export function stateClaims(world) {
     ],
     [
       new RegExp(`^(${run.outcome.phases.map(({ name }) => name).join("|")}): (.*)\\.$`, "i"),
-      (_, text) =>
-        service.has_outage &&
-        run.outcome.phases.some((phase) => phase.text === text && phase.from_us <= world.at && world.at < phase.to_us),
+      (_, text) => isOfPhase(text),
     ],
+    [/^((?:Redis|Valkey) [\d.]+ (?:fixes this|staggers elections).*)\.$/, isOfPhase],
     [/^Nodes that are not shown/, () => run.nodes.some((node) => node.left_out)],
     // These sentences hold at any time.
     [/^Its node timeout is|^A node flags a peer as PFAIL once|^Each master serves|^A replica copies/, () => true],
@@ -189,7 +195,7 @@ const HEADLINES = [
   ["denied", /^(.+) refuses to vote/],
   ["expired", /^(.+) loses the election/],
   ["promoted", /^(.+) (?:is promoted to master of|takes over) /],
-  ["yields", /^(.+) pauses writes until /],
+  ["yields", /^(.+) pauses writes so that /],
   ["migrated", /^(.+) migrates from /],
   ["moves-at-once", /^(.+) (?:starts importing|fails to import) /, "to"],
   ["role", /^(.+) becomes a replica of /],
