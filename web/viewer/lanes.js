@@ -48,7 +48,13 @@ function withPhases(changes, run) {
     if (change.is !== "down") return change;
     const end = changes[index + 1]?.at ?? Infinity;
     const phases = run.data.outcome.phases.filter((phase) => phase.to_us > change.at && phase.from_us < end);
-    const parts = phases.map((phase) => ({ ...change, at: Math.max(phase.from_us, change.at), text: phase.name }));
+    const parts = [];
+    for (const [position, phase] of phases.entries()) {
+      parts.push({ ...change, at: Math.max(phase.from_us, change.at), text: phase.name });
+      // Phases follow the majority side, so clients that stay behind can have a longer outage.
+      const next = phases[position + 1]?.from_us ?? Math.min(end, run.data.ended);
+      if (phase.to_us < next) parts.push({ ...change, at: phase.to_us });
+    }
     return parts[0]?.at === change.at ? parts : [change, ...parts];
   });
 }
