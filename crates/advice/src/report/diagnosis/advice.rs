@@ -41,7 +41,7 @@ impl DiagnosisReport<'_> {
             }
         }
 
-        // The repair of shards has the backup after its urgent steps.
+        // A shard repair prints the backup itself, after its urgent steps.
         let first_risk = self.findings.iter().position(|finding| {
             self.guards_of(finding).iter().any(|guard| guard.test == SafetyTest::Backup)
         });
