@@ -35,6 +35,20 @@ fn each_fault_of_the_usual_cluster() {
 }
 
 #[test]
+fn a_run_that_ends_on_recovery_reports_the_recovery() {
+    for version in VERSIONS {
+        for (last_step, ending) in [
+            ("wait until cluster recovers", "service returned after"),
+            ("wait until slots are served", "service returned after"),
+            ("wait 10s", "service had not returned"),
+        ] {
+            let text = scenario(&Layout::new(3, 1), version, &["kill 7000", last_step]);
+            Project::with(&[("a.toml", &text)]).sim("timeline a.toml").assert(0, &[ending]);
+        }
+    }
+}
+
+#[test]
 #[ignore = "slow"]
 fn each_cluster_of_the_table() {
     let mut text = String::new();

@@ -381,6 +381,25 @@ impl<P: Program> World<P> {
         }
     }
 
+    /// Reports the view and admission of each node that is briefly busy, such as with a save of
+    /// nodes.conf. Conditions already see that state, so a run that ends on one must record it.
+    pub fn publish_pending_views(&mut self) {
+        for index in 0..self.machines.len() {
+            let Some(running) = &mut self.machines[index].running else { continue };
+            if running.is_stalled || !matches!(running.busy, Busy::Working) {
+                continue;
+            }
+
+            let pending = running.deferred.extract_if(.., |effect| match effect {
+                Effect::Notice(notice) => notice.is_view_notice(),
+                _ => matches!(effect, Effect::Admission(_)),
+            });
+            for effect in Vec::from_iter(pending) {
+                self.execute_effect(NodeNo(index as _), effect);
+            }
+        }
+    }
+
     /// Returns true if a process is in a stall that is known to last for at least [`LONG_STALL`].
     #[must_use]
     pub fn is_stalled(&self, node: NodeNo) -> bool {

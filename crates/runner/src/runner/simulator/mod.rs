@@ -222,6 +222,7 @@ impl<'a> Runner<'a> {
         let (ending, failure) = self.script.ending(self.plan, result);
         self.script.report_warnings(self.sink);
 
+        self.stage.world.publish_pending_views();
         let Stage { world, crew, .. } = &self.stage;
         world.audit_at_end();
         for workload in crew.workloads() {
