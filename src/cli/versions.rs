@@ -36,8 +36,7 @@ fn write_overview(out: &mut dyn io::Write) -> io::Result<()> {
     let rows = Version::ALL.map(|(name, version)| [name.to_owned(), version.title()]);
     write!(out, "{}", table(&[Column::left(0); 2], &rows))?;
 
-    let [(first, _), .., (last, _)] = Version::PATCHES;
-    writeln!(out, "\nThe versions {first} to {last} add backported fixes to 6.2.3.")?;
+    writeln!(out, "\nA patch release of Redis 6.2, 7.2 or 7.4, such as 7.2.5, selects its fixes.")?;
     writeln!(out, "\nRules added since Redis 6.2.3:")?;
     write_rules(out, |rule| !rule.is_retired())
 }

@@ -180,6 +180,11 @@ pub enum Effect {
     SyncKeys,
     /// Reports that a slow disk delays a background fsync. The process is not blocked.
     SlowBackgroundSync,
+    /// Like `SaveConfig`, but takes no time unless it syncs a slow disk.
+    AmendConfig {
+        text: FileText,
+        fsync: bool,
+    },
     /// Block the process for the given time (`DEBUG SLEEP`).
     Sleep(Span),
     /// Block the process while it loads part of a dataset. Pending events are then served, without

@@ -98,6 +98,23 @@ impl NodeId {
         self
     }
 
+    /// Returns another ID with the same first four bytes. The others depend on `seed`.
+    #[must_use]
+    pub fn variant(self, mut seed: u64) -> NodeId {
+        let mut bytes = self.0;
+        for chunk in bytes[4..].chunks_exact_mut(8) {
+            seed = self.hash64(seed);
+            chunk.copy_from_slice(&seed.to_le_bytes());
+        }
+        NodeId(bytes)
+    }
+
+    /// Returns true if both IDs may be [variants](Self::variant) of the same one.
+    #[must_use]
+    pub fn is_variant_of(self, other: NodeId) -> bool {
+        self.0[..4] == other.0[..4]
+    }
+
     /// Returns a seeded 64-bit hash, which determines the iteration order of the node table (§0.6).
     #[must_use]
     pub fn hash64(&self, seed: u64) -> u64 {

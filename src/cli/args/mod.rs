@@ -350,7 +350,7 @@ mod tests {
     fn version_text_names_oldest_and_newest_releases() {
         for (name, version) in Version::ALL {
             let (major, minor, _) = version.release().number();
-            let is_outer = !matches!(name, "redis-7.0" | "redis-7.2" | "redis-8.2");
+            let is_outer = !matches!(name, "redis-7.0" | "redis-7.2" | "redis-7.4" | "redis-8.2");
             let number = format!(" {major}.{minor}");
             assert_eq!(super::LONG_VERSION.contains(&number), is_outer, "{name}");
         }

@@ -379,13 +379,25 @@ fn shared_snapshot(one: &str, other: &str, snapshot: &SnapshotPath) -> CliError 
     CliError::usage(message, "rename one of them")
 }
 
-/// Compares a snapshot with a run. Earlier releases ran every patch release of Redis 6.2 as 6.2.3,
-/// so a snapshot that differs only in that heading still passes.
+/// Compares a snapshot with a run. Earlier releases ran all of Redis 6.2 as 6.2.3, and all of 7.2
+/// and 7.4 as 7.2.6, so a snapshot that differs only in those numbers still passes.
 fn is_same_output(stored: &str, actual: &str) -> bool {
+    stored == actual
+        || stored.split('\n').count() == actual.split('\n').count()
+            && std::iter::zip(stored.split('\n'), actual.split('\n'))
+                .all(|(stored, actual)| is_same_line(stored, actual))
+}
+
+fn is_same_line(stored: &str, actual: &str) -> bool {
     if stored == actual {
         return true;
     }
-    Version::PATCHES.iter().any(|(name, _)| {
-        stored.replacen("# Redis 6.2.3, seed ", &format!("# Redis {name}, seed "), 1) == actual
+    Version::with_patches().any(|(name, version)| match version.series_name() {
+        "6.2.3" => stored.replace("# Redis 6.2.3, ", &format!("# Redis {version}, ")) == actual,
+        "redis-7.2" | "redis-7.4" => {
+            let renumbered = stored.replace("7.2.6", &version.to_string());
+            renumbered.replace(" to redis-7.2", &format!(" to {name}")) == actual
+        }
+        _ => false,
     })
 }

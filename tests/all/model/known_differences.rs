@@ -57,3 +57,25 @@ fn disks_and_loads() {
         assert_warns(name, &text, change);
     }
 }
+
+#[test]
+fn replica_cycles_and_mixed_versions() {
+    let cycle = "cluster = { masters = 3, formed = true, version = 'redis-8.10' }
+        config.cluster-node-timeout = 3000
+        node = [{ port = 7003 }, { port = 7004 }]
+        script.steps = [
+            'start 7003 7004', 'on 7003 7004 cluster meet 127.0.0.1 7000', 'wait 8s',
+            'cut 7003 <-> 7004', 'on 7003 cluster replicate {7004.id}',
+            'on 7004 cluster replicate {7003.id}', 'wait 5s', 'on 7000 cluster shards',
+        ]";
+    for change in [["redis-8.10", "valkey-9.1"], ["shards", "nodes"], ["7003.id", "7000.id"]] {
+        assert_warns("hang-in-replica-cycle", cycle, change);
+    }
+
+    let mixed = scenario("", [3, 1], "upgrade 7003 to 7.2.0; restart 7003; wait 5s")
+        .replace("formed", "version = 'redis-7.0', formed");
+    assert_warns("crash-in-mixed-cluster", &mixed, ["7.2.0", "7.2.4"]);
+
+    let mixed = mixed.replace("redis-7.0", "valkey-8.1").replace("7.2.0", "redis-8.2");
+    assert_warns("secret-as-address", &mixed, ["redis-8.2", "redis-7.4"]);
+}

@@ -12,5 +12,6 @@ mod resp3;
 mod slot_migration;
 mod streams;
 mod transcripts;
+pub mod upgrades;
 pub mod upstream;
 mod versions;

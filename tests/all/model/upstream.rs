@@ -1,6 +1,6 @@
 //! Regression scenarios for behaviour that differs between server versions.
 //!
-//! Each file in `tests/data/version_rules` describes one behaviour of the real servers. Two optional
+//! Each file in `tests/data/version_rules` describes one behaviour of the real servers. Optional
 //! comment lines list the versions to run it on, in place of `cluster.version`:
 //!
 //! ```toml
@@ -8,8 +8,9 @@
 //! # fails: 6.2.3
 //! ```
 //!
-//! A version under `fails` behaves the other way, so an expectation must fail. A file without
-//! these lines runs once, as written, and must pass.
+//! A version under `fails` behaves the other way, so an expectation must fail. Under `aborts`, a
+//! step such as `restart` must be impossible. A file without these lines runs once, as written, and
+//! must pass.
 
 use sim_runner::runner::record::{Ending, Summary};
 use sim_scenario::diagnostic;
@@ -63,7 +64,11 @@ pub(crate) fn cases() -> Vec<Case> {
             });
         };
         let mut has_versions = false;
-        for (label, expected) in [("# passes:", Ending::Done), ("# fails:", Ending::Unexpected)] {
+        for (label, expected) in [
+            ("# passes:", Ending::Done),
+            ("# fails:", Ending::Unexpected),
+            ("# aborts:", Ending::Impossible),
+        ] {
             let lists = text.lines().filter_map(|line| line.strip_prefix(label));
             for version in lists.flat_map(str::split_whitespace) {
                 has_versions = true;

@@ -21,6 +21,7 @@ mod run;
 mod search;
 mod service;
 mod story;
+mod upgrades;
 mod upstream;
 
 use std::path::PathBuf;

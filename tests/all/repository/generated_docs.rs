@@ -12,6 +12,7 @@ use sim_store::rules::{Defect, Rule, Version};
 
 use crate::common;
 use crate::fuzz::catalogue;
+use crate::model::upgrades;
 
 const START: &str = "<!-- generated: ";
 const END: &str = "<!-- end -->";
@@ -23,6 +24,7 @@ const GENERATORS: &[(&str, Generator)] = &[
     ("fault-kinds", |_| fault_kinds()),
     ("measures", |_| measures()),
     ("versions", |_| versions()),
+    ("upgrade-paths", |_| upgrades::table_of_paths()),
     ("version-rules", |_| version_rules()),
     ("experimental-rules", |_| experimental_rules()),
     ("rule-aliases", |_| rule_aliases()),

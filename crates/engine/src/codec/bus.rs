@@ -11,6 +11,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use crate::codec::bus::extensions::{EncodedExtensions, SUPPORTS_EXTENSIONS};
+use sim_node::wire::capabilities::Capabilities;
 use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::{Body, Epoch, HEADER_BYTES, MessageType, Packet};
 use sim_node::wire::section::{Gossip, GossipSection};
@@ -193,6 +194,16 @@ struct DecodedHeader {
     extension_count: u16,
 }
 
+/// The `CLUSTER_NODE_MULTI_MEET_SUPPORTED` bit of the sender's flags.
+const MULTI_MEET: Flags = Flags(1 << 12);
+
+fn sender_flags(packet: &Packet) -> Flags {
+    if packet.gossip.sender_capabilities.contains(Capabilities::MULTI_MEET) {
+        return packet.flags | MULTI_MEET;
+    }
+    packet.flags
+}
+
 /// Returns the first byte of the header's `mflags` field.
 fn message_flags(packet: &Packet) -> u8 {
     let mut flags = 0;
@@ -202,8 +213,8 @@ fn message_flags(packet: &Packet) -> u8 {
     if packet.force_ack {
         flags |= FORCE_ACK;
     }
-    // Every version that has shard IDs also supports extensions.
-    if packet.gossip.extensions.shard.is_some() {
+    let is_announced = packet.gossip.sender_capabilities.contains(Capabilities::EXTENSIONS);
+    if is_announced || packet.gossip.extensions.shard.is_some() {
         flags |= SUPPORTS_EXTENSIONS;
     }
     flags
@@ -276,7 +287,7 @@ impl FieldWriter {
         self.u16(endpoint.pport);
         self.u16(endpoint.cport);
 
-        self.u16(packet.flags.0);
+        self.u16(sender_flags(packet).0);
         self.u8(if packet.state_ok { CLUSTER_OK } else { CLUSTER_FAIL });
         self.bytes(&[message_flags(packet), 0, 0]);
     }
@@ -411,6 +422,10 @@ impl<'a> FieldReader<'a> {
         let state_ok = self.u8()? == CLUSTER_OK;
         let [mflags, _, _] = self.array()?;
 
+        let mut gossip = GossipSection::default();
+        gossip.sender_capabilities.set(Capabilities::EXTENSIONS, mflags & SUPPORTS_EXTENSIONS != 0);
+        gossip.sender_capabilities.set(Capabilities::MULTI_MEET, flags.any(MULTI_MEET));
+
         let packet = Packet {
             kind,
             sender,
@@ -424,7 +439,7 @@ impl<'a> FieldReader<'a> {
             state_ok,
             paused: mflags & PAUSED != 0,
             force_ack: mflags & FORCE_ACK != 0,
-            gossip: GossipSection::default(),
+            gossip,
             body: Body::Empty,
         };
         Ok(DecodedHeader { packet, gossip_count, extension_count })

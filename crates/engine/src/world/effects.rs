@@ -30,7 +30,7 @@ enum EffectFlow {
     Stop,
 }
 
-fn is_for_observers(effect: &Effect) -> bool {
+fn is_instant_record(effect: &Effect) -> bool {
     matches!(
         effect,
         Effect::Notice(_)
@@ -38,6 +38,7 @@ fn is_for_observers(effect: &Effect) -> bool {
             | Effect::Log { .. }
             | Effect::Wrote { .. }
             | Effect::Rehearsed(..)
+            | Effect::AmendConfig { .. }
     )
 }
 
@@ -64,7 +65,7 @@ impl<P: Program> World<P> {
 
         // `pass` counts the event loop iterations of a batch from zero. It affects Nagle's
         // algorithm, so a batch that exists only because of an observer must leave it alone.
-        if self.pass != 0 && !self.out.effects.iter().all(is_for_observers) {
+        if self.pass != 0 && !self.out.effects.iter().all(is_instant_record) {
             self.pass = 0;
         }
 
@@ -174,6 +175,13 @@ impl<P: Program> World<P> {
 
             // Operations that block the process.
             Effect::SaveConfig { text, fsync } => return self.save_config(node, text, fsync),
+            Effect::AmendConfig { text, fsync } => {
+                if fsync && self.slow_disks.contains_key(&node) {
+                    return self.save_config(node, text, fsync);
+                }
+                let sync_duration = fsync.then_some(Span::ZERO);
+                self.machines[node.index()].disk.write_config(text, sync_duration, self.now);
+            }
             Effect::SyncKeys => {
                 let (busy, duration) = self.begin_sync(node);
                 return self.wait(node, busy, duration);
@@ -213,7 +221,15 @@ impl<P: Program> World<P> {
 
     /// Writes nodes.conf, and blocks the process until the write and any `fsync` complete.
     fn save_config(&mut self, node: NodeNo, text: FileText, fsync: bool) -> EffectFlow {
-        let (busy, duration) = if fsync { self.begin_sync(node) } else { self.begin_write(node) };
+        let (busy, mut duration) =
+            if fsync { self.begin_sync(node) } else { self.begin_write(node) };
+        // The latency of a slow disk applies to each fsync, but the usual one to the whole save.
+        if fsync
+            && self.slow_disks.contains_key(&node)
+            && let Some(running) = &self.machines[node.index()].running
+        {
+            duration = Span(duration.0.saturating_mul(running.program.fsyncs_per_config_save()));
+        }
         let sync_duration = fsync.then_some(duration);
         self.machines[node.index()].disk.write_config(text, sync_duration, self.now);
 

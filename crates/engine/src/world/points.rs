@@ -131,6 +131,7 @@ fn precedes_sends(effect: &Effect, save_first: bool) -> bool {
     match effect {
         Effect::SyncKeys => true,
         Effect::SaveConfig { .. }
+        | Effect::AmendConfig { .. }
         | Effect::Log { .. }
         | Effect::Notice(_)
         | Effect::Admission(_) => save_first,

@@ -10,6 +10,7 @@ use sim_node::effect::{Ctx, Input, LinkEnd, LinkId};
 use sim_node::process::dataset::DatasetState;
 use sim_node::process::{Boot, Death};
 use sim_node::table::PeerIx;
+use sim_node::wire::capabilities::Capabilities;
 use sim_store::keys::dump::Dump;
 use sim_store::keys::footprint::MemoryTally;
 use sim_store::keys::keyspace::Keyspace;
@@ -40,6 +41,19 @@ pub trait Program: Sized {
 
     /// See [`Node::settle_inbound_link`].
     fn settle_inbound_link(&mut self, _peer: PeerIx, _link: LinkId) {}
+
+    /// See [`Node::capabilities`].
+    fn capabilities(&self) -> Capabilities {
+        Capabilities::empty()
+    }
+
+    /// See [`Node::settle_capabilities`].
+    fn settle_capabilities(&mut self, _peer: PeerIx, _announced: Capabilities) {}
+
+    /// See [`Node::fsyncs_per_config_save`].
+    fn fsyncs_per_config_save(&self) -> u64 {
+        1
+    }
 
     /// Attaches an already synchronised replica to this master, and returns the dataset that the
     /// replica should load.
@@ -136,6 +150,18 @@ impl Program for Node {
 
     fn settle_inbound_link(&mut self, peer: PeerIx, link: LinkId) {
         Node::settle_inbound_link(self, peer, link);
+    }
+
+    fn capabilities(&self) -> Capabilities {
+        Node::capabilities(self)
+    }
+
+    fn settle_capabilities(&mut self, peer: PeerIx, announced: Capabilities) {
+        Node::settle_capabilities(self, peer, announced);
+    }
+
+    fn fsyncs_per_config_save(&self) -> u64 {
+        Node::fsyncs_per_config_save(self)
     }
 
     fn settle_replica(

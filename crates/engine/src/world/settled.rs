@@ -108,6 +108,9 @@ impl<P: Program> World<P> {
     /// Opens a node's bus links to every other running member.
     fn settle(&mut self, node: NodeNo, formation: &Formation, members: &[NodeNo]) {
         let Some(own_index) = members.iter().position(|&member| member == node) else { return };
+        let Some(running) = &self.machines[node.index()].running else { return };
+        let capabilities = running.program.capabilities();
+
         let mut links = vec![None; members.len()];
         for (index, &peer) in members.iter().enumerate() {
             if peer != node && formation.is_present(peer) {
@@ -115,6 +118,7 @@ impl<P: Program> World<P> {
                 links[index] = Some(link);
                 self.with_program(peer, |program, _| {
                     program.settle_inbound_link(PeerIx::nth(own_index), link.other());
+                    program.settle_capabilities(PeerIx::nth(own_index), capabilities);
                 });
             }
         }

@@ -30,10 +30,12 @@ impl Upgrade {
             return Vec::new();
         };
 
-        let mut upgrades = names.map(|to| Upgrade { from: version, to }).to_vec();
+        // A stored campaign identifies a test case by its seed, so this list must not grow.
+        let others = names.into_iter().filter(|&name| name != "redis-7.4");
+        let mut upgrades = Vec::from_iter(others.clone().map(|to| Upgrade { from: version, to }));
         upgrades.retain(Upgrade::is_possible);
         if upgrades.is_empty() {
-            upgrades.extend(names.map(|from| Upgrade { from, to: version }));
+            upgrades.extend(others.map(|from| Upgrade { from, to: version }));
             upgrades.retain(Upgrade::is_possible);
         }
         upgrades

@@ -164,12 +164,12 @@ impl Bus {
 
         // Merge the others one by one, and return the buffer for reuse.
         let mut unmerged = std::mem::take(unmerged);
-        self.merge_entries(ctx, sender, &unmerged, max_pong_secs);
+        self.merge_entries(ctx, sender, packet, &unmerged, max_pong_secs);
         unmerged.clear();
         ctx.out.drawn.unmerged = unmerged;
 
-        self.then_with(ctx, packet.gossip.full(), move |bus, ctx, full_entries| {
-            bus.merge_entries(ctx, sender, full_entries, max_pong_secs)
+        self.then_with(ctx, packet, move |bus, ctx, packet| {
+            bus.merge_entries(ctx, sender, packet, packet.gossip.full(), max_pong_secs)
         });
     }
 
@@ -178,6 +178,7 @@ impl Bus {
         &mut self,
         ctx: &mut BusCtx<'_>,
         sender: Option<PeerIx>,
+        packet: &Packet,
         mut entries: &[Gossip],
         max_pong_secs: u32,
     ) {
@@ -189,15 +190,15 @@ impl Bus {
 
             match self.table.find(gossip.node) {
                 Some(peer) => self.merge_suspect_entry(ctx, sender, peer, gossip, max_pong_secs),
-                None if sender.is_some() => self.add_gossiped(ctx, gossip),
+                None if sender.is_some() => self.add_gossiped(ctx, gossip, packet),
                 None => {}
             }
 
             // If that entry led to a decision, continue after the node has applied it.
             if ctx.is_waiting() {
                 let remaining = entries.to_vec();
-                self.then(ctx, move |bus, ctx| {
-                    bus.merge_entries(ctx, sender, &remaining, max_pong_secs)
+                self.then_with(ctx, packet, move |bus, ctx, packet| {
+                    bus.merge_entries(ctx, sender, packet, &remaining, max_pong_secs)
                 });
                 return;
             }
@@ -253,13 +254,15 @@ impl Bus {
 
     /// Adds a node discovered through gossip (§5.9.3).
     #[cold]
-    fn add_gossiped(&mut self, ctx: &mut BusCtx<'_>, gossip: &Gossip) {
+    fn add_gossiped(&mut self, ctx: &mut BusCtx<'_>, gossip: &Gossip, packet: &Packet) {
         let cached_seconds = ctx.cached_time.0 / 1_000;
         if gossip.flags.any(Flags::NOADDR) || self.blacklisted(gossip.node, cached_seconds) {
             return;
         }
         let now = ctx.now.millis();
         let ix = self.table.insert(ctx.ids, gossip.node, gossip.flags, gossip.endpoint, now);
+        self.learn_capabilities(ix, packet.gossip.peer_capabilities.get(gossip.node));
+        self.list_in_shard(ix);
         self.announce(ctx, ix);
     }
 

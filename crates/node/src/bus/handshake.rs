@@ -49,7 +49,13 @@ impl Bus {
 
     /// Starts the reverse handshake after a MEET from an unknown node (§5.3.2). Valkey binds the
     /// inbound link to the new entry, so another MEET on that link starts no second handshake.
-    pub(super) fn meet_back(&mut self, ctx: &mut Ctx<'_>, link: LinkId, at: Endpoint) -> PeerIx {
+    pub(super) fn meet_back(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        at: Endpoint,
+        meet: &Packet,
+    ) -> PeerIx {
         let binds_link = later::repeats_meet(self) && !link.is_opener();
         if binds_link && let Some(peer) = self.introductions.peer_of(link) {
             return peer;
@@ -58,6 +64,7 @@ impl Bus {
         let peer = self.add_handshake_node(ctx, Flags::HANDSHAKE, at);
         if binds_link {
             self.introductions.bind(peer, link);
+            self.learn_capabilities(peer, meet.gossip.sender_capabilities);
         }
         peer
     }
@@ -156,7 +163,10 @@ impl Bus {
         let node = ctx.ids.id(packet.sender);
         self.log(ctx, BusLine::Renamed { from: self.id_of(ctx.ids, peer), to: node });
         ctx.out.notice(Notice::Forgotten(self.table.node(peer)));
+        let capabilities = self.capabilities_after_handshake(peer, packet);
         self.table.rename(ctx.ids, peer, packet.sender);
+        self.learn_capabilities(peer, capabilities);
+        self.list_in_shard(peer);
         self.log(ctx, BusLine::HandshakeCompleted { node });
         let role = packet.flags.intersection(Flags::MASTER | Flags::REPLICA);
         self.table.clear_flags(peer, Flags::HANDSHAKE);

@@ -2,11 +2,15 @@
 //! logs (since Redis 7.2) and the availability zone (since Valkey 9.1).
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
+use crate::bus::nodes_conf::NodesConfError;
 use crate::bus::{Bus, Todo};
 use crate::config::Config;
+use crate::effect::{Ctx, KnownDifference};
 use crate::table::PeerIx;
+use crate::wire::capabilities::Capabilities;
 use crate::wire::packet::Packet;
 use crate::wire::section::AnnouncedNames;
 use sim_store::id::{Ids, NodeId, NodeIx};
@@ -16,6 +20,8 @@ const HAS_HOST_NAMES: Since = Since::redis(7, 0);
 /// In Redis 7.0, a new hostname only reaches `nodes.conf` when another change is saved.
 const SAVES_CHANGED_NAMES: Since = Since::redis(7, 2);
 const ANNOUNCES_ZONES: Since = Since::valkey(9, 1);
+const ANNOUNCES_CLIENT_IPS: Since = Since::valkey(8, 0);
+const CHECKS_AUXILIARY_FIELDS: Since = Since::redis(7, 2);
 
 /// The announced names of each node. Nodes without names have no entry.
 #[derive(Debug, Clone, Default)]
@@ -68,6 +74,32 @@ impl Bus {
         }
     }
 
+    /// Checks the fields that follow each address in a `nodes.conf`, which Valkey may have written.
+    ///
+    /// # Errors
+    /// Fails if this release does not know a field, or rejects its value.
+    pub(crate) fn check_auxiliary_fields(&self, text: &str) -> Result<(), NodesConfError> {
+        let release = self.rules.version.release();
+        if !CHECKS_AUXILIARY_FIELDS.is_in(release) {
+            return Ok(());
+        }
+
+        let addresses = text.lines().filter_map(|line| line.split(' ').nth(1));
+        for field in addresses.flat_map(|address| address.split(',').skip(2)) {
+            let is_valid = match field.split_once('=') {
+                Some(("availability-zone", _)) => ANNOUNCES_ZONES.is_in(release),
+                Some(("client-ipv4", ip)) => {
+                    ANNOUNCES_CLIENT_IPS.is_in(release) && ip.parse::<Ipv4Addr>().is_ok()
+                }
+                _ => true,
+            };
+            if !is_valid {
+                return Err(NodesConfError::Corrupted);
+            }
+        }
+        Ok(())
+    }
+
     /// Loads the names of known nodes, if this release supports hostnames.
     pub(crate) fn load_names(&mut self, ids: &mut Ids, names: Vec<(NodeId, Arc<AnnouncedNames>)>) {
         if HAS_HOST_NAMES.is_in(self.rules.version.release()) {
@@ -97,6 +129,7 @@ impl AnnouncedNames {
             host: host.to_owned(),
             human: human.to_owned(),
             zone: zone.to_owned(),
+            misread_secret: None,
         })
     }
 
@@ -119,9 +152,19 @@ impl AnnouncedNames {
 impl Bus {
     /// Stores the names that the sender announced in the packet's extensions. If the packet
     /// contains no names, the stored names are cleared.
-    pub(super) fn learn_names(&mut self, sender: PeerIx, packet: &Packet) {
+    pub(super) fn learn_names(&mut self, ctx: &mut Ctx<'_>, sender: PeerIx, packet: &Packet) {
         let names = packet.gossip.extensions.names.as_ref();
         let release = self.rules.version.release();
+        let has_secret = packet.gossip.sender_capabilities.contains(Capabilities::INTERNAL_SECRET)
+            && !packet.gossip.extensions.is_empty();
+        if has_secret && ANNOUNCES_CLIENT_IPS.is_in(release) {
+            ctx.out.differences.note(KnownDifference::SecretAsAddress);
+            let mut names = names.map(|names| AnnouncedNames::clone(names)).unwrap_or_default();
+            names.misread_secret = Some(self.id_of(ctx.ids, sender).variant(0));
+            self.set_names(sender, Some(&Arc::new(names)));
+            return;
+        }
+
         if (names.is_none() && !self.has_names()) || !HAS_HOST_NAMES.is_in(release) {
             return;
         }

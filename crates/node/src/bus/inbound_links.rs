@@ -4,7 +4,7 @@
 //! reconnects. Any packets that the kernel was still retransmitting on the old link after a
 //! partition are lost.
 //!
-//! Since Valkey 8.1, a node resends MEET to any reachable peer that has no inbound link. It assumes
+//! Since Valkey 8.1, a node resends MEET to a reachable Valkey peer with no inbound link. It assumes
 //! that the peer missed the MEET or has forgotten it. The blacklist applies only to gossip, so a
 //! forgotten node rejoins immediately. The other nodes then keep removing it until the blacklist
 //! entry expires (§2.9).
@@ -184,6 +184,7 @@ impl Bus {
                 self.introductions.next_scan.min(missing_since + timeout);
 
             if now - missing_since > timeout
+                && self.may_repeat_meet(peer)
                 && let Some(outbound) = self.table.link(peer)
             {
                 self.introductions.note_meet(peer, now);

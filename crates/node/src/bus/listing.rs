@@ -206,6 +206,9 @@ impl Listing {
             {
                 write!(out, ",availability-zone={}", names.zone)?;
             }
+            if let Some(secret) = names.and_then(|names| names.misread_secret) {
+                write!(out, ",client-ipv4={secret}")?;
+            }
             out.push_str(",tls-port=0");
             if !nodename.is_empty() {
                 write!(out, ",nodename={nodename}")?;

@@ -4,6 +4,7 @@ use crate::bus::{Bus, BusCtx, BusLine, Todo, defect, proposed};
 use crate::effect::notice::{FailEvidence, Suspicion};
 use crate::effect::{Ctx, Notice};
 use crate::table::PeerIx;
+use crate::wire::capabilities::Capabilities;
 use crate::wire::flags::Flags;
 use crate::wire::packet::Packet;
 use sim_store::id::NodeIx;
@@ -31,7 +32,8 @@ impl Bus {
         }
 
         // The index may be reused for another node, so no other reference may remain.
-        self.set_shard(ix, None);
+        self.shards.remove(ix);
+        self.peer_capabilities.set(self.table.node(ix), Capabilities::empty());
         self.meet_targets.retain(|target| *target != ix);
         self.siblings.forget(ix);
         if self.manual_failover.replica == Some(ix) {

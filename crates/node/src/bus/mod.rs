@@ -41,7 +41,8 @@
 //! - Slots and epochs: `slots`, `slot_commands`, `epoch`.
 //! - Cluster state (`ok` or `fail`): `state`.
 //! - Output: `send` (packets), `log_lines`, `describe` (replies), `persist` and [`nodes_conf`].
-//! - Features of later releases: `shards`, `open_slots`, `siblings`, `inbound_links`, `host_names`.
+//! - Features of later releases: `shards`, `open_slots`, `siblings`, `inbound_links`, `host_names`,
+//!   `capabilities`.
 //!
 //! *Architecture invariant:* the bus modifies only its own state. It reads the configuration and
 //! the replication status from its context, and returns decisions such as "replicate this master"
@@ -51,6 +52,7 @@ mod address;
 mod audit;
 mod before_sleep;
 mod bytes;
+mod capabilities;
 mod claims;
 mod context;
 mod cron;
@@ -102,6 +104,7 @@ use crate::bus::host_names::HostNames;
 use crate::bus::manual_failover::ManualFailover;
 use crate::effect::admission::DownReason;
 use crate::table::{PeerIx, Table};
+use crate::wire::capabilities::PeerCapabilities;
 use crate::wire::packet::{COUNTERS, Epoch};
 use sim_store::id::NodeIx;
 use sim_store::rng::Stream;
@@ -204,6 +207,7 @@ pub struct Bus {
     granted: Option<Box<SlotSet>>,
     /// Announced hostnames and human-readable node names.
     host_names: HostNames,
+    peer_capabilities: PeerCapabilities,
     /// Byte counters for `CLUSTER INFO`.
     bytes: BusBytes,
     /// The view that was last published to observers, or `None` if there are no observers.
@@ -257,11 +261,12 @@ impl Bus {
             announced_ip_seen: None,
             survey: ReplicaCountCache::default(),
             masters: MasterCountCache::default(),
-            shards: Shards::default(),
+            shards: Shards::new(order_seed),
             siblings: Siblings::default(),
             introductions: InboundLinks::default(),
             meet_targets: Vec::new(),
             host_names: HostNames::default(),
+            peer_capabilities: PeerCapabilities::default(),
             bytes: BusBytes::default(),
             unclaimed: None,
             granted: None,

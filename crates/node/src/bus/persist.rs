@@ -60,7 +60,7 @@ impl Bus {
     /// Restores the cluster state from a parsed `nodes.conf` (`clusterLoadConfig`, §12.3).
     ///
     /// # Errors
-    /// Returns an error if no entry has the `myself` flag.
+    /// Returns an error if no entry has the `myself` flag, or if the shard IDs are rejected.
     pub(crate) fn load(
         &mut self,
         ids: &mut Ids,
@@ -71,8 +71,10 @@ impl Bus {
         self.last_vote_epoch = conf.last_vote_epoch;
 
         let mut myself = None;
+        let mut peers = Vec::new();
         for entry in &conf.entries {
             let ix = self.load_entry(ids, entry, now);
+            peers.push(ix);
             if entry.flags.any(Flags::MYSELF) {
                 myself = Some(ix);
             }
@@ -81,9 +83,7 @@ impl Bus {
 
         // `currentEpoch` must not be below any config epoch in the file (§12.3.10).
         self.current_epoch = self.max_epoch();
-        self.init_shards();
-        self.unlist_nodes_without_shard(ids, conf);
-        Ok(())
+        self.load_shards(ids, conf, &peers)
     }
 
     /// Adds the node on one line of `nodes.conf` to the table, and returns its index.
@@ -94,12 +94,6 @@ impl Bus {
             self.table.set_flags(peer, Flags::FAIL);
         }
 
-        if let Some(shard) = entry.shard_id
-            && later::tracks_shards(self)
-        {
-            // `to_shard_id` is its own inverse, so this recovers the ID that identifies the shard.
-            self.set_shard(peer, Some(ids.intern(shard.to_shard_id())));
-        }
         self.table.set_endpoint(peer, ids.intern_endpoint(entry.endpoint));
 
         // All timers restart at the time of loading (§12.3.4, §12.3.6).

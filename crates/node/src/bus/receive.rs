@@ -31,6 +31,9 @@ impl Bus {
             self.bytes.received.add(packet);
         }
         self.log(ctx, BusLine::Processing { packet });
+        if self.discards(packet) {
+            return None;
+        }
 
         let sender = later::sender_by_link(self, end).or_else(|| self.table.find(packet.sender));
         // Every packet from a known node updates that node's entry, whatever its type.
@@ -58,6 +61,7 @@ impl Bus {
             (MessageType::AuthRequest, Some(sender), _) => self.vote(ctx, sender, packet),
             (MessageType::AuthAck, Some(sender), _) => self.vote_received(ctx, sender, packet),
             (MessageType::MfStart, Some(sender), _) => self.receive_mfstart(ctx, end.id, sender),
+            (_, None, Body::Publish { .. }) if later::ignores_unknown_publishers(self) => {}
             (MessageType::Publish, _, Body::Publish { channel, message }) => {
                 return Some(Publication::Global { channel, message });
             }
@@ -74,6 +78,9 @@ impl Bus {
     fn note_header(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx, packet: &Packet) {
         // Any packet shows that the sender is alive.
         self.table.peer_mut(sender).data_received = ctx.now.millis();
+        if matches!(packet.kind, MessageType::Ping | MessageType::Pong | MessageType::Meet) {
+            self.learn_capabilities(sender, packet.gossip.sender_capabilities);
+        }
         if self.table.flags(sender).any(Flags::HANDSHAKE) {
             return;
         }
@@ -120,7 +127,7 @@ impl Bus {
             }
         } else if self.starts_handshake(packet.kind) {
             let endpoint = Bus::sender_endpoint(ctx.ids, &end, packet);
-            let newcomer = self.meet_back(ctx, end.id, endpoint);
+            let newcomer = self.meet_back(ctx, end.id, endpoint, packet);
             let trusted_sender =
                 if later::trusts_gossip_in_meet(self) { Some(newcomer) } else { None };
             self.merge_gossip(ctx, trusted_sender, packet);
@@ -128,7 +135,7 @@ impl Bus {
 
         // The PONG is built before the sender's role, slots and gossip are applied (§5.2).
         self.then_with(ctx, packet, move |bus, ctx, packet| {
-            bus.send_heartbeat_to(ctx, end.id, end.peer, sender, MessageType::Pong);
+            bus.send_pong(ctx, end.id, sender, packet);
             bus.receive_heartbeat(ctx, &end, sender, packet);
         });
     }
@@ -208,11 +215,13 @@ impl Bus {
 
 #[cfg(test)]
 mod tests {
-    use crate::lab::{Lab, endpoint, id};
+    use crate::effect::Input;
+    use crate::lab::{CLIENT, Lab, endpoint, id};
     use crate::wire::flags::Flags;
-    use crate::wire::packet::{Epoch, MessageType};
+    use crate::wire::packet::{Body, Epoch, MessageType};
     use crate::wire::section::Gossip;
     use sim_store::id::Endpoint;
+    use sim_store::resp::args;
     use sim_store::rules::{Defect, Rule, Version};
     use sim_store::time::Millis;
 
@@ -323,6 +332,25 @@ mod tests {
             before[0] + 1,
             "the packet should be counted (§5.1.1)"
         );
+    }
+
+    #[test]
+    fn publish_from_unknown_sender_is_dropped_since_redis_7() {
+        for (version, sender, is_delivered) in
+            [("6.2.14", 77, true), ("redis-7.0", 77, false), ("redis-7.0", 1, true)]
+        {
+            let mut lab = Lab::formed(2, 0, 15_000);
+            lab.run(300);
+            lab.set_version(Version::named(version).unwrap());
+            lab.input(0, Input::Command(CLIENT, args(["SUBSCRIBE", "news"]).into()));
+            let before = lab.replies.len();
+
+            let mut packet = lab.message(1, MessageType::Publish);
+            packet.sender = lab.ids.intern(id(sender));
+            packet.body = Body::Publish { channel: b"news".to_vec(), message: Vec::new() };
+            lab.deliver(0, 1, &packet);
+            assert_eq!(lab.replies.len() > before, is_delivered, "{version}");
+        }
     }
 
     #[test]

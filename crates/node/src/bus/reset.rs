@@ -46,6 +46,7 @@ impl Bus {
                 self.remove_node(ctx, node);
             }
         }
+        self.list_in_shard(self.myself);
         if later::gossips_forgotten_nodes(self) {
             self.blacklist.clear();
         }
@@ -63,7 +64,7 @@ impl Bus {
     /// Moves this node to a new shard with a random ID.
     fn move_to_new_shard(&mut self, ctx: &mut BusCtx<'_>) {
         let founder = NodeId::random(&mut self.identity_draws);
-        self.set_shard(self.myself, Some(ctx.ids.intern(founder)));
+        self.shards.join(self.myself, Some(ctx.ids.intern(founder)));
         self.log(ctx, BusLine::NewShard { shard: ShardId(founder) });
     }
 

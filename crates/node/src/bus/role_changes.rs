@@ -77,7 +77,7 @@ impl Bus {
         }
         // This must come after `follow_grandmaster`, which compares the old and new shards.
         if later::tracks_shards(self) {
-            self.update_shard(replica, self.shard_founder(master));
+            self.adopt_shard(ctx, replica, master);
         }
     }
 

@@ -109,7 +109,7 @@ impl Bus {
 
         let changes_shard = later::tracks_shards(self) && !self.same_shard(master, self.myself);
         if changes_shard {
-            self.update_shard(self.myself, self.shard_founder(master));
+            self.adopt_shard(ctx, self.myself, master);
             ctx.decide(Decision::InvalidateData);
         }
 

@@ -80,30 +80,51 @@ impl Bus {
         to: Option<PeerIx>,
         kind: MessageType,
     ) {
-        self.send_heartbeat_to(ctx, link, to, to, kind);
-    }
-
-    /// Like `send_heartbeat`, but also takes the `receiver`, which may be known on an inbound link.
-    pub(super) fn send_heartbeat_to(
-        &mut self,
-        ctx: &mut BusCtx<'_>,
-        link: LinkId,
-        outbound_peer: Option<PeerIx>,
-        receiver: Option<PeerIx>,
-        kind: MessageType,
-    ) {
         // A PING on an outbound link starts the failure timer (§6.1).
-        if let Some(peer) = outbound_peer
+        if let Some(peer) = to
             && kind == MessageType::Ping
         {
             self.table.set_ping_sent(peer, ctx.now.millis());
         }
 
+        let mut packet = self.heartbeat(ctx, to, kind);
+        if self.sends_extensions(to) {
+            later::append_extensions(self, ctx, &mut packet);
+        }
+        self.queue(ctx, link, packet);
+    }
+
+    /// Answers a PING or MEET. `sender` is `None` if it came from an unknown node.
+    pub(super) fn send_pong(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        link: LinkId,
+        sender: Option<PeerIx>,
+        ping: &Packet,
+    ) {
+        let mut packet = self.heartbeat(ctx, sender, MessageType::Pong);
+        let has_extensions = match sender {
+            Some(_) => self.sends_extensions(sender),
+            None => self.sends_extensions_to_stranger(link, ping),
+        };
+        if has_extensions {
+            later::append_extensions(self, ctx, &mut packet);
+        }
+        self.queue(ctx, link, packet);
+    }
+
+    /// Builds a heartbeat without extensions.
+    fn heartbeat(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        receiver: Option<PeerIx>,
+        kind: MessageType,
+    ) -> Box<Packet> {
         let mut packet = self.message(ctx, kind);
         self.select_gossip(&mut ctx.out.drawn, receiver, &mut packet.gossip);
         proposed::withhold_doubtful_reports(self, ctx, &mut packet.gossip);
-        later::append_forgotten_nodes(self, ctx, receiver, &mut packet);
-        self.queue(ctx, link, packet);
+        later::announce_capabilities(self, &mut packet);
+        packet
     }
 
     /// Broadcasts a PONG, with a separate gossip sample for each recipient (§4.5).

@@ -197,7 +197,10 @@ fn stale_replica_claim_gets_no_update() {
 fn ping_carries_shard_id() {
     let has_shard_id = |lab: &mut Lab| {
         let master = lab.ids.intern(id(0));
-        lab.message(3, MessageType::Ping).gossip.extensions.shard == Some(master)
+        lab.run(4_000);
+        lab.sent
+            .iter()
+            .any(|sent| sent.from == 3 && sent.packet.gossip.extensions.shard == Some(master))
     };
     assert_eq!(without_and_with(Rule::NodesHaveShards, has_shard_id), (false, true));
 }

@@ -561,7 +561,7 @@ impl Clients {
         assert_eq!(self.tracked.clients, tracking, "wrong number of tracking clients");
         assert_eq!(self.monitors.len(), monitors, "wrong number of monitors");
 
-        let Subscriptions { channels, patterns, shard_channels } = &self.subscriptions;
+        let Subscriptions { channels, patterns, shard_channels, .. } = &self.subscriptions;
         for index in [&self.watchers, &self.blocked, channels, patterns, shard_channels] {
             for link in index.values().flatten() {
                 assert!(self.by_link.contains_key(link), "an index refers to a closed client");

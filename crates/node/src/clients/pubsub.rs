@@ -8,7 +8,9 @@ use std::collections::BTreeMap;
 use crate::Node;
 use crate::clients::client::Client;
 use crate::effect::{Ctx, LinkId};
+use crate::table::PeerIx;
 use sim_store::resp3::Reply;
+use sim_store::slot::Slot;
 use sim_store::text::glob;
 
 pub(crate) type Subscribers = BTreeMap<Vec<u8>, Vec<LinkId>>;
@@ -19,6 +21,8 @@ pub struct Subscriptions {
     pub channels: Subscribers,
     pub patterns: Subscribers,
     pub shard_channels: Subscribers,
+    /// The last known owner of each slot that has a shard channel.
+    pub(crate) slot_owners: BTreeMap<Slot, Option<PeerIx>>,
 }
 
 impl Subscriptions {

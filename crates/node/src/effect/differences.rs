@@ -12,6 +12,9 @@ pub enum KnownDifference {
     SlowSave,
     SlowRewrite,
     ReloadSyncsAof,
+    CrashInMixedCluster,
+    HangInReplicaCycle,
+    SecretAsAddress,
 }
 
 impl KnownDifference {
@@ -27,6 +30,9 @@ impl KnownDifference {
             KnownDifference::SlowSave => "slow-save",
             KnownDifference::SlowRewrite => "slow-rewrite",
             KnownDifference::ReloadSyncsAof => "reload-syncs-aof",
+            KnownDifference::CrashInMixedCluster => "crash-in-mixed-cluster",
+            KnownDifference::HangInReplicaCycle => "hang-in-replica-cycle",
+            KnownDifference::SecretAsAddress => "secret-as-address",
         }
     }
 
@@ -57,6 +63,15 @@ impl KnownDifference {
             }
             KnownDifference::ReloadSyncsAof => {
                 "on a real server, DEBUG RELOAD does not sync the AOF"
+            }
+            KnownDifference::CrashInMixedCluster => {
+                "Redis 7.2.0 to 7.2.3 can crash if a peer announces no shard ID"
+            }
+            KnownDifference::SecretAsAddress => {
+                "a real Valkey node gives clients an invalid address for a Redis 8 peer"
+            }
+            KnownDifference::HangInReplicaCycle => {
+                "a real server hangs when it looks for the master of nodes that replicate each other"
             }
         }
     }

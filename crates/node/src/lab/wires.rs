@@ -151,7 +151,7 @@ impl Lab {
                     let at = self.now.millis();
                     self.lines.push(LabLogLine { node, at, level, role, text });
                 }
-                Effect::SaveConfig { text, fsync } => {
+                Effect::SaveConfig { text, fsync } | Effect::AmendConfig { text, fsync } => {
                     self.saved[node] = Some(text);
                     self.saves.push((node, fsync));
                 }

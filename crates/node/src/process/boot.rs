@@ -16,6 +16,7 @@ use crate::process::server::Server;
 use crate::process::{Boot, BootStage, Process};
 use crate::replication::Replication;
 use crate::table::PeerIx;
+use crate::wire::capabilities::Capabilities;
 use crate::wire::section::AnnouncedNames;
 use sim_store::rng::{Purpose, Stream};
 use sim_store::rules::{ByRelease, Rule, Since};
@@ -99,6 +100,25 @@ impl Node {
     /// Records the connection that another member of a settled cluster has opened to this node.
     pub fn settle_inbound_link(&mut self, peer: PeerIx, link: LinkId) {
         self.bus.settle_inbound_link(peer, link);
+    }
+
+    /// Returns the capabilities that this node announces on the bus.
+    #[must_use]
+    pub fn capabilities(&self) -> Capabilities {
+        self.bus.capabilities()
+    }
+
+    /// Records the capabilities that another member of a settled cluster has announced.
+    pub fn settle_capabilities(&mut self, peer: PeerIx, announced: Capabilities) {
+        self.bus.learn_capabilities(peer, announced);
+    }
+
+    /// Returns the number of fsyncs in a synced save of nodes.conf.
+    #[must_use]
+    pub fn fsyncs_per_config_save(&self) -> u64 {
+        /// These releases sync a temporary file, rename it, and then sync the directory.
+        const SYNCS_DIRECTORY: Since = Since::redis(7, 2);
+        if SYNCS_DIRECTORY.is_in(self.config.version.release()) { 2 } else { 1 }
     }
 
     /// Starts a process, writes its first log lines and schedules the first
@@ -285,6 +305,7 @@ impl Node {
 
         let next_stage_duration = if let Some(text) = nodes_conf {
             let conf = NodesConf::parse(&text).map_err(Fatal::NodesConf)?;
+            self.bus.check_auxiliary_fields(&text).map_err(Fatal::NodesConf)?;
             self.bus.load(ctx.ids, &conf, now).map_err(Fatal::NodesConf)?;
             self.bus.load_names(ctx.ids, AnnouncedNames::in_nodes_conf(&text));
             self.with_bus(ctx, |bus, ctx| bus.log_loaded(ctx, &conf.unknown_vars));

@@ -3,6 +3,7 @@
 //! Messages are typed values and are never serialised, but each one knows its length on the wire.
 //! This module defines only their contents, not when they are sent or how they are handled.
 
+pub mod capabilities;
 pub mod flags;
 pub mod link;
 pub mod migration;

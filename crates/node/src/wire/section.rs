@@ -8,9 +8,10 @@
 
 use std::sync::Arc;
 
+use crate::wire::capabilities::{Capabilities, PeerCapabilities};
 use crate::wire::flags::Flags;
 use crate::wire::names::{Names, PeerIx};
-use sim_store::id::{EndpointIx, NodeIx};
+use sim_store::id::{EndpointIx, NodeId, NodeIx};
 
 /// One entry of a gossip section (§4.2.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,6 +37,9 @@ pub struct GossipSection {
     pub(crate) compact: CompactGossip,
     /// The ping extensions that follow the gossip entries.
     pub extensions: Extensions,
+    pub sender_capabilities: Capabilities,
+    /// The capabilities in the flags of the entries.
+    pub(crate) peer_capabilities: PeerCapabilities,
 }
 
 /// The ping extensions that Redis 7.0 and later append to the gossip section.
@@ -49,6 +53,13 @@ pub struct Extensions {
     pub names: Option<Arc<AnnouncedNames>>,
 }
 
+impl Extensions {
+    #[inline]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.shard.is_none() && self.forgotten.is_empty() && self.names.is_none()
+    }
+}
+
 /// A node's announced hostname, human-readable name and availability zone. Each may be empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AnnouncedNames {
@@ -58,6 +69,9 @@ pub struct AnnouncedNames {
     pub human: String,
     /// The value of `availability-zone`. It is not sent to real servers.
     pub zone: String,
+    /// The internal secret of a Redis 8 peer, which Valkey stores as that peer's `client-ipv4`
+    /// because both extensions have type 4.
+    pub misread_secret: Option<NodeId>,
 }
 
 /// The compact entries of a gossip section.
@@ -123,13 +137,16 @@ impl GossipSection {
         self.full.retain(|gossip| !gossip.flags.any(Flags::PFAIL));
     }
 
-    /// Removes all entries, along with the shard and forgotten-node extensions.
+    /// Removes all entries, extensions and capabilities.
     #[inline]
     pub fn clear(&mut self) {
         self.full.clear();
         self.compact.count = 0;
         self.extensions.shard = None;
         self.extensions.forgotten.clear();
+        self.extensions.names = None;
+        self.sender_capabilities = Capabilities::empty();
+        self.peer_capabilities = PeerCapabilities::default();
     }
 }
 

@@ -58,16 +58,16 @@ impl Version {
             return Ok(ResolvedVersion { name, version, note: None });
         }
 
-        let ParsedRelease { release, has_patch } = parse(text)?;
-        let (name, version) = patch_model(release).unwrap_or_else(|| nearest_by_number(release));
+        let release = parse(text)?;
+        let (name, version) = Version::nearest(release);
         let mut note = note(text, release, name, version);
-        if has_patch && let Some(warning) = later_fixes_warning(release, version) {
+        if let Some(warning) = later_fixes_warning(release, version) {
             note += &warning;
         }
         Ok(ResolvedVersion { name, version, note: Some(note) })
     }
 
-    /// Returns the modelled version that best matches a real server's release. Prefers a version
+    /// Returns the modelled version that best matches a release. Prefers a version
     /// with identical cluster rules, and falls back to the closest version number.
     #[must_use]
     pub fn nearest(release: Release) -> (&'static str, Version) {
@@ -121,9 +121,14 @@ fn is_newer_than_models(release: Release) -> bool {
 
 /// Returns the newest modelled patch release in the series of `release` that is not after it.
 fn patch_model(release: Release) -> Option<(&'static str, Version)> {
-    Version::PATCHES.into_iter().rfind(|(_, model)| {
-        series(model.release()) == series(release) && model.release().number() <= release.number()
-    })
+    let candidates = Version::with_patches().filter(|(_, model)| {
+        is_same_series(model.release(), release) && model.release().number() <= release.number()
+    });
+    candidates.max_by_key(|(_, model)| model.release().number())
+}
+
+fn is_same_series(one: Release, other: Release) -> bool {
+    is_valkey(one) == is_valkey(other) && series(one) == series(other)
 }
 
 /// Returns the modelled version with the closest version number. In case of a tie, the newer
@@ -157,12 +162,6 @@ fn with_same_rules(release: Release) -> Option<(&'static str, Version)> {
     candidates.find(|(_, model)| model.has_rules_of(release))
 }
 
-struct ParsedRelease {
-    release: Release,
-    /// False if the text names a whole series, such as `7.0`.
-    has_patch: bool,
-}
-
 /// The components of a version string.
 struct VersionParts<'a> {
     /// The product name, which may be empty.
@@ -173,7 +172,7 @@ struct VersionParts<'a> {
 }
 
 /// Parses a version string, and fills in the product and the numbers that it omits.
-fn parse(text: &str) -> Result<ParsedRelease, UnknownVersion> {
+fn parse(text: &str) -> Result<Release, UnknownVersion> {
     let lowercase = text.trim().to_ascii_lowercase();
     let Some(VersionParts { product, major, minor, patch }) = split_version(&lowercase) else {
         return Err(UnknownVersion::NoSuchRelease(text.to_owned()));
@@ -198,10 +197,11 @@ fn parse(text: &str) -> Result<ParsedRelease, UnknownVersion> {
         return Err(UnknownVersion::NoSuchRelease(text.to_owned()));
     }
 
-    let has_patch = patch.is_some();
-    let patch = patch.unwrap_or(0);
-    let release = if is_valkey { Valkey(major, minor, patch) } else { Redis(major, minor, patch) };
-    Ok(ParsedRelease { release, has_patch })
+    // A series, such as `7.2`, means the patch release that models it.
+    let product = if is_valkey { Valkey } else { Redis };
+    let (_, model) = nearest_by_number(product(major, minor, 0));
+    let (.., modelled_patch) = model.release().number();
+    Ok(product(major, minor, patch.unwrap_or(modelled_patch)))
 }
 
 /// Splits a lowercase version string such as `redis-v7.2.4` or `7.x`.
@@ -286,13 +286,6 @@ fn note(text: &str, release: Release, name: &str, version: Version) -> String {
     if is_newer_than_models(release) {
         return format!("{note}. Later changes are not simulated");
     }
-    if let Some((closer, _)) = with_same_rules(release)
-        && closer != name
-    {
-        return format!(
-            "{note}. For the cluster protocol of {major}.{minor}, `{closer}` is the closer model"
-        );
-    }
     note
 }
 
@@ -307,9 +300,12 @@ mod tests {
             ("6.2.6", "redis-6.2.6 v6.2.6"),
             ("6.2.14", "redis:6.2.14-alpine 6.2.20"),
             ("redis-7.0", "7.0 7.0.15 redis7.0"),
-            ("redis-7.2", "7 redis-7.4 v7.2.4 Redis:7.2.4-alpine 7.x valkey-7.2.8"),
-            ("redis-8.2", "8.0 8.2.1 redis-8.4 redis-8.1"),
-            ("redis-8.10", "8 8.10 8.10.2 8.6 8.8 8.12 redis-9"),
+            ("redis-7.2", "7.2 7.2.x 7.2.11 7.2.13 valkey-7.2.8"),
+            ("7.2.4", "v7.2.4 Redis:7.2.4-alpine"),
+            ("redis-7.4", "7 7.x 7.4 7.4.7"),
+            ("7.4.1", "redis-7.4.1"),
+            ("redis-8.2", "8.0 8.2.1 redis-8.1"),
+            ("redis-8.10", "8 8.10 8.10.2 redis-8.4 8.6 8.8 8.12 redis-9"),
             ("valkey-8.1", "valkey-8.0.2 valkey-8 8.1 8.1.8"),
             ("valkey-9.1", "valkey-9 valkey-9.0 9.1.2 9 valkey-10"),
         ] {
@@ -327,7 +323,7 @@ mod tests {
         let note = |text| Version::resolve(text).unwrap().note.unwrap();
         assert_eq!(note("8.10.2"), "version `8.10.2` runs as `redis-8.10` (Redis 8.10.2)");
         assert!(note("5.0").contains("Redis 5 is much older than every model"));
-        assert!(note("7.4").ends_with("of 7.4, `redis-8.2` is the closer model"));
+        assert!(note("8.4").contains("is not modelled; using the nearest model, `redis-8.10`"));
         assert!(note("8.12").ends_with("Later changes are not simulated"));
     }
 
@@ -353,8 +349,7 @@ mod tests {
     fn the_note_names_the_fixes_that_an_earlier_patch_release_lacks() {
         let note = |text| Version::resolve(text).unwrap().note.unwrap();
         assert!(note("7.0.12").ends_with(r#"`rules = ["-reassign-unclaimed-slots"]`"#));
-        assert!(note("7.2.4").ends_with(r#"`rules = ["-single-master-marks-fail"]`"#));
-        for text in ["7.0", "7.0.x", "7.0.13", "7.2.5", "valkey-7.2.5"] {
+        for text in ["7.0", "7.0.x", "7.0.13", "v7.2.4", "valkey-7.2.5"] {
             assert!(!note(text).contains("rules"), "{text}");
         }
     }

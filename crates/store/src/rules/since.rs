@@ -19,8 +19,8 @@ const FIRST_VALKEY: Number = (7, 2);
 pub struct Since {
     redis: Option<Number>,
     valkey: Option<Number>,
-    /// The first patch release of Redis 6.2 with the behaviour, if it was backported.
-    backport: Option<u8>,
+    /// The first patch releases of Redis 6.2, 7.2 and 7.4 with the behaviour, if it was backported.
+    backports: [Option<u8>; 3],
 }
 
 impl Since {
@@ -36,20 +36,20 @@ impl Since {
     pub const fn redis(major: u8, minor: u8) -> Since {
         let valkey =
             if is_at_least(FIRST_VALKEY, (major, minor)) { Some(FIRST_VALKEY) } else { None };
-        Since { redis: Some((major, minor)), valkey, backport: None }
+        Since { redis: Some((major, minor)), valkey, backports: [None; 3] }
     }
 
     /// A behaviour introduced in the given Redis release. Valkey does not have it, even if the
     /// release predates the fork.
     #[must_use]
     pub const fn redis_only(major: u8, minor: u8) -> Since {
-        Since { redis: Some((major, minor)), valkey: None, backport: None }
+        Since { redis: Some((major, minor)), valkey: None, backports: [None; 3] }
     }
 
     /// A behaviour introduced in the given Valkey release. Redis does not have it.
     #[must_use]
     pub const fn valkey(major: u8, minor: u8) -> Since {
-        Since { redis: None, valkey: Some((major, minor)), backport: None }
+        Since { redis: None, valkey: Some((major, minor)), backports: [None; 3] }
     }
 
     /// Marks the behaviour as also present in Valkey, starting with the given release.
@@ -60,16 +60,32 @@ impl Since {
 
     /// Marks the behaviour as backported to Redis 6.2, starting with the given patch release.
     #[must_use]
-    pub const fn and_redis_6_2(self, patch: u8) -> Since {
-        Since { backport: Some(patch), ..self }
+    pub const fn and_redis_6_2(mut self, patch: u8) -> Since {
+        self.backports[0] = Some(patch);
+        self
+    }
+
+    /// Marks the behaviour as backported to Redis 7.2, starting with the given patch release.
+    #[must_use]
+    pub const fn and_redis_7_2(mut self, patch: u8) -> Since {
+        self.backports[1] = Some(patch);
+        self
+    }
+
+    /// Marks the behaviour as backported to Redis 7.4, starting with the given patch release.
+    #[must_use]
+    pub const fn and_redis_7_4(mut self, patch: u8) -> Since {
+        self.backports[2] = Some(patch);
+        self
     }
 
     /// Returns true if the behaviour is present in `release`.
     #[must_use]
     #[inline]
     pub const fn is_in(self, release: Release) -> bool {
-        if let Some(first) = self.backport
-            && let Release::Redis(6, 2, patch) = release
+        if let (Release::Redis(6, 2, patch), [Some(first), _, _])
+        | (Release::Redis(7, 2, patch), [_, Some(first), _])
+        | (Release::Redis(7, 4, patch), [_, _, Some(first)]) = (release, self.backports)
         {
             return patch >= first;
         }
@@ -144,7 +160,7 @@ mod tests {
             &[(Since::redis(7, 0), 1), (Since::redis_only(7, 2), 2), (Since::valkey(9, 0), 3)],
         );
         let releases = crate::rules::Version::ALL.map(|(_, version)| version.release());
-        assert_eq!(releases.map(|release| TABLE.get(release)), [0, 1, 2, 2, 2, 1, 3]);
+        assert_eq!(releases.map(|release| TABLE.get(release)), [0, 1, 2, 2, 2, 2, 1, 3]);
         assert!(
             releases
                 .iter()

@@ -503,19 +503,20 @@ const _: () = assert!(Rule::ALL.len() <= u128::BITS as usize);
 
 impl Version {
     /// The modelled versions and their canonical names.
-    pub const ALL: [(&str, Version); 7] = [
+    pub const ALL: [(&str, Version); 8] = [
         ("6.2.3", Version::new(Redis(6, 2, 3))),
         ("redis-7.0", Version::new(Redis(7, 0, 15))),
-        ("redis-7.2", Version::new(Redis(7, 2, 6))),
+        ("redis-7.2", Version::new(Redis(7, 2, 11))),
+        ("redis-7.4", Version::new(Redis(7, 4, 7))),
         ("redis-8.2", Version::new(Redis(8, 2, 3))),
         ("redis-8.10", Version::new(Redis(8, 10, 2))),
         ("valkey-8.1", Version::new(Valkey(8, 1, 8))),
         ("valkey-9.1", Version::new(Valkey(9, 1, 2))),
     ];
 
-    /// The later patch releases of Redis 6.2, oldest first. Each is the baseline with the fixes
-    /// that were backported to it.
-    pub const PATCHES: [(&str, Version); 11] = [
+    /// The other patch releases of Redis 6.2, 7.2 and 7.4, oldest first. Each has the fixes that
+    /// were backported to it.
+    pub const PATCHES: [(&str, Version); 29] = [
         ("6.2.4", Version::new(Redis(6, 2, 4))),
         ("6.2.5", Version::new(Redis(6, 2, 5))),
         ("6.2.6", Version::new(Redis(6, 2, 6))),
@@ -527,6 +528,24 @@ impl Version {
         ("6.2.12", Version::new(Redis(6, 2, 12))),
         ("6.2.13", Version::new(Redis(6, 2, 13))),
         ("6.2.14", Version::new(Redis(6, 2, 14))),
+        ("7.2.0", Version::new(Redis(7, 2, 0))),
+        ("7.2.1", Version::new(Redis(7, 2, 1))),
+        ("7.2.2", Version::new(Redis(7, 2, 2))),
+        ("7.2.3", Version::new(Redis(7, 2, 3))),
+        ("7.2.4", Version::new(Redis(7, 2, 4))),
+        ("7.2.5", Version::new(Redis(7, 2, 5))),
+        ("7.2.6", Version::new(Redis(7, 2, 6))),
+        ("7.2.7", Version::new(Redis(7, 2, 7))),
+        ("7.2.8", Version::new(Redis(7, 2, 8))),
+        ("7.2.9", Version::new(Redis(7, 2, 9))),
+        ("7.2.10", Version::new(Redis(7, 2, 10))),
+        ("7.4.0", Version::new(Redis(7, 4, 0))),
+        ("7.4.1", Version::new(Redis(7, 4, 1))),
+        ("7.4.2", Version::new(Redis(7, 4, 2))),
+        ("7.4.3", Version::new(Redis(7, 4, 3))),
+        ("7.4.4", Version::new(Redis(7, 4, 4))),
+        ("7.4.5", Version::new(Redis(7, 4, 5))),
+        ("7.4.6", Version::new(Redis(7, 4, 6))),
     ];
 
     const fn new(release: Release) -> Version {
@@ -712,7 +731,7 @@ mod tests {
             assert_eq!(name(version.release()), known);
         }
         assert_eq!(name(Redis(5, 0, 14)), "6.2.3");
-        assert_eq!(name(Redis(7, 4, 1)), "redis-8.2");
+        assert_eq!(name(Redis(8, 4, 1)), "redis-8.10");
         assert_eq!(name(Redis(8, 6, 0)), "redis-8.10");
         assert_eq!(name(Valkey(7, 2, 8)), "redis-7.2");
         assert_eq!(name(Valkey(10, 0, 0)), "valkey-9.1");

@@ -477,7 +477,8 @@ pub fn before_sleep(node: &mut Node, ctx: &mut Ctx<'_>) {
     }
 
     // Drop the subscriptions and counters of slots that have left this shard.
-    if !node.clients.subscriptions.shard_channels.is_empty() {
+    let subscriptions = &node.clients.subscriptions;
+    if !subscriptions.shard_channels.is_empty() || !subscriptions.slot_owners.is_empty() {
         node.close_lost_channels(ctx);
     }
     if !node.clients.slot_traffic.is_empty() {

@@ -10,7 +10,11 @@ use crate::clients::command::{
 use crate::clients::pubsub;
 use crate::effect::{Ctx, LinkId};
 use sim_store::resp3::Reply;
+use sim_store::rules::Since;
 use sim_store::slot::Slot;
+
+/// In earlier releases, a replica that moves to another shard keeps its subscribers (redis#12577).
+const MOVED_REPLICA_UNSUBSCRIBES: Since = Since::redis(7, 4).and_valkey(8, 0);
 
 /// Returns true if the command's key arguments are shard channels.
 pub(crate) fn is_shard_channel_command(spec: &Spec) -> bool {
@@ -78,13 +82,18 @@ impl Node {
         confirmed("sunsubscribe", Some(channel), remaining)
     }
 
-    fn shard_owns_channel(&self, channel: &[u8]) -> bool {
-        let Some(owner) = self.bus.slots.owner(Slot::of_key(channel)) else { return false };
-        owner == self.bus.myself || Some(owner) == self.bus.my_master()
+    fn has_lost_slot(&self, slot: Slot) -> bool {
+        let owner = self.bus.slots.owner(slot);
+        if self.clients.subscriptions.slot_owners.get(&slot).is_some_and(|&last| last != owner) {
+            return true;
+        }
+        let Some(owner) = owner else { return true };
+        let is_in_shard = owner == self.bus.myself || Some(owner) == self.bus.my_master();
+        !is_in_shard && MOVED_REPLICA_UNSUBSCRIBES.is_in(self.config.version.release())
     }
 
-    /// Unsubscribes clients from shard channels whose slot has moved to another shard, and notifies
-    /// those clients.
+    /// Unsubscribes clients from shard channels whose slot has left this shard or changed its owner,
+    /// as in a failover, and notifies those clients.
     pub(super) fn close_lost_channels(&mut self, ctx: &mut Ctx<'_>) {
         if !self.in_cluster_mode() {
             return;
@@ -92,7 +101,7 @@ impl Node {
 
         let channels = self.clients.subscriptions.shard_channels.keys();
         let lost: Vec<Vec<u8>> =
-            channels.filter(|channel| !self.shard_owns_channel(channel)).cloned().collect();
+            channels.filter(|channel| self.has_lost_slot(Slot::of_key(channel))).cloned().collect();
         for channel in lost {
             let listeners = self.clients.subscriptions.shard_channels.get(&channel).cloned();
             for link in listeners.into_iter().flatten() {
@@ -100,6 +109,10 @@ impl Node {
                 self.clients.push(ctx, link, confirmation);
             }
         }
+
+        let subscriptions = &mut self.clients.subscriptions;
+        let slots = subscriptions.shard_channels.keys().map(|channel| Slot::of_key(channel));
+        subscriptions.slot_owners = slots.map(|slot| (slot, self.bus.slots.owner(slot))).collect();
     }
 }
 

@@ -24,7 +24,9 @@ pub enum Hang {
 impl Hang {
     fn advice(&self) -> &'static str {
         match self {
-            Hang::Spinning => "; if it uses I/O threads, set `io-threads 1`",
+            Hang::Spinning => {
+                "; it may be in an endless loop, but if it uses I/O threads, set `io-threads 1`"
+            }
             Hang::Blocked(_) => "",
         }
     }

@@ -279,6 +279,8 @@ impl RealNodes {
             let exit = cluster.exits().iter().rfind(|exit| exit.node == node);
             exit.map_or_else(|| cluster.log(node), |exit| exit.log.clone())
         });
+        // A server quotes a corrupted line of nodes.conf together with its line break.
+        let log = log.replace("\n\".", "\".");
         let lines: Vec<&str> = log.lines().filter(|line| !line.trim().is_empty()).collect();
         lines[lines.len().saturating_sub(count)..].join("\n")
     }

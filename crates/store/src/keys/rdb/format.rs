@@ -176,15 +176,16 @@ mod tests {
     #[test]
     fn each_release_loads_the_same_files_as_the_real_server() {
         for (name, is_relaxed, expected) in [
-            ("6.2.3", false, "x------"),
-            ("redis-7.0", false, "xx-----"),
-            ("redis-7.2", false, "xxx--x-"),
-            ("redis-8.2", false, "xxxx-x-"),
-            ("redis-8.10", false, "xxxxxx-"),
-            ("valkey-8.1", false, "xxx--x-"),
-            ("valkey-8.1", true, "xxx--xx"),
-            ("valkey-9.1", false, "xxx--xx"),
-            ("valkey-9.1", true, "xxxxxxx"),
+            ("6.2.3", false, "x-------"),
+            ("redis-7.0", false, "xx------"),
+            ("redis-7.2", false, "xxx---x-"),
+            ("redis-7.4", false, "xxxxx-x-"),
+            ("redis-8.2", false, "xxxxx-x-"),
+            ("redis-8.10", false, "xxxxxxx-"),
+            ("valkey-8.1", false, "xxx---x-"),
+            ("valkey-8.1", true, "xxx---xx"),
+            ("valkey-9.1", false, "xxx---xx"),
+            ("valkey-9.1", true, "xxxxxxxx"),
         ] {
             let loader = RdbLoader { release: release(name), is_relaxed };
             let loads = Version::ALL.map(|(_, writer)| {

@@ -9,12 +9,14 @@ use crate::rules::Since;
 use crate::rules::version::Release;
 
 /// A deletion also counts if it precedes the first entry or the entry being read.
-const DETECTS_EARLIER_DELETIONS: Since = Since::redis(8, 0).and_valkey(8, 1);
+const DETECTS_EARLIER_DELETIONS: Since =
+    Since::redis(8, 0).and_redis_7_2(7).and_redis_7_4(2).and_valkey(8, 1);
 /// Since Redis 7.4, if a group has not read the first entry yet, its lag is the length of the
 /// stream.
 const UNREAD_LAG_IS_LENGTH: Since = Since::redis(7, 4);
 /// The counter is estimated anew if trimming has removed entries that the group had not read.
-const DETECTS_TRIMMING: Since = Since::redis(8, 0).and_valkey(8, 1);
+const DETECTS_TRIMMING: Since =
+    Since::redis(8, 0).and_redis_7_2(7).and_redis_7_4(2).and_valkey(8, 1);
 
 /// The release for the methods that do not take one.
 const REFERENCE: Release = Release::Redis(8, 2, 3);

@@ -5,20 +5,17 @@ use crate::config::Config;
 use crate::effect::LinkEnd;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use crate::wire::packet::{MessageType, Packet};
+use crate::wire::packet::Packet;
 use crate::wire::section::GossipSection;
 use sim_store::id::Endpoint;
-use sim_store::rules::{ByRelease, Rule, Since};
+use sim_store::rules::{Rule, Since};
 
 const FAILING_NODES_KEEP_PONG_TIME: Since = Since::valkey(9, 0);
 
 /// Earlier releases write a peer's NOFAILOVER flag to `nodes.conf` only along with another change.
 const SAVES_NOFAILOVER_OF_PEERS: Since = Since::valkey(9, 1);
 
-/// Whether a PONG to an unknown node omits the forgotten nodes. Extensions only go to peers that
-/// are known to support them. Valkey 9 remembers this for each link instead of each node.
-const HIDES_BLACKLIST_FROM_STRANGERS: ByRelease<bool> =
-    ByRelease(false, &[(Since::redis(7, 2), true), (Since::valkey(9, 0), false)]);
+const PUBLISH_NEEDS_KNOWN_SENDER: Since = Since::redis(7, 0);
 
 questions! {
     /// A heartbeat does not spend a gossip entry on its receiver.
@@ -80,6 +77,11 @@ pub(crate) fn sender_by_link(bus: &Bus, end: &LinkEnd) -> Option<PeerIx> {
     end.peer.filter(|&peer| !bus.table.flags(peer).any(Flags::HANDSHAKE))
 }
 
+/// Returns true if a pub/sub message from an unknown node is dropped.
+pub(crate) fn ignores_unknown_publishers(bus: &Bus) -> bool {
+    PUBLISH_NEEDS_KNOWN_SENDER.is_in(bus.rules.version.release())
+}
+
 /// Saves `nodes.conf` because a peer's NOFAILOVER flag has changed.
 pub(crate) fn save_nofailover_change(bus: &mut Bus, config: &Config) {
     if SAVES_NOFAILOVER_OF_PEERS.is_in(config.version.release()) {
@@ -87,11 +89,9 @@ pub(crate) fn save_nofailover_change(bus: &mut Bus, config: &Config) {
     }
 }
 
-/// Adds this node's shard ID, its names and the MASTER_FAILED flag to a packet, if it has them.
+/// Adds the MASTER_FAILED flag to a packet, if this node has it.
 #[inline]
 pub(crate) fn extend_header(bus: &Bus, packet: &mut Packet) {
-    packet.gossip.extensions.shard = bus.shard(bus.myself);
-    packet.gossip.extensions.names = bus.names_of(bus.myself).cloned();
     if bus.siblings.my_master_failed {
         packet.flags.set(Flags::MASTER_FAILED);
     }
@@ -103,19 +103,19 @@ pub(crate) fn note_master_failed_flag(bus: &mut Bus, sender: PeerIx, packet: &Pa
     bus.siblings.set_master_failed(sender, packet.flags.any(Flags::MASTER_FAILED));
 }
 
-/// Adds the unexpired blacklist entries to a heartbeat, each with its remaining TTL.
+/// Adds the capabilities of this node and of the gossiped nodes to a heartbeat.
 #[inline]
-pub(crate) fn append_forgotten_nodes(
-    bus: &Bus,
-    ctx: &BusCtx<'_>,
-    receiver: Option<PeerIx>,
-    packet: &mut Packet,
-) {
+pub(crate) fn announce_capabilities(bus: &Bus, packet: &mut Packet) {
+    packet.gossip.sender_capabilities = bus.capabilities();
+    packet.gossip.peer_capabilities = bus.peer_capabilities.clone();
+}
+
+/// Adds this node's shard ID, names and unexpired blacklist entries to a heartbeat, if it has them.
+#[inline]
+pub(crate) fn append_extensions(bus: &Bus, ctx: &BusCtx<'_>, packet: &mut Packet) {
+    packet.gossip.extensions.shard = bus.shard(bus.myself);
+    packet.gossip.extensions.names = bus.names_of(bus.myself).cloned();
     if bus.blacklist.is_empty() || !gossips_forgotten_nodes(bus) {
-        return;
-    }
-    let is_to_stranger = packet.kind == MessageType::Pong && receiver.is_none();
-    if is_to_stranger && HIDES_BLACKLIST_FROM_STRANGERS.get(ctx.config.version.release()) {
         return;
     }
 
@@ -138,6 +138,6 @@ pub(crate) fn apply_extensions(
     if gossips_forgotten_nodes(bus) {
         bus.apply_forgotten_nodes(ctx, packet);
     }
-    bus.learn_shard(sender, packet);
-    bus.learn_names(sender, packet);
+    bus.learn_shard(ctx, sender, packet);
+    bus.learn_names(ctx, sender, packet);
 }

@@ -212,8 +212,9 @@ mod tests {
     fn the_command_table_agrees_with_the_recordings() {
         let mut differences = Vec::new();
         // There is no recording for Redis 7.2.
-        let versions =
-            Version::ALL.into_iter().filter(|(name, _)| !["6.2.3", "redis-7.2"].contains(name));
+        let versions = Version::ALL
+            .into_iter()
+            .filter(|(name, _)| !["6.2.3", "redis-7.2", "redis-7.4"].contains(name));
         for release in versions.map(|(_, version)| version.release()) {
             let recorded: Vec<&str> = names(release).collect();
             for spec in &COMMANDS {

@@ -6,15 +6,15 @@ use crate::clients::command::CommandCall;
 use crate::clients::command::cluster::report::id;
 use crate::clients::command::error::CommandResult;
 use crate::clients::endpoint::EndpointKind;
+use crate::effect::KnownDifference;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use sim_store::id::NodeIx;
 use sim_store::resp3::Reply;
 use sim_store::rules::Since;
 
 const SHOWS_SHARD_ID: Since = Since::valkey(9, 0);
 const SLOTS_OF_FIRST_OWNER: Since = Since::valkey(8, 0);
-const SKIPS_FAILED_MEMBERS: Since = Since::redis_only(8, 0);
+const SKIPS_FAILED_MEMBERS: Since = Since::redis_only(8, 0).and_redis_7_2(7).and_redis_7_4(2);
 
 pub(super) fn shards(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let mut replies = Vec::new();
@@ -32,59 +32,32 @@ pub(super) fn shard_id(call: &CommandCall<'_, '_>, node: PeerIx) -> String {
     call.node.bus.shard_id(call.ctx.ids, node).id().to_string()
 }
 
-/// Groups the known nodes by shard. The shards are listed in the same order as in CLUSTER NODES.
-/// Within a shard, the node that created the shard comes first.
+/// Groups the known nodes by shard, or by master in versions without shard IDs.
 fn members(call: &CommandCall<'_, '_>) -> Vec<Vec<PeerIx>> {
     let bus = &call.node.bus;
-    if !bus.rules.version.has_shards() {
-        return members_by_master(call);
+    if bus.rules.version.has_shards() {
+        return bus.shard_lists();
     }
 
-    let mut shards: Vec<Vec<PeerIx>> = Vec::new();
-    for &node in bus.table.order() {
-        if bus.table.flags(node).any(Flags::HANDSHAKE) || !bus.is_listed_in_shard(node) {
-            continue;
-        }
-
-        // A node that is only known from gossip has a random shard ID, and so is listed alone.
-        let founder = announced_shard(call, node);
-        let is_founder = founder == Some(bus.table.node(node));
-        match shards
-            .iter_mut()
-            .find(|shard| founder.is_some() && announced_shard(call, shard[0]) == founder)
-        {
-            Some(shard) if is_founder => shard.insert(0, node),
-            Some(shard) => shard.push(node),
-            None => shards.push(vec![node]),
-        }
-    }
-    shards
+    let masters = bus.table.order().iter().filter(|&&node| bus.table.flags(node).is_master());
+    masters.map(|&master| [&[master], bus.table.replicas(master)].concat()).collect()
 }
 
-fn announced_shard(call: &CommandCall<'_, '_>, node: PeerIx) -> Option<NodeIx> {
-    let bus = &call.node.bus;
-    let is_in_use = node == bus.myself || !bus.table.replicas(node).is_empty();
-    if is_in_use { Some(bus.shard_founder(node)) } else { bus.shard(node) }
-}
-
-/// Groups each master with its replicas, for versions without shard IDs.
-fn members_by_master(call: &CommandCall<'_, '_>) -> Vec<Vec<PeerIx>> {
-    let table = &call.node.bus.table;
-    let masters = table.order().iter().filter(|&&node| !table.flags(node).is_replica());
-    masters.map(|&master| [&[master], table.replicas(master)].concat()).collect()
-}
-
-/// Returns the node whose slots are shown for a shard. After a failover, Redis 7.2 picks the failed
-/// master if it is listed first, and so shows no slots.
-fn slot_holder(call: &CommandCall<'_, '_>, nodes: &[PeerIx]) -> Option<PeerIx> {
+/// Returns the node whose slots are shown for a shard. After a failover, early patch releases of
+/// Redis 7.2 and 7.4 pick the failed master if it is listed first, and so show no slots.
+fn slot_holder(call: &mut CommandCall<'_, '_>, nodes: &[PeerIx]) -> Option<PeerIx> {
     let bus = &call.node.bus;
     let mut nodes = nodes.iter().copied();
     if SLOTS_OF_FIRST_OWNER.is_in(call.release()) {
         return nodes.find(|&node| bus.table.peer(node).slot_count > 0);
     }
+
     let skips_failed = SKIPS_FAILED_MEMBERS.is_in(call.release());
-    let first = nodes.find(|&node| !(skips_failed && bus.table.flags(node).any(Flags::FAIL)));
-    first.map(|node| bus.top_master(node))
+    let first = nodes.find(|&node| !(skips_failed && bus.table.flags(node).any(Flags::FAIL)))?;
+    if bus.hangs_on_chain(first) {
+        call.ctx.out.differences.note(KnownDifference::HangInReplicaCycle);
+    }
+    Some(bus.top_master(first))
 }
 
 fn shard(call: &CommandCall<'_, '_>, nodes: &[PeerIx], holder: Option<PeerIx>) -> Reply {
