@@ -83,6 +83,66 @@ fn keys_of_importing_slots_are_hidden() {
     assert!(!text.contains("\"{bar}"), "{text}");
 }
 
+/// Runs the steps on two masters without a workload.
+fn assert_passes(version: &str, steps: &[&str]) {
+    let text = format!(
+        "cluster = {{ masters = 2, formed = true, version = {version:?} }}\nscript.steps = {steps:?}"
+    );
+    let plan = sim_scenario::load("moves", text.as_bytes(), &[]);
+    common::run(&plan.unwrap_or_else(|error| panic!("{}", error.render())));
+}
+
+#[test]
+fn a_target_without_jobs_refuses_migrateslots() {
+    for (target, error) in
+        [("valkey-8.1", "unknown subcommand"), ("redis-8.10", "internal clients")]
+    {
+        assert_passes(
+            "valkey-9.1",
+            &[
+                &format!("upgrade 7001 to {target}"),
+                "kill 7001, restart",
+                "send on 7000 cluster migrateslots slotsrange 0 0 node {7001.id}",
+                &format!(
+                    "wait until on 7000 cluster getslotmigrations contains '{error}' within 1s"
+                ),
+            ],
+        );
+    }
+}
+
+#[test]
+fn redis_does_not_expire_keys_during_their_import() {
+    assert_passes(
+        "redis-8.10",
+        &[
+            "send on 7000 set b v px 500",
+            "send on 7000 config set rdb-key-save-delay 1000000",
+            "send on 7001 cluster migration import 3300 3300",
+            "wait 300ms",
+            "send on 7000 persist b",
+            "wait until slot 3300 owner 7001 within 5s",
+            "expect on 7001 get b = v",
+        ],
+    );
+}
+
+#[test]
+fn a_redis_import_completes_despite_client_kill_on_the_source() {
+    assert_passes(
+        "redis-8.10",
+        &[
+            "send on 7000 set b v",
+            "send on 7000 config set rdb-key-save-delay 1000000",
+            "send on 7001 cluster migration import 3300 3300",
+            "wait 300ms",
+            "send on 7000 client kill user default",
+            "wait until slot 3300 owner 7001 within 10s",
+            "expect on 7001 get b = v",
+        ],
+    );
+}
+
 #[test]
 fn older_versions_migrate_slot_by_slot() {
     let text = printed(

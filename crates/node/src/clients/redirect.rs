@@ -286,9 +286,10 @@ fn has_key(node: &mut Node, key: Key<'_>, ctx: &mut Ctx<'_>) -> bool {
 fn crosses_databases(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> bool {
     let crosses = match (spec.name, args) {
         ("move", _) => true,
-        ("copy", [_, _, _, option, number, ..]) if option.eq_ignore_ascii_case(b"db") => {
-            database(number).ok().map(i64::from) != Some(node.keys.selected().into())
-        }
+        ("copy", [_, _, _, options @ ..]) => options.windows(2).any(|pair| {
+            pair[0].eq_ignore_ascii_case(b"db")
+                && database(&pair[1]).ok().map(i64::from) != Some(node.keys.selected().into())
+        }),
         _ => false,
     };
     crosses && !node.config.forbids_select()

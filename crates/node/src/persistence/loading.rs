@@ -382,6 +382,7 @@ impl Node {
     fn finish_loading(&mut self, ctx: &mut Ctx<'_>, last_part_time: Span) {
         let Some(loading) = self.loading.take() else { return };
 
+        self.load_imports(ctx, &loading.dump.keys.imports);
         if loading.is_at_start() && self.config.appendonly {
             // An append-only file is loaded by replaying its commands.
             self.keys = loading.dump.keys.replayed();

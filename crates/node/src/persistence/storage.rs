@@ -112,6 +112,7 @@ impl Node {
         keys.format = Some(self.config.rdb_format());
         keys.is_multi_part = false;
         keys.position = self.replication.position_to_save();
+        keys.imports = self.slot_migration.imports_to_save();
         keys.copied_in = Some(self.replication.history.id);
     }
 
@@ -256,9 +257,11 @@ impl Node {
     /// Replaces the keys with those in the RDB file (`DEBUG RELOAD`). Returns false if there is no
     /// file.
     pub(crate) fn load_file(&mut self, ctx: &mut Ctx<'_>) -> bool {
+        self.end_jobs_for_reload(ctx);
         self.drop_dataset(ctx, DropCause::Reload);
         let Some(file) = self.server.storage.file.clone() else { return false };
         self.log_rdb_metadata(ctx, file.keys.saved_at, file.keys.format);
+        self.load_imports(ctx, &file.keys.imports);
         self.keys = file.keys.loaded();
         self.keys.end_journal();
         if self.is_master() {
@@ -448,7 +451,8 @@ impl Node {
             return;
         }
 
-        let expired = self.expired_keys(now);
+        let mut expired = self.expired_keys(now);
+        expired.retain(|key| !self.is_incoming(Slot::of_key(key)));
         self.server.stats.note_stale(expired.len(), keys_with_ttl);
         for key in expired {
             self.expire(ctx, &key);

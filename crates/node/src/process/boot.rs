@@ -221,6 +221,10 @@ impl Node {
     /// Starts serving clients once the dataset has been loaded.
     pub(crate) fn serve(&mut self, ctx: &mut Ctx<'_>) {
         if self.in_cluster_mode() {
+            // A replica keeps its imports, because a partial resync delivers their outcome.
+            if self.bus.is_master() {
+                self.fail_imports(ctx, "Process restarted");
+            }
             self.verify_keys(ctx);
         }
 

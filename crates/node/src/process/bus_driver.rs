@@ -127,7 +127,10 @@ impl Node {
                 self.follow_with(ctx, master, history);
                 self.replication.set_offset_stale(version.has(Rule::OldOffsetsDoNotCount));
             }
-            Decision::BecomeMaster => self.unfollow(ctx),
+            Decision::BecomeMaster => {
+                self.unfollow(ctx);
+                self.fail_imports(ctx, "A failover occurred during slot import");
+            }
             Decision::InvalidateData => self.replication.set_synced(false),
             Decision::KeepData => {
                 self.replication.set_synced(true);
@@ -145,7 +148,10 @@ impl Node {
                 }
             }
             Decision::VerifyKeys => self.verify_keys(ctx),
-            Decision::CancelMigration(why) => self.cancel_migration(ctx, why),
+            Decision::CancelMigration(why) => {
+                self.cancel_migration(ctx, why);
+                self.slot_migration.note_reconfiguration();
+            }
             Decision::AbortInheritedMigrations => self.end_master_task(ctx),
             Decision::PauseWrites(until) => self.pause_writes(until),
             Decision::ExpirePause => {

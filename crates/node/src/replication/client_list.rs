@@ -20,9 +20,10 @@ impl Node {
     }
 
     fn line_of_caller(&self, link: LinkId, caller: &PendingReplica) -> ClientLine<'_> {
+        let is_import = self.slot_migration.is_import_link(link);
         ClientLine {
             link,
-            kind: PeerKind::Normal,
+            kind: if is_import { PeerKind::SlotImport } else { PeerKind::Normal },
             registration: caller.registration,
             last_seen: caller.registration.since,
             address: format!("{}:{}", caller.ip, ephemeral_port(link)),

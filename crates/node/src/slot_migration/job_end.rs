@@ -1,11 +1,13 @@
 //! Completion, cleanup and periodic work for Valkey 9 migration jobs.
 
 use crate::Node;
+use crate::clients::client::KeyChange;
 use crate::effect::Ctx;
 use crate::persistence::child::ChildTask;
-use crate::slot_migration::job::{JobSide, JobState};
+use crate::slot_migration::job::{JobSide, JobState, SlotJob};
 use crate::slot_migration::{MigrationEvent, OwnershipVersion};
 use crate::wire::migration::SlotSignal;
+use sim_store::id::NodeIx;
 use sim_store::resp::args;
 use sim_store::slot::Slot;
 use sim_store::text::log::Level;
@@ -52,7 +54,7 @@ impl Node {
 
         self.report_job_outcome(ctx, index, message);
         if link.is_some() && side == JobSide::Export {
-            self.kill_snapshot_child(ctx);
+            self.kill_snapshot_child(ctx, index);
         }
     }
 
@@ -81,10 +83,11 @@ impl Node {
         }
     }
 
-    /// Kills the snapshot child, if any, after the target has disconnected.
-    pub(super) fn kill_snapshot_child(&mut self, ctx: &mut Ctx<'_>) {
+    /// Kills a job's snapshot child, if any, after its target has disconnected.
+    pub(super) fn kill_snapshot_child(&mut self, ctx: &mut Ctx<'_>, index: usize) {
         let Some(child) = &self.server.storage.child else { return };
-        if child.task != ChildTask::Slots {
+        let id = self.slot_migration.jobs[index].id;
+        if child.task != ChildTask::Slots || self.slot_migration.snapshot_job != Some(id) {
             return;
         }
 
@@ -125,15 +128,36 @@ impl Node {
         };
         let ownership_changed = ownership != self.slot_migration.checked_ownership;
         self.slot_migration.checked_ownership = ownership;
+        let was_reconfigured = std::mem::take(&mut self.slot_migration.was_reconfigured);
 
+        if ownership_changed {
+            self.end_jobs_by_owner(ctx);
+        }
         for index in 0..self.slot_migration.jobs.len() {
-            if ownership_changed && self.slot_migration.jobs[index].state.is_in_progress() {
+            let job = &self.slot_migration.jobs[index];
+            if job.state.is_in_progress()
+                && (was_reconfigured || (ownership_changed && self.is_claimed_by_peer(job)))
+            {
                 self.check_owner(ctx, index);
             }
             if self.slot_migration.jobs[index].state == JobState::CleaningUp {
                 self.clean_up_job(ctx, index);
             }
         }
+    }
+
+    /// Returns true if a peer other than the source owns one of the job's slots. Valkey rechecks a
+    /// job after such a claim, but not after a local change such as DELSLOTS or FORGET.
+    fn is_claimed_by_peer(&self, job: &SlotJob) -> bool {
+        let source = job.nodes.and_then(|nodes| self.bus.table.find(nodes.source));
+        let mut owners = job.slots.iter().filter_map(|slot| self.bus.slots.owner(slot));
+        owners.any(|owner| owner != self.bus.myself && Some(owner) != source)
+    }
+
+    /// Returns true if `node` is known and owns all of the job's slots.
+    fn is_owned_by(&self, job: &SlotJob, node: NodeIx) -> bool {
+        let Some(peer) = self.bus.table.find(node) else { return false };
+        job.slots.iter().all(|slot| self.bus.slots.owner(slot) == Some(peer))
     }
 
     /// Deletes the keys that a failed import has received, and finishes the job.
@@ -152,7 +176,7 @@ impl Node {
 
     /// Fails a job if the source no longer owns all of its slots. If this node is now a replica,
     /// its import is left to the new master instead.
-    fn check_owner(&mut self, ctx: &mut Ctx<'_>, index: usize) {
+    pub(super) fn check_owner(&mut self, ctx: &mut Ctx<'_>, index: usize) {
         let job = &self.slot_migration.jobs[index];
         let Some(nodes) = job.nodes else { return };
         if job.side == JobSide::Import && !self.bus.is_master() {
@@ -160,8 +184,7 @@ impl Node {
             return;
         }
 
-        let source = self.bus.table.find(nodes.source);
-        if job.slots.iter().all(|slot| self.bus.slots.owner(slot) == source) {
+        if self.is_owned_by(job, nodes.source) {
             return;
         }
 
@@ -198,8 +221,7 @@ impl Node {
                 continue;
             }
 
-            let target = job.nodes.and_then(|nodes| self.bus.table.find(nodes.target));
-            if job.slots.iter().all(|slot| self.bus.slots.owner(slot) == target) {
+            if job.nodes.is_some_and(|nodes| self.is_owned_by(job, nodes.target)) {
                 let label = job.describe(ctx);
                 notice!(self, ctx, "Slot migration {label} slots are now owned by target node.");
                 self.finish_job(ctx, index, JobState::Success, "");
@@ -211,6 +233,8 @@ impl Node {
     pub(crate) fn delete_keys_of(&mut self, ctx: &mut Ctx<'_>, slot: Slot) {
         self.in_each_database(&mut |node| {
             for key in node.keys.keys_in_slot(slot).map(<[u8]>::to_vec).collect::<Vec<_>>() {
+                node.clients.signal_change(&key, KeyChange::Deletion);
+                node.server.storage.dirty += 1;
                 node.propagate_in(ctx, Some(slot), args([b"DEL".to_vec(), key]));
             }
         });

@@ -150,6 +150,7 @@ impl Node {
 
         let slots = job.slots.clone();
         let label = job.describe(ctx);
+        self.slot_migration.snapshot_job = Some(job.id);
         notice!(self, ctx, "Beginning snapshot of slot migration {label}.");
         let pid = self.send_keys(ctx, link, &slots);
         notice!(self, ctx, "Started child process {pid} for slot migration {label}");
@@ -234,6 +235,11 @@ impl Node {
             self.finish_job(ctx, index, JobState::Failed, &reason);
             return;
         }
+        if state == JobState::Authenticating {
+            let reason = "Target node did not respond to AUTH command";
+            self.finish_job(ctx, index, JobState::Failed, reason);
+            return;
+        }
 
         let label = self.job_label(ctx, index);
         notice!(self, ctx, "Slot migration {label} connection lost");
@@ -242,10 +248,11 @@ impl Node {
                           node for more information.";
             self.finish_job(ctx, index, JobState::Failed, reason);
         }
-        self.kill_snapshot_child(ctx);
+        self.kill_snapshot_child(ctx, index);
     }
 
-    /// Starts a delayed snapshot, or fails an export whose pause has expired.
+    /// Starts a delayed snapshot, or fails an export whose pause has expired or whose granted
+    /// slots are unassigned.
     pub(super) fn export_job_cron(&mut self, ctx: &mut Ctx<'_>, index: usize) {
         let job = &self.slot_migration.jobs[index];
         let pause_expired = job.pause_end.is_some_and(|end| end < ctx.now.millis());
@@ -271,6 +278,7 @@ impl Node {
                               with lost writes)";
                 self.finish_job(ctx, index, JobState::Failed, reason);
             }
+            JobState::FailoverGranted => self.check_owner(ctx, index),
             _ => {}
         }
     }

@@ -4,15 +4,29 @@
 
 use crate::Node;
 use crate::bus::{Bus, Todo};
-use crate::clients::command::NOT_AUTHENTICATED;
+use crate::clients::command::{NOT_AUTHENTICATED, Spec};
 use crate::effect::{Ctx, LinkId, Notice};
 use crate::slot_migration::job::{JobNodes, JobSide, JobState, SlotJob};
 use crate::slot_migration::trim::{parse_ranges, range_bounds};
-use crate::slot_migration::{MigrationEvent, report_milestone};
+use crate::slot_migration::{MIGRATES_WITH_JOBS, MigrationEvent, report_milestone};
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
+use crate::wire::replication::Write;
 use sim_store::id::NodeIx;
 use sim_store::resp::args;
+use sim_store::rules::{ByRelease, Since};
 use sim_store::slot::SlotSet;
+
+/// The error for `ESTABLISH` in the releases without migration jobs.
+const ESTABLISH_UNSUPPORTED: ByRelease<&str> = ByRelease(
+    "Unknown subcommand or wrong number of arguments for 'SYNCSLOTS'. Try CLUSTER HELP.",
+    &[
+        (Since::redis(7, 0), "unknown subcommand 'SYNCSLOTS'. Try CLUSTER HELP."),
+        (
+            Since::redis_only(8, 4),
+            "CLUSTER SYNCSLOTS subcommands are only allowed for internal clients",
+        ),
+    ],
+);
 
 impl Node {
     /// Handles `CLUSTER SYNCSLOTS ESTABLISH` by creating an import job or refusing it.
@@ -63,24 +77,60 @@ impl Node {
         None
     }
 
-    fn import_precondition_error(&self, slots: &SlotSet, from: NodeIx) -> Option<&'static str> {
+    fn import_precondition_error(&self, slots: &SlotSet, from: NodeIx) -> Option<String> {
+        let release = self.config.version.release();
+        if !MIGRATES_WITH_JOBS.is_in(release) {
+            return Some(ESTABLISH_UNSUPPORTED.get(release).to_owned());
+        }
         if let Some(obstacle) = self.migration_precondition_error() {
-            return Some(obstacle);
+            return Some(obstacle.to_owned());
         }
         let Some(source) = self.bus.table.find(from) else {
-            return Some("Target node does not know the source node");
+            return Some("Target node does not know the source node".to_owned());
         };
-        if self.slot_migration.imports_any(slots) {
-            return Some("Slot is already being imported on the target by a different migration");
+
+        let mut common_owner = None;
+        for slot in slots.iter() {
+            let Some(owner) = self.bus.slots.owner(slot) else {
+                return Some(format!("Slot {slot} has no node served."));
+            };
+            if common_owner.is_some_and(|common| common != owner) {
+                return Some("Requested slots span multiple shards".to_owned());
+            }
+            common_owner = Some(owner);
         }
-        if slots.iter().any(|slot| self.bus.slots.owner(slot) != Some(source)) {
-            return Some("Target node does not agree about current slot ownership");
+
+        if self.slot_migration.imports_any(slots) {
+            let error = "Slot is already being imported on the target by a different migration";
+            return Some(error.to_owned());
+        }
+        if common_owner != Some(source) {
+            return Some("Target node does not agree about current slot ownership".to_owned());
+        }
+        None
+    }
+
+    /// Returns the job's failure message if this node refuses a write from the source.
+    pub(super) fn imported_write_error(
+        &mut self,
+        spec: &Spec,
+        write: &Write,
+    ) -> Option<&'static str> {
+        if self.lacks_memory_for(spec, write.args()) {
+            return Some("Ran out of memory (OOM) during slot import");
+        }
+        let has_database =
+            i32::try_from(write.database()).is_ok_and(|number| self.check_database(number).is_ok());
+        if !has_database || self.lacks_good_replicas() {
+            return Some(
+                "Failed to process command during slot migration. Check logs for more information",
+            );
         }
         None
     }
 
     /// Creates an import job, reports it and adds it to the front of the list.
-    fn add_import_job(
+    pub(super) fn add_import_job(
         &mut self,
         ctx: &mut Ctx<'_>,
         id: MigrationId,

@@ -9,6 +9,7 @@ use crate::effect::{Ctx, Effect, LinkId};
 use crate::persistence::child::ChildTask;
 use crate::persistence::loading::key_delay;
 use crate::slot_migration::MIGRATES_WITH_JOBS;
+use crate::slot_migration::job::JobState;
 use crate::wire::migration::{KeyBatch, SlotMessage, SlotSignal};
 use crate::wire::replication::Write;
 use sim_store::keys::dump::{self, Dump};
@@ -134,6 +135,10 @@ impl Node {
             let slot = Some(Slot::of_key(key));
             for words in restore_commands(key, entry) {
                 self.apply_migrated(ctx, link, &Write::new(words, slot).in_database(database));
+                // A refused write ends the import.
+                if !self.slot_migration.has_link(link) {
+                    return;
+                }
             }
         }
     }
@@ -141,6 +146,13 @@ impl Node {
     /// Executes a write from the source and propagates it to the replicas.
     pub(super) fn apply_migrated(&mut self, ctx: &mut Ctx<'_>, link: LinkId, write: &Write) {
         let Some(spec) = command::spec_of(write.args()) else { return };
+        if let Some(index) = self.slot_migration.job_of(link)
+            && let Some(reason) = self.imported_write_error(spec, write)
+        {
+            self.finish_job(ctx, index, JobState::Failed, reason);
+            return;
+        }
+
         let before = self.server.storage.dirty;
         self.apply_from_master(ctx, link, spec, write);
         if self.server.storage.dirty > before {

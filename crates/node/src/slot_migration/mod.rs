@@ -4,7 +4,7 @@
 //! - In Redis 8.4 and later, the command is sent to the destination, which retries on failure.
 //!   `task` holds the state, and `import` and `export` implement the two sides.
 //! - In Valkey 9, the command is sent to the source, which tries once. The corresponding modules
-//!   are `job`, `job_import` and `job_export`.
+//!   are `job`, `job_import`, `job_export`, `job_end` and `job_dataset`.
 //! - Both use `keys` to transfer keys and `trim` to delete the keys of slots owned elsewhere.
 //!
 //! This module knows nothing about elections or how slots are announced. The rest of the node
@@ -14,6 +14,7 @@ mod export;
 mod failure;
 mod import;
 mod job;
+mod job_dataset;
 mod job_end;
 mod job_export;
 mod job_import;
@@ -31,14 +32,14 @@ use crate::slot_migration::job::{JobSide, JobState, SlotJob};
 use crate::slot_migration::keys::SnapshotTransfer;
 use crate::slot_migration::task::{SlotTask, TaskSide, TaskState};
 use crate::slot_migration::trim::MasterTask;
-use crate::wire::migration::{SlotMessage, SlotSignal};
+use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
 use crate::wire::replication::ReplMessage;
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 use sim_store::rules::Since;
 use sim_store::slot::{Slot, SlotSet};
 
 /// The releases that use Valkey-style migration jobs instead of Redis-style tasks.
-const MIGRATES_WITH_JOBS: Since = Since::VALKEY;
+const MIGRATES_WITH_JOBS: Since = Since::valkey(9, 0);
 const HIDES_UNOWNED_KEYS: Since = Since::redis_only(8, 4);
 
 /// The event that a notice about a migration reports.
@@ -109,6 +110,10 @@ pub(crate) struct SlotMigrations {
     jobs: Vec<SlotJob>,
     /// The ownership as of the last job check. A change triggers another check.
     checked_ownership: OwnershipVersion,
+    /// True if this node has been reset or demoted since the last job check.
+    was_reconfigured: bool,
+    /// The job that forked the most recent snapshot child.
+    snapshot_job: Option<MigrationId>,
     /// True if the node has already logged that an operation is delayed by a pause or a trim.
     logged_wait: bool,
     /// The messages of an import that wait for the end of a write pause, with their links.
@@ -123,11 +128,12 @@ struct OwnershipVersion {
 }
 
 impl SlotMigrations {
-    /// Returns true if there is no task, running job or pending trim.
+    /// Returns true if there is no task, running job, pending trim or postponed message.
     #[inline(always)]
     pub(crate) fn is_idle(&self) -> bool {
         self.task.is_none()
             && self.trims.is_empty()
+            && self.postponed.is_empty()
             && self.jobs.iter().all(|job| job.state.is_over())
     }
 
@@ -154,8 +160,24 @@ impl SlotMigrations {
         usize::from(!is_failed_export)
     }
 
-    fn has_link(&self, link: LinkId) -> bool {
-        self.task.as_ref().is_some_and(|task| task.has_link(link)) || self.job_of(link).is_some()
+    pub(crate) fn has_link(&self, link: LinkId) -> bool {
+        self.task.as_ref().is_some_and(|task| task.has_link(link))
+            || self.job_of(link).is_some()
+            || self.has_postponed(link)
+    }
+
+    fn has_postponed(&self, link: LinkId) -> bool {
+        self.postponed.iter().any(|&(waiting, _)| waiting == link)
+    }
+
+    /// Returns true if the source of an import job has opened this link.
+    pub(crate) fn is_import_link(&self, link: LinkId) -> bool {
+        !link.is_opener() && self.job_of(link).is_some()
+    }
+
+    /// Schedules a check of the running jobs after a reset or a demotion.
+    pub(crate) fn note_reconfiguration(&mut self) {
+        self.was_reconfigured = self.jobs.iter().any(|job| job.state.is_in_progress());
     }
 
     fn unfinished_jobs(&self, side: JobSide) -> impl Iterator<Item = &SlotJob> {
@@ -239,7 +261,13 @@ impl Node {
 
     /// Returns true if the keys of `slot` are hidden from commands that list keys.
     pub(crate) fn is_hidden(&self, slot: Slot) -> bool {
-        self.hides_unowned_slot(slot) || self.incoming_slots().any(|slots| slots.contains(slot))
+        self.hides_unowned_slot(slot) || self.is_incoming(slot)
+    }
+
+    /// Returns true if this shard is importing `slot` atomically. Its keys do not expire here,
+    /// because the source can still change their TTLs.
+    pub(crate) fn is_incoming(&self, slot: Slot) -> bool {
+        self.incoming_slots().any(|slots| slots.contains(slot))
     }
 
     /// Returns true if DBSIZE includes hidden keys. Redis skips the check on a master that is neither
@@ -318,6 +346,15 @@ impl Node {
         }
     }
 
+    /// Closes an inbound link for CLIENT KILL, which fails its migration.
+    pub(crate) fn kill_migration_link(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        // A failing task closes its main channel itself.
+        if self.slot_migration.task.as_ref().is_none_or(|task| task.main != Some(link)) {
+            self.close_migration_link(ctx, link);
+        }
+        self.migration_link_lost(ctx, link, LinkLoss::Closed);
+    }
+
     fn close_migration_link(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         ctx.out.effects.push(Effect::ReplClose(link));
         self.replication.callers.remove(&link);
@@ -327,11 +364,14 @@ impl Node {
     /// Returns true if a write pause holds a message. The source is a client like any other.
     fn must_postpone(&mut self, link: LinkId, message: &SlotMessage) -> bool {
         let migrations = &self.slot_migration;
-        if migrations.postponed.iter().any(|&(waiting, _)| waiting == link) {
+        if migrations.has_postponed(link) {
             return true;
         }
-        let is_of_import_job = !link.is_opener() && migrations.job_of(link).is_some();
-        let is_write = is_of_import_job || matches!(message, SlotMessage::Keys(_));
+        if matches!(message, SlotMessage::Establish { .. }) {
+            return MIGRATES_WITH_JOBS.is_in(self.config.version.release())
+                && self.clients_paused();
+        }
+        let is_write = migrations.is_import_link(link) || matches!(message, SlotMessage::Keys(_));
         is_write && migrations.has_link(link) && self.clients_paused()
     }
 
@@ -341,7 +381,8 @@ impl Node {
         }
         for (link, message) in std::mem::take(&mut self.slot_migration.postponed) {
             // An earlier message may have ended the import.
-            if self.slot_migration.has_link(link) {
+            let starts_import = matches!(message, SlotMessage::Establish { .. });
+            if starts_import || self.slot_migration.has_link(link) {
                 self.slot_message(ctx, link, message);
             }
         }
@@ -350,6 +391,10 @@ impl Node {
     /// Dispatches a message from the other side of a migration.
     fn slot_message(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: SlotMessage) {
         if self.must_postpone(link, &message) {
+            // A paused server still reads the socket, so the job does not time out.
+            if let Some(index) = self.slot_migration.job_of(link) {
+                self.slot_migration.jobs[index].last_received = self.unix_now();
+            }
             self.slot_migration.postponed.push((link, message));
             return;
         }

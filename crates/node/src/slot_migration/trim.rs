@@ -3,7 +3,6 @@
 
 use crate::Node;
 use crate::effect::Ctx;
-use crate::slot_migration::job::JobSide;
 use crate::slot_migration::task::{TaskSide, TaskState, ranges};
 use sim_store::resp::{Args, args};
 use sim_store::slot::{Slot, SlotSet};
@@ -128,11 +127,9 @@ impl Node {
         });
     }
 
-    /// Cleans up after a promotion. Marks the old master's unfinished imports as failed and trims
+    /// Cleans up after a promotion. Marks the old master's unfinished task as failed and trims
     /// leftover keys.
     pub(crate) fn end_master_task(&mut self, ctx: &mut Ctx<'_>) {
-        self.fail_jobs(ctx, Some(JobSide::Import), "A failover occurred during slot import");
-
         let Some(mut task) = self.slot_migration.master_task.take() else { return };
         if task.is_running_import() {
             task.end = Some(TaskState::Failed);

@@ -15,7 +15,7 @@ use sim_store::slot::SlotSet;
 
 /// The ID of a migration, which is 40 hex digits and the same on both sides.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct MigrationId(NodeId);
+pub struct MigrationId(pub(crate) NodeId);
 
 impl MigrationId {
     /// Generates the ID for a new migration.

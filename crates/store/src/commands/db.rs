@@ -299,9 +299,9 @@ impl<'a> Db<'a> {
     }
 
     /// Returns true if a key with this deadline has to be deleted at once. A replica waits for its
-    /// master instead.
+    /// master instead, and the target of an atomic migration for the source.
     pub fn has_passed(&self, deadline: Millis) -> bool {
-        deadline <= self.now && !self.server.is_replica()
+        deadline <= self.now && !self.server.is_replica() && !self.server.is_from_master()
     }
 
     /// Removes a key without notifying any client.

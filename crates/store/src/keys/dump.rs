@@ -3,10 +3,10 @@
 //! A snapshot is written, transferred and loaded in parts. While loading, the server pauses after
 //! each part to process pending events.
 
-use crate::id::NodeIx;
+use crate::id::{NodeId, NodeIx};
 use crate::keys::keyspace::{Keyspace, StoredValue};
 use crate::keys::rdb;
-use crate::slot::Slot;
+use crate::slot::{Slot, SlotSet};
 use crate::time::Span;
 
 /// A snapshot of the keyspace, with the size and layout of its RDB file.
@@ -26,6 +26,14 @@ pub struct OpenSlots {
     pub migrating: Vec<(Slot, NodeIx)>,
     /// Importing slots and their source nodes.
     pub importing: Vec<(Slot, NodeIx)>,
+}
+
+/// An atomic slot import that was running when Valkey saved a snapshot.
+#[derive(Debug, Clone)]
+pub struct SlotImport {
+    /// The name of the job, which has the format of a node ID.
+    pub name: NodeId,
+    pub slots: SlotSet,
 }
 
 /// A position between two keys in an RDB file.

@@ -141,7 +141,7 @@ impl Node {
         }
         let key = key.into();
         let has_expired = self.keys.get(key).is_some_and(|entry| entry.has_expired(now));
-        if !has_expired {
+        if !has_expired || self.is_incoming(key.slot) {
             return false;
         }
 
@@ -158,7 +158,13 @@ impl Node {
             return;
         }
 
+        let mut imported = Vec::new();
         while let Some((key, fields)) = self.keys.take_expired_fields(now) {
+            if self.slot_migration.imports_key(&key) {
+                imported.push(key);
+                continue;
+            }
+
             if !fields.is_empty() {
                 let fields: Vec<&[u8]> = fields.iter().map(Vec::as_slice).collect();
                 let class = hash_expiry::expiry_class(self.config.version.release());
@@ -183,6 +189,11 @@ impl Node {
                 let words = [b"HDEL".to_vec(), key];
                 self.propagate(ctx, words.into_iter().chain(fields).collect::<Args>());
             }
+        }
+
+        // These fields expire after the import, unless the source changes their TTLs first.
+        for key in &imported {
+            self.keys.note_field_deadline(key);
         }
     }
 

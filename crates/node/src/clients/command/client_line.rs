@@ -29,6 +29,8 @@ pub(crate) enum PeerKind {
     Pubsub,
     Replica,
     Master,
+    /// The source of a Valkey import job. No TYPE filter selects it.
+    SlotImport,
 }
 
 impl PeerKind {
@@ -91,6 +93,7 @@ impl ClientLine<'_> {
             (client.readonly, 'r'),
             (client.no_evict, 'e'),
             (client.no_touch, 'T'),
+            (self.kind == PeerKind::SlotImport, 'i'),
         ];
 
         let flags: String =

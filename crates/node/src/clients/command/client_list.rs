@@ -164,6 +164,8 @@ impl KillTarget {
             call.node.clients.remove(self.link);
             call.node.replica_gone(call.ctx, self.link);
             call.ctx.out.effects.push(Effect::CloseClient(self.link));
+        } else if call.node.slot_migration.has_link(self.link) {
+            call.node.kill_migration_link(call.ctx, self.link);
         } else {
             call.node.drop_replica(call.ctx, self.link);
         }

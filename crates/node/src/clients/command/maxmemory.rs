@@ -141,6 +141,11 @@ impl Node {
         self.clients.memory_limit.insert(limit).is_exceeded
     }
 
+    /// Returns true if `maxmemory` rules out a write that another server has sent.
+    pub(crate) fn lacks_memory_for(&mut self, spec: &Spec, args: &[Vec<u8>]) -> bool {
+        self.config.maxmemory != 0 && self.update_memory_limit() && may_allocate(self, spec, args)
+    }
+
     /// Predicts the result of [`update_memory_limit`](Node::update_memory_limit).
     #[cold]
     pub(super) fn would_exceed_maxmemory(&self, cache: &mut MeasuredMemory) -> bool {

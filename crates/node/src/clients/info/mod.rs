@@ -303,14 +303,25 @@ fn cluster(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
 }
 
 fn keyspace(out: &mut String, node: &Node, ctx: &Ctx<'_>) -> fmt::Result {
-    for (number, keys) in node.keys.databases().filter(|(_, keys)| !keys.is_empty()) {
+    for (number, keys) in node.keys.databases() {
+        let mut count = keys.len();
+        let mut expiring = keys.expiring();
+        if node.has_import_job() {
+            let jobs = &node.slot_migration;
+            count -= jobs.imported_slots().map(|slot| keys.count_in_slot(slot)).sum::<usize>();
+            expiring -= keys.deadlines().filter(|(_, key)| jobs.imports_key(key)).count();
+        }
+        if count == 0 {
+            continue;
+        }
+
         let mean = match number {
             0 => node.server.storage.mean_ttl,
             // Only the expiry cycle of a master updates the average.
             _ if !node.is_master() => 0,
             _ => keys.mean_deadline().map_or(0, |mean| (mean - ctx.now.millis()).0.max(0)),
         };
-        write!(out, "db{number}:keys={},expires={},avg_ttl={mean}", keys.len(), keys.expiring())?;
+        write!(out, "db{number}:keys={count},expires={expiring},avg_ttl={mean}")?;
         if SHOWS_SUBEXPIRY.is_in(node.config.version.release()) {
             write!(out, ",subexpiry={}", keys.hashes_with_deadlines())?;
         }

@@ -16,6 +16,7 @@ mod slot_table;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::keys::dump::SlotImport;
 use crate::keys::footprint::{self, Footprint, MemoryTally};
 use crate::keys::keyspace::databases::OtherDatabases;
 use crate::keys::keyspace::journal::Journal;
@@ -87,6 +88,8 @@ pub struct Keyspace {
     pub aof_offset: u64,
     /// The snapshot's replication ID and offset, if known.
     pub position: Option<Position>,
+    /// The atomic slot imports that were running at the time of the snapshot.
+    pub imports: Vec<SlotImport>,
     /// The replication ID at the time of the snapshot. Unlike [`Keyspace::position`], this is
     /// recorded for every snapshot. Real RDB files do not contain it, so only observers may use it.
     pub copied_in: Option<ReplicationId>,
@@ -243,6 +246,7 @@ impl Keyspace {
             is_multi_part: false,
             aof_offset: 0,
             position: None,
+            imports: Vec::new(),
             ..self.clone()
         };
         keys.select(0);

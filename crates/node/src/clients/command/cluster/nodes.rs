@@ -145,7 +145,7 @@ pub(super) fn replicate(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 
     let slots = bus.table.peer(bus.myself).slot_count;
-    if bus.is_master() && (slots != 0 || call.node.keys.total_len() > 0) {
+    if bus.is_master() && (slots != 0 || call.node.has_own_keys()) {
         return Err(CommandError::fixed(
             "ERR To set a master the node must be empty and without assigned slots.",
         ));
@@ -244,7 +244,7 @@ pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> CommandResult {
         3 if !call.is(2, "soft") => return Err(CommandError::SYNTAX),
         _ => false,
     };
-    if call.node.bus.is_master() && call.node.keys.total_len() > 0 {
+    if call.node.bus.is_master() && call.node.has_own_keys() {
         return Err(CommandError::fixed(
             "ERR CLUSTER RESET can't be called with master nodes containing keys",
         ));

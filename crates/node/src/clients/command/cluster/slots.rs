@@ -23,7 +23,7 @@ pub(super) fn parse(argument: &[u8]) -> Result<Slot, CommandError> {
 
 /// Implements `CLUSTER FLUSHSLOTS` (§9.7).
 pub(super) fn flush(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    if call.node.keys.total_len() > 0 {
+    if call.node.has_own_keys() {
         return Err(CommandError::fixed("ERR DB must be empty to perform CLUSTER FLUSHSLOTS."));
     }
     call.node.bus.flush_slots();
