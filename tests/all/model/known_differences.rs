@@ -21,6 +21,9 @@ fn server_bugs_that_the_model_lacks() {
     let read = |path: &str| std::fs::read_to_string(path).unwrap();
     for (name, file, change) in [
         ("crash-during-import", "takeover_during_import", ["failover takeover", "failover force"]),
+        ("crash-in-paused-import", "import_fails_during_pause", ["pause 1000 write", "unpause"]),
+        ("crash-on-leftover-keys", "import_over_leftover_keys", ["3300 3300", "0 0"]),
+        ("migrated-database", "migration_forgets_database", ["-n 1", "-n 0"]),
         ("early-waitaof", "waitaof_before_fsync", ["valkey-9.1", "redis-8.10"]),
         ("resumed-database", "restarted_replica_forgets_database", ["select 1", "select 0"]),
     ] {
@@ -30,6 +33,9 @@ fn server_bugs_that_the_model_lacks() {
             change,
         );
     }
+
+    let refused = read("tests/data/conformance/redis_bugs/import_without_good_replicas.toml");
+    assert_warns("refused-import", &refused, ["to-write 1", "to-write 0"]);
 
     let paused = read("scenarios/later/paused_master_loses_a_slot.toml");
     assert_warns("crash-during-pause", &paused, ["redis-8.10", "valkey-9.1"]);

@@ -6,6 +6,10 @@
 pub enum KnownDifference {
     CrashDuringPause,
     CrashDuringImport,
+    CrashInPausedImport,
+    CrashOnLeftoverKeys,
+    MigratedDatabase,
+    RefusedImport,
     EarlyWaitAof,
     ResumedDatabase,
     ReadsDuringLoad,
@@ -24,6 +28,10 @@ impl KnownDifference {
         match self {
             KnownDifference::CrashDuringPause => "crash-during-pause",
             KnownDifference::CrashDuringImport => "crash-during-import",
+            KnownDifference::CrashInPausedImport => "crash-in-paused-import",
+            KnownDifference::CrashOnLeftoverKeys => "crash-on-leftover-keys",
+            KnownDifference::MigratedDatabase => "migrated-database",
+            KnownDifference::RefusedImport => "refused-import",
             KnownDifference::EarlyWaitAof => "early-waitaof",
             KnownDifference::ResumedDatabase => "resumed-database",
             KnownDifference::ReadsDuringLoad => "reads-during-load",
@@ -45,6 +53,18 @@ impl KnownDifference {
             }
             KnownDifference::CrashDuringImport => {
                 "on real servers, TAKEOVER during an atomic import can crash the old master"
+            }
+            KnownDifference::CrashInPausedImport => {
+                "a real master crashes if an atomic import fails while its writes are paused"
+            }
+            KnownDifference::CrashOnLeftoverKeys => {
+                "a real server crashes if it already has keys in a slot that it imports atomically"
+            }
+            KnownDifference::MigratedDatabase => {
+                "on real servers, a write during an atomic migration can reach the wrong database"
+            }
+            KnownDifference::RefusedImport => {
+                "a real master with too few good replicas loses the keys that it imports atomically"
             }
             KnownDifference::EarlyWaitAof => {
                 "with `appendfsync everysec`, a real server can answer WAITAOF before the fsync"

@@ -121,6 +121,9 @@ pub(crate) struct SlotJob {
     pub(super) pause_end: Option<Millis>,
     /// Writes that are held back until the snapshot has been sent.
     pub(super) held_back: Vec<Write>,
+    /// True if the snapshot has left another database than 0 selected, and no write has followed.
+    /// A real source then omits the SELECT before a write to database 0.
+    pub(super) has_stale_database: bool,
 }
 
 impl SlotJob {
@@ -146,6 +149,7 @@ impl SlotJob {
             message: String::new(),
             pause_end: None,
             held_back: Vec::new(),
+            has_stale_database: false,
         }
     }
 

@@ -2,7 +2,7 @@
 
 use crate::Node;
 use crate::clients::client::KeyChange;
-use crate::effect::Ctx;
+use crate::effect::{Ctx, KnownDifference};
 use crate::persistence::child::ChildTask;
 use crate::slot_migration::job::{JobSide, JobState, SlotJob};
 use crate::slot_migration::{MigrationEvent, OwnershipVersion};
@@ -76,6 +76,10 @@ impl Node {
         );
 
         if job.side == JobSide::Import && self.bus.is_master() {
+            if self.clients.effective_pause().is_some() && self.records_writes() {
+                ctx.out.differences.note(KnownDifference::CrashInPausedImport);
+            }
+
             let outcome = if succeeded { "success" } else { "failed" };
             let id = job.id.to_string();
             let words = ["CLUSTER", "SYNCSLOTS", "FINISH", "STATE", outcome, "NAME", &id];

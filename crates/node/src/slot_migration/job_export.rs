@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use crate::Node;
-use crate::effect::{Ctx, Effect, LinkId, LinkLoss};
+use crate::effect::{Ctx, Effect, KnownDifference, LinkId, LinkLoss};
 use crate::slot_migration::job::{JobNodes, JobSide, JobState, SlotJob};
 use crate::slot_migration::report_milestone;
 use crate::table::PeerIx;
@@ -151,6 +151,11 @@ impl Node {
         let slots = job.slots.clone();
         let label = job.describe(ctx);
         self.slot_migration.snapshot_job = Some(job.id);
+        self.slot_migration.jobs[index].has_stale_database =
+            self.keys.databases().any(|(number, keys)| {
+                number != 0 && slots.iter().any(|slot| keys.count_in_slot(slot) > 0)
+            });
+
         notice!(self, ctx, "Beginning snapshot of slot migration {label}.");
         let pid = self.send_keys(ctx, link, &slots);
         notice!(self, ctx, "Started child process {pid} for slot migration {label}");
@@ -210,6 +215,11 @@ impl Node {
             if job.side != JobSide::Export || !job.slots.contains(slot) {
                 continue;
             }
+            if job.has_stale_database && job.state.is_in_progress() && write.database() == 0 {
+                ctx.out.differences.note(KnownDifference::MigratedDatabase);
+            }
+            job.has_stale_database = false;
+
             match (job.state, job.link) {
                 (JobState::Snapshotting, _) => job.held_back.push(write.clone()),
                 (JobState::Replicating, Some(link)) => {

@@ -5,7 +5,7 @@
 use crate::Node;
 use crate::bus::{Bus, Todo};
 use crate::clients::command::{NOT_AUTHENTICATED, Spec};
-use crate::effect::{Ctx, LinkId, Notice};
+use crate::effect::{Ctx, KnownDifference, LinkId, Notice};
 use crate::slot_migration::job::{JobNodes, JobSide, JobState, SlotJob};
 use crate::slot_migration::trim::{parse_ranges, range_bounds};
 use crate::slot_migration::{MIGRATES_WITH_JOBS, MigrationEvent, report_milestone};
@@ -45,6 +45,10 @@ impl Node {
         if let Some(reason) = self.import_precondition_error(slots, source) {
             self.send_slot_message(ctx, link, SlotMessage::Refused(format!("ERR {reason}")));
             return;
+        }
+
+        if slots.iter().any(|slot| self.keys.total_in_slot(slot) > 0) {
+            ctx.out.differences.note(KnownDifference::CrashOnLeftoverKeys);
         }
 
         let nodes = JobNodes { source, target: self.bus.table.node(self.bus.myself) };

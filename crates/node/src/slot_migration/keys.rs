@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::Node;
 use crate::clients::command;
-use crate::effect::{Ctx, Effect, LinkId};
+use crate::effect::{Ctx, Effect, KnownDifference, LinkId};
 use crate::persistence::child::ChildTask;
 use crate::persistence::loading::key_delay;
 use crate::slot_migration::MIGRATES_WITH_JOBS;
@@ -151,6 +151,9 @@ impl Node {
         {
             self.finish_job(ctx, index, JobState::Failed, reason);
             return;
+        }
+        if self.lacks_good_replicas() {
+            ctx.out.differences.note(KnownDifference::RefusedImport);
         }
 
         let before = self.server.storage.dirty;
