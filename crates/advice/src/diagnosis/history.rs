@@ -28,6 +28,8 @@ pub(super) struct ShardHistory {
     states: Vec<CopyState>,
     /// Whether the master is still running. Its copy is then out of reach, and counts as empty.
     is_partitioned: bool,
+    /// Whether the master has restarted without its nodes.conf, as the shard's claimant.
+    is_claimant: bool,
 }
 
 impl Diagnosis {
@@ -37,6 +39,7 @@ impl Diagnosis {
         let possible_by_copy: Vec<_> =
             shard.copies().map(|node| self.possible_states(shard, node)).collect();
 
+        let is_claimant = shard.claimant.is_some();
         let mut histories = Vec::new();
         for mut states in combinations(possible_by_copy.len()) {
             // Replace each state that the input rules out with the most recent possible one.
@@ -45,7 +48,7 @@ impl Diagnosis {
                     *state = possible[0];
                 }
             }
-            let history = ShardHistory { states, is_partitioned: false };
+            let history = ShardHistory { states, is_partitioned: false, is_claimant };
             if !histories.contains(&history) {
                 histories.push(history);
             }
@@ -60,7 +63,15 @@ impl Diagnosis {
                 possible_by_copy.iter().map(|possible| possible[0]).collect();
             // The first copy is the master's, which is out of reach.
             states[0] = CopyState::Empty;
-            histories.push(ShardHistory { states, is_partitioned: true });
+            histories.push(ShardHistory { states, is_partitioned: true, is_claimant });
+        }
+
+        // The claimant may be another node of the shard, while the master has the best copy on disk.
+        if is_claimant && shard.may_restart_master() {
+            let mut states =
+                Vec::from_iter(possible_by_copy.iter().filter_map(|all| all.last().copied()));
+            states[0] = CopyState::Current;
+            histories.push(ShardHistory { states, is_partitioned: false, is_claimant: false });
         }
         histories
     }
@@ -170,6 +181,7 @@ impl ShardHistory {
         ShardHistory {
             states: vec![CopyState::Current; shard.copies().count()],
             is_partitioned: false,
+            is_claimant: shard.claimant.is_some(),
         }
     }
 
@@ -179,6 +191,9 @@ impl ShardHistory {
 
     /// Returns true if the operator would find the condition of `repair` to hold.
     pub(super) fn indicates(&self, shard: &BrokenShard, repair: ShardRepair) -> bool {
+        if repair == ShardRepair::Adopt && !self.is_claimant {
+            return false;
+        }
         let Some(kept) = shard.kept_by(repair) else { return self.newest() == CopyState::Empty };
         let mut copies = shard.copies().zip(&self.states);
         self.newest() != CopyState::Empty
@@ -225,7 +240,7 @@ pub(super) fn stage(
 
     for (shard, history) in shards {
         reload_replicas(staging, shard, history);
-        if let Some(address) = shard.claimant {
+        if let Some(address) = shard.claimant.filter(|_| history.is_claimant) {
             start_claimant(staging, shard, address);
         }
     }

@@ -45,7 +45,8 @@ impl Diagnosis {
     /// Returns an untested remedy. `layout` is the cluster after the earlier remedies of the plan.
     pub(super) fn proposal(&self, problem: &Problem, layout: &Diagnosis) -> ProposedRemedy {
         let via = self.entry_point()?;
-        let skips_failed_masters = self.has_failed_master();
+        // redis-cli also counts the stale entry of a master as unreachable.
+        let skips_failed_masters = self.has_failed_master() || !self.survey.leftovers.is_empty();
 
         let (kind, actions) = match problem {
             // Slots.

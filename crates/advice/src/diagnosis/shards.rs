@@ -318,6 +318,11 @@ impl BrokenShard {
         matches!(self.symptom, MasterSymptom::Forgotten | MasterSymptom::PartlyForgotten)
     }
 
+    /// Returns false if the input suggests that the claimant is the master under a new ID.
+    pub(super) fn may_restart_master(&self) -> bool {
+        self.claimant.is_none() || self.symptom == MasterSymptom::Failing
+    }
+
     fn has_replica(&self, id: NodeId) -> bool {
         self.live.iter().chain(&self.stopped).any(|replica| replica.id == id)
     }
@@ -370,7 +375,7 @@ impl BrokenShard {
         let mut repairs: Vec<ShardRepair> =
             (0..self.live.len()).map(ShardRepair::Promote).collect();
         match self.claimant {
-            Some(_) => repairs.push(ShardRepair::Adopt),
+            Some(_) => repairs.extend([ShardRepair::Adopt, ShardRepair::StartMaster]),
             None if prefers_master => repairs.insert(0, ShardRepair::StartMaster),
             None => repairs.push(ShardRepair::StartMaster),
         }

@@ -18,6 +18,7 @@ use std::net::SocketAddr;
 
 use crate::trial;
 use sim_engine::world::Fault;
+use sim_node::config::Config;
 use sim_scenario::argv;
 use sim_scenario::listing::ListedCluster;
 use sim_scenario::plan::{Plan, ScriptBuilder};
@@ -90,12 +91,12 @@ impl StartingState {
     pub(crate) fn begin_trial(&self, mut plan: Plan) -> ScriptBuilder {
         for node in &self.nodes {
             let Some(number) = plan.roster.at(node.address) else { continue };
-            let config = &mut plan.nodes[number.index()].config;
             for (name, value) in node.directives() {
-                config.set(name, value).expect("every version has these directives");
-                config.edit(name, value);
+                configure(&mut plan.nodes[number.index()].config, name, value);
             }
         }
+
+        pin_spare_replicas(&mut plan);
 
         // An empty replica loses its link before the trial writes its keys.
         let mut script = ScriptBuilder::new(plan);
@@ -135,6 +136,25 @@ impl StartingNode {
         }
         directives
     }
+}
+
+/// Disables replica migration if a master has no replica. No spare replica has migrated to it in the
+/// real cluster, but one would during the trial's warm-up.
+fn pin_spare_replicas(plan: &mut Plan) {
+    if plan.masters.iter().all(|master| master.slots.is_empty() || !master.replicas.is_empty()) {
+        return;
+    }
+    let barrier = plan.nodes.len().to_string();
+    let donors = plan.masters.iter().filter(|master| master.replicas.len() > 1);
+    for replica in donors.flat_map(|master| &master.replicas) {
+        configure(&mut plan.nodes[replica.index()].config, "cluster-migration-barrier", &barrier);
+    }
+}
+
+/// Sets a directive both in memory and in redis.conf.
+fn configure(config: &mut Config, name: &str, value: &str) {
+    config.set(name, value).expect("every version has these directives");
+    config.edit(name, value);
 }
 
 /// Returns the port in an override such as `node.7000.config.appendonly=no`.

@@ -1,6 +1,7 @@
 //! Tests each hazard on output from real servers, and on the same cluster without the danger.
 
 use super::safeguards::{assert_report, diagnosis, report};
+use crate::support::project::Project;
 
 const MOVED: &str = include_str!("../../../data/diagnose/moved-intact.txt");
 const EMPTY_MASTER: &str = include_str!("../../../data/diagnose/moved-empty-master.txt");
@@ -118,4 +119,42 @@ fn keys_in_another_database_keep_redis_cli_from_closing_a_slot() {
         |line| diagnosis(&DEAD_SOURCE.replace("# Keyspace", &format!("# Keyspace\n{line}")));
     assert_report(&with_line("db1:keys=5"), &["has keys outside db0"], &["--cluster fix"]);
     assert_report(&with_line("db0_distrib_strings_sizes:1=5"), &["--cluster fix"], &["db0"]);
+}
+
+/// Returns a listing in which the first master has both replicas, and the last has `flags`.
+fn uneven_replicas(flags: &str) -> String {
+    let [first, second, third, replica, spare] = ["a", "b", "c", "d", "e"].map(|id| id.repeat(40));
+    format!(
+        "{first} 10.0.0.1:6379@16379 myself,master - 0 0 1 connected 0-5460\n\
+         {second} 10.0.0.2:6379@16379 master - 0 0 2 connected 5461-10922\n\
+         {third} 10.0.0.3:6379@16379 {flags} - 0 0 3 connected 10923-16383\n\
+         {replica} 10.0.0.4:6379@16379 slave {first} 0 0 1 connected\n\
+         {spare} 10.0.0.5:6379@16379 slave {first} 0 0 1 connected\n"
+    )
+}
+
+#[test]
+fn no_spare_replica_replaces_a_master_that_is_listed_without_one() {
+    let with_third_replica = |flags| {
+        let replica = format!("{} 10.0.0.6:6379@16379 slave {}", "f".repeat(40), "b".repeat(40));
+        format!("{}{replica} 0 0 2 connected\n", uneven_replicas(flags))
+    };
+    let outage = diagnosis(&with_third_replica("master,fail"));
+    assert_report(&outage, &["Start 10.0.0.3:6379"], &["no safe repair"]);
+
+    let project = Project::with(&[("nodes.txt", &with_third_replica("master"))]);
+    let text = project.sim("whatif nodes.txt 'kill 10.0.0.3:6379' --runs 1").stdout;
+    assert!(text.contains("has no replica") && !text.contains("recovers on its own"), "{text}");
+}
+
+#[test]
+fn a_stopped_master_remains_a_choice_if_a_lone_node_claims_its_slots() {
+    let input = format!(
+        "{}$ redis-cli -h 10.0.0.9 cluster nodes\n\
+         {} :6379@16379 myself,master - 0 0 0 connected 10923\n",
+        uneven_replicas("master,fail"),
+        "9".repeat(40)
+    );
+    let expected = ["10.0.0.3:6379 (down)", "Start ", "If you chose the lone node"];
+    assert_report(&diagnosis(&input), &expected, &["no safe repair"]);
 }

@@ -92,9 +92,9 @@ impl SafetyReview<'_> {
             guard.checks.push(self.shell.command(replica.address, &argv!["info"]));
         }
 
-        // The claimant is the master under a new ID.
         if let (Some(address), Some(claim)) = (shard.claimant, &shard.claim) {
-            guard.nodes[0] = claim.id;
+            guard.nodes.retain(|id| *id != shard.master.id || shard.may_restart_master());
+            guard.nodes.insert(0, claim.id);
             guard.checks.push(self.shell.command(address, &argv!["info"]));
             guard.backups.push(self.shell.command(address, &argv!["bgsave"]));
         }
@@ -117,7 +117,7 @@ impl SafetyReview<'_> {
         }
 
         // A claimant may also be a former replica, while the master is still stopped.
-        if shard.claimant.is_some() {
+        if !shard.may_restart_master() {
             holders.extend(self.input.node(shard.master.id).map(|master| master.id));
         }
         self.guard(SafetyTest::OtherHolders, holders, &[argv!["info", "keyspace"]])
