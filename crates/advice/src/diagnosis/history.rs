@@ -129,7 +129,7 @@ impl Diagnosis {
     }
 
     /// Returns the longest time since a node's last pong in any listing.
-    fn silent_seconds(&self, id: NodeId) -> Option<u64> {
+    pub(super) fn silent_seconds(&self, id: NodeId) -> Option<u64> {
         let silences = self.views.iter().filter_map(|view| {
             // The most recent pong from any node approximates the time of the listing.
             let now = view.entries.iter().map(|entry| entry.details.pong_received).max()?;

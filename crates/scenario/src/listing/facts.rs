@@ -69,6 +69,10 @@ pub struct NodeInfo {
     /// `maxmemory`, which is 0 if there is no limit.
     pub memory_limit: Option<u64>,
     pub uptime_seconds: Option<u64>,
+    /// The number of full and partial resyncs that the node has served since it started.
+    pub served_syncs: Option<u64>,
+    /// Whether `second_repl_offset` is set, as after a promotion.
+    pub has_former_history: Option<bool>,
     /// The server and its version.
     pub origin: Option<Origin>,
 }

@@ -177,6 +177,11 @@ impl InfoReply {
             used_memory: self.counted_memory().or(info.used_memory),
             memory_limit: self.number("maxmemory").or(info.memory_limit),
             uptime_seconds: self.number("uptime_in_seconds").or(info.uptime_seconds),
+            served_syncs: self.served_syncs().or(info.served_syncs),
+            has_former_history: self
+                .get("second_repl_offset")
+                .map(|offset| offset != "-1")
+                .or(info.has_former_history),
             origin: origin.or(info.origin),
         };
     }
@@ -215,6 +220,10 @@ impl InfoReply {
         let mut numbers =
             self.fields.keys().filter_map(|name| name.strip_prefix("db")?.parse().ok());
         self.has_keyspace.then(|| numbers.any(|number: u32| number > 0))
+    }
+
+    fn served_syncs(&self) -> Option<u64> {
+        self.number("sync_full")?.checked_add(self.number("sync_partial_ok")?)
     }
 
     fn counted_memory(&self) -> Option<u64> {

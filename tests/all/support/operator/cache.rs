@@ -20,6 +20,9 @@ pub fn normalised(input: &str) -> String {
             let field = line.split_once(':').filter(|(name, _)| !name.contains(' '));
             match field {
                 Some(("db0", counts)) => lines.push(counts.split(',').next().unwrap().to_owned()),
+                Some((name @ ("sync_full" | "sync_partial_ok" | "second_repl_offset"), value)) => {
+                    lines.push(format!("{name} {}", matches!(value, "0" | "-1")));
+                }
                 Some((name, _)) if !FIELDS.contains(&name) => {}
                 None if line.is_empty() || line.starts_with('#') => {}
                 None if line.contains('@') => {

@@ -129,7 +129,7 @@ const PHRASES: &[(Meaning, &[&str])] = &[
         "no tested fix", "no fix could be tested", "confirmed no repair", "do not promote",
         "probably stale", "keep clients away", "one forget for each",
         "check again in a minute", "busykey", "loopback addresses",
-        "returns after this command", "replace such a master",
+        "returns after this command", "rejoins as a replica", "replace such a master",
     ]),
 ];
 

@@ -174,7 +174,7 @@ impl SafetyReview<'_> {
     }
 
     /// A replaced master only has writes that its failover has dropped already, unless its successor
-    /// is empty. A replica may have missed a restart of its master, which no input rules out.
+    /// is empty. A replica may have missed a restart or failover of its master.
     fn guard_rejoin(&self, ids: &[NodeId]) -> Vec<Safeguard> {
         let replaced = self
             .input
@@ -183,14 +183,13 @@ impl SafetyReview<'_> {
             !replaced.is_empty() && node.slots().is_some() && !self.input.has_replicas(node.id)
         });
 
-        let mut doubtful = ids.to_vec();
+        let mut doubtful =
+            self.input.ids(|node| ids.contains(&node.id) && !self.input.trails_master(node));
+        let backup = self.backup([&doubtful[..], &successors].concat());
         if successors.iter().all(|id| self.input.node(*id).and_then(key_count) != Some(0)) {
             doubtful.retain(|id| !replaced.contains(id));
         }
-        let mut guards = vec![
-            self.backup([ids, &successors].concat()),
-            Safeguard::new(SafetyTest::Files, doubtful),
-        ];
+        let mut guards = vec![backup, Safeguard::new(SafetyTest::Files, doubtful)];
         if !self.input.disagreements().is_empty() {
             guards.push(Safeguard::new(SafetyTest::SavedClaims, ids.to_vec()));
         } else if self.input.shows_resharding() {
@@ -434,6 +433,18 @@ impl Diagnosis {
         self.views.iter().any(|view| {
             view.has_epochs() && view.shows_current_state() && author(view) == Some(node.id)
         })
+    }
+
+    /// Returns true if a stopped replica only has writes that its master has too. The master must
+    /// have run since the replica was last seen, without a promotion, and have synced each replica.
+    fn trails_master(&self, replica: &ListedNode) -> bool {
+        let Some(master) = self.master_of(replica) else { return false };
+        let Some(upstream) = info(master) else { return false };
+        let Some(silence) = self.silent_seconds(replica.id) else { return false };
+
+        upstream.uptime_seconds >= Some(silence)
+            && upstream.has_former_history == Some(false)
+            && upstream.served_syncs >= Some(self.replicas(master.id).count() as u64)
     }
 
     /// Returns true unless the slots are still divided as `--cluster create` divides them.

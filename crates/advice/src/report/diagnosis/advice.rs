@@ -211,13 +211,15 @@ impl DiagnosisReport<'_> {
         Vec::from_iter(ids.iter().map(|id| self.holder(*id))).join(", ")
     }
 
-    /// Returns the instruction to restart `ids`, with a warning for nodes whose pods are gone.
-    fn restart(&self, ids: &[NodeId]) -> String {
-        let mut text = format!("restart {}", self.holders(ids));
-        text += match ids {
-            [_] => ". It normally rejoins as a replica, and drops any writes that only it had",
-            _ => ". Each normally rejoins as a replica, and drops any writes that only it had",
-        };
+    /// Returns the instruction to restart nodes, with a warning for those whose pods are gone.
+    fn restart(&self, branch: &AdviceBranch) -> String {
+        let ids = &branch.starts;
+        let subject = if ids.len() == 1 { "It" } else { "Each" };
+        let mut text =
+            format!("restart {}. {subject} normally rejoins as a replica", self.holders(ids));
+        if branch.safeguards.iter().any(|guard| guard.test == SafetyTest::Backup) {
+            text += ", and drops any writes that only it had";
+        }
 
         let nodes = &self.diagnosis.cluster().nodes;
         let has_pod_table = nodes.iter().any(|node| node.facts.pod_status.is_some());
@@ -314,7 +316,7 @@ impl DiagnosisReport<'_> {
                 "start it, and run these commands with its host and port"
             }
             (RemedyKind::Start, _) if repairs_shard => "start it",
-            (RemedyKind::Start, _) => return self.restart(&branch.starts),
+            (RemedyKind::Start, _) => return self.restart(branch),
             (RemedyKind::StartReplica, _) => {
                 return format!(
                     "stop any server at the address of {master}, then start this replica and promote it"
