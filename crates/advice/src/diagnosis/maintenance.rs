@@ -40,6 +40,7 @@ impl Diagnosis {
 
             let mut predicted = Diagnosis::of(&plan.layout);
             predicted.survey.leftovers.clone_from(&self.survey.leftovers);
+            predicted.directives.clone_from(&self.directives);
 
             // The earlier remedies may have removed a risk from the layout, or a part of it.
             let remaining = if risks.contains(&finding.trouble) && !plan.actions.is_empty() {

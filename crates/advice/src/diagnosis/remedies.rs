@@ -333,7 +333,9 @@ impl Diagnosis {
     fn is_spare(&self, node: &ListedNode) -> bool {
         match &node.role {
             ListedRole::Master(slots) => slots.is_empty() && !self.has_replicas(node.id),
-            ListedRole::ReplicaOf(master) => self.live_replicas(*master).count() > 1,
+            ListedRole::ReplicaOf(master) => {
+                self.live_replicas(*master).count() > self.min_replicas().max(1)
+            }
         }
     }
 

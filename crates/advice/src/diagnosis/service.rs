@@ -46,17 +46,7 @@ impl Diagnosis {
             return Availability::Refused(refusing);
         }
 
-        let setting = self.directives.0.iter().rfind(|directive| {
-            directive.is("min-replicas-to-write") || directive.is("min-slaves-to-write")
-        });
-        let needed = setting.and_then(|setting| setting.value.value.parse().ok()).unwrap_or(0);
-        let unsynced = self.unsynced_replicas();
-        let read_only = self.ids(|node| {
-            let synced = self.live_replicas(node.id).filter(|other| !unsynced.contains(&other.id));
-            let mut own = self.signals.iter().filter(|signal| signal.node == Some(node.id));
-            let is_reported = own.any(|signal| signal.quote == "min_slaves_good_slaves:0");
-            node.slots().is_some() && (is_reported || synced.count() < needed)
-        });
+        let read_only = self.read_only_masters();
         if !read_only.is_empty() {
             return Availability::ReadOnly(read_only);
         }
@@ -75,6 +65,25 @@ impl Diagnosis {
             _ => matches!(problem, Problem::TwoOwners { .. } | Problem::Stranger { .. }),
         });
         if has_concerns || is_in_doubt { Availability::Unknown } else { Availability::Served }
+    }
+
+    /// Returns `min-replicas-to-write`, or 0 if the settings lack it.
+    pub(crate) fn min_replicas(&self) -> usize {
+        let setting = self.directives.0.iter().rfind(|directive| {
+            directive.is("min-replicas-to-write") || directive.is("min-slaves-to-write")
+        });
+        setting.and_then(|setting| setting.value.value.parse().ok()).unwrap_or(0)
+    }
+
+    /// Returns the masters with slots that have fewer replicas than `min-replicas-to-write`.
+    pub(crate) fn read_only_masters(&self) -> Vec<NodeId> {
+        let unsynced = self.unsynced_replicas();
+        self.ids(|node| {
+            let synced = self.live_replicas(node.id).filter(|other| !unsynced.contains(&other.id));
+            let mut own = self.signals.iter().filter(|signal| signal.node == Some(node.id));
+            let is_reported = own.any(|signal| signal.quote == "min_slaves_good_slaves:0");
+            node.slots().is_some() && (is_reported || synced.count() < self.min_replicas())
+        })
     }
 
     /// Returns the failed or suspected nodes whose restart could overwrite a better copy.

@@ -1,12 +1,20 @@
 //! Text helpers shared by the reports.
 
-/// Joins names as `a, b and c`. Lists of more than four are shortened to `a, b and 3 more`.
+/// Joins names as `a, b and c`.
+pub(super) fn join_all(names: &[String]) -> String {
+    match names {
+        [most @ .., last] if !most.is_empty() => format!("{} and {last}", most.join(", ")),
+        _ => names.concat(),
+    }
+}
+
+/// Like [`join_all`], but shortens lists of more than four to `a, b and 3 more`.
 pub(super) fn join_names(names: &[String]) -> String {
     match names {
-        [] => String::new(),
-        [one] => one.clone(),
-        [most @ .., last] if names.len() <= 4 => format!("{} and {last}", most.join(", ")),
-        [first, second, rest @ ..] => format!("{first}, {second} and {} more", rest.len()),
+        [first, second, rest @ ..] if names.len() > 4 => {
+            format!("{first}, {second} and {} more", rest.len())
+        }
+        _ => join_all(names),
     }
 }
 

@@ -1,5 +1,7 @@
 //! Tests each hazard on output from real servers, and on the same cluster without the danger.
 
+use sim_scenario::file::{Directive, Directives};
+
 use super::safeguards::{assert_report, diagnosis, report};
 use crate::support::project::Project;
 
@@ -157,4 +159,22 @@ fn a_stopped_master_remains_a_choice_if_a_lone_node_claims_its_slots() {
     );
     let expected = ["10.0.0.3:6379 (down)", "Start ", "If you chose the lone node"];
     assert_report(&diagnosis(&input), &expected, &["no safe repair"]);
+}
+
+#[test]
+fn a_repair_allows_for_min_replicas_to_write() {
+    let with_minimum = |input: &str, count| {
+        let mut diagnosis = diagnosis(input);
+        diagnosis.set_directives(Directives(vec![
+            Directive::new("cluster-node-timeout", "2000"),
+            Directive::new("min-replicas-to-write", count),
+        ]));
+        diagnosis
+    };
+    let input = uneven_replicas("master");
+    assert_report(&with_minimum(&input, "1"), &["Use spare nodes", "refuses writes until"], &[]);
+    assert_report(&with_minimum(&input, "2"), &["Start an empty node"], &["Use spare nodes"]);
+
+    let expected = ["set `min-replicas-to-write` to 0", "migrate 10.0.25.4"];
+    assert_report(&with_minimum(DEAD_SOURCE, "1"), &expected, &[]);
 }

@@ -74,7 +74,6 @@ const PHRASES: &[(Meaning, &[&str])] = &[
     (Meaning::OtherHolders, &["may also be on"]),
     (Meaning::StopOldMaster, &["shut it down"]),
     (Meaning::StopIfMasterAnswers, &["a server answers"]),
-    (Meaning::StartChosen, &["start only the chosen"]),
     (Meaning::StopIfUnlistedCopy, &["may have the keys"]),
     (Meaning::PreventElections, &["prevent elections"]),
     (Meaning::AllowElections, &["allow elections"]),
@@ -105,7 +104,7 @@ const PHRASES: &[(Meaning, &[&str])] = &[
     ]),
     (Meaning::OutOfReach, &[
         "start an empty node", "spread the masters", "copy any keys", "cluster-announce-ip",
-        "--cluster create",
+        "--cluster create", "noreplicas",
     ]),
     (Meaning::RunCommands, &[
         "move the keys", "assign each slot", "assign the slots", "join each empty",
@@ -117,7 +116,7 @@ const PHRASES: &[(Meaning, &[&str])] = &[
         // The repair of shards.
         "best copy", "standalone server", "automatic restarts", "lost its link long before",
         "if it is the best", "lacks its nodes.conf", "reconnect the masters", "promote only",
-        "readmit a chosen", "as a last resort", "another node's address",
+        "readmit a chosen", "as a last resort",
         // Checks.
         "add the replies", "which copy is newer", "run bgsave", "`sim diagnose` again",
         "count the keys", "keep its files",

@@ -15,6 +15,9 @@ pub(in crate::report) type AdviceParagraph = (String, Vec<String>);
 pub(super) const IDENTIFY: &str = "get the full output of CLUSTER NODES and pass it to `sim diagnose`. \
     The repair depends on node IDs, roles, slots or flags that this input does not show";
 
+const ALLOW_WRITES: &str = "Until the keys have moved, set `min-replicas-to-write` to 0 on each master \
+    that has too few replicas, or MIGRATE fails with NOREPLICAS";
+
 /// Everything that the operator has to read and type for one or more findings, in order.
 pub(in crate::report) struct Fix {
     /// The numbers of the findings, starting at 1.
@@ -71,6 +74,11 @@ impl DiagnosisReport<'_> {
         }
 
         let mut paragraphs = Vec::new();
+        let moves_keys =
+            matches!(remedy.way, RemedyKind::Fix | RemedyKind::Rebalance | RemedyKind::AddMaster);
+        if moves_keys && self.limits_writes() {
+            paragraphs.push(paragraph(ALLOW_WRITES, &[]));
+        }
         for branch in remedy.steps.iter().flatten() {
             let step = (self.branch(&finding.trouble, branch), branch.commands.clone());
             if branch.case == Some(BranchCase::IsGone)
@@ -147,8 +155,8 @@ impl DiagnosisReport<'_> {
             Problem::Outsiders(ids)
                 if ids.iter().all(|id| self.diagnosis.claims_of_outsider(*id).is_some()) =>
             {
-                "Keep clients away from it, and do not MEET it while it claims slots. Copy any keys \
-                    that only it has, then replace it with an empty node."
+                "Keep clients away from such a node, and do not MEET it while it claims slots. \
+                    Copy any keys that only it has, then replace it with an empty node."
             }
             Problem::Unowned(_) if self.masters() == 0 => {
                 "If this is a new cluster, create it with `redis-cli --cluster create`."
@@ -272,10 +280,14 @@ impl DiagnosisReport<'_> {
             {
                 "close the slots with redis-cli"
             }
-            (RemedyKind::Fix, _) if self.diagnosis.cluster().deployment.needs_password => {
-                "move the keys of each open slot to one master, with `auth PASSWORD` before `keys`"
+            (RemedyKind::Fix, _) => {
+                let needs_password = self.diagnosis.cluster().deployment.needs_password;
+                let auth = if needs_password { ", with `auth PASSWORD` before `keys`" } else { "" };
+                return format!(
+                    "move the keys of each open slot to one master{auth}. After a BUSYKEY error, \
+                     delete the outdated copy (after ASKING on an importing node) and repeat the MIGRATE"
+                );
             }
-            (RemedyKind::Fix, _) => "move the keys of each open slot to one master",
             (RemedyKind::TakeOver, _) => {
                 let ids = Vec::from_iter(self.diagnosis.rescuers().iter().map(|node| node.id));
                 let figures = self.figures(&ids);

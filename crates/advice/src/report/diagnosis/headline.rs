@@ -1,6 +1,6 @@
 //! The first lines of a report: the state of the slots, and the remedy in one sentence.
 
-use crate::diagnosis::{Availability, Finding, Problem, RemedyKind};
+use crate::diagnosis::{Availability, Finding, Problem, RemedyKind, SafetyTest};
 use crate::report::diagnosis::DiagnosisReport;
 use sim_runner::story::narration::capitalize;
 use sim_scenario::units::plural;
@@ -11,7 +11,7 @@ impl DiagnosisReport<'_> {
             problems.iter().any(|problem| matches!(problem, Problem::OpenSlots(_)));
         let state = match self.diagnosis.availability(problems) {
             Availability::Served if has_open_slots => {
-                "All slots have a working master, but a migration is unfinished.".to_owned()
+                "All slots have a working master, but some are marked as moving.".to_owned()
             }
             Availability::Served => "All slots are served.".to_owned(),
             Availability::ReadOnly(ids) => {
@@ -56,8 +56,12 @@ impl DiagnosisReport<'_> {
 
     /// Summarises the advice for a finding as a lowercase clause.
     fn gist(&self, finding: &Finding) -> Option<String> {
-        if self.guards_of(finding).iter().any(|guard| guard.has_failed) {
-            return Some("resolve the danger below, which holds up a repair".to_owned());
+        if let Some(guard) = self.guards_of(finding).iter().find(|guard| guard.has_failed) {
+            let names = self.names(&guard.nodes);
+            return Some(match guard.test {
+                SafetyTest::Memory => format!("raise the `maxmemory` of {names}"),
+                _ => format!("protect the keys of {names}, which the repair would put at risk"),
+            });
         }
         let Some(remedy) = &finding.remedy else {
             let text = match finding.trouble {

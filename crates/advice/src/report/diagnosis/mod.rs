@@ -16,7 +16,7 @@ use serde::Serialize;
 
 use crate::diagnosis::{Concern, Deferral, Diagnosis, Finding, Problem};
 use crate::report::diagnosis::concerns::{ConcernRecord, IgnoredLine};
-use crate::report::words::join_names;
+use crate::report::words::{join_all, join_names};
 use sim_runner::report::json::VERSION;
 use sim_runner::report::width::Width;
 use sim_runner::report::write_json_line;
@@ -137,7 +137,7 @@ impl DiagnosisReport<'_> {
         let warning = self.restart_warning();
         for mut fix in self.fixes() {
             fix.paragraphs.retain(|(text, _)| Some(text) != warning.as_ref());
-            let numbers = join_names(&Vec::from_iter(fix.numbers.iter().map(usize::to_string)));
+            let numbers = join_all(&Vec::from_iter(fix.numbers.iter().map(usize::to_string)));
             for (index, (text, commands)) in fix.paragraphs.iter().enumerate() {
                 if index == 0 {
                     wrapped(out, "-> ", &format!("Fix for {numbers}: {text}"))?;
@@ -335,7 +335,18 @@ impl DiagnosisReport<'_> {
         let version = self.diagnosis.version();
         let settings = if self.diagnosis.has_settings() { "your" } else { "default" };
         let size = if self.diagnosis.is_scaled_down() { " and fewer healthy shards" } else { "" };
-        Some(format!("The repairs were simulated on {version} with {settings} timeouts{size}."))
+        let mut text =
+            format!("The repairs were simulated on {version} with {settings} timeouts{size}");
+        if self.limits_writes() {
+            text += ", but without `min-replicas-to-write`: a master refuses writes until it has \
+                     enough replicas";
+        }
+        Some(text + ".")
+    }
+
+    /// Returns true if the settings or INFO show that `min-replicas-to-write` is set.
+    fn limits_writes(&self) -> bool {
+        self.diagnosis.min_replicas() > 0 || !self.diagnosis.read_only_masters().is_empty()
     }
 
     /// Lists the numbers of the findings that are deferred for this reason.
@@ -346,7 +357,7 @@ impl DiagnosisReport<'_> {
                 numbers.push((index + 1).to_string());
             }
         }
-        if numbers.is_empty() { None } else { Some(join_names(&numbers)) }
+        if numbers.is_empty() { None } else { Some(join_all(&numbers)) }
     }
 }
 

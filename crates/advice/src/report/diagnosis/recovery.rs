@@ -186,8 +186,9 @@ impl DiagnosisReport<'_> {
         }
         let names = self.holders(&stopped);
         text += &if self.has_choice() {
+            let subject = if stopped.len() == 1 { "" } else { "each of " };
             format!(
-                "Start only the chosen nodes among {names}. Never give one another node's address"
+                "Start {subject}{names} only if you chose it, and never at another node's address"
             )
         } else {
             format!("Start {names}. Writes that were not saved to disk are LOST")

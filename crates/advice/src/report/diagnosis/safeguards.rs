@@ -80,7 +80,8 @@ impl DiagnosisReport<'_> {
         }
         let sequel = match guard.test {
             SafetyTest::Memory => {
-                "As a master it would evict keys or refuse writes, so raise the limit"
+                "The repair would promote it, and a master over its limit evicts keys or refuses \
+                 writes, so raise the limit"
             }
             SafetyTest::OneDatabase => {
                 "redis-cli can leave those behind, so move the slots by hand"
@@ -170,10 +171,7 @@ impl DiagnosisReport<'_> {
                     "Stop if this reports an open slot{exception}, and add its output to the input"
                 )
             }
-            SafetyTest::OpenSlotCounts => {
-                "Stop if keys are left outside the destination. After a BUSYKEY error, delete the \
-                 outdated copy (after ASKING on an importing node) and repeat the MIGRATE"
-            }
+            SafetyTest::OpenSlotCounts => "Stop if keys are left outside the destination",
             SafetyTest::KeysInSlots | SafetyTest::OneHolder => &format!(
                 "Count the keys of {slots} on these masters and any that you started or promoted, \
                  one slot at a time. Stop if a slot has keys on {} of them, or if one hides keys, \
