@@ -79,3 +79,13 @@ fn common_incidents_end_with_all_keys_and_working_replicas() {
         operator::cases::common_incidents(version, backend);
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_stopped_replica_with_newer_data_is_told_apart_from_its_twin() {
+    let [dangerous, twin] = [Stale, Current].map(|data| {
+        let shard = Shard { master: Up(data), replica: Down(Current) };
+        State { shards: [shard, HEALTHY, HEALTHY], has_aof: true, shares_host: false }
+    });
+    enumeration::assert_told_apart(Meaning::CheckFiles, &dangerous, &twin, &model);
+}

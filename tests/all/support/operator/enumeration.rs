@@ -289,3 +289,32 @@ pub fn assert_needed(instruction: Meaning, state: &State, model: Backend<'_>) {
         assert_eq!(result.has_recovered, skips.is_none(), "{}", cluster.log);
     }
 }
+
+/// Asserts that only `dangerous` is stopped, with either input, and that skipping `check` loses its
+/// keys silently. `twin` is the same cluster without the danger.
+pub fn assert_told_apart(check: Meaning, dangerous: &State, twin: &State, model: Backend<'_>) {
+    for (state, is_dangerous) in [(dangerous, true), (twin, false)] {
+        let (cluster, before) = simulate(state, model);
+        for has_info in [false, true] {
+            let input = Variant { has_info, is_slow: false }.input(&before);
+            let report = Report::of(&mut cluster.clone(), &input);
+            let has_check = report.instructions().any(|(meanings, _)| meanings.contains(&check));
+            assert_eq!(has_check, is_dangerous || !has_info, "{}", report.printed);
+
+            for skips in [None, Some(check)] {
+                let mut cluster = cluster.clone();
+                let habits = Habits { skips, ..Habits::default() };
+                let mut repair = Repair::new(&mut cluster, before.clone(), habits);
+                repair.round(input.clone(), &|_, _| Arc::clone(&report));
+                let result = repair.finish();
+                assert_eq!(result.stops > 0, is_dangerous && skips.is_none(), "{}", cluster.log);
+                assert_eq!(
+                    result.silent_losses > 0,
+                    is_dangerous && skips.is_some(),
+                    "{}",
+                    cluster.log
+                );
+            }
+        }
+    }
+}

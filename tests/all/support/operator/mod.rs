@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 pub use cluster::Backend;
 use cluster::TestCluster;
-use reader::{Habits, Operator};
+use reader::{Habits, Operator, Outcome};
 pub use report::Meaning;
 use report::Report;
 use snapshot::{Snapshot, Values};
@@ -37,7 +37,7 @@ pub struct LoopResult {
     warnings: usize,
     /// The number of plans that a check ended.
     stops: usize,
-    /// The stops at which all copies agreed with their running masters.
+    /// The stops of a [harmless](Snapshot::is_harmless) cluster.
     needless_stops: usize,
     /// The last plan stopped because two masters have diverged, which no plan can merge.
     needs_merge: bool,
@@ -46,8 +46,8 @@ pub struct LoopResult {
 }
 
 /// Runs the loop for the seeds in `ADVICE_SEEDS`, or else for `default`. Panics if a step loses a
-/// value without a warning, or if less than 90 % of the recoverable clusters that need no merge
-/// recover.
+/// value unannounced, if a harmless cluster is stopped, or if less than 90 % of the recoverable
+/// clusters that need no merge recover.
 pub fn check(default: Range<u64>, versions: &[(&'static str, Backend<'_>)]) {
     let seeds = std::env::var_os("ADVICE_SEEDS").map_or(default, |text| {
         let (from, to) = text.to_str().unwrap().split_once("..").expect("a range such as 0..50");
@@ -70,6 +70,7 @@ pub fn check(default: Range<u64>, versions: &[(&'static str, Backend<'_>)]) {
         sum(|it| it.announced_losses),
     );
     assert_eq!(silent, 0, "values were lost without a warning");
+    assert_eq!(sum(|it| it.needless_stops), 0, "a harmless cluster was stopped");
 
     let diverged = sum(|it| (it.is_recoverable && !it.has_recovered && it.needs_merge).into());
     println!("{diverged} clusters were stopped because any repair would erase a master's writes");
@@ -81,7 +82,7 @@ pub fn run_seed(seed: u64, versions: &[(&'static str, Backend<'_>)]) -> LoopResu
     let (mut cluster, before) = schedule::broken_cluster(seed, version, backend);
     let result = repair(&mut cluster, before, seed / versions.len() as u64);
     println!("== seed {seed}, {version}: {result:?}");
-    if result.silent_losses > 0 || !result.has_recovered {
+    if result.silent_losses + result.needless_stops > 0 || !result.has_recovered {
         println!("{}", cluster.log);
     }
     result
@@ -150,10 +151,10 @@ impl<'a, 'b> Repair<'a, 'b> {
             self.result.steps += outcome.steps;
             self.result.stops += usize::from(outcome.was_stopped);
             self.result.needless_stops +=
-                usize::from(outcome.was_stopped && !self.now.has_diverged_copy());
+                usize::from(outcome.was_stopped && self.now.is_harmless());
             self.result.needs_merge = outcome.has_saved_writes;
             if outcome.steps > 0 {
-                self.judge(&outcome.floors);
+                self.judge(&outcome);
                 return true;
             }
             if outcome.more_input.is_empty() {
@@ -164,13 +165,14 @@ impl<'a, 'b> Repair<'a, 'b> {
         false
     }
 
-    fn judge(&mut self, floors: &Values) {
+    fn judge(&mut self, outcome: &Outcome) {
         let after = self.cluster.observe();
         let (announced, silent): (Vec<_>, Vec<_>) = after
             .lost_since(&self.now, &self.required)
             .into_iter()
-            .partition(|(key, value)| *value >= floors[*key]);
-        let was_warned = floors.iter().zip(self.now.newest()).any(|(floor, value)| *floor < value);
+            .partition(|(key, value)| outcome.announces(*key, *value));
+        let was_warned =
+            outcome.floors.iter().zip(self.now.newest()).any(|(floor, value)| *floor < value);
         self.result.warnings += usize::from(was_warned);
         self.result.announced_losses += usize::from(!announced.is_empty());
         self.result.silent_losses += usize::from(!silent.is_empty());

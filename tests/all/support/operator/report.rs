@@ -23,6 +23,7 @@ pub enum Meaning {
     Restart,
     RemoveIfGone,
     BackUp,
+    DeleteOutdatedKeys,
     PreventElections,
     AllowElections,
 
@@ -55,11 +56,8 @@ pub enum Meaning {
     CheckKeysInSlots,
     StopIfKeysOnDisk,
 
-    // Announced losses.
+    /// The warning that goes with the comparison of a shard's copies.
     LosesUnchosen,
-    LosesShardWithoutCopy,
-    LosesStoppedWrites,
-    LosesKeysWithoutMaster,
 }
 
 /// The lowercase phrases of each meaning. The first match counts.
@@ -89,10 +87,8 @@ const PHRASES: &[(Meaning, &[&str])] = &[
     (Meaning::CheckOpenSlotCounts, &["outside the destination"]),
     (Meaning::CheckKeysInSlots, &["a slot has keys on"]),
     (Meaning::StopIfKeysOnDisk, &["has them on disk"]),
-    (Meaning::LosesUnchosen, &["chosen copy lacks", "not saved to disk"]),
-    (Meaning::LosesShardWithoutCopy, &["without a copy are lost"]),
-    (Meaning::LosesStoppedWrites, &["only it had"]),
-    (Meaning::LosesKeysWithoutMaster, &["no running master has"]),
+    (Meaning::LosesUnchosen, &["chosen copy lacks"]),
+    (Meaning::DeleteOutdatedKeys, &["busykey"]),
     (Meaning::BackUp, &["back up:"]),
     (Meaning::RemoveIfGone, &["gone for good"]),
     (Meaning::RepairNetwork, &["bus ports"]),
@@ -127,8 +123,11 @@ const PHRASES: &[(Meaning, &[&str])] = &[
         // Other repairs.
         "no tested fix", "no fix could be tested", "confirmed no repair", "do not promote",
         "probably stale", "keep clients away", "one forget for each",
-        "check again in a minute", "busykey", "loopback addresses",
-        "returns after this command", "rejoins as a replica", "replace such a master",
+        "check again in a minute", "loopback addresses",
+        "returns after this command", "replace such a master",
+        // A harmless cluster gets these warnings too, so they announce nothing.
+        "rejoins as a replica", "not saved to disk", "without a copy are lost",
+        "no running master has",
     ]),
 ];
 

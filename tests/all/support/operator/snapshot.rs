@@ -98,7 +98,9 @@ impl Snapshot {
             .iter()
             .map(|it| &it.values)
             .chain(self.stopped.iter().map(|it| &it.values));
-        (0..self.slots.len()).map(|key| copies.clone().map(|it| it[key]).max().unwrap()).collect()
+        (0..self.slots.len())
+            .map(|key| copies.clone().map(|it| it[key]).max().unwrap_or(0))
+            .collect()
     }
 
     pub fn masters(&self) -> impl Iterator<Item = &Server> + Clone {
@@ -193,6 +195,31 @@ impl Snapshot {
                     master.own_entry().starts_with(id) && master.values != replica.values
                 })
             })
+    }
+
+    /// Returns true if the data gives no reason to stop a plan.
+    pub fn is_harmless(&self) -> bool {
+        !self.has_diverged_copy() && !self.has_rival_values() && !self.has_unlisted_best_copy()
+    }
+
+    /// Returns true if two masters claim a slot and disagree on a value in it.
+    fn has_rival_values(&self) -> bool {
+        let newest = self.on_masters();
+        self.slots.iter().enumerate().any(|(key, &slot)| {
+            let owners = Vec::from_iter(self.masters().filter(|master| master.claims(slot)));
+            owners.len() > 1 && owners.iter().any(|owner| owner.values[key] < newest[key])
+        })
+    }
+
+    /// Returns true if a newest value is only on nodes that have lost their identity or membership.
+    fn has_unlisted_best_copy(&self) -> bool {
+        let mut listed = self.clone();
+        listed.servers.retain(Server::is_member);
+        listed.stopped.retain(|node| {
+            let mut entries = self.servers.iter().flat_map(Server::entries);
+            node.id.as_ref().is_some_and(|id| entries.any(|entry| entry.starts_with(id)))
+        });
+        listed.newest() != self.newest()
     }
 
     pub fn describe(&self) -> String {

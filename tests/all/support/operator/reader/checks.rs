@@ -2,8 +2,8 @@
 
 use super::words::{includes, names, number, port_of};
 use super::{Operator, Stop, stop_if};
-use crate::support::operator::report::{Meaning, Paragraph};
-use crate::support::operator::snapshot::{Server, Values, has_slot, ranges};
+use crate::support::operator::report::Paragraph;
+use crate::support::operator::snapshot::{Server, has_slot, ranges};
 
 /// Compares the INFO of a replica and its master.
 fn is_ahead(replica: &str, master: &str) -> bool {
@@ -24,11 +24,6 @@ fn are_rivals(one: &str, other: &str) -> bool {
     let overlap = ranges(one).any(|(first, _)| has_slot(other, first))
         || ranges(other).any(|(first, _)| has_slot(one, first));
     overlap && one[..40] != other[..40]
-}
-
-/// Returns the keys that are newer in `copy`, each with its value in `reference`.
-fn extra_writes(copy: &Values, reference: &Values) -> Vec<(usize, u8)> {
-    reference.iter().copied().enumerate().filter(|(key, value)| copy[*key] > *value).collect()
 }
 
 impl Operator<'_, '_> {
@@ -57,14 +52,14 @@ impl Operator<'_, '_> {
         stop_if(is_ahead)
     }
 
-    /// Returns the writes that the named nodes have, and the running masters lack.
-    pub(super) fn unique_writes(&self, paragraph: &Paragraph) -> Vec<(usize, u8)> {
+    /// Returns true if a named node has a write that the running masters lack.
+    pub(super) fn has_unique_writes(&self, paragraph: &Paragraph) -> bool {
         let on_masters = self.state.on_masters();
         let copies = names(&paragraph.text).into_iter().filter_map(|name| {
             let on_disk = self.stopped(&name).map(|node| &node.values);
             on_disk.or_else(|| Some(&self.running(&name)?.values))
         });
-        copies.flat_map(|values| extra_writes(values, &on_masters)).collect()
+        copies.flat_map(|values| values.iter().zip(&on_masters)).any(|(own, served)| own > served)
     }
 
     pub(super) fn check_disputed_writes(&self, check: &Paragraph) -> Result<(), Stop> {
@@ -159,7 +154,7 @@ impl Operator<'_, '_> {
         Ok(())
     }
 
-    pub(super) fn check_unowned_keys(&mut self, paragraph: &Paragraph) -> Result<(), Stop> {
+    pub(super) fn check_unowned_keys(&mut self) -> Result<(), Stop> {
         let owned = self.state.owned();
         for (key, value) in self.state.on_masters().into_iter().enumerate() {
             if owned[key].is_some() || value > 0 {
@@ -168,9 +163,6 @@ impl Operator<'_, '_> {
             let holders = self.state.stopped.iter().filter(|node| node.values[key] > 0);
             if let Some(node) = holders.max_by_key(|node| node.values[key]) {
                 return self.start_from_files(node.name);
-            }
-            if paragraph.has(Meaning::LosesKeysWithoutMaster) {
-                self.accept_loss(key, 0);
             }
         }
         Ok(())

@@ -32,7 +32,20 @@ pub struct Outcome {
     pub has_saved_writes: bool,
     /// The value to which each key may fall, according to the losses that the operator accepted.
     pub floors: Values,
+    /// The values that the printed comparisons of copies have shown.
+    pub compared: Vec<Values>,
     pub more_input: String,
+}
+
+impl Outcome {
+    /// Returns true if the operator knew that `key` would fall to `remaining`. A warning is not
+    /// enough: a comparison must have had another result than on the harmless twin, which is the
+    /// same cluster without the lost write.
+    pub fn announces(&self, key: usize, remaining: u8) -> bool {
+        let seen = self.compared.iter().map(|copy| copy[key]);
+        let seen_on_twin = seen.clone().map(|value| value.min(remaining));
+        remaining >= self.floors[key] && seen.ne(seen_on_twin)
+    }
 }
 
 /// The text has told the operator to stop.
@@ -125,11 +138,6 @@ impl<'a, 'b> Operator<'a, 'b> {
             Meaning::RepairLink => self.repair_links(&fix.problem),
             Meaning::Restart => self.restart(paragraph),
             Meaning::RemoveIfGone => self.remove_gone(paragraph),
-            Meaning::LosesStoppedWrites => {
-                for (key, remaining) in self.unique_writes(paragraph) {
-                    self.accept_loss(key, remaining);
-                }
-            }
             Meaning::PreventElections => self.prevent_elections(paragraph)?,
             Meaning::AllowElections => self.allow_elections(paragraph),
 
@@ -149,7 +157,7 @@ impl<'a, 'b> Operator<'a, 'b> {
             Meaning::CheckInSync => self.check_in_sync(paragraph)?,
             Meaning::CheckStopped => self.check_stopped(paragraph)?,
             Meaning::CheckDatabases => self.check_databases(paragraph)?,
-            Meaning::CheckFiles => stop_if(!self.unique_writes(paragraph).is_empty())?,
+            Meaning::CheckFiles => stop_if(self.has_unique_writes(paragraph))?,
             Meaning::CheckDisputedWrites => self.check_disputed_writes(paragraph)?,
             Meaning::Danger => return Err(Stop),
             Meaning::CheckSavedClaims => self.check_saved_claims(paragraph)?,
@@ -158,7 +166,7 @@ impl<'a, 'b> Operator<'a, 'b> {
             Meaning::CheckOpenSlots => self.check_open_slots(paragraph)?,
             Meaning::CheckOpenSlotCounts => self.check_open_slot_counts(paragraph)?,
             Meaning::CheckKeysInSlots => self.check_keys_in_slots(paragraph)?,
-            Meaning::StopIfKeysOnDisk => self.check_unowned_keys(paragraph)?,
+            Meaning::StopIfKeysOnDisk => self.check_unowned_keys()?,
 
             // These take effect as part of another instruction, if at all.
             Meaning::Remark
@@ -168,8 +176,7 @@ impl<'a, 'b> Operator<'a, 'b> {
             | Meaning::StopIfNoChoice
             | Meaning::StopIfMasterAnswers
             | Meaning::StopOldMaster
-            | Meaning::LosesShardWithoutCopy
-            | Meaning::LosesKeysWithoutMaster => {}
+            | Meaning::DeleteOutdatedKeys => {}
         }
         Ok(())
     }
@@ -217,11 +224,38 @@ impl<'a, 'b> Operator<'a, 'b> {
 
     /// Does the work of a shell for a pipeline that passes keys to MIGRATE.
     fn pipe_keys(&mut self, list: &str, filters: &str) {
+        let migrate = &filters[filters.find("redis-cli").unwrap()..];
+        if self.migrate(list, migrate).contains("BUSYKEY")
+            && self.read.contains(&Meaning::DeleteOutdatedKeys)
+        {
+            self.delete_outdated_keys(list, migrate);
+            self.migrate(list, migrate);
+        }
+    }
+
+    fn migrate(&mut self, list: &str, migrate: &str) -> String {
         let listed = self.cluster.run(&[list.to_owned()]).remove(0);
         let keys = Vec::from_iter(listed.split('"').skip(1).step_by(2)).join(" ");
-        let migrate = &filters[filters.find("redis-cli").unwrap()..];
-        if !keys.is_empty() {
-            self.cluster.mark(format!("{migrate} {keys}"));
+        if keys.is_empty() {
+            return String::new();
+        }
+        self.cluster.run(&[format!("{migrate} {keys}")]).remove(0)
+    }
+
+    /// Deletes the older copy of each key that both ends of a MIGRATE have.
+    fn delete_outdated_keys(&mut self, list: &str, migrate: &str) {
+        let slot = number(list, "getkeysinslot ").unwrap() as u16;
+        let target = migrate.split(' ').skip_while(|word| *word != "migrate").nth(2).unwrap();
+        let state = self.cluster.observe_now();
+        let ends =
+            [port_of(migrate), target.parse().unwrap()].map(|port| state.server(port).unwrap());
+
+        for (key, (key_slot, name)) in self.cluster.keys.clone().into_iter().enumerate() {
+            let older = ends.iter().min_by_key(|server| server.values[key]).unwrap();
+            if key_slot.number() == slot && older.values[key] > 0 {
+                self.cluster.send(older.port, "--no-raw");
+                self.cluster.steps.extend(["> asking".to_owned(), format!("> del {name}")]);
+            }
         }
     }
 
@@ -271,11 +305,15 @@ impl<'a, 'b> Operator<'a, 'b> {
         self.state.stopped.iter().find(|node| {
             let Some(id) = &node.id else { return self.listed_port(name) == Some(node.name) };
             let entries = self.state.servers.iter().flat_map(Server::entries);
+            let mut members = self.state.servers.iter().filter(|server| server.is_member());
             let mut own = entries.filter(|entry| entry.starts_with(id));
             match name {
                 Name::Port(port) => own.any(|entry| entry.contains(&format!(":{port}@"))),
                 Name::IdPrefix(prefix) => id.starts_with(prefix),
-                Name::ForgottenMaster => own.next().is_none(),
+                // A replica cannot forget its own master.
+                Name::ForgottenMaster => {
+                    members.any(|server| !server.entries().any(|entry| entry.starts_with(id)))
+                }
             }
         })
     }
@@ -343,8 +381,15 @@ impl<'a, 'b> Operator<'a, 'b> {
             }
         }
     }
+}
 
-    fn accept_loss(&mut self, key: usize, remaining: u8) {
-        self.outcome.floors[key] = self.outcome.floors[key].min(remaining);
-    }
+#[test]
+fn a_warning_only_announces_a_loss_that_a_comparison_has_shown() {
+    let outcome = Outcome {
+        floors: vec![1, 1],
+        compared: vec![vec![1, 1], vec![2, 1]],
+        ..Outcome::default()
+    };
+    assert!(outcome.announces(0, 1));
+    assert!(!outcome.announces(0, 0) && !outcome.announces(1, 1));
 }

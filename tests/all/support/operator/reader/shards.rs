@@ -84,6 +84,8 @@ impl Operator<'_, '_> {
         stop_if(self.read.contains(&Meaning::StopIfNoChoice) && (is_misjudged || is_split))?;
 
         let chosen = best.map(|(name, _)| name.clone());
+        let compared = Vec::from_iter(copies.iter().map(|(_, values)| (*values).clone()));
+        self.outcome.compared.extend(compared);
 
         let slots = slots.to_lowercase();
         let shard = Shard { slots, keys, chosen, values, started_at: None };
@@ -182,13 +184,10 @@ impl Operator<'_, '_> {
 
     /// Accepts the loss of the writes that the chosen copy lacks, if the text has announced it.
     fn accept_choice(&mut self, index: usize) {
-        let warning = match self.shards[index].chosen {
-            Some(_) => Meaning::LosesUnchosen,
-            None => Meaning::LosesShardWithoutCopy,
-        };
-        if self.read.contains(&warning) {
-            for key in self.shards[index].keys.clone() {
-                self.accept_loss(key, self.shards[index].values[key]);
+        let shard = &self.shards[index];
+        if self.read.contains(&Meaning::LosesUnchosen) {
+            for &key in &shard.keys {
+                self.outcome.floors[key] = shard.values[key];
             }
         }
     }
