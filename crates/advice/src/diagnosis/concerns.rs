@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::diagnosis::{Diagnosis, Problem, Symptom, symptoms};
+use crate::diagnosis::evidence::host_text;
+use crate::diagnosis::{Diagnosis, Problem, Symptom, symptoms, union};
 use crate::start::CredentialError;
 use sim_scenario::listing::{ListedHealth, ListedHost, NodeListing, Signal, SignalKind};
 use sim_store::id::NodeId;
@@ -264,10 +265,7 @@ impl Diagnosis {
     }
 
     fn is_known_to_be_down(&self, host: &ListedHost, port: u16) -> bool {
-        let host = match host {
-            ListedHost::Ip(ip) => ip.to_string(),
-            ListedHost::Name(name) => name.clone(),
-        };
+        let host = host_text(host);
         let mut nodes = self.cluster().nodes.iter();
         match nodes.find(|node| node.is_on(&host) && node.address.port() == port) {
             Some(node) => !node.is_up,
@@ -301,11 +299,7 @@ impl Diagnosis {
     }
 
     fn partly_assigned_slots(&self) -> SlotSet {
-        let mut assigned = SlotSet::default();
-        for slots in self.shards().filter(|master| master.is_up).filter_map(|master| master.slots())
-        {
-            assigned.union_with(slots);
-        }
+        let assigned = union(self.running_masters().filter_map(|master| master.slots()));
 
         let mut missing = SlotSet::default();
         for view in &self.views {
@@ -352,11 +346,7 @@ pub(super) fn implies_cluster_down(listing: &NodeListing) -> bool {
 }
 
 pub(super) fn assigned_slots(listing: &NodeListing) -> SlotSet {
-    let mut slots = SlotSet::default();
-    for entry in &listing.entries {
-        slots.union_with(&entry.slots);
-    }
-    slots
+    union(listing.entries.iter().map(|entry| &entry.slots))
 }
 
 pub(super) fn owners(listing: &NodeListing) -> usize {

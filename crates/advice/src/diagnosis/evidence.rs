@@ -86,7 +86,7 @@ pub(super) fn sort(survey: &mut ClusterSurvey, views: &mut [NodeListing]) {
     }
 }
 
-fn host_text(host: &ListedHost) -> String {
+pub(super) fn host_text(host: &ListedHost) -> String {
     match host {
         ListedHost::Ip(ip) => ip.to_string(),
         ListedHost::Name(name) => name.clone(),

@@ -14,13 +14,9 @@ use sim_scenario::listing::ListedNode;
 use sim_store::id::NodeId;
 
 impl Diagnosis {
-    pub(super) fn owner_of_open(&self, open: &OpenSlotMove) -> Option<&ListedNode> {
-        self.owner_of_slot(open.slot)
-    }
-
     /// Returns the masters other than the owner that may have keys of the slot.
     pub(super) fn counterparts(&self, open: &OpenSlotMove) -> Vec<&ListedNode> {
-        let owner = self.owner_of_open(open).map(|node| node.id);
+        let owner = self.owner_of_slot(open.slot).map(|node| node.id);
         let other_end = if open.to == owner { open.from } else { open.to };
 
         // If the other end has become a replica, its master has the keys.
@@ -45,7 +41,7 @@ impl Diagnosis {
     /// Returns the master that gets all keys of an open slot. The migration is completed if the
     /// owner may be redirecting clients to a known target, and is otherwise undone.
     pub(super) fn destination(&self, open: &OpenSlotMove) -> Option<&ListedNode> {
-        let owner = self.owner_of_open(open)?;
+        let owner = self.owner_of_slot(open.slot)?;
         match self.counterparts(open)[..] {
             [target] if self.may_have_mark(owner, open) && open.to != Some(owner.id) => {
                 Some(target)
@@ -68,7 +64,7 @@ impl Diagnosis {
 
     /// Returns the actions that restore the marks of an open slot, and move its keys to one master.
     pub(super) fn gather_keys(&self, open: &OpenSlotMove) -> Option<Vec<Action>> {
-        let owner = self.owner_of_open(open)?;
+        let owner = self.owner_of_slot(open.slot)?;
         let destination = self.destination(open)?;
         let slot = open.slot;
         let mut actions = Vec::new();
@@ -107,7 +103,7 @@ impl Diagnosis {
         moved_keys: usize,
     ) {
         let possible_targets = self.counterparts(open);
-        let Some(owner) = self.owner_of_open(open) else { return };
+        let Some(owner) = self.owner_of_slot(open.slot) else { return };
         // If there are several possible targets, vary the target along with the number of keys.
         let Some(&target) = possible_targets.iter().cycle().nth(moved_keys) else { return };
         let slot = open.slot;

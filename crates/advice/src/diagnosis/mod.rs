@@ -194,6 +194,14 @@ fn is_slotless_master(node: &ListedNode) -> bool {
     node.master().is_none() && node.slots().is_none()
 }
 
+pub(crate) fn union<'a>(sets: impl IntoIterator<Item = &'a SlotSet>) -> SlotSet {
+    let mut all = SlotSet::default();
+    for slots in sets {
+        all.union_with(slots);
+    }
+    all
+}
+
 /// Returns the addresses of the nodes that are down.
 fn stopped_addresses(cluster: &ListedCluster) -> Vec<SocketAddr> {
     cluster.nodes.iter().filter(|node| !node.is_up).map(|node| node.address).collect()
@@ -215,30 +223,23 @@ impl Diagnosis {
 
         let origin = texts.iter().find_map(|(_, text)| Origin::of(text));
         let version = origin.map_or_else(Version::newest, Origin::version);
-        Ok(Diagnosis {
-            survey,
-            views,
-            signals,
-            has_log_warnings: false,
-            outsiders,
-            version,
-            directives: Directives::default(),
-            credential_error: None,
-            logged_staleness: Vec::new(),
-        })
+        Ok(Diagnosis { views, signals, outsiders, version, ..Diagnosis::of_survey(survey) })
     }
 
     /// Creates a diagnosis for a cluster whose layout is fully known.
     #[must_use]
     pub fn of(cluster: &ListedCluster) -> Diagnosis {
-        let survey = ClusterSurvey {
+        Diagnosis::of_survey(ClusterSurvey {
             cluster: cluster.clone(),
             unowned: SlotSet::default(),
             lost: Vec::new(),
             missing: Vec::new(),
             leftovers: Vec::new(),
             suspected: Vec::new(),
-        };
+        })
+    }
+
+    fn of_survey(survey: ClusterSurvey) -> Diagnosis {
         Diagnosis {
             survey,
             views: Vec::new(),
@@ -338,7 +339,7 @@ impl Diagnosis {
     }
 
     /// Returns the masters that own slots.
-    fn shards(&self) -> impl Iterator<Item = &ListedNode> + Clone {
+    pub(crate) fn shards(&self) -> impl Iterator<Item = &ListedNode> + Clone {
         self.cluster().nodes.iter().filter(|node| node.slots().is_some())
     }
 
@@ -351,7 +352,7 @@ impl Diagnosis {
         self.node(replica.master()?)
     }
 
-    fn live_replicas(&self, master: NodeId) -> impl Iterator<Item = &ListedNode> {
+    pub(crate) fn live_replicas(&self, master: NodeId) -> impl Iterator<Item = &ListedNode> {
         self.replicas(master).filter(|replica| replica.is_up)
     }
 

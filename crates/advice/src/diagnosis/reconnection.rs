@@ -183,9 +183,11 @@ impl Diagnosis {
                 let is_link_broken = has_old_address || moved.contains(&from.id);
                 let needs_meet = entry.flags.noaddr || (from.id == hub && is_link_broken);
 
-                let meet = Action::Meet { from: from.address, to: to.address };
-                if needs_meet && !actions.contains(&meet) {
-                    actions.push(meet);
+                if needs_meet {
+                    append_new(
+                        &mut actions,
+                        &[Action::Meet { from: from.address, to: to.address }],
+                    );
                 }
             }
         }

@@ -224,7 +224,7 @@ impl Diagnosis {
         self.shards().find(|node| node.slots().is_some_and(|slots| slots.contains(slot)))
     }
 
-    fn running<'a>(&'a self, ids: &'a [NodeId]) -> impl Iterator<Item = &'a ListedNode> {
+    pub(super) fn running<'a>(&'a self, ids: &'a [NodeId]) -> impl Iterator<Item = &'a ListedNode> {
         ids.iter().filter_map(|id| self.node(*id)).filter(|node| node.is_up)
     }
 

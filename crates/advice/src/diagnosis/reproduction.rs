@@ -112,7 +112,7 @@ impl Diagnosis {
             let Problem::OpenSlots(moves) = problem else { continue };
             for open in moves {
                 involved.extend(self.counterparts(open).iter().map(|node| node.address));
-                involved.extend(self.owner_of_open(open).map(|node| node.address));
+                involved.extend(self.owner_of_slot(open.slot).map(|node| node.address));
             }
         }
         involved

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use crate::diagnosis::evidence::endpoint_of;
 use crate::diagnosis::layout::MIN_MASTERS;
-use crate::diagnosis::{Diagnosis, RemedyError};
+use crate::diagnosis::{Diagnosis, RemedyError, union};
 use crate::remedy::{self, Action, NodeAccess, Score, Shell};
 use crate::start::StartingState;
 use crate::trial::{self, Run};
@@ -235,10 +235,8 @@ fn node_table(address: SocketAddr, id: Option<NodeId>) -> NodeTable {
 
 /// Gives all unowned slots to a master with slots, preferably one that is not involved.
 fn assign_unowned_slots(cluster: &mut ListedCluster, involved: &[SocketAddr]) {
-    let mut unowned = SlotSet::full();
-    for owned in cluster.nodes.iter().filter_map(ListedNode::slots) {
-        unowned.subtract(owned);
-    }
+    let unowned =
+        SlotSet::full().without(&union(cluster.nodes.iter().filter_map(ListedNode::slots)));
 
     let masters = cluster.nodes.iter_mut().filter(|node| node.slots().is_some());
     let master = masters.min_by_key(|node| involved.contains(&node.address));

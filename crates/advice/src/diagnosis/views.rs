@@ -51,8 +51,7 @@ impl Diagnosis {
 
     /// Returns true if the listing of any other node shows the node as healthy.
     pub(super) fn is_reached(&self, id: NodeId) -> bool {
-        let mut entries = self.views.iter().flat_map(|view| &view.entries);
-        entries.any(|entry| {
+        self.entries().any(|entry| {
             entry.id == id
                 && !entry.flags.myself
                 && !entry.flags.failing()

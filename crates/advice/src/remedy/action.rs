@@ -393,7 +393,7 @@ pub(crate) fn is_replication_working(world: &World) -> bool {
     })
 }
 
-fn running_nodes(world: &World) -> impl Iterator<Item = NodeNo> {
+pub(crate) fn running_nodes(world: &World) -> impl Iterator<Item = NodeNo> {
     (0..).map(NodeNo).take(world.node_count()).filter(|node| world.node(*node).is_some())
 }
 

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use crate::remedy::running_nodes;
 use sim_engine::network::NodeNo;
 use sim_engine::world::data::KeyName;
 use sim_engine::world::{ClientNo, FormedMaster, World};
-use sim_node::Node;
 use sim_scenario::hash_tag::hash_tag;
 use sim_scenario::plan::Plan;
 use sim_store::resp::args;
@@ -100,7 +100,10 @@ pub(super) struct KeyCensus(BTreeSet<Vec<u8>>);
 impl KeyCensus {
     /// Adds the trial's keys that any running node has.
     pub(super) fn collect(&mut self, world: &World) {
-        let keys = running(world).flat_map(|node| node.keys.iter()).map(|(key, _)| key);
+        let keys = running_nodes(world)
+            .filter_map(|node| world.node(node))
+            .flat_map(|node| node.keys.iter())
+            .map(|(key, _)| key);
         self.0.extend(keys.filter(|key| key.starts_with(PREFIX.as_bytes())).map(<[u8]>::to_vec));
     }
 
@@ -127,14 +130,6 @@ impl KeyCensus {
         }
         counts
     }
-}
-
-fn nodes(world: &World) -> impl Iterator<Item = NodeNo> {
-    (0..).map(NodeNo).take(world.node_count())
-}
-
-fn running(world: &World) -> impl Iterator<Item = &Node> {
-    nodes(world).filter_map(|node| world.node(node))
 }
 
 #[cfg(test)]

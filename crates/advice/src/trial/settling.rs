@@ -1,5 +1,6 @@
 //! Decides when the rest of a run can no longer change its outcome.
 
+use crate::remedy::running_nodes;
 use crate::trial::availability::since_fault;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::service::{Downtime, Obstacle, ServiceLog};
@@ -115,8 +116,8 @@ fn is_any_loading(world: &World) -> bool {
 }
 
 fn members(world: &World) -> impl Iterator<Item = (NodeNo, &Bus)> {
-    let nodes = (0..).map(NodeNo).take(world.node_count());
-    let members = nodes.filter_map(|node| Some((node, world.node(node)?.cluster()?)));
+    let members =
+        running_nodes(world).filter_map(|node| Some((node, world.node(node)?.cluster()?)));
     members.filter(|(_, bus)| !bus.table.is_empty())
 }
 

@@ -349,7 +349,7 @@ impl SafetyReview<'_> {
         let mut holders = Vec::new();
         for open in &moves {
             let masters = self.input.counterparts(open).into_iter();
-            holders.extend(masters.chain(self.input.owner_of_open(open)).map(|node| node.id));
+            holders.extend(masters.chain(self.input.owner_of_slot(open.slot)).map(|node| node.id));
         }
         let unseen = self.input.with_replicas(&absent);
         vec![
@@ -362,8 +362,11 @@ impl SafetyReview<'_> {
     /// Only a new listing can show that a migration has ended.
     fn guard_marks(&self, id: NodeId) -> Result<Safeguard, UnsafeStep> {
         for open in &self.input.open_slots_of_masters() {
-            let mut holders =
-                self.input.owner_of_open(open).into_iter().chain(self.input.counterparts(open));
+            let mut holders = self
+                .input
+                .owner_of_slot(open.slot)
+                .into_iter()
+                .chain(self.input.counterparts(open));
             if open.from == Some(id) || open.to == Some(id) || holders.any(|node| node.id == id) {
                 return Err(UnsafeStep::default());
             }
@@ -413,7 +416,7 @@ impl SafetyReview<'_> {
     /// Returns a safeguard that runs `checks` on each running node of `ids`.
     fn guard(&self, test: SafetyTest, ids: Vec<NodeId>, checks: &[Vec<String>]) -> Safeguard {
         let mut commands = Vec::new();
-        for node in ids.iter().filter_map(|id| self.layout.node(*id)).filter(|node| node.is_up) {
+        for node in self.layout.running(&ids) {
             commands.extend(checks.iter().map(|words| self.shell.command(node.address, words)));
         }
         Safeguard { checks: commands, ..Safeguard::new(test, ids) }
@@ -421,8 +424,8 @@ impl SafetyReview<'_> {
 
     /// The backup precedes the whole plan, so only the nodes that are running now can save.
     fn backup(&self, ids: Vec<NodeId>) -> Safeguard {
-        let running = ids.iter().filter_map(|id| self.input.node(*id)).filter(|node| node.is_up);
-        let backups = running.map(|node| self.shell.command(node.address, &argv!["bgsave"]));
+        let backups =
+            self.input.running(&ids).map(|node| self.shell.command(node.address, &argv!["bgsave"]));
         Safeguard { backups: backups.collect(), ..Safeguard::new(SafetyTest::Backup, ids) }
     }
 }

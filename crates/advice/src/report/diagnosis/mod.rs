@@ -257,7 +257,7 @@ impl DiagnosisReport<'_> {
     }
 
     fn masters(&self) -> usize {
-        self.diagnosis.cluster().nodes.iter().filter(|node| node.slots().is_some()).count()
+        self.diagnosis.shards().count()
     }
 
     fn healthy(&self) -> String {

@@ -96,7 +96,7 @@ pub(super) fn text(diagnosis: &Diagnosis, problem: &ZoneProblem) -> String {
             "{} of {} slot-owning masters are in zone {zone}: if it fails, the cluster loses \
              quorum and cannot fail over.",
             masters.len(),
-            diagnosis.cluster().nodes.iter().filter(|node| node.slots().is_some()).count()
+            diagnosis.shards().count()
         ),
         ZoneRisk::WholeShards => {
             let names: Vec<String> = masters.iter().map(|id| diagnosis.name(*id)).collect();

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use crate::diagnosis::{OpenSlotMove, Problem};
+use crate::diagnosis::{OpenSlotMove, Problem, union};
 use crate::report::diagnosis::{DiagnosisReport, placement};
 use crate::report::words::join_names;
 use sim_runner::story::narration::capitalize;
@@ -88,17 +88,8 @@ impl DiagnosisReport<'_> {
         join_names(&ids.iter().map(|id| self.diagnosis.name(*id)).collect::<Vec<_>>())
     }
 
-    fn slots_of(&self, ids: &[NodeId]) -> SlotSet {
-        let mut all = SlotSet::default();
-        let nodes = ids.iter().filter_map(|id| self.diagnosis.node(*id));
-        for slots in nodes.filter_map(|node| node.slots()) {
-            all.union_with(slots);
-        }
-        all
-    }
-
     fn with_slots(&self, ids: &[NodeId]) -> (Vec<NodeId>, SlotSet) {
-        (ids.to_vec(), self.slots_of(ids))
+        (ids.to_vec(), union(ids.iter().filter_map(|id| self.diagnosis.node(*id)?.slots())))
     }
 
     /// Returns the nodes and slots affected by a problem.
@@ -307,10 +298,8 @@ impl DiagnosisReport<'_> {
             }
             Problem::MastersOnOneHost { masters, of, .. } => {
                 let host = placement::machine(self.diagnosis, masters.first());
-                let nodes = &self.diagnosis.cluster().nodes;
-                let are_all_hosts_known = nodes
-                    .iter()
-                    .all(|node| node.slots().is_none() || self.diagnosis.has_host(node));
+                let are_all_hosts_known =
+                    self.diagnosis.shards().all(|node| self.diagnosis.has_host(node));
                 let bound = if are_all_hosts_known { "" } else { "At least " };
                 format!(
                     "{bound}{} of {of} slot-owning masters are on host {host}: if it fails, the \
@@ -460,27 +449,20 @@ impl DiagnosisReport<'_> {
 
     /// Describes failed nodes that own no slots, and names any masters left without a replica.
     fn describe_down(&self, ids: &[NodeId]) -> String {
-        let nodes = &self.diagnosis.cluster().nodes;
         let mut unprotected = Vec::new();
         for master in ids.iter().filter_map(|id| self.diagnosis.node(*id)?.master()) {
-            let has_replica = nodes.iter().any(|node| node.master() == Some(master) && node.is_up);
+            let has_replica = self.diagnosis.live_replicas(master).next().is_some();
             if !has_replica && !unprotected.contains(&master) {
                 unprotected.push(master);
             }
         }
 
         let is = if ids.len() == 1 { "is" } else { "are" };
-        let names = self.names(ids);
-        match unprotected.len() {
-            0 => format!("{names} {is} down."),
-            1 => format!(
-                "{names} {is} down, which leaves {} without a replica.",
-                self.names(&unprotected)
-            ),
-            _ => format!(
-                "{names} {is} down, which leaves {} without replicas.",
-                self.names(&unprotected)
-            ),
+        let mut text = format!("{} {is} down", self.names(ids));
+        if !unprotected.is_empty() {
+            let replicas = if unprotected.len() == 1 { "a replica" } else { "replicas" };
+            text += &format!(", which leaves {} without {replicas}", self.names(&unprotected));
         }
+        text + "."
     }
 }

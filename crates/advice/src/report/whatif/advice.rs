@@ -272,7 +272,7 @@ impl WhatifReport<'_> {
         if lost_writes.median() == 0
             || stopped.is_empty()
             || !lost_shards.is_empty()
-            || self.loses_keys()
+            || self.answer.loses_keys()
         {
             return Ok(());
         }
@@ -319,7 +319,7 @@ impl WhatifReport<'_> {
         lost: &SortedSample<u64>,
         lost_shards: &[usize],
     ) -> String {
-        let losses = if self.loses_keys() || !lost_shards.is_empty() {
+        let losses = if self.answer.loses_keys() || !lost_shards.is_empty() {
             "but the lost keys do not come back".to_owned()
         } else {
             format!("with {}", losses(lost))

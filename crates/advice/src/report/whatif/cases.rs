@@ -126,7 +126,7 @@ impl Answer {
         pods::stalled_runs(&self.trial) > 0
     }
 
-    fn loses_keys(&self) -> bool {
+    pub(super) fn loses_keys(&self) -> bool {
         !self.trial.shards_losing_keys().is_empty()
     }
 

@@ -8,11 +8,6 @@ use crate::trial::Run;
 use sim_engine::network::NodeNo;
 
 impl WhatifReport<'_> {
-    /// Returns true if the fault loses keys in any run.
-    pub(super) fn loses_keys(&self) -> bool {
-        !self.answer.trial.shards_losing_keys().is_empty()
-    }
-
     /// Returns the sentence that follows the verdict if keys are lost, or an empty string.
     pub(super) fn key_loss(&self) -> String {
         let (plan, trial) = (&self.answer.plan, &self.answer.trial);

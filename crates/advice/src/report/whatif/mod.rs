@@ -183,7 +183,7 @@ impl WhatifReport<'_> {
     /// Returns a sentence about lost writes, unless there are none or whole keys are lost.
     fn lost_writes_sentence(&self) -> String {
         let lost = self.answer.trial.lost();
-        if self.loses_keys() {
+        if self.answer.loses_keys() {
             return String::new();
         }
         if self.answer.promotes_disconnected(&self.answer.trial) {
@@ -350,7 +350,7 @@ impl WhatifReport<'_> {
     fn loss_rows(&self) -> Vec<ImpactRow> {
         let Answer { plan, trial, .. } = self.answer;
         let mut rows = Vec::new();
-        if self.loses_keys() {
+        if self.answer.loses_keys() {
             let shards = trial.shards_losing_keys();
             let share = trial.lost_share(&shards);
             rows.push(ImpactRow {
