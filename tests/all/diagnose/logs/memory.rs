@@ -34,7 +34,7 @@ fn assert_bounded(default_megabytes: usize, chunk: impl Fn(u64) -> String) {
     let output = std::thread::spawn(|| child.wait_with_output().unwrap());
     while !output.is_finished() {
         peak = peak.max(high_water_mark().unwrap_or(0));
-        std::thread::yield_now();
+        std::thread::sleep(std::time::Duration::from_millis(1));
     }
     let report = String::from_utf8(output.join().unwrap().stdout).unwrap();
     println!("peak memory: {peak} kB");
