@@ -9,8 +9,9 @@ use crate::textbook::{Case, FAULTS, VERSIONS, plan};
 /// Returns the report on the survivors' listings and INFO, after checking its first words.
 fn report(layout: &Layout, lost: &Domain, version: &'static str, fault: &str) -> String {
     let case = Case::new(layout, lost, version, fault);
-    let mut cluster =
-        Cluster::from_plan(&plan(layout, version, &[&case.fault, "wait 150s"])).unwrap();
+    // The nodes of a formed cluster start with pong times from before their own start.
+    let steps = ["wait 20s", &case.fault, "wait 130s"];
+    let mut cluster = Cluster::from_plan(&plan(layout, version, &steps)).unwrap();
     let mut input = String::new();
     for node in layout.nodes.iter().filter(|node| case.survivors.contains(&node.port)) {
         for command in ["cluster nodes", "info"] {

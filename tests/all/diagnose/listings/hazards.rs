@@ -3,7 +3,7 @@
 use sim_scenario::file::{Directive, Directives};
 
 use super::safeguards::{assert_report, diagnosis, report};
-use crate::support::project::Project;
+use crate::support::project::{Finished, Project};
 
 const MOVED: &str = include_str!("../../../data/diagnose/moved-intact.txt");
 const EMPTY_MASTER: &str = include_str!("../../../data/diagnose/moved-empty-master.txt");
@@ -145,8 +145,9 @@ fn no_spare_replica_replaces_a_master_that_is_listed_without_one() {
     assert_report(&outage, &["Start 10.0.0.3:6379"], &["no safe repair"]);
 
     let project = Project::with(&[("nodes.txt", &with_third_replica("master"))]);
-    let text = project.sim("whatif nodes.txt 'kill 10.0.0.3:6379' --runs 1").stdout;
-    assert!(text.contains("has no replica") && !text.contains("recovers on its own"), "{text}");
+    let text =
+        Finished::of(project.command("whatif nodes.txt --runs 1").arg("kill 10.0.0.3:6379")).stdout;
+    assert!(text.starts_with("Redis does NOT recover"), "{text}");
 }
 
 #[test]

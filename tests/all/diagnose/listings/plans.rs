@@ -92,7 +92,7 @@ fn replicas_that_may_migrate_to_a_promoted_master_are_checked_first() {
     );
     let listing = bare(TWO_DEAD).replace("fail?", "fail");
     assert_report(&diagnosis(&listing), &["takeover"], &["26325 info"]);
-    let expected = ["26325 info", "26326 info", "Start only", "takeover"];
+    let expected = ["26325 info", "26326 info", "only if you chose it", "takeover"];
     assert_report(&diagnosis(&(listing + &sibling)), &expected, &[]);
 }
 

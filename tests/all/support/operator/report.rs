@@ -112,7 +112,7 @@ const PHRASES: &[(Meaning, &[&str])] = &[
         // The repair of shards.
         "best copy", "standalone server", "automatic restarts", "lost its link long before",
         "if it is the best", "lacks its nodes.conf", "reconnect the masters", "promote only",
-        "readmit a chosen", "as a last resort",
+        "readmit a chosen", "as a last resort", "of equal copies",
         // Checks.
         "add the replies", "which copy is newer", "run bgsave", "`sim diagnose` again",
         "count the keys", "keep its files",

@@ -211,10 +211,15 @@ impl Snapshot {
         })
     }
 
-    /// Returns true if a newest value is only on nodes that have lost their identity or membership.
+    /// Returns true if a newest value is only on nodes that are cut off, forgotten or without their ID.
     fn has_unlisted_best_copy(&self) -> bool {
         let mut listed = self.clone();
-        listed.servers.retain(Server::is_member);
+        listed.servers.retain(|server| {
+            let id = &server.own_entry()[..40];
+            let mut entries = self.servers.iter().flat_map(Server::entries);
+            server.is_member()
+                && !entries.any(|entry| entry.starts_with(id) && entry.contains(",fail "))
+        });
         listed.stopped.retain(|node| {
             let mut entries = self.servers.iter().flat_map(Server::entries);
             node.id.as_ref().is_some_and(|id| entries.any(|entry| entry.starts_with(id)))

@@ -17,8 +17,9 @@ pub(super) const WAIT: &str = "A replica that was in sync is normally elected wi
 
 const INSPECT: &str = "Choose each shard's best copy, normally a running replica that was in sync until the \
     failure. If in doubt, compare key counts and recent values, with a copy of a down node's files in \
-    a standalone server. Writes that the chosen copy lacks will be LOST. Stop if a down node is only \
-    partitioned, a replica has become master, or no single copy has all needed keys";
+    a standalone server. Of equal copies, take one with a nodes.conf. Writes that the chosen copy \
+    lacks will be LOST. Stop if a down node is only partitioned, a replica has become master, or no \
+    single copy has all needed keys";
 
 /// Returns true for the safeguards that list the copies to choose from.
 fn is_inspection(guard: &Safeguard) -> bool {

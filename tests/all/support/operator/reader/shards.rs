@@ -75,9 +75,11 @@ impl Operator<'_, '_> {
         if !self.habits.prefers_last_copy {
             copies.reverse();
         }
-        let best = copies
-            .iter()
-            .max_by_key(|(name, values)| (quality(values, &keys), !has_no_repair(name, fix)));
+        let best = copies.iter().max_by_key(|(name, values)| {
+            let has_nodes_conf = self.running(name).is_some()
+                || self.stopped(name).is_some_and(|node| node.id.is_some());
+            (quality(values, &keys), !has_no_repair(name, fix), has_nodes_conf)
+        });
         let values = best.map_or(vec![0; self.state.slots.len()], |(_, values)| values.to_vec());
         let mut missing = keys.iter().filter(|key| values[**key] == 0);
         let is_split = missing.any(|key| copies.iter().any(|(_, other)| other[*key] > 0));
