@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use crate::diagnosis::advice::append_new;
 use crate::diagnosis::{Diagnosis, Problem};
 use crate::remedy::NodeAccess;
 use sim_scenario::listing::{
@@ -223,7 +224,8 @@ impl Diagnosis {
             push_if_any(&mut problems, Problem::Orphans, self.orphans());
         }
 
-        let outsiders = self.outsiders.iter().filter_map(author).collect();
+        let mut outsiders = Vec::new();
+        append_new(&mut outsiders, &Vec::from_iter(self.outsiders.iter().filter_map(author)));
         push_if_any(&mut problems, Problem::Outsiders, outsiders);
         push_if_any(&mut problems, Problem::OwnAddress, self.nodes_with_wrong_own_address());
         if let Some(master) = self.skewed_master() {

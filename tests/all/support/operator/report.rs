@@ -82,7 +82,7 @@ const PHRASES: &[(Meaning, &[&str])] = &[
     (Meaning::CheckFiles, &["writes that the cluster lacks", "restarted from older data"]),
     (Meaning::CheckSavedClaims, &["has an importing mark"]),
     (Meaning::CheckClaims, &["other roles"]),
-    (Meaning::CheckNoKeys, &["without slots has keys"]),
+    (Meaning::CheckNoKeys, &["must be empty"]),
     (Meaning::CheckOpenSlots, &["reports an open slot"]),
     (Meaning::CheckOpenSlotCounts, &["outside the destination"]),
     (Meaning::CheckKeysInSlots, &["a slot has keys on"]),

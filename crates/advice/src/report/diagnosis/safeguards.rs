@@ -155,12 +155,12 @@ impl DiagnosisReport<'_> {
                 "Stop if a reply shows other roles or slots than the input, and add that reply"
             }
             SafetyTest::Stopped => &format!(
-                "Stop if a down node is running ({names}), and add its listing to the input"
+                "Stop if a down node is running under its ID ({names}), and add its listing to the input"
             ),
             SafetyTest::OneDatabase => {
                 "Stop if a node has keys outside db0, which redis-cli can leave behind"
             }
-            SafetyTest::NoKeys => "Stop if a node of a shard without slots has keys",
+            SafetyTest::NoKeys => "Stop if a reply shows keys, because the node must be empty",
             SafetyTest::NoOtherOpenSlots => {
                 let exception = if guard.slots.is_empty() {
                     String::new()

@@ -447,12 +447,13 @@ impl DiagnosisReport<'_> {
         self.masters().saturating_sub(lost_votes) < majority(self.masters())
     }
 
-    /// Describes failed nodes that own no slots, and names any masters left without a replica.
+    /// Describes failed nodes that own no slots, and names running masters left without a replica.
     fn describe_down(&self, ids: &[NodeId]) -> String {
         let mut unprotected = Vec::new();
         for master in ids.iter().filter_map(|id| self.diagnosis.node(*id)?.master()) {
             let has_replica = self.diagnosis.live_replicas(master).next().is_some();
-            if !has_replica && !unprotected.contains(&master) {
+            let is_running = self.diagnosis.node(master).is_some_and(|node| node.is_up);
+            if is_running && !has_replica && !unprotected.contains(&master) {
                 unprotected.push(master);
             }
         }

@@ -40,8 +40,8 @@ impl Operator<'_, '_> {
         let replies = self.cluster.run(&check.commands);
         let replies = Vec::from_iter(check.commands.iter().zip(&replies));
         let is_ahead = replies.iter().any(|(_, replica)| {
-            let port = number(replica, "master_port:");
-            let master = replies.iter().find(|(_, info)| number(info, "tcp_port:") == port);
+            let Some(port) = number(replica, "master_port:") else { return false };
+            let master = replies.iter().find(|(_, info)| number(info, "tcp_port:") == Some(port));
             master.is_some_and(|(_, master)| is_ahead(replica, master))
         });
         if is_ahead {
@@ -110,7 +110,10 @@ impl Operator<'_, '_> {
 
     pub(super) fn check_stopped(&mut self, check: &Paragraph) -> Result<(), Stop> {
         let running = names(&check.text).into_iter().filter_map(|name| self.running(&name));
-        let listings: String = running.map(|server| server.pasted(false)).collect();
+        let listings: String = running
+            .filter(|server| server.is_member())
+            .map(|server| server.pasted(false))
+            .collect();
         self.outcome.more_input += &listings;
         stop_if(!listings.is_empty())
     }
