@@ -89,3 +89,12 @@ fn a_stopped_replica_with_newer_data_is_told_apart_from_its_twin() {
     });
     enumeration::assert_told_apart(Meaning::CheckFiles, &dangerous, &twin, &model);
 }
+
+#[test]
+#[ignore = "slow"]
+fn duplicate_keys_and_lost_identities_are_repaired() {
+    for seed in [60_005, 60_018, 60_043, 60_056, 60_068] {
+        let result = operator::run_seed(seed, &versions());
+        assert!(result.has_recovered && result.silent_losses == 0, "seed {seed}");
+    }
+}

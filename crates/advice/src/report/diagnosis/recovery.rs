@@ -182,8 +182,9 @@ impl DiagnosisReport<'_> {
 
         let mut text = String::new();
         if branches.iter().any(|branch| branch.way == RemedyKind::StartReplica) {
-            text += "Before you start a replica, stop if a server answers at the master's address in its \
-                     nodes.conf. If that server has no keys and no peers, shut it down instead. ";
+            text += "Before you start a replica, stop if a server answers at its master's last \
+                     address, even if nodes.conf has `noaddr` for it. If that server has no keys and \
+                     no peers, shut it down instead. ";
         }
         let names = self.holders(&stopped);
         text += &if self.has_choice() {

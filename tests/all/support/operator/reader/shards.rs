@@ -2,6 +2,7 @@
 
 use super::words::{Name, keys_of, names};
 use super::{Operator, Stop, stop_if};
+use crate::support::operator::cluster::TestCluster;
 use crate::support::operator::report::{Fix, Meaning, Paragraph};
 use crate::support::operator::snapshot::{Values, own_entry};
 
@@ -28,10 +29,14 @@ fn has_no_repair(name: &Name, fix: &Fix) -> bool {
     branches.any(|branch| branch.commands.is_empty() && names(&branch.text).contains(name))
 }
 
-/// Returns the port of the master in a replica's nodes.conf.
-fn master_port(nodes_conf: &str) -> Option<u16> {
+/// Returns the last port of the master in a replica's nodes.conf.
+fn master_port(nodes_conf: &str, cluster: &TestCluster<'_>) -> Option<u16> {
     let id = own_entry(nodes_conf)?.split(' ').nth(3)?;
-    nodes_conf.lines().find(|entry| entry.starts_with(id))?.split([':', '@']).nth(1)?.parse().ok()
+    let entry = nodes_conf.lines().find(|entry| entry.starts_with(id))?;
+    if entry.contains("noaddr") {
+        return cluster.first_port(id);
+    }
+    entry.split([':', '@']).nth(1)?.parse().ok()
 }
 
 impl Shard {
@@ -132,7 +137,8 @@ impl Operator<'_, '_> {
     }
 
     fn clear_master_address(&mut self, nodes_conf: &str) -> Result<(), Stop> {
-        let Some(server) = master_port(nodes_conf).and_then(|port| self.state.server(port)) else {
+        let port = master_port(nodes_conf, self.cluster);
+        let Some(server) = port.and_then(|port| self.state.server(port)) else {
             return Ok(());
         };
         let is_blank = !server.is_member() && server.values.iter().all(|value| *value == 0);
