@@ -211,7 +211,7 @@ impl Snapshot {
         })
     }
 
-    /// Returns true if a newest value is only on nodes that are cut off, forgotten or without their ID.
+    /// Returns true if a newest value is only on nodes that are cut off, or that no shard lists.
     fn has_unlisted_best_copy(&self) -> bool {
         let mut listed = self.clone();
         listed.servers.retain(|server| {
@@ -221,7 +221,9 @@ impl Snapshot {
                 && !entries.any(|entry| entry.starts_with(id) && entry.contains(",fail "))
         });
         listed.stopped.retain(|node| {
-            let mut entries = self.servers.iter().flat_map(Server::entries);
+            let entries = self.servers.iter().flat_map(Server::entries);
+            let mut entries =
+                entries.filter(|entry| entry.contains("slave") || ranges(entry).next().is_some());
             node.id.as_ref().is_some_and(|id| entries.any(|entry| entry.starts_with(id)))
         });
         listed.newest() != self.newest()
