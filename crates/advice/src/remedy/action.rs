@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use crate::remedy::shell::CliArgument;
 use crate::remedy::{Assumed, Shell};
-use crate::trial::key_in;
+use crate::trial::{key_in, running_nodes};
 use sim_engine::network::NodeNo;
 use sim_engine::world::World;
 use sim_node::bus::Bus;
@@ -391,10 +391,6 @@ pub(crate) fn is_replication_working(world: &World) -> bool {
         let needs_link = master.is_some_and(|id| running.contains(&id)) && password.is_empty();
         !needs_link || view.has_master_link(node)
     })
-}
-
-pub(crate) fn running_nodes(world: &World) -> impl Iterator<Item = NodeNo> {
-    (0..).map(NodeNo).take(world.node_count()).filter(|node| world.node(*node).is_some())
 }
 
 fn running_at(world: &World, address: SocketAddr) -> Option<NodeNo> {

@@ -9,7 +9,7 @@ mod score;
 mod shell;
 
 pub use action::{Action, FailoverMode};
-pub(crate) use action::{OPEN_SLOT_KEYS, is_replication_working, running_nodes};
+pub(crate) use action::{OPEN_SLOT_KEYS, is_replication_working};
 pub use score::Score;
 pub use shell::{Assumed, NodeAccess, Shell};
 

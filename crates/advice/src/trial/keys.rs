@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use crate::remedy::running_nodes;
 use sim_engine::network::NodeNo;
 use sim_engine::world::data::KeyName;
 use sim_engine::world::{ClientNo, FormedMaster, World};
@@ -130,6 +129,10 @@ impl KeyCensus {
         }
         counts
     }
+}
+
+pub(crate) fn running_nodes(world: &World) -> impl Iterator<Item = NodeNo> {
+    (0..).map(NodeNo).take(world.node_count()).filter(|node| world.node(*node).is_some())
 }
 
 #[cfg(test)]

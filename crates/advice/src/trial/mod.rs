@@ -17,8 +17,8 @@ mod roles;
 mod script;
 mod settling;
 
-pub(crate) use keys::key_slots;
 pub use keys::{KEYS_PER_SHARD, KeyCount, key_in};
+pub(crate) use keys::{key_slots, running_nodes};
 pub use outcome::{NodeState, Outage, OutageDetails, Run, ShardOutcome};
 pub use probe::run;
 pub use results::{SortedSample, Trial, TrialRunner};

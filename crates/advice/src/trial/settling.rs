@@ -1,7 +1,7 @@
 //! Decides when the rest of a run can no longer change its outcome.
 
-use crate::remedy::running_nodes;
 use crate::trial::availability::since_fault;
+use crate::trial::running_nodes;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::service::{Downtime, Obstacle, ServiceLog};
 use sim_engine::stage::Stage;
