@@ -385,7 +385,7 @@ fn nodes_of_one_cluster_can_be_of_different_versions() {
         + "version = \"redis-7.2\"\n[[node]]\nport = 7003\nmember = true\nversion = \"valkey-9.1\"\n\
            [script]\nsteps = [\"kill 7000\", \"wait 20s\", \"expect 7003 info role = master\"]\n";
     let plan = sim_scenario::load("mixed.toml", text.as_bytes(), &[]).unwrap();
-    assert_eq!(plan.servers(), "Redis 7.2.6 and Valkey 9.1.2");
+    assert_eq!(plan.servers(), "Redis 7.2.11 and Valkey 9.1.2");
     assert_eq!(plan.warnings(), []);
     common::run(&plan);
 

@@ -211,7 +211,7 @@ fn steps_accept_synonyms() {
             "let e = cluster_current_epoch of 7000",
             "let e = current epoch of 7000; let e = 7000 cluster_current_epoch",
         ),
-        ("upgrade 7000 to redis-7.2", "upgrade 7000 to 7.4; upgrade 7000 to v7.2.4"),
+        ("upgrade 7000 to redis-7.2", "upgrade 7000 to 7.2; upgrade 7000 to v7.2.11"),
     ];
     assert_synonyms("", &table);
     assert_eq!(step::canonical_verb("crash 7002").as_deref(), Some("kill"));
@@ -354,13 +354,13 @@ fn questions_and_control_port_accept_synonyms() {
 #[test]
 fn any_real_version_is_accepted_with_a_note() {
     for (written, model) in
-        [("8.10", "8.10.2"), ("8.1", "8.1.8"), ("7", "7.2.6"), ("'redis-7.4'", "7.2.6")]
+        [("8.10", "8.10.2"), ("8.1", "8.1.8"), ("7", "7.4.7"), ("'redis-7.2.4'", "7.2.4")]
     {
         let plan = load(&text(&format!("{CLUSTER}version = {written}\n"), &["wait 1s"]));
         assert_eq!(plan.version().to_string(), model);
         assert!(matches!(&plan.notes[..], [note] if note.contains(model)), "{:?}", plan.notes);
     }
-    assert!(plan(&["upgrade all to 7.4"]).notes[0].contains("`redis-7.2`"));
+    assert!(plan(&["upgrade all to 7.4"]).notes[0].contains("`redis-7.4`"));
     for args in [&["versions", "6.2"][..], &["run", "@start", "--as", "6.2"]] {
         let output = sim_command().args(args).output().unwrap();
         let stderr = String::from_utf8(output.stderr).unwrap();

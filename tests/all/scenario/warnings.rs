@@ -254,7 +254,7 @@ fn an_override_configures_a_member_of_the_cluster() {
     assert_eq!(plan.roster.group(GroupKind::Zone, "c"), [node]);
     assert!(!plan.roster.group(GroupKind::Zone, "b").contains(&node));
     assert_eq!(plan.nodes[node.index()].clock_offset, 5_000);
-    assert_eq!(plan.servers(), "Redis 6.2.3 and Redis 7.2.6");
+    assert_eq!(plan.servers(), "Redis 6.2.3 and Redis 7.2.11");
 
     for (pair, message) in [
         ("node.7009.zone=a", "`[cluster]` has no node 127.0.0.1:7009"),

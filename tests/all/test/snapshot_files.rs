@@ -352,3 +352,19 @@ fn output_with_overrides_is_compared_but_never_stored() {
     project.sim(&format!("{larger} --seeds 0..1")).assert(1, &["--seed 0 --set cluster.masters=4"]);
     project.sim("test a.toml --set seed=5 --seeds 0..1").assert(2, &["has no effect"]);
 }
+
+#[test]
+fn a_snapshot_that_ran_redis_7_as_7_2_6_passes_unless_a_result_differs() {
+    let scenario = "cluster = { masters = 1, formed = true, version = '7.2' }
+        script.steps = ['upgrade 7000 to 7.4', 'on 7000 info | grep redis_version', 'on 7000 ping']";
+    let project = Project::with(&[("scenarios/a.toml", scenario)]);
+    project.sim("test --update").assert(0, &[]);
+
+    let current = project.read("snapshots/a.snap");
+    let stored = current.replace("7.2.11", "7.2.6").replace("redis-7.4", "redis-7.2");
+    assert_eq!(stored.matches("7.2.6").count(), 2, "{stored}");
+    project.write("snapshots/a.snap", &stored);
+    project.sim("test").assert(0, &[]);
+    project.write("snapshots/a.snap", &stored.replace("PONG", "PING"));
+    project.sim("test").assert(1, &[]);
+}

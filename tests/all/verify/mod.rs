@@ -17,6 +17,7 @@ use tempfile::TempDir;
 use crate::support::process::{sim_command, write_script};
 use crate::support::real::Binaries;
 use crate::support::served::wait_until;
+use crate::support::size::extended;
 
 fn sim(args: &[&str]) -> Output {
     sim_command().arg("verify").args(args).output().unwrap()
@@ -206,7 +207,8 @@ fn operator_scenarios_match_real_servers() {
 #[test]
 #[ignore = "real servers"]
 fn weaknesses_show_on_real_servers() {
-    assert_same(&scenarios("scenarios/found"), &["--runs=1"], Strictness::End);
+    let files = Vec::from_iter(scenarios("scenarios/found").into_iter().step_by(extended(2, 1)));
+    assert_same(&files, &["--runs=1"], Strictness::End);
 }
 
 /// Compares a scenario in tests/data/verify with a real Valkey.

@@ -287,3 +287,20 @@ fn valkey_reset_creates_new_shard() {
         logged("Cluster reset (user request from 'id=") && logged("Moving myself to a new shard ")
     );
 }
+
+#[test]
+fn a_node_that_is_added_again_gets_another_random_shard() {
+    let mut lab = masters("valkey-9.1");
+    let mut ping = lab.message(1, MessageType::Ping);
+    ping.gossip.push(lab.gossip(77, Flags::MASTER));
+
+    let mut shards = vec![id(77).to_shard_id()];
+    for _ in 0..2 {
+        lab.deliver(0, 1, &ping);
+        let peer = lab.peer(0, 77);
+        let shard = lab.nodes[0].as_ref().unwrap().bus.shard_id(&lab.ids, peer).id();
+        assert!(!shards.contains(&shard));
+        shards.push(shard);
+        lab.act(0, |node, ctx| node.bus.remove_node(ctx, peer));
+    }
+}

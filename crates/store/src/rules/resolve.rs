@@ -158,7 +158,9 @@ fn with_same_rules(release: Release) -> Option<(&'static str, Version)> {
     if is_newer_than_models(release) {
         return None;
     }
-    let mut candidates = std::iter::once(nearest_by_number(release)).chain(Version::ALL);
+    let mut candidates = std::iter::once(nearest_by_number(release))
+        .chain(Version::ALL)
+        .chain(Version::PATCHES.into_iter().rev());
     candidates.find(|(_, model)| model.has_rules_of(release))
 }
 
@@ -300,7 +302,8 @@ mod tests {
             ("6.2.6", "redis-6.2.6 v6.2.6"),
             ("6.2.14", "redis:6.2.14-alpine 6.2.20"),
             ("redis-7.0", "7.0 7.0.15 redis7.0"),
-            ("redis-7.2", "7.2 7.2.x 7.2.11 7.2.13 valkey-7.2.8"),
+            ("redis-7.2", "7.2 7.2.x 7.2.11 7.2.13"),
+            ("7.2.7", "valkey-7.2.8"),
             ("7.2.4", "v7.2.4 Redis:7.2.4-alpine"),
             ("redis-7.4", "7 7.x 7.4 7.4.7"),
             ("7.4.1", "redis-7.4.1"),

@@ -254,7 +254,7 @@ rules! {
         Redis(8, 4.., _) | Valkey(8, 1.., _) | Valkey(9.., ..),
         "a node broadcasts its new role immediately after switching to a new master";
     SlotsAreHandedOver = "transfer-slots-on-demotion" | "slots-are-handed-over",
-        Redis(7, 4.., _) | Redis(8.., ..) | Valkey(9.., ..),
+        Redis(7, 2, 8..) | Redis(7, 4.., _) | Redis(8.., ..) | Valkey(9.., ..),
         "when a master announces that it is now a replica within the same shard, its slots \
             move to its new master immediately";
     SlotsWaitForTheirOwner = "keep-slots-on-demotion" | "slots-wait-for-their-owner", Valkey(8, ..),
@@ -733,7 +733,7 @@ mod tests {
         assert_eq!(name(Redis(5, 0, 14)), "6.2.3");
         assert_eq!(name(Redis(8, 4, 1)), "redis-8.10");
         assert_eq!(name(Redis(8, 6, 0)), "redis-8.10");
-        assert_eq!(name(Valkey(7, 2, 8)), "redis-7.2");
+        assert_eq!(name(Valkey(7, 2, 8)), "7.2.7");
         assert_eq!(name(Valkey(10, 0, 0)), "valkey-9.1");
     }
 

@@ -5,10 +5,13 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 
-use super::{FORCE_ACK, WireError, decode, encode, encode_extended, length, supports_extensions};
+use super::{
+    FORCE_ACK, MULTI_MEET, WireError, decode, encode, encode_extended, length, supports_extensions,
+};
+use sim_node::wire::capabilities::Capabilities;
 use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::{Body, Epoch, HEADER_BYTES, MessageType, Packet, PacketPool};
-use sim_node::wire::section::{AnnouncedNames, Extensions, Gossip};
+use sim_node::wire::section::{AnnouncedNames, Extensions, Gossip, GossipSection};
 use sim_store::id::{Endpoint, Ids, NodeId};
 use sim_store::slot::{SLOTS, Slot, SlotSet};
 
@@ -48,7 +51,7 @@ prop_compose! {
         let about = ids.intern(names[1]);
         let [current, config, offset, other] = numbers;
         let has_gossip = matches!(kind, MessageType::Ping | MessageType::Pong | MessageType::Meet);
-        let gossip = entries.into_iter().filter(|_| has_gossip).map(|(id, at, times, flags)| Gossip {
+        let mut gossip: GossipSection = entries.into_iter().filter(|_| has_gossip).map(|(id, at, times, flags)| Gossip {
             node: ids.intern(id),
             endpoint: ids.intern_endpoint(at),
             ping_sent: times[0],
@@ -66,6 +69,7 @@ prop_compose! {
             }
             _ => Body::Empty,
         };
+        gossip.sender_capabilities.set(Capabilities::MULTI_MEET, Flags(flags).any(MULTI_MEET));
         let packet = Packet {
             kind,
             sender,
@@ -165,6 +169,7 @@ fn extensions_round_trip() {
         ["a", "b", "c"].map(|digit| ids.intern(digit.repeat(40).parse().unwrap()));
     let mut packet = PacketPool::default().take(MessageType::Ping, sender);
     let names = AnnouncedNames { host: "a.example".to_owned(), ..AnnouncedNames::default() };
+    packet.gossip.sender_capabilities = Capabilities::EXTENSIONS;
     packet.gossip.extensions = Extensions {
         shard: Some(founder),
         forgotten: vec![(forgotten, 60)],

@@ -11,6 +11,8 @@ const SAVES_SHARD_IDS: Since = Since::redis_only(7, 2);
 /// In other releases, a master without a saved shard ID is in no list until its random ID changes
 /// (redis#14495).
 const LISTS_MASTERS_WITHOUT_ID: Since = Since::redis_only(8, 6);
+/// In earlier releases, a replica stays in the list of its saved shard if its master has another one.
+const UNLISTS_MOVED_REPLICAS: Since = Since::redis_only(8, 6);
 
 impl Bus {
     /// Sets up the shards of a new or pre-formed cluster, in which each master has founded one.
@@ -77,6 +79,9 @@ impl Bus {
         let release = self.rules.version.release();
         if SAVES_SHARD_IDS.is_in(release) && !MOVES_WHOLE_SHARD.is_in(release) {
             return Err(NodesConfError::Corrupted);
+        }
+        if MOVES_WHOLE_SHARD.is_in(release) && !UNLISTS_MOVED_REPLICAS.is_in(release) {
+            self.shards.leftovers.push((replica, self.shards.member(replica)));
         }
         self.shards.join(replica, self.shard(master));
         Ok(())

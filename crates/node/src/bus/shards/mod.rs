@@ -25,6 +25,8 @@ use sim_store::slot::SlotSet;
 pub struct Shards {
     /// Indexed by `PeerIx`.
     members: Vec<Member>,
+    /// Nodes that remain in the list of a shard that they have left.
+    leftovers: Vec<(PeerIx, Member)>,
     arrivals: u32,
     /// The seed of this process's random shard IDs.
     seed: u64,
@@ -67,11 +69,13 @@ impl Shards {
 
     /// Sets a node's shard, and appends the node to that shard's list.
     pub(super) fn join(&mut self, ix: PeerIx, founder: Option<NodeIx>) {
+        self.leftovers.retain(|&(node, old)| node != ix || old.founder != founder);
         self.arrivals += 1;
         *self.member_mut(ix) = Member { founder, arrival: NonZeroU32::new(self.arrivals) };
     }
 
     pub(super) fn remove(&mut self, ix: PeerIx) {
+        self.leftovers.retain(|&(node, _)| node != ix);
         if ix.index() < self.members.len() {
             *self.member_mut(ix) = Member::default();
         }
@@ -114,7 +118,11 @@ impl Bus {
     pub(crate) fn shard_id(&self, ids: &Ids, ix: PeerIx) -> ShardId {
         ShardId(match self.shard(ix) {
             Some(founder) => ids.id(founder),
-            None => self.id_of(ids, ix).variant(self.shards.seed),
+            None => {
+                // A node that is forgotten and added again gets another ID.
+                let arrival = self.shards.member(ix).arrival.map_or(0, NonZeroU32::get);
+                self.id_of(ids, ix).variant(self.shards.seed ^ u64::from(arrival))
+            }
         })
     }
 
@@ -139,26 +147,31 @@ impl Bus {
         }
     }
 
-    /// Returns the list of each shard. The shards are in the order of the node table.
-    pub(crate) fn shard_lists(&self) -> Vec<Vec<PeerIx>> {
-        let mut lists: Vec<Vec<PeerIx>> = Vec::new();
+    /// Returns the list of each shard.
+    pub(crate) fn shard_lists(&self, ids: &Ids) -> Vec<Vec<PeerIx>> {
+        let current = self.table.order().iter().map(|&ix| (ix, self.shards.member(ix)));
+        let mut lists: Vec<(NodeId, BTreeMap<NonZeroU32, PeerIx>)> = Vec::new();
         let mut positions = BTreeMap::new();
-        for &ix in self.table.order() {
-            let Member { founder, arrival: Some(_) } = self.shards.member(ix) else { continue };
-            let position = match founder {
-                Some(founder) => *positions.entry(founder).or_insert(lists.len()),
-                None => lists.len(),
-            };
+        let mut has_stray_replica = false;
+        for (ix, Member { founder, arrival }) in
+            current.chain(self.shards.leftovers.iter().copied())
+        {
+            let Some(arrival) = arrival else { continue };
+            let shard = founder.map_or_else(|| self.shard_id(ids, ix).0, |founder| ids.id(founder));
+            let position = *positions.entry(shard).or_insert(lists.len());
             if position == lists.len() {
-                lists.push(Vec::new());
+                lists.push((shard, BTreeMap::new()));
             }
-            lists[position].push(ix);
+            lists[position].1.insert(arrival, ix);
+            has_stray_replica |= founder != self.shard(self.top_master(ix));
         }
 
-        for list in &mut lists {
-            list.sort_unstable_by_key(|&ix| self.shards.member(ix).arrival);
+        // A server lists the shards in hash order. The order of the node table serves as well, unless
+        // it decides which shard shows a master's slots, because it favours large shards.
+        if has_stray_replica {
+            lists.sort_by_key(|(shard, _)| shard.hash64(self.shards.seed));
         }
-        lists
+        lists.into_iter().map(|(_, list)| list.into_values().collect()).collect()
     }
 
     /// Lets `remove` take slots out of the unclaimed set, which is `None` whenever it is empty.

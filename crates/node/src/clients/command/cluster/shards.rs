@@ -36,7 +36,7 @@ pub(super) fn shard_id(call: &CommandCall<'_, '_>, node: PeerIx) -> String {
 fn members(call: &CommandCall<'_, '_>) -> Vec<Vec<PeerIx>> {
     let bus = &call.node.bus;
     if bus.rules.version.has_shards() {
-        return bus.shard_lists();
+        return bus.shard_lists(call.ctx.ids);
     }
 
     let masters = bus.table.order().iter().filter(|&&node| bus.table.flags(node).is_master());
