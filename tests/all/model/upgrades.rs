@@ -23,9 +23,10 @@ pub(crate) const PATHS: [(&str, &str); 14] = [
 ];
 
 /// The steps of each stage, and the outcome if one of them fails.
-const STAGES: [(&str, &str); 10] = [
-    ("set a 1; set b 2; set c 3; wait 1s; restart 7003 7004 7005", "does not start"),
-    ("wait 40s; expect 7000 sees 7003 ok; expect 7003 state ok", "is cut off"),
+const STAGES: [(&str, &str); 11] = [
+    ("set a 1; set b 2; set c 3; wait 1s; restart 7003", "does not start"),
+    ("wait 10s; restart 7004; wait 2s; restart 7005", "only one node starts"),
+    ("wait 30s; expect 7000 sees 7003 ok; expect 7003 state ok", "is cut off"),
     ("expect on 7003 7004 7005 dbsize = 1; expect cluster is healthy", "cannot sync"),
     ("restart 7003 7004; wait 15s; expect cluster is healthy", "cannot restart"),
     ("failover 7003; wait 12s; set b 4; wait 1s; expect 7003 is master", "cannot fail over"),
