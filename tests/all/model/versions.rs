@@ -568,12 +568,7 @@ fn whatif_detects_the_version_from_its_input() {
             "Valkey 9.1.2",
             "comes from Valkey 9.1.2, so the nodes are simulated as `valkey-9.1`",
         ),
-        (
-            log,
-            &[],
-            "Redis 8.2.3",
-            "comes from Redis 7.4.1, so the nodes are simulated as `redis-8.2`",
-        ),
+        (log, &[], "Redis 7.4.1", "comes from Redis 7.4.1, so the nodes are simulated as `7.4.1`"),
         (info, &["--as", "redis-7.0"], "Redis 7.0.15", ""),
     ];
     for (lines, options, version, note) in sample(1, cases) {
