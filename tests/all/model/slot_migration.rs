@@ -360,3 +360,19 @@ fn source_replica_keeps_the_slots_if_both_sides_die() {
         }
     }
 }
+
+/// Observed on Valkey 9.1.2. This is not in the conformance suite, because 9.1.0 allows the copy.
+#[test]
+fn copy_in_an_open_slot_checks_every_db_option() {
+    let text = "cluster = { masters = 2, formed = true, version = 'valkey-9.1' }
+        config.cluster-databases = 2
+        script.steps = [
+            'send on 7000 mset b 1 {b}2 2',
+            'send on 7000 cluster setslot 3300 migrating {7001.id}',
+            'expect on 7000 copy b {b}2 replace db 1 contains TRYAGAIN',
+            'expect on 7000 copy b {b}2 db 0 db 1 contains TRYAGAIN',
+            'expect on 7000 copy b {b}2 replace db 0 = 1',
+        ]";
+    let plan = sim_scenario::load("copy", text.as_bytes(), &[]);
+    common::run(&plan.unwrap_or_else(|error| panic!("{}", error.render())));
+}
