@@ -37,7 +37,7 @@ pub struct LoopResult {
     warnings: usize,
     /// The number of plans that a check ended.
     stops: usize,
-    /// The stops of a [harmless](Snapshot::is_harmless) cluster.
+    /// The number of stops although the cluster was [harmless](Snapshot::is_harmless).
     needless_stops: usize,
     /// The last plan stopped because two masters have diverged, which no plan can merge.
     needs_merge: bool,
