@@ -2,12 +2,14 @@
 //!
 //! The messages match Redis byte for byte. Each entry starts with the wording of Redis 6.2.3. An
 //! `in` clause overrides the wording or level for later releases. An `only` clause marks a line
-//! that does not exist in 6.2.3, and names the releases that log it.
+//! that does not exist in 6.2.3, and names the releases that log it. `{master}` is the release's
+//! term for a master, and a node ID is followed by its name if the release logs names.
 
 use std::fmt::{self, Write};
 use std::net::IpAddr;
 
 use crate::bus::election::CantFailoverReason;
+use crate::bus::log_arguments::{Argument, NodeNames};
 use crate::bus::{Bus, BusCtx};
 use crate::effect::Effect;
 use crate::table::PeerIx;
@@ -29,12 +31,10 @@ const VALKEY_9_1: Since = Since::valkey(9, 1);
 const REDIS_7_2_ONLY: Since = Since::redis_only(7, 2);
 const REDIS_7_4_AND_VALKEY: Since = Since::redis(7, 4).and_valkey(7, 2);
 
-const NAME_DEFAULTS_TO_ADDRESS: Since = Since::valkey(9, 1);
-
 /// Generates [`BusLine`] from a table of log lines. Format arguments are evaluated only when the
 /// line is written.
 macro_rules! lines {
-    ($(
+    (term $master:ident; $(
         $line:ident $({ $($field:ident: $kind:ty),+ })? $(only $having:ident)?
             = $level:ident($($text:tt)+) $(, in $releases:ident = $its_level:ident($($its_text:tt)+))*;
     )+) => {
@@ -63,12 +63,16 @@ macro_rules! lines {
                 }
             }
 
-            fn write(&self, release: Release, out: &mut String) -> fmt::Result {
-                match self {
-                    $(BusLine::$line $({ $($field),+ })? => match release {
-                        $(_ if $releases.is_in(release) => write!(out, $($its_text)+),)*
-                        _ => write!(out, $($text)+),
-                    },)+
+            fn write(&self, release: Release, names: Option<NodeNames<'_>>, out: &mut String) -> fmt::Result {
+                let $master = if VALKEY.is_in(release) { "primary" } else { "master" };
+                match *self {
+                    $(BusLine::$line $({ $($field),+ })? => {
+                        $($(let $field = Argument::shown($field, names);)+)?
+                        match release {
+                            $(_ if $releases.is_in(release) => write!(out, $($its_text)+),)*
+                            _ => write!(out, $($text)+),
+                        }
+                    })+
                 }
             }
         }
@@ -76,6 +80,8 @@ macro_rules! lines {
 }
 
 lines! {
+    term master;
+
     // Startup (§12.3, §13.3).
     UnknownVariable { name: &'a str } = Warning("Skipping unknown cluster config variable '{name}'");
     ConfigLoaded { me: NodeId } = Notice("Node configuration loaded, I'm {me}");
@@ -101,11 +107,11 @@ lines! {
     Pinging { node: NodeId } = Debug("Pinging node {node}");
     Processing { packet: &'a Packet }
         = Debug("--- Processing packet of type {}, {} bytes", packet.kind as u8, packet.wire_bytes());
-    PingBegins { by: Option<PeerIx> } = Debug("Ping packet received: {}", Pointer(*by));
-    PingReceived { by: Option<PeerIx> } = Debug("ping packet received: {}", Pointer(*by));
-    PongReceived { by: Option<PeerIx> } = Debug("pong packet received: {}", Pointer(*by));
+    PingBegins { by: Option<PeerIx> } = Debug("Ping packet received: {}", Pointer(by));
+    PingReceived { by: Option<PeerIx> } = Debug("ping packet received: {}", Pointer(by));
+    PongReceived { by: Option<PeerIx> } = Debug("pong packet received: {}", Pointer(by));
     Gossip { about: NodeId, at: Endpoint, flags: Flags }
-        = Debug("GOSSIP {about} {}:{}@{} {flags}", at.ip_text(), at.port, at.cport);
+        = Debug("GOSSIP {about} {}:{}@{} {}", at.ip_text(), at.port, at.cport, flags.to_string().replace("master", master));
 
     // Membership and addresses (§3.8, §5.3, §5.5).
     MeetingBegins { at: Endpoint, client: &'a str } only VALKEY_8_1
@@ -145,8 +151,8 @@ lines! {
         = Notice("Clear FAIL state for node {node}: replica is reachable again."),
         in REDIS_7_2_ONLY = Notice("Clear FAIL state for node {node}:replica is reachable again.");
     EmptyMasterBack { node: NodeId }
-        = Notice("Clear FAIL state for node {node}: master without slots is reachable again."),
-        in REDIS_7_2_ONLY = Notice("Clear FAIL state for node {node}:master without slots is reachable again.");
+        = Notice("Clear FAIL state for node {node}: {master} without slots is reachable again."),
+        in REDIS_7_2_ONLY = Notice("Clear FAIL state for node {node}:{master} without slots is reachable again.");
     MasterBack { node: NodeId }
         = Notice("Clear FAIL state for node {node}: is reachable again and nobody is serving its slots after \
                   some time.");
@@ -170,7 +176,7 @@ lines! {
         in VALKEY
         = Warning("Configuration change detected. Reconfiguring myself as a replica of node {of} in shard {shard}");
     SubReplica { of: NodeId }
-        = Warning("I'm a sub-replica! Reconfiguring myself as a replica of grandmaster {of}");
+        = Warning("I'm a sub-replica! Reconfiguring myself as a replica of grand{master} {of}");
     NowReplicaOf { node: NodeId, of: NodeId, shard: ShardId } only VALKEY
         = Notice("Node {node} is now a replica of node {of} in shard {shard}");
     NowMaster { node: NodeId, shard: ShardId } only VALKEY_9
@@ -181,7 +187,7 @@ lines! {
         = Notice("Ignore stale message from {by} in shard {shard}; gossip config epoch: {epoch}, current config \
                   epoch: {newer}");
     LeavesShard { node: NodeId, shard: ShardId, count: u16 } only REDIS_7_4_AND_VALKEY
-        = Notice("Node {node} is no longer master of shard {shard}; removed all {count} slot(s) it used to own");
+        = Notice("Node {node} is no longer {master} of shard {shard}; removed all {count} slot(s) it used to own");
     JoinsShard { node: NodeId, shard: ShardId } only REDIS_7_4_AND_VALKEY
         = Notice("Node {node} is now part of shard {shard}");
     SlotsHandedOver { by: NodeId, to: NodeId, shard: ShardId, count: u16, epoch: Epoch } only REDIS_7_4_AND_VALKEY
@@ -214,7 +220,7 @@ lines! {
     SuccessorPromoted { by: NodeId, to: NodeId, shard: ShardId, epoch: Epoch } only VALKEY
         = Notice("A failover occurred in shard {shard}; node {by} failed over to node {to} with a config epoch of \
                   {epoch}");
-    Migrating { to: NodeId } = Warning("Migrating to orphaned master {to}");
+    Migrating { to: NodeId } = Warning("Migrating to orphaned {master} {to}");
     EpochTaken { epoch: Epoch } = Warning("New configEpoch set to {epoch}");
     EpochCollision { with: NodeId, epoch: Epoch }
         = Verbose("WARNING: configEpoch collision with node {with}. configEpoch set to {epoch}");
@@ -261,9 +267,9 @@ lines! {
         = Warning("Starting a failover election for epoch {epoch}."),
         in VALKEY
         = Warning("Starting a failover election for epoch {epoch}, node config epoch is {config_epoch}");
-    ElectionWon = Warning("Failover election won: I'm the new master.");
+    ElectionWon = Warning("Failover election won: I'm the new {master}.");
     EpochWon { epoch: Epoch } = Warning("configEpoch set to {epoch} after successful failover");
-    NoFailover { why: CantFailoverReason } = Warning("Currently unable to failover: {why}");
+    NoFailover { why: CantFailoverReason } = Warning("Currently unable to failover: {}", why.explain(master));
 
     // Votes (§8.4).
     VoteGranted { to: NodeId, epoch: Epoch }
@@ -272,23 +278,23 @@ lines! {
         = Warning("Failover auth denied to {to}: reqEpoch ({epoch}) < curEpoch({current})");
     AlreadyVoted { to: NodeId, epoch: Epoch }
         = Warning("Failover auth denied to {to}: already voted for epoch {epoch}");
-    RequesterIsMaster { to: NodeId, epoch: Epoch } = Warning("Failover auth denied to {to}: it is a master node"),
-        in VALKEY = Warning("Failover auth denied to {to} for epoch {epoch}: it is a master node");
-    MasterUnknown { to: NodeId, epoch: Epoch } = Warning("Failover auth denied to {to}: I don't know its master"),
-        in VALKEY = Warning("Failover auth denied to {to} for epoch {epoch}: I don't know its master");
+    RequesterIsMaster { to: NodeId, epoch: Epoch } = Warning("Failover auth denied to {to}: it is a {master} node"),
+        in VALKEY = Warning("Failover auth denied to {to} for epoch {epoch}: it is a {master} node");
+    MasterUnknown { to: NodeId, epoch: Epoch } = Warning("Failover auth denied to {to}: I don't know its {master}"),
+        in VALKEY = Warning("Failover auth denied to {to} for epoch {epoch}: I don't know its {master}");
     NotSafeToVote { to: NodeId }
         = Warning("Failover auth denied to {to}: it is not safe to vote in this moment)");
-    MasterUp { to: NodeId, epoch: Epoch } = Warning("Failover auth denied to {to}: its master is up"),
-        in VALKEY = Warning("Failover auth denied to {to} for epoch {epoch}: its master is up");
+    MasterUp { to: NodeId, epoch: Epoch } = Warning("Failover auth denied to {to}: its {master} is up"),
+        in VALKEY = Warning("Failover auth denied to {to} for epoch {epoch}: its {master} is up");
     VotedRecently { to: NodeId, rest: Millis }
-        = Warning("Failover auth denied to {to}: can't vote about this master before {rest} milliseconds");
+        = Warning("Failover auth denied to {to}: can't vote about this {master} before {rest} milliseconds");
     OldSlot { to: NodeId, slot: Slot, newer: Epoch, epoch: Epoch }
         = Warning("Failover auth denied to {to}: slot {slot} epoch ({newer}) > reqEpoch ({epoch})"),
         in VALKEY = Warning("Failover auth denied to {to}: slot {slot} epoch ({newer}) > reqConfigEpoch ({epoch})");
 
     // Manual failovers (§8.5).
-    TakesOver { client: &'a str } = Warning("Taking over the master (user request)."),
-        in VALKEY = Notice("Taking over the master (user request from '{client}').");
+    TakesOver { client: &'a str } = Warning("Taking over the {master} (user request)."),
+        in VALKEY = Notice("Taking over the {master} (user request from '{client}').");
     FailoverAccepted { client: &'a str } = Warning("Manual failover user request accepted."),
         in VALKEY = Notice("Manual failover user request accepted (user request from '{client}').");
     ForceAcceptedFromMaster { client: &'a str }
@@ -297,8 +303,8 @@ lines! {
         in VALKEY = Notice("Forced failover user request accepted (user request from '{client}').");
     FailoverRequested { by: NodeId } = Warning("Manual failover requested by replica {by}.");
     PausedOffset { offset: u64 }
-        = Warning("Received replication offset for paused master manual failover: {offset}");
-    StreamProcessed = Warning("All master replication stream processed, manual failover can start.");
+        = Warning("Received replication offset for paused {master} manual failover: {offset}");
+    StreamProcessed = Warning("All {master} replication stream processed, manual failover can start.");
     VotesSoFar { needed: u32, votes: u32 }
         = Notice("Needed quorum: {needed}. Number of votes received so far: {votes}");
     NewMaster { shard: ShardId, old: NodeId } only VALKEY
@@ -324,10 +330,9 @@ impl Bus {
             level => level,
         };
         if ctx.logs(level) && line.is_in(release) {
-            let mut text = written(|out| line.write(release, out));
-            if is_later && line.names_nodes() {
-                text = self.with_names(ctx, &release.reword_log(level, text).1);
-            }
+            let names = NodeNames { bus: self, ids: ctx.ids, release };
+            let names = (is_later && line.names_nodes()).then_some(names);
+            let text = written(|out| line.write(release, names, out));
             let role = if ctx.replication().has_master { Role::Replica } else { Role::Master };
             ctx.out.effects.push(Effect::Log { level, role, text });
         }
@@ -370,37 +375,6 @@ impl BusLine<'_> {
     }
 }
 
-impl Bus {
-    /// Adds the node's name in parentheses after each node ID in `line`. An unnamed node gets empty
-    /// parentheses or, since Valkey 9.1, its address.
-    fn with_names(&self, ctx: &BusCtx<'_>, line: &str) -> String {
-        const ID_LEN: usize = 40;
-
-        let mut named = String::new();
-        for word in line.split_inclusive(' ') {
-            let id = word.get(..ID_LEN).and_then(|prefix| prefix.parse::<NodeId>().ok());
-            let Some(peer) = id.and_then(|id| self.table.find_id(ctx.ids, id)) else {
-                named.push_str(word);
-                continue;
-            };
-
-            let (id, suffix) = word.split_at(ID_LEN);
-            let name = self.name_in_log(ctx, peer);
-            named.push_str(&format!("{id} ({name}){suffix}"));
-        }
-        named
-    }
-
-    fn name_in_log(&self, ctx: &BusCtx<'_>, peer: PeerIx) -> String {
-        let name = self.names_of(peer).map_or("", |names| names.human.as_str());
-        if name.is_empty() && NAME_DEFAULTS_TO_ADDRESS.is_in(ctx.config.version.release()) {
-            let endpoint = ctx.ids.endpoint(self.table.endpoint(peer));
-            return format!("{}:{}", endpoint.ip_text(), endpoint.port);
-        }
-        name.to_owned()
-    }
-}
-
 /// A shard ID, as shown in log lines and `nodes.conf`.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ShardId(pub(crate) NodeId);
@@ -417,21 +391,27 @@ impl fmt::Display for ShardId {
     }
 }
 
+impl CantFailoverReason {
+    fn explain(self, master: &str) -> String {
+        match self {
+            CantFailoverReason::DataAge => format!(
+                "Disconnected from {master} for longer than allowed. Please check the \
+                 'cluster-replica-validity-factor' configuration option."
+            ),
+            CantFailoverReason::WaitingDelay => {
+                "Waiting the delay before I can start a new failover.".into()
+            }
+            CantFailoverReason::Expired => "Failover attempt expired.".into(),
+            CantFailoverReason::WaitingVotes => {
+                "Waiting for votes, but majority still not reached.".into()
+            }
+        }
+    }
+}
+
 impl fmt::Display for CantFailoverReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            CantFailoverReason::DataAge => {
-                "Disconnected from master for longer than allowed. Please check the \
-                 'cluster-replica-validity-factor' configuration option."
-            }
-            CantFailoverReason::WaitingDelay => {
-                "Waiting the delay before I can start a new failover."
-            }
-            CantFailoverReason::Expired => "Failover attempt expired.",
-            CantFailoverReason::WaitingVotes => {
-                "Waiting for votes, but majority still not reached."
-            }
-        })
+        f.write_str(&self.explain("master"))
     }
 }
 
@@ -457,7 +437,7 @@ mod tests {
     #[test]
     fn wording_depends_on_release() {
         let line = BusLine::ElectionStarts { epoch: Epoch(7), config_epoch: Epoch(1) };
-        let text = |release| written(|out| line.write(release, out));
+        let text = |release| written(|out| line.write(release, None, out));
         assert_eq!(text(Redis(8, 2, 3)), "Starting a failover election for epoch 7.");
         let valkeys = "Starting a failover election for epoch 7, node config epoch is 1";
         assert_eq!(text(Valkey(8, 1, 8)), valkeys);

@@ -67,6 +67,7 @@ mod host_names;
 mod inbound_links;
 mod links;
 mod listing;
+mod log_arguments;
 mod log_lines;
 pub mod manual_failover;
 mod membership;
