@@ -108,7 +108,7 @@ impl Bus {
     /// master (§5.6.5).
     fn claim_differs(&mut self, sender: PeerIx, claimed: &Arc<SlotSet>) -> bool {
         let Some(master) = self.master_of(sender) else { return false };
-        let recorded = &mut self.table.peer_mut(master).slots;
+        let recorded = &self.table.peer(master).slots;
         if Arc::ptr_eq(recorded, claimed) {
             return false;
         }
@@ -117,7 +117,7 @@ impl Bus {
         }
 
         // Share the equal sets, so that the next check only has to compare pointers.
-        *recorded = Arc::clone(claimed);
+        self.table.peer_mut(master).slots = Arc::clone(claimed);
         false
     }
 
@@ -132,6 +132,14 @@ impl Bus {
 
     /// Sends an UPDATE if the sender claims a slot whose owner has a higher config epoch (§5.6.7).
     fn correct_claim(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx, packet: &Packet) {
+        // Usually the whole claim has been accepted.
+        if self.table.flags(sender).is_master() {
+            let is_disputed = self.claim_differs(sender, &packet.slots);
+            if !is_disputed {
+                return;
+            }
+        }
+
         let disputed = packet.slots.without(&self.table.peer(sender).slots);
         let owner = match self.newer_owner(&disputed, packet.config_epoch) {
             Some((_, owner)) => Some(owner),

@@ -119,6 +119,7 @@ impl Bus {
 
     /// Marks a node as FAIL if it is flagged as PFAIL locally and a majority of masters report it
     /// as failing (`markNodeAsFailingIfNeeded`, §6.3).
+    #[inline(always)]
     fn mark_failing_if_needed(&mut self, ctx: &mut BusCtx<'_>, suspect: PeerIx) {
         let flags = self.table.flags(suspect);
         if !flags.any(Flags::PFAIL) || flags.any(Flags::FAIL) {

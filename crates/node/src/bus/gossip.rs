@@ -158,7 +158,7 @@ impl Bus {
         let unmerged = &mut ctx.out.drawn.unmerged;
         unmerged.reserve(packet.gossip.len());
         self.table.merge_compact(&packet.gossip, max_pong_secs, unmerged);
-        if unmerged.is_empty() && packet.gossip.full().is_empty() {
+        if unmerged.is_empty() && packet.gossip.is_all_compact() {
             return;
         }
 
@@ -168,9 +168,11 @@ impl Bus {
         unmerged.clear();
         ctx.out.drawn.unmerged = unmerged;
 
-        self.then_with(ctx, packet, move |bus, ctx, packet| {
-            bus.merge_entries(ctx, sender, packet, packet.gossip.full(), max_pong_secs)
-        });
+        self.merge_entries(ctx, sender, packet, packet.gossip.own_entries(), max_pong_secs);
+        packet.gossip.prefetch_shared();
+        for block in packet.gossip.shared_blocks() {
+            self.merge_entries(ctx, sender, packet, block, max_pong_secs);
+        }
     }
 
     /// Merges gossip entries in order, ignoring pong times after `max_pong_secs`.
@@ -182,7 +184,16 @@ impl Bus {
         mut entries: &[Gossip],
         max_pong_secs: u32,
     ) {
-        loop {
+        while !entries.is_empty() {
+            // If an earlier entry led to a decision, continue after the node has applied it.
+            if ctx.is_waiting() {
+                let remaining = entries.to_vec();
+                self.then_with(ctx, packet, move |bus, ctx, packet| {
+                    bus.merge_entries(ctx, sender, packet, &remaining, max_pong_secs)
+                });
+                return;
+            }
+
             // The table merges entries about healthy peers, and stops at any other entry.
             let merged_count = self.table.merge(entries, max_pong_secs);
             let Some((gossip, remaining)) = entries[merged_count..].split_first() else { return };
@@ -192,15 +203,6 @@ impl Bus {
                 Some(peer) => self.merge_suspect_entry(ctx, sender, peer, gossip, max_pong_secs),
                 None if sender.is_some() => self.add_gossiped(ctx, gossip, packet),
                 None => {}
-            }
-
-            // If that entry led to a decision, continue after the node has applied it.
-            if ctx.is_waiting() {
-                let remaining = entries.to_vec();
-                self.then_with(ctx, packet, move |bus, ctx, packet| {
-                    bus.merge_entries(ctx, sender, packet, &remaining, max_pong_secs)
-                });
-                return;
             }
         }
     }

@@ -2,8 +2,7 @@
 //! (§10.2).
 //!
 //! A node saves `nodes.conf` far more often than the file is read, so a save only takes a snapshot.
-//! Node IDs and slot owners are shared copy-on-write, and the remaining state is a few words per
-//! node.
+//! Snapshots share most of their state copy-on-write.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Write};
@@ -11,15 +10,15 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use crate::bus::Bus;
+use crate::bus::shards::ShardOrigin;
 use crate::bus::slots::SlotMap;
-use crate::table::{Listed, PeerIx};
+use crate::table::{Listed, PeerIx, TableSnapshot};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
 use crate::wire::section::AnnouncedNames;
 use sim_store::id::{Ids, NodeId};
 use sim_store::slot::Slot;
 use sim_store::text::push_number;
-use sim_store::time::Millis;
 
 /// The number of bytes reserved for each `CLUSTER NODES` line. Most lines are shorter.
 const LINE_BYTES: usize = 160;
@@ -29,26 +28,13 @@ const LINE_BYTES: usize = 160;
 pub(crate) struct Listing {
     /// The nodes, in table order.
     nodes: Arc<[Listed]>,
-    /// Indexed by `PeerIx`.
-    states: Vec<LineState>,
+    table: TableSnapshot,
     slots: SlotMap,
     myself: PeerIx,
-    /// The ID of the founder of each node's shard, indexed by `PeerIx`. `None` if the output does
-    /// not show shards.
-    shards: Option<Arc<[NodeId]>>,
+    /// Each node's shard, indexed by `PeerIx`. `None` if the output does not show shards.
+    shards: Option<Arc<Vec<ShardOrigin>>>,
     /// Announced names indexed by `PeerIx`. Empty if no node has a name.
     names: Vec<Option<Arc<AnnouncedNames>>>,
-}
-
-/// The frequently changing fields of a `CLUSTER NODES` line.
-#[derive(Debug, Clone, Copy)]
-struct LineState {
-    ping_sent: Millis,
-    pong_received: Millis,
-    epoch: Epoch,
-    flags: Flags,
-    master: Option<PeerIx>,
-    connected: bool,
 }
 
 /// Lookup tables built for formatting a listing.
@@ -74,34 +60,25 @@ impl Index {
 impl Bus {
     /// Takes a snapshot of the current `CLUSTER NODES` state.
     pub(super) fn listing(&self, ids: &Ids) -> Listing {
+        self.listing_of(self.table.snapshot(), ids)
+    }
+
+    /// Completes a current snapshot of the table.
+    pub(super) fn listing_of(&self, table: TableSnapshot, ids: &Ids) -> Listing {
         let peers = (0..self.table.capacity()).map(PeerIx::nth);
         let names = if self.has_names() {
-            peers.clone().map(|ix| self.names_of(ix).cloned()).collect()
+            peers.map(|ix| self.names_of(ix).cloned()).collect()
         } else {
             Vec::new()
         };
 
         Listing {
             nodes: self.table.listed(ids),
-            states: peers.map(|ix| self.line_state(ix)).collect(),
+            table,
             slots: self.slots.clone(),
             myself: self.myself,
             shards: None,
             names,
-        }
-    }
-
-    #[inline]
-    fn line_state(&self, ix: PeerIx) -> LineState {
-        let table = &self.table;
-        let peer = table.peer(ix);
-        LineState {
-            ping_sent: table.ping_sent(ix),
-            pong_received: table.pong_received(ix),
-            epoch: peer.config_epoch,
-            flags: table.flags(ix),
-            master: peer.replica_of(),
-            connected: table.link(ix).is_some() || ix == self.myself,
         }
     }
 }
@@ -109,7 +86,7 @@ impl Bus {
 impl Listing {
     /// Adds each node's shard ID to the listing.
     pub(super) fn with_shards(mut self, bus: &Bus, ids: &Ids) -> Listing {
-        self.shards = Some(bus.founder_ids(ids));
+        self.shards = Some(bus.shard_origins(ids));
         self
     }
 
@@ -118,7 +95,7 @@ impl Listing {
         out.reserve(LINE_BYTES * (self.nodes.len() + 1));
         let index = self.index();
         for node in &*self.nodes {
-            if !skip_handshake || !self.state(node.ix).flags.any(Flags::HANDSHAKE) {
+            if !skip_handshake || !self.table.flags(node.ix).any(Flags::HANDSHAKE) {
                 self.write_line(out, node, &index)?;
                 out.write_char('\n')?;
             }
@@ -133,7 +110,7 @@ impl Listing {
     }
 
     fn index(&self) -> Index {
-        let mut ids = vec![None; self.states.len()];
+        let mut ids = vec![None; self.table.capacity()];
         for node in &*self.nodes {
             ids[node.ix.index()] = Some(node.id);
         }
@@ -143,32 +120,29 @@ impl Listing {
         Index { ids, runs }
     }
 
-    fn state(&self, ix: PeerIx) -> &LineState {
-        &self.states[ix.index()]
-    }
-
     /// Writes `<id> <address> <flags> <master> <ping> <pong> <epoch> <link state> <slots>`.
     fn write_line(&self, out: &mut String, node: &Listed, index: &Index) -> fmt::Result {
         node.id.write_to(out)?;
         out.push(' ');
         self.write_address(out, node)?;
 
-        let state = self.state(node.ix);
+        let state = self.table.state(node.ix);
         out.push(' ');
-        state.flags.write_to(out)?;
+        self.table.flags(node.ix).write_to(out)?;
         out.push(' ');
         match state.master {
             Some(master) => index.write_id(out, master)?,
             None => out.push('-'),
         }
 
-        for time in [state.ping_sent, state.pong_received] {
+        for time in [state.ping_sent, self.table.pong_received(node.ix)] {
             out.push(' ');
             push_number(out, time.0);
         }
         out.push(' ');
-        push_number(out, self.shown_epoch(state).0);
-        out.push_str(if state.connected { " connected" } else { " disconnected" });
+        push_number(out, self.shown_epoch(node.ix).0);
+        let is_connected = state.has_link || node.ix == self.myself;
+        out.push_str(if is_connected { " connected" } else { " disconnected" });
 
         for (first, last) in index.runs_of(node.ix) {
             out.push(' ');
@@ -214,7 +188,7 @@ impl Listing {
                 write!(out, ",nodename={nodename}")?;
             }
             out.push_str(",shard-id=");
-            shards[node.ix.index()].to_shard_id().write_to(out)?;
+            shards[node.ix.index()].shard_id(node.id).id().write_to(out)?;
         } else if !hostname.is_empty() {
             write!(out, ",{hostname}")?;
         }
@@ -222,9 +196,10 @@ impl Listing {
     }
 
     /// Returns the config epoch to display. For a replica, this is its master's epoch (§10.2).
-    fn shown_epoch(&self, state: &LineState) -> Epoch {
+    fn shown_epoch(&self, ix: PeerIx) -> Epoch {
+        let state = self.table.state(ix);
         match state.master {
-            Some(master) if !state.flags.is_master() => self.state(master).epoch,
+            Some(master) if !self.table.flags(ix).is_master() => self.table.state(master).epoch,
             _ => state.epoch,
         }
     }

@@ -6,7 +6,7 @@ use crate::bus::address::announced_endpoint;
 use crate::bus::nodes_conf::{FileText, NodesConf, NodesConfEntry, NodesConfError};
 use crate::bus::{Bus, BusCtx, BusLine, Todo, later, proposed};
 use crate::effect::{Ctx, Effect};
-use crate::table::PeerIx;
+use crate::table::{PeerIx, TableSnapshot};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
 use sim_store::id::{Endpoint, Ids, NodeId};
@@ -21,8 +21,18 @@ impl Bus {
     /// Returns the current contents of `nodes.conf` (§12.1).
     #[must_use]
     pub fn config_text(&self, ids: &Ids) -> FileText {
+        self.config_text_of(self.table.snapshot(), ids)
+    }
+
+    /// Like [`config_text`](Self::config_text), but makes the next save cheaper.
+    pub(super) fn text_to_save(&mut self, ids: &Ids) -> FileText {
+        let table = self.table.next_snapshot();
+        self.config_text_of(table, ids)
+    }
+
+    fn config_text_of(&self, table: TableSnapshot, ids: &Ids) -> FileText {
         let Bus { current_epoch, last_vote_epoch, .. } = *self;
-        let mut listing = self.listing(ids);
+        let mut listing = self.listing_of(table, ids);
         if later::saves_shard_ids(self.rules.version) {
             listing = listing.with_shards(self, ids);
         }
@@ -152,14 +162,14 @@ impl Bus {
     /// Saves `nodes.conf` immediately, without an fsync (§12.2).
     pub(crate) fn save_config(&mut self, ctx: &mut Ctx<'_>) {
         self.todo.clear(Todo::SAVE);
-        let text = self.config_text(ctx.ids);
+        let text = self.text_to_save(ctx.ids);
         ctx.out.effects.push(Effect::SaveConfig { text, fsync: false });
     }
 
     /// Saves `nodes.conf` immediately, with an fsync (§12.2).
     pub(crate) fn save_and_sync_config(&mut self, ctx: &mut Ctx<'_>) {
         self.todo.clear(Todo::SAVE | Todo::FSYNC);
-        let text = self.config_text(ctx.ids);
+        let text = self.text_to_save(ctx.ids);
         ctx.out.effects.push(Effect::SaveConfig { text, fsync: true });
     }
 

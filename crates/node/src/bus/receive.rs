@@ -77,7 +77,7 @@ impl Bus {
     /// Processes the common header of a packet from a known sender (§5.1.4, §5.1.5).
     fn note_header(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx, packet: &Packet) {
         // Any packet shows that the sender is alive.
-        self.table.peer_mut(sender).data_received = ctx.now.millis();
+        self.table.unlisted_mut(sender).data_received = ctx.now.millis();
         if matches!(packet.kind, MessageType::Ping | MessageType::Pong | MessageType::Meet) {
             self.learn_capabilities(sender, packet.gossip.sender_capabilities);
         }
@@ -95,7 +95,7 @@ impl Bus {
         }
 
         later::note_master_failed_flag(self, sender, packet);
-        self.table.peer_mut(sender).repl_offset = packet.offset;
+        self.table.unlisted_mut(sender).repl_offset = packet.offset;
         self.note_paused_offset(ctx, sender, packet);
     }
 

@@ -76,8 +76,7 @@ impl Bus {
         let (to, shard) = self.id_and_shard(ctx.ids, owner);
         self.log(ctx, BusLine::SlotAssigned { slot, to, shard });
 
-        self.del_slot(slot);
-        self.add_slot(slot, owner);
+        self.reassign_slot(slot, owner);
         if proposed::fsyncs_slot_assignment(self) {
             self.todo.add(Todo::FSYNC);
         }

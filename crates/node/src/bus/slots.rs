@@ -4,25 +4,20 @@
 //! consistent. Both are shared copy-on-write between simulated nodes.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use smallvec::SmallVec;
 
 use crate::bus::Bus;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use sim_store::slot::{SLOTS, Slot, SlotSet};
+use sim_store::slot::owners::Owners;
+use sim_store::slot::{Slot, SlotSet};
 
 /// The owner of each slot, plus the migrating and importing slots.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct SlotMap {
-    /// The owner of each slot, or `NO_OWNER` if the slot is unassigned. The array is split into
-    /// chunks so that a write only has to copy one chunk.
-    owner: [Arc<OwnerChunk>; CHUNKS],
-    /// The slots at which a new range starts, because the previous slot has a different owner.
-    /// They are in ascending order.
-    boundaries: Arc<Vec<Slot>>,
+    owners: Arc<Owners<PeerIx>>,
     assigned: u16,
     /// Incremented on every ownership change.
     changes: u64,
@@ -32,89 +27,16 @@ pub struct SlotMap {
     pub importing: BTreeMap<Slot, PeerIx>,
 }
 
-/// The owners of one chunk of consecutive slots.
-type OwnerChunk = [u16; CHUNK_LEN];
-const CHUNKS: usize = 8;
-const CHUNK_LEN: usize = SLOTS as usize / CHUNKS;
-
-const NO_OWNER: u16 = u16::MAX;
-
-/// A chunk in which every slot is unassigned. All new maps share it.
-static UNASSIGNED: LazyLock<Arc<OwnerChunk>> = LazyLock::new(|| Arc::new([NO_OWNER; CHUNK_LEN]));
-static NO_BOUNDARIES: LazyLock<Arc<Vec<Slot>>> = LazyLock::new(Arc::default);
-
-impl Default for SlotMap {
-    fn default() -> SlotMap {
-        SlotMap {
-            owner: std::array::from_fn(|_| Arc::clone(&UNASSIGNED)),
-            boundaries: Arc::clone(&NO_BOUNDARIES),
-            assigned: 0,
-            changes: 0,
-            migrating: BTreeMap::new(),
-            importing: BTreeMap::new(),
-        }
-    }
-}
-
 impl SlotMap {
     #[must_use]
     #[inline]
     pub fn owner(&self, slot: Slot) -> Option<PeerIx> {
-        let owner = self.owner_at(slot.index());
-        (owner != NO_OWNER).then_some(PeerIx(owner))
-    }
-
-    #[inline]
-    fn owner_at(&self, slot_index: usize) -> u16 {
-        self.owner[slot_index / CHUNK_LEN][slot_index % CHUNK_LEN]
+        self.owners.owner(slot)
     }
 
     /// Iterates over the maximal ranges of slots with the same owner, in ascending order.
     pub fn runs(&self) -> impl Iterator<Item = (Slot, Slot, PeerIx)> {
-        self.parts_of(0..usize::from(SLOTS))
-            .filter_map(|((first, last), owner)| Some((first, last, owner?)))
-    }
-
-    /// Splits a range of slot indices into inclusive subranges that each have a single owner.
-    fn parts_of(
-        &self,
-        slots: Range<usize>,
-    ) -> impl Iterator<Item = ((Slot, Slot), Option<PeerIx>)> {
-        let mut next_start = slots.start;
-        let mut boundaries = self.boundaries[self.boundaries_up_to(slots.start)..].iter().copied();
-        std::iter::from_fn(move || {
-            let start = next_start;
-            if start >= slots.end {
-                return None;
-            }
-            let end = boundaries.next().map_or(slots.end, Slot::index).min(slots.end);
-            next_start = end;
-
-            let first = Slot::new(start as u16)?;
-            let last = Slot::new((end - 1) as u16)?;
-            Some(((first, last), self.owner(first)))
-        })
-    }
-
-    /// Returns the number of boundaries at or before the slot at index `slot_index`.
-    fn boundaries_up_to(&self, slot_index: usize) -> usize {
-        self.boundaries.partition_point(|boundary| boundary.index() <= slot_index)
-    }
-
-    /// Recomputes whether the slot at index `slot_index` starts a new range.
-    fn update_boundary(&mut self, slot_index: usize) {
-        if slot_index == 0 {
-            return;
-        }
-        let Some(slot) = Slot::new(slot_index as u16) else { return };
-        let is_boundary = self.owner_at(slot_index) != self.owner_at(slot_index - 1);
-        match self.boundaries.binary_search(&slot) {
-            Err(index) if is_boundary => Arc::make_mut(&mut self.boundaries).insert(index, slot),
-            Ok(index) if !is_boundary => {
-                Arc::make_mut(&mut self.boundaries).remove(index);
-            }
-            _ => {}
-        }
+        self.owners.runs().iter().map(|run| (run.first, run.last, run.owner))
     }
 
     #[must_use]
@@ -135,85 +57,46 @@ impl SlotMap {
     }
 
     pub(super) fn assign(&mut self, slot: Slot, owner: Option<PeerIx>) {
-        self.changes += 1;
-        let new = owner.map_or(NO_OWNER, |ix| ix.0);
-        let part = Arc::make_mut(&mut self.owner[slot.index() / CHUNK_LEN]);
-        let old = std::mem::replace(&mut part[slot.index() % CHUNK_LEN], new);
-        self.assigned = self.assigned - u16::from(old != NO_OWNER) + u16::from(new != NO_OWNER);
-        self.update_boundary(slot.index());
-        self.update_boundary(slot.index() + 1);
+        self.assign_run((slot, slot), owner);
     }
 
-    /// Splits a slot range into subranges that each have a single owner.
+    /// Splits a slot range into subranges that each have a single owner, or none.
     pub(crate) fn parts(
         &self,
         (first, last): (Slot, Slot),
     ) -> impl Iterator<Item = ((Slot, Slot), Option<PeerIx>)> {
-        self.parts_of(first.index()..last.index() + 1)
+        let mut owned = self.owners.within(first, last).peekable();
+        let mut next_start = first.number();
+        std::iter::from_fn(move || {
+            let start = Slot::new(next_start).filter(|&start| start <= last)?;
+            let run = owned.next_if(|run| run.first == start);
+            let end = match (run, owned.peek()) {
+                (Some(run), _) => run.last,
+                (None, Some(after_gap)) => Slot::new(after_gap.first.number() - 1)?,
+                (None, None) => last,
+            };
+            next_start = end.number() + 1;
+            Some(((start, end), run.map(|run| run.owner)))
+        })
     }
 
     /// Assigns a range of slots to a node, or unassigns it if `to` is `None`.
-    pub(super) fn assign_run(&mut self, run: (Slot, Slot), to: Option<PeerIx>) {
-        let (first, last) = run;
+    pub(super) fn assign_run(&mut self, (first, last): (Slot, Slot), to: Option<PeerIx>) {
+        if Arc::strong_count(&self.owners) > 1 {
+            self.owners = Arc::new(self.owners.copy_for_update());
+        }
+
         self.changes += 1;
-        self.assigned -= self.assigned_in(run);
+        self.assigned -= self.assigned_in(first, last);
         if to.is_some() {
             self.assigned += first.up_to(last).len() as u16;
         }
-
-        // Write the new owner, one chunk of the array at a time.
-        let owner = to.map_or(NO_OWNER, |peer| peer.0);
-        let end = last.index() + 1;
-        let mut index = first.index();
-        while index < end {
-            let chunk = Arc::make_mut(&mut self.owner[index / CHUNK_LEN]);
-            let tail = &mut chunk[index % CHUNK_LEN..];
-            let len = tail.len().min(end - index);
-            tail[..len].fill(owner);
-            index += len;
-        }
-
-        // The range now has a single owner, so it can only have boundaries at its two ends.
-        self.update_boundary(first.index());
-        self.update_boundary(end);
-        let inner_boundaries =
-            self.boundaries_up_to(first.index())..self.boundaries_up_to(last.index());
-        if !inner_boundaries.is_empty() {
-            Arc::make_mut(&mut self.boundaries).drain(inner_boundaries);
-        }
+        Arc::make_mut(&mut self.owners).assign(first, last, to);
     }
 
     /// Returns the number of slots in a range that have an owner.
-    fn assigned_in(&self, run: (Slot, Slot)) -> u16 {
-        let owned = self.parts(run).filter(|(_, owner)| owner.is_some());
-        owned.map(|((first, last), _)| first.up_to(last).len() as u16).sum()
-    }
-
-    /// Asserts that the boundaries and the number of assigned slots match the owner array.
-    fn audit(&self) {
-        let mut assigned = 0;
-        for ((first, last), owner) in self.parts_of(0..usize::from(SLOTS)) {
-            let mut slot_index = first.index();
-            let end = last.index() + 1;
-            let expected = self.owner_at(slot_index);
-            assert!(
-                slot_index == 0 || self.owner_at(slot_index - 1) != expected,
-                "stale range boundary"
-            );
-            if owner.is_some() {
-                assigned += end - slot_index;
-            }
-
-            while slot_index < end {
-                let chunk = &self.owner[slot_index / CHUNK_LEN][slot_index % CHUNK_LEN..];
-                let len = chunk.len().min(end - slot_index);
-                // Comparing slices is fast even in unoptimised builds, unlike a loop over slots.
-                let is_uniform = chunk[1..len] == chunk[..len - 1];
-                assert!(chunk[0] == expected && is_uniform, "missing range boundary");
-                slot_index += len;
-            }
-        }
-        assert_eq!(usize::from(self.assigned), assigned, "wrong number of assigned slots");
+    fn assigned_in(&self, first: Slot, last: Slot) -> u16 {
+        self.owners.within(first, last).map(|run| run.first.up_to(run.last).len() as u16).sum()
     }
 }
 
@@ -250,33 +133,54 @@ impl Bus {
         true
     }
 
+    /// Calls `del_slot` and `add_slot`, or has the same effect.
+    pub(super) fn reassign_slot(&mut self, slot: Slot, to: PeerIx) {
+        // In a reshard, most nodes have already learned of the new owner. An only slot is added
+        // again, because that can set MIGRATE_TO.
+        if self.slots.owner(slot) == Some(to) && self.table.peer(to).slot_count > 1 {
+            self.slots.changes += 1;
+            self.remove_from_unclaimed(|unclaimed| unclaimed.remove(slot));
+            return;
+        }
+        self.del_slot(slot);
+        self.add_slot(slot, to);
+    }
+
     /// Reassigns many slots at once. This is equivalent to calling `del_slot` and `add_slot` for
     /// each of them (§2.7).
     pub(crate) fn take_slots(&mut self, taken: &SlotSet, to: PeerIx) {
         self.remove_from_unclaimed(|unclaimed| unclaimed.subtract(taken));
 
-        // Update the owner map, and collect the nodes that lose slots.
-        let mut old_owners: SmallVec<[PeerIx; 4]> = SmallVec::new();
+        // Update the owner map, and count the slots that each node loses.
+        let mut losses: SmallVec<[(PeerIx, u16); 4]> = SmallVec::new();
+        let mut taken_count = 0;
         for run in taken.runs() {
-            for owner in self.slots.parts(run).filter_map(|(_, owner)| owner) {
-                if !old_owners.contains(&owner) {
-                    old_owners.push(owner);
+            for ((first, last), owner) in self.slots.parts(run) {
+                let count = first.up_to(last).len() as u16;
+                taken_count += count;
+                let Some(owner) = owner else { continue };
+                match losses.iter_mut().find(|(loser, _)| *loser == owner) {
+                    Some((_, lost)) => *lost += count,
+                    None => losses.push((owner, count)),
                 }
             }
             self.slots.assign_run(run, Some(to));
         }
 
         // Move the slots from their bitmaps to the new owner's.
-        for owner in old_owners {
-            let slots = &mut self.table.peer_mut(owner).slots;
-            Arc::make_mut(slots).subtract(taken);
-            let remaining = slots.len();
-            self.table.set_slot_count(owner, remaining);
+        for (owner, lost) in losses {
+            let remaining = self.table.peer(owner).slot_count - lost;
+            if remaining == 0 {
+                self.table.set_slots(owner, self.table.no_slots(), 0);
+            } else {
+                Arc::make_mut(&mut self.table.peer_mut(owner).slots).subtract(taken);
+                self.table.set_slot_count(owner, remaining);
+            }
         }
         let new_owner = self.table.peer_mut(to);
         Arc::make_mut(&mut new_owner.slots).union_with(taken);
         let old_count = new_owner.slot_count;
-        let new_count = old_count + taken.len();
+        let new_count = old_count + taken_count;
         self.table.set_slot_count(to, new_count);
 
         // With its first slots, a master becomes a target for replica migration (§2.3).
@@ -316,7 +220,8 @@ impl Bus {
 
     /// Asserts that each node's slot count, its bitmap and the owner map agree.
     pub(super) fn audit_slots(&self) {
-        self.slots.audit();
+        let assigned = self.slots.assigned_in(Slot::FIRST, Slot::LAST);
+        assert_eq!(self.slots.assigned, assigned, "wrong number of assigned slots");
 
         let no_slots = self.table.no_slots();
         let mut owned = 0;
@@ -342,6 +247,7 @@ impl Bus {
 mod tests {
     use super::*;
     use crate::lab::{Lab, share, slot};
+    use sim_store::slot::SLOTS;
 
     #[test]
     fn add_slot_fails_if_assigned_2_7() {
@@ -388,6 +294,25 @@ mod tests {
     }
 
     #[test]
+    fn reassigning_a_slot_to_its_owner_matches_deleting_and_adding_it() {
+        for count in [1, 2] {
+            let mut lab = Lab::formed(2, 1, 3_000);
+            let owner = lab.peer(0, 1);
+            let bus = &mut lab.node(0).bus;
+            let slots: SlotSet = (0..count).map(slot).collect();
+            bus.del_node_slots(owner);
+            bus.take_slots(&slots, owner);
+            bus.table.clear_flags(owner, Flags::MIGRATE_TO);
+            bus.unclaimed.get_or_insert_default().insert(slot(0));
+
+            bus.reassign_slot(slot(0), owner);
+            assert_eq!(*bus.table.peer(owner).slots, slots);
+            assert!(bus.unclaimed.is_none());
+            assert_eq!(bus.table.flags(owner).any(Flags::MIGRATE_TO), count == 1);
+        }
+    }
+
+    #[test]
     fn slot_sets_match_the_map_2_7() {
         let mut lab = Lab::formed(2, 0, 3_000);
         let other = lab.peer(0, 1);
@@ -414,12 +339,12 @@ mod tests {
     fn members_share_the_map_until_one_of_them_changes_it() {
         let mut lab = Lab::formed(2, 0, 3_000);
         let shared = |lab: &mut Lab| {
-            let maps = [0, 1].map(|node| lab.node(node).bus.slots.owner.clone());
-            maps[0].iter().zip(&maps[1]).filter(|(one, other)| Arc::ptr_eq(one, other)).count()
+            let maps = [0, 1].map(|node| lab.node(node).bus.slots.owners.clone());
+            Arc::ptr_eq(&maps[0], &maps[1])
         };
-        assert_eq!(shared(&mut lab), CHUNKS);
+        assert!(shared(&mut lab));
         lab.node(0).bus.del_slot(slot(16_000));
-        assert_eq!(shared(&mut lab), CHUNKS - 1, "only the modified chunk should be copied");
+        assert!(!shared(&mut lab));
         assert_eq!(lab.node(0).bus.slots.owner(slot(16_000)), None);
         assert!(lab.node(1).bus.slots.owner(slot(16_000)).is_some());
     }
@@ -452,11 +377,23 @@ mod tests {
         lab.assert_audit_detects(0, "number of assigned", |node| {
             node.bus.slots.assigned -= 1;
         });
-        lab.assert_audit_detects(0, "missing range boundary", |node| {
-            Arc::make_mut(&mut node.bus.slots.owner[1])[5] = 2;
-        });
-        lab.assert_audit_detects(0, "stale range boundary", |node| {
-            Arc::make_mut(&mut node.bus.slots.boundaries).push(Slot::LAST);
-        });
+    }
+
+    #[test]
+    fn parts_include_the_gaps() {
+        let mut map = SlotMap::default();
+        map.assign_run((slot(5), slot(9)), Some(PeerIx(1)));
+        map.assign_run((slot(10), slot(12)), Some(PeerIx(2)));
+        let parts = |first, last| -> Vec<_> {
+            map.parts((slot(first), slot(last)))
+                .map(|((first, last), owner)| (first.number(), last.number(), owner.map(|ix| ix.0)))
+                .collect()
+        };
+        assert_eq!(
+            parts(0, 16_383),
+            [(0, 4, None), (5, 9, Some(1)), (10, 12, Some(2)), (13, 16_383, None)]
+        );
+        assert_eq!(parts(9, 10), [(9, 9, Some(1)), (10, 10, Some(2))]);
+        assert_eq!(parts(1, 3), [(1, 3, None)]);
     }
 }

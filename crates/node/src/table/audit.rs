@@ -35,6 +35,8 @@ impl Table {
         assert_eq!(self.owners, owners, "wrong counts of slot owners");
         assert_eq!(self.replicas as usize, replicas, "wrong replica count");
 
+        self.audit_suspects();
+
         // Check the cached node list, if it has been built.
         let Some(listed) = self.listed.get() else { return };
         assert_eq!(listed.len(), self.len(), "stale node list");
@@ -52,9 +54,9 @@ impl Table {
         assert_eq!(marks.has(HAS_SLOTS), self.peer(ix).slot_count > 0, "stale HAS_SLOTS bit");
         assert_eq!(marks.has(NEEDS_LINK), unlinked == 1, "stale need of a link");
         assert_eq!(self.is_ping_pending(ix), !self.ping_sent(ix).is_never(), "stale ping time");
-        if let Some(suspects) = self.suspects.get() {
-            assert_eq!(suspects.contains(&ix), self.is_suspect(ix), "stale list of suspects");
-        }
+        let link_secs = super::whole_seconds(self.peer(ix).link_ctime);
+        assert_eq!(self.link_secs[ix.index()], link_secs, "stale link time");
+        self.audit_baseline(ix);
         let reports = self.reporters(ix);
         assert_eq!(self.is_reported(ix), !reports.is_empty(), "stale REPORTED bit");
         assert_eq!(self.is_healthy(ix), self.compute_healthy(ix), "stale HEALTHY bit");

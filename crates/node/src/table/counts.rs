@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use crate::table::marks::{HAS_SLOTS, NEEDS_LINK, PING_PENDING, REPORTED};
+use crate::table::marks::{HAS_SLOTS, IN_BASELINE, NEEDS_LINK, PING_PENDING, REPORTED};
 use crate::table::reports::FailReport;
 use crate::table::{PeerIx, Table, whole_seconds};
 use crate::wire::flags::Flags;
@@ -101,10 +101,17 @@ impl Table {
         self.counts.unlinked =
             self.counts.unlinked - u32::from(marks.has(NEEDS_LINK)) + u32::from(needs_link);
         marks.set(NEEDS_LINK, needs_link);
+        marks.set(IN_BASELINE, false);
 
         let is_eligible = is_eligible(flags, link.is_some() | marks.has(HAS_SLOTS));
         self.hot_state.set_eligible(ix, is_eligible);
-        self.peer_mut(ix).set_link(link);
+        self.peers[ix.index()].set_link(link);
+    }
+
+    #[inline(always)]
+    pub(crate) fn set_link_ctime(&mut self, ix: PeerIx, time: Millis) {
+        self.unlisted_mut(ix).link_ctime = time;
+        self.link_secs[ix.index()] = whole_seconds(time);
     }
 
     /// Initialises a node's link and last pong time to their steady-state values.
@@ -145,7 +152,7 @@ impl Table {
             self.topology += 1;
             self.failure_changes += u64::from(before.without(FAILING) == flags.without(FAILING));
             if (before | flags).any(Flags::PFAIL) {
-                self.suspects.take();
+                self.invalidate_suspect(ix);
             }
         }
         self.hot_state.set_status(ix, self.compute_eligible(ix), self.compute_healthy(ix));
@@ -177,15 +184,19 @@ impl Table {
     /// Sets the time of the pending ping, or clears it with `Millis::NEVER`.
     #[inline(always)]
     pub fn set_ping_sent(&mut self, ix: PeerIx, time: Millis) {
-        self.peer_mut(ix).ping_sent = time;
+        self.note_new_time(ix);
+        self.peers[ix.index()].ping_sent = time;
         self.ping_secs[ix.index()] = whole_seconds(time);
-        self.marks[ix.index()].set(PING_PENDING, !time.is_never());
+        let marks = &mut self.marks[ix.index()];
+        marks.set(PING_PENDING, !time.is_never());
+        marks.set(IN_BASELINE, false);
         self.refresh_healthy(ix);
     }
 
     /// Records a pong received directly from a node.
     #[inline]
     pub fn set_pong_received(&mut self, ix: PeerIx, time: Millis) {
+        self.note_new_time(ix);
         self.peer_mut(ix).answered = time;
         self.hot_state.set_pong(ix, whole_seconds(time));
     }
@@ -193,6 +204,7 @@ impl Table {
     /// Updates a node's pong time with a value from gossip, if that value is more recent (§5.9.2).
     #[inline]
     pub fn advance_pong(&mut self, ix: PeerIx, seconds: u32) {
+        self.note_new_time(ix);
         self.hot_state.advance_pong(ix, seconds);
     }
 

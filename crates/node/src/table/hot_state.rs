@@ -10,6 +10,7 @@
 
 use std::collections::BTreeMap;
 
+use smallvec::SmallVec;
 use wide::u8x16;
 
 use crate::table::PeerIx;
@@ -50,7 +51,42 @@ pub(super) struct HotState {
     chances: Probabilities,
 }
 
+/// A copy of the flags and pong times in a [`HotState`].
+#[derive(Debug)]
+pub(super) struct HotSnapshot {
+    pub(super) flags: SmallVec<[Flags; 16]>,
+    pong_offsets: SmallVec<[u8; 16]>,
+    base: u32,
+    old: BTreeMap<PeerIx, u32>,
+}
+
+impl HotSnapshot {
+    pub(super) fn pong_secs(&self, ix: PeerIx) -> u32 {
+        decode_pong(ix, self.pong_offsets[ix.index()], self.base, &self.old)
+    }
+}
+
+/// Converts a peer's pong offset to a Unix time.
+#[inline(always)]
+fn decode_pong(ix: PeerIx, offset: u8, base: u32, old: &BTreeMap<PeerIx, u32>) -> u32 {
+    if offset > NEVER_SEEN { base + u32::from(offset) } else { old_pong(ix, old) }
+}
+
+#[inline(never)]
+fn old_pong(ix: PeerIx, old: &BTreeMap<PeerIx, u32>) -> u32 {
+    old.get(&ix).copied().unwrap_or(0)
+}
+
 impl HotState {
+    pub(super) fn snapshot(&self) -> HotSnapshot {
+        HotSnapshot {
+            flags: SmallVec::from_slice(&self.flags),
+            pong_offsets: SmallVec::from_slice(&self.pong_offsets),
+            base: self.base,
+            old: self.old.clone(),
+        }
+    }
+
     /// Resets a peer's state, growing the arrays if the index is new.
     pub(super) fn reset(&mut self, ix: PeerIx) {
         let index = ix.index();
@@ -175,10 +211,7 @@ impl HotState {
     /// Returns the time of a peer's last pong in whole seconds.
     #[inline]
     pub(super) fn pong_secs(&self, ix: PeerIx) -> u32 {
-        match self.pong_offsets[ix.index()] {
-            0..=NEVER_SEEN => self.old.get(&ix).copied().unwrap_or(0),
-            offset => self.base + u32::from(offset),
-        }
+        decode_pong(ix, self.pong_offsets[ix.index()], self.base, &self.old)
     }
 
     /// Converts a Unix time to a pong offset, or returns `None` if it is out of range.
@@ -223,11 +256,8 @@ impl HotState {
     fn move_base(&mut self, base: u32) {
         let before = std::mem::replace(&mut self.base, base);
         for index in 0..self.pong_offsets.len() {
-            let seconds = match self.pong_offsets[index] {
-                0..=NEVER_SEEN => self.old.get(&PeerIx(index as u16)).copied().unwrap_or(0),
-                offset => before + u32::from(offset),
-            };
-            self.store_pong(PeerIx(index as u16), seconds);
+            let ix = PeerIx(index as u16);
+            self.store_pong(ix, decode_pong(ix, self.pong_offsets[index], before, &self.old));
         }
     }
 

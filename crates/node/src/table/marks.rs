@@ -1,6 +1,11 @@
 //! One byte of derived state for each peer. During a failure, the cron and gossip read this instead
 //! of the records, which do not fit into the CPU cache.
 
+use wide::u8x16;
+
+/// The number of marks that one SIMD instruction tests.
+pub(super) const GROUP: usize = 16;
+
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Marks(u8);
 
@@ -10,8 +15,20 @@ pub(super) const HAS_SLOTS: u8 = 1 << 1;
 pub(super) const PING_PENDING: u8 = 1 << 2;
 /// There are failure reports about the peer.
 pub(super) const REPORTED: u8 = 1 << 3;
+/// The record has not changed since the baseline of the table's snapshots was taken.
+pub(super) const IN_BASELINE: u8 = 1 << 4;
 
 impl Marks {
+    /// Returns a bitmask of the entries that do not have `mark`, among at most [`GROUP`].
+    #[inline]
+    pub(super) fn lacking(group: &[Marks], mark: u8) -> u32 {
+        let Some(group) = group.first_chunk::<GROUP>() else {
+            return group.iter().rfold(0, |mask, marks| mask << 1 | u32::from(!marks.has(mark)));
+        };
+        let bytes = u8x16::new(group.map(|marks| marks.0));
+        (bytes & u8x16::splat(mark)).simd_eq(u8x16::splat(0)).to_bitmask()
+    }
+
     #[inline]
     pub(super) const fn has(self, mark: u8) -> bool {
         self.0 & mark != 0

@@ -43,11 +43,13 @@ mod reports;
 mod sampler;
 mod scratch;
 mod small_sample;
+mod snapshot;
+mod suspects;
 
 use std::cell::OnceCell;
 use std::sync::Arc;
 
-use crate::table::marks::{Marks, PING_PENDING};
+use crate::table::marks::{IN_BASELINE, Marks, PING_PENDING};
 use crate::table::reports::FailureReports;
 use crate::wire::flags::Flags;
 use crate::wire::link::LinkId;
@@ -71,6 +73,7 @@ pub use reports::FailReport;
 pub use sampler::{Quota, Sampler};
 pub use scratch::GossipScratch;
 pub(crate) use small_sample::SmallSample;
+pub(crate) use snapshot::TableSnapshot;
 
 /// The nodes that one process knows, including itself.
 #[derive(Debug, Clone)]
@@ -85,8 +88,10 @@ pub struct Table {
     marks: Vec<Marks>,
     /// The time of each pending ping in whole seconds, as gossip needs it.
     ping_secs: Vec<u32>,
-    /// The cache of [`Table::suspects`].
-    suspects: OnceCell<Vec<PeerIx>>,
+    /// The creation time of each outbound link in whole seconds, for the cron.
+    link_secs: Vec<u32>,
+    suspects: suspects::SuspectCache,
+    baseline: snapshot::Baseline,
     /// The share of `topology` that is due to PFAIL and FAIL flags alone.
     failure_changes: u64,
     owners: OwnerCounts,
@@ -111,6 +116,16 @@ fn whole_seconds(time: Millis) -> u32 {
     (time.0 as u64 / 1_000) as u32
 }
 
+/// Returns the time of a node's last pong, which is exact unless gossip has advanced it.
+#[inline]
+fn pong_time(direct_pong: Millis, seconds: u32) -> Millis {
+    if whole_seconds(direct_pong) == seconds {
+        direct_pong
+    } else {
+        Millis(i64::from(seconds) * 1_000)
+    }
+}
+
 impl Table {
     /// Creates an empty table. `seed` determines the iteration order and differs for each process
     /// (§0.6).
@@ -125,7 +140,9 @@ impl Table {
             reports: FailureReports::default(),
             marks: Vec::new(),
             ping_secs: Vec::new(),
-            suspects: OnceCell::new(),
+            link_secs: Vec::new(),
+            suspects: suspects::SuspectCache::default(),
+            baseline: snapshot::Baseline::default(),
             failure_changes: 0,
             owners: OwnerCounts::default(),
             free: Vec::new(),
@@ -164,6 +181,13 @@ impl Table {
 
     #[inline]
     pub fn peer_mut(&mut self, ix: PeerIx) -> &mut Peer {
+        self.marks[ix.index()].set(IN_BASELINE, false);
+        &mut self.peers[ix.index()]
+    }
+
+    /// A faster [`peer_mut`](Self::peer_mut), only for the fields that `nodes.conf` does not show.
+    #[inline]
+    pub(crate) fn unlisted_mut(&mut self, ix: PeerIx) -> &mut Peer {
         &mut self.peers[ix.index()]
     }
 
@@ -196,7 +220,7 @@ impl Table {
     fn names_mut(&mut self) -> &mut Names {
         self.shares_names = false;
         self.listed.take();
-        self.suspects.take();
+        self.suspects.clear();
         Arc::make_mut(&mut self.names)
     }
 
@@ -249,13 +273,7 @@ impl Table {
     #[must_use]
     #[inline]
     pub fn pong_received(&self, ix: PeerIx) -> Millis {
-        let seconds = self.pong_secs(ix);
-        let direct_pong = self.peer(ix).answered;
-        if whole_seconds(direct_pong) == seconds {
-            direct_pong
-        } else {
-            Millis(i64::from(seconds) * 1_000)
-        }
+        pong_time(self.peer(ix).answered, self.pong_secs(ix))
     }
 
     /// Returns the time of a node's last pong in whole seconds (§0.3.3).
@@ -403,14 +421,6 @@ impl Table {
         } else {
             section.push(self.gossip_entry(ix));
         }
-    }
-
-    /// Adds up to `limit` PFAIL nodes to a gossip section.
-    #[inline(never)]
-    pub(crate) fn add_suspects(&self, limit: usize, section: &mut GossipSection) {
-        let suspects = self.suspects();
-        section
-            .extend(suspects[..limit.min(suspects.len())].iter().map(|&ix| self.gossip_entry(ix)));
     }
 
     /// Prepares a gossip section for `wanted` entries. Returns true if compact entries can be used.

@@ -171,6 +171,7 @@ impl Packet {
 
     /// Returns the length on the wire in bytes (§4.2.2).
     #[must_use]
+    #[inline]
     pub fn wire_bytes(&self) -> u32 {
         let body = match &self.body {
             Body::Empty => GOSSIP_BYTES * self.gossip.len() as u32,

@@ -6,7 +6,7 @@
 //! 1,000-node clusters practical. Any other receiver decodes the entries one by one, with the same
 //! result.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use crate::wire::capabilities::{Capabilities, PeerCapabilities};
 use crate::wire::flags::Flags;
@@ -32,8 +32,14 @@ pub struct Gossip {
 /// The gossip section of a packet.
 #[derive(Debug, Clone, Default)]
 pub struct GossipSection {
-    /// The entries that are not in compact form.
-    full: Vec<Gossip>,
+    /// The entries that are neither compact nor shared.
+    own: Vec<Gossip>,
+    /// Blocks of entries that other packets carry too. They follow `own`.
+    shared: Option<Arc<[Arc<[Gossip]>]>>,
+    /// The number of shared entries that belong to this section.
+    shared_len: usize,
+    /// The result of [`full`](Self::full), if there are shared entries.
+    joined: OnceLock<Box<[Gossip]>>,
     pub(crate) compact: CompactGossip,
     /// The ping extensions that follow the gossip entries.
     pub extensions: Extensions,
@@ -90,6 +96,9 @@ pub(crate) struct CompactGossip {
     pub(crate) pong_offsets: Vec<u8>,
 }
 
+/// The most full entries that a section makes room for in advance.
+const MAX_RESERVED: usize = 32;
+
 /// The pong offset of a node that is not included.
 pub(crate) const ABSENT: u8 = 0;
 
@@ -98,8 +107,9 @@ pub(crate) const NEVER_SEEN: u8 = 1;
 
 impl GossipSection {
     #[must_use]
+    #[inline]
     pub fn len(&self) -> usize {
-        self.compact.count + self.full.len()
+        self.compact.count + self.own.len() + self.shared_len
     }
 
     #[must_use]
@@ -107,40 +117,104 @@ impl GossipSection {
         self.len() == 0
     }
 
-    /// Reserves capacity, so that a reused section does not have to allocate later.
+    /// Reserves capacity, so that a reused section does not have to allocate later. The amount is
+    /// capped, because in a large cluster most entries are compact.
     #[inline]
     pub(crate) fn reserve(&mut self, entries: usize) {
-        self.full.reserve(entries);
-    }
-
-    pub fn push(&mut self, entry: Gossip) {
-        self.full.push(entry);
+        self.own.reserve(entries.min(MAX_RESERVED));
     }
 
     #[inline]
-    pub(crate) fn extend(&mut self, entries: impl Iterator<Item = Gossip>) {
-        self.full.extend(entries);
+    pub fn push(&mut self, entry: Gossip) {
+        if self.shared.is_some() {
+            self.unshare();
+        }
+        self.own.push(entry);
+    }
+
+    /// Appends up to `limit` entries without copying them.
+    pub(crate) fn append_shared(&mut self, blocks: Arc<[Arc<[Gossip]>]>, limit: usize) {
+        debug_assert!(self.shared.is_none(), "the section already has shared entries");
+        self.shared_len = limit.min(blocks.iter().map(|block| block.len()).sum());
+        self.shared = Some(blocks);
+    }
+
+    #[cold]
+    fn unshare(&mut self) {
+        self.own = self.full_entries().collect();
+        self.remove_shared();
+    }
+
+    #[inline(never)]
+    fn remove_shared(&mut self) {
+        self.shared = None;
+        self.shared_len = 0;
+        self.joined.take();
     }
 
     /// Iterates over the compact entries and then the full ones.
     pub fn iter(&self) -> impl Iterator<Item = Gossip> + '_ {
-        self.compact.iter().chain(self.full.iter().copied())
+        self.compact.iter().chain(self.full_entries())
     }
 
-    /// Returns the entries that are not in compact form.
+    /// Returns the entries that are not in compact form. This may have to copy them, unlike
+    /// [`full_entries`](Self::full_entries).
     pub fn full(&self) -> &[Gossip] {
-        &self.full
+        if self.shared.is_none() {
+            return &self.own;
+        }
+        self.joined.get_or_init(|| self.full_entries().collect())
+    }
+
+    /// Iterates over the entries that are not in compact form.
+    pub fn full_entries(&self) -> impl Iterator<Item = Gossip> + '_ {
+        self.own.iter().chain(self.shared_blocks().flatten()).copied()
+    }
+
+    #[inline]
+    pub(crate) fn is_all_compact(&self) -> bool {
+        self.own.is_empty() && self.shared.is_none()
+    }
+
+    /// Returns the full entries that precede the shared ones.
+    #[inline]
+    pub(crate) fn own_entries(&self) -> &[Gossip] {
+        &self.own
+    }
+
+    #[inline]
+    pub(crate) fn shared_blocks(&self) -> impl Iterator<Item = &[Gossip]> {
+        let mut remaining = self.shared_len;
+        self.shared.as_deref().unwrap_or_default().iter().map(move |block| {
+            let len = block.len().min(remaining);
+            remaining -= len;
+            &block[..len]
+        })
+    }
+
+    /// Loads the shared entries into the CPU cache. In a loop this short, the cache misses overlap.
+    #[inline]
+    pub(crate) fn prefetch_shared(&self) {
+        const PER_CACHE_LINE: usize = 64 / size_of::<Gossip>();
+        for block in self.shared_blocks() {
+            let entries = block.iter().step_by(PER_CACHE_LINE);
+            std::hint::black_box(entries.fold(0, |sum, entry| sum ^ entry.node.0));
+        }
     }
 
     /// Removes the entries that are flagged as PFAIL.
     pub(crate) fn remove_pfail_entries(&mut self) {
-        self.full.retain(|gossip| !gossip.flags.any(Flags::PFAIL));
+        self.own = self.full_entries().filter(|gossip| !gossip.flags.any(Flags::PFAIL)).collect();
+        self.remove_shared();
     }
 
     /// Removes all entries, extensions and capabilities.
     #[inline]
     pub fn clear(&mut self) {
-        self.full.clear();
+        self.own.clear();
+        if self.shared.is_some() {
+            self.remove_shared();
+        }
         self.compact.count = 0;
         self.extensions.shard = None;
         self.extensions.forgotten.clear();
@@ -218,7 +292,7 @@ impl PartialEq for GossipSection {
 
 impl FromIterator<Gossip> for GossipSection {
     fn from_iter<I: IntoIterator<Item = Gossip>>(entries: I) -> GossipSection {
-        GossipSection { full: entries.into_iter().collect(), ..GossipSection::default() }
+        GossipSection { own: entries.into_iter().collect(), ..GossipSection::default() }
     }
 }
 

@@ -248,7 +248,7 @@ impl Deliveries {
 
 /// Returns the nodes that a packet's gossip section flags as PFAIL or FAIL.
 fn failing(packet: &Packet) -> Vec<NodeIx> {
-    let all = packet.gossip.full().iter();
+    let all = packet.gossip.full_entries();
     all.filter(|entry| entry.flags.is_failing()).map(|entry| entry.node).collect()
 }
 

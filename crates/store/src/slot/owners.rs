@@ -44,6 +44,15 @@ impl<T: Copy + Eq> Owners<T> {
         Owners { runs: vec![OwnedRun { first: Slot::FIRST, last: Slot::LAST, owner }] }
     }
 
+    /// Returns a copy with room for one more assignment. This uses `memcpy`, whereas `clone` copies
+    /// each field of each range.
+    #[must_use]
+    pub fn copy_for_update(&self) -> Owners<T> {
+        let mut runs = SmallVec::<[OwnedRun<T>; 0]>::with_capacity(self.runs.len() + 2);
+        runs.extend_from_slice(&self.runs);
+        Owners { runs: runs.into_vec() }
+    }
+
     /// Returns the owned ranges in ascending order.
     #[must_use]
     pub fn runs(&self) -> &[OwnedRun<T>] {

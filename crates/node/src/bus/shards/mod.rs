@@ -16,7 +16,7 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use crate::bus::{Bus, ShardId, later};
-use crate::table::{Listed, PeerIx};
+use crate::table::PeerIx;
 use sim_store::id::{Ids, NodeId, NodeIx};
 use sim_store::slot::SlotSet;
 
@@ -30,8 +30,7 @@ pub struct Shards {
     arrivals: u32,
     /// The seed of this process's random shard IDs.
     seed: u64,
-    /// The last result of `founder_ids`, and the names that it was computed from.
-    founder_ids: RefCell<Option<FounderIds>>,
+    origins: RefCell<OriginCache>,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -43,10 +42,27 @@ struct Member {
     arrival: Option<NonZeroU32>,
 }
 
-#[derive(Debug, Clone)]
-struct FounderIds {
-    listed: Arc<[Listed]>,
-    ids: Arc<[NodeId]>,
+/// The source of a node's shard ID.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum ShardOrigin {
+    Founder(NodeId),
+    Random { seed: u64 },
+}
+
+impl ShardOrigin {
+    pub(super) fn shard_id(self, member: NodeId) -> ShardId {
+        match self {
+            ShardOrigin::Founder(founder) => ShardId(founder),
+            ShardOrigin::Random { seed } => ShardId(member.variant(seed)),
+        }
+    }
+}
+
+/// The last result of `shard_origins`, and the entries that have changed since.
+#[derive(Debug, Clone, Default)]
+struct OriginCache {
+    origins: Arc<Vec<ShardOrigin>>,
+    stale: Vec<PeerIx>,
 }
 
 impl Shards {
@@ -60,11 +76,24 @@ impl Shards {
     }
 
     fn member_mut(&mut self, ix: PeerIx) -> &mut Member {
-        self.founder_ids.take();
+        let cache = self.origins.get_mut();
+        if ix.index() < cache.origins.len() {
+            cache.stale.push(ix);
+        }
+
         if self.members.len() <= ix.index() {
             self.members.resize(ix.index() + 1, Member::default());
         }
         &mut self.members[ix.index()]
+    }
+
+    fn origin(&self, ids: &Ids, ix: PeerIx) -> ShardOrigin {
+        let Member { founder, arrival } = self.member(ix);
+        if let Some(founder) = founder {
+            return ShardOrigin::Founder(ids.id(founder));
+        }
+        // A node that is forgotten and added again gets another ID.
+        ShardOrigin::Random { seed: self.seed ^ u64::from(arrival.map_or(0, NonZeroU32::get)) }
     }
 
     /// Sets a node's shard, and appends the node to that shard's list.
@@ -100,30 +129,23 @@ impl Bus {
         founder
     }
 
-    /// Returns the ID of the founder of each node's shard, indexed by `PeerIx`.
-    pub(super) fn founder_ids(&self, ids: &Ids) -> Arc<[NodeId]> {
-        let listed = self.table.listed(ids);
-        let mut cache = self.shards.founder_ids.borrow_mut();
-        if let Some(cached) = &*cache
-            && Arc::ptr_eq(&cached.listed, &listed)
-        {
-            return Arc::clone(&cached.ids);
+    /// Returns the origin of each node's shard ID, indexed by `PeerIx`.
+    pub(super) fn shard_origins(&self, ids: &Ids) -> Arc<Vec<ShardOrigin>> {
+        let OriginCache { origins, stale } = &mut *self.shards.origins.borrow_mut();
+        for ix in stale.drain(..) {
+            Arc::make_mut(origins)[ix.index()] = self.shards.origin(ids, ix);
         }
 
-        let peers = (0..self.table.capacity()).map(PeerIx::nth);
-        let ids = peers.map(|ix| self.shard_id(ids, ix).0).collect();
-        Arc::clone(&cache.insert(FounderIds { listed, ids }).ids)
+        let added = origins.len()..self.table.capacity();
+        if !added.is_empty() {
+            Arc::make_mut(origins)
+                .extend(added.map(|index| self.shards.origin(ids, PeerIx::nth(index))));
+        }
+        Arc::clone(origins)
     }
 
     pub(crate) fn shard_id(&self, ids: &Ids, ix: PeerIx) -> ShardId {
-        ShardId(match self.shard(ix) {
-            Some(founder) => ids.id(founder),
-            None => {
-                // A node that is forgotten and added again gets another ID.
-                let arrival = self.shards.member(ix).arrival.map_or(0, NonZeroU32::get);
-                self.id_of(ids, ix).variant(self.shards.seed ^ u64::from(arrival))
-            }
-        })
+        self.shards.origin(ids, ix).shard_id(self.id_of(ids, ix))
     }
 
     pub(super) fn id_and_shard(&self, ids: &Ids, ix: PeerIx) -> (NodeId, ShardId) {

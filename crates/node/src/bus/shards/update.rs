@@ -93,7 +93,7 @@ impl Bus {
             amendment |= self.move_to_shard(ctx.ids, follower, shard, Todo::SAVE | Todo::FSYNC);
         }
         if amendment.any(Todo::SAVE) {
-            let text = self.config_text(ctx.ids);
+            let text = self.text_to_save(ctx.ids);
             ctx.out.effects.push(Effect::AmendConfig { text, fsync: amendment.any(Todo::FSYNC) });
         }
     }

@@ -59,7 +59,7 @@ pub(crate) fn rounded_report_time(bus: &Bus, now: Millis) -> Option<Millis> {
 }
 
 /// Removes the failure reports of nodes that have lost their slots since. Only Valkey 8 does this.
-#[inline]
+#[inline(always)]
 pub(crate) fn drop_reports_of_former_owners(bus: &mut Bus, ctx: &mut BusCtx<'_>, suspect: PeerIx) {
     let version = bus.rules.version;
     if !version.has(Rule::SlotOwnersReport) || version.has(Rule::ReportsInSeconds) {

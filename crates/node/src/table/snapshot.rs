@@ -1,0 +1,167 @@
+//! Snapshots of the per-node state that `nodes.conf` and `CLUSTER NODES` show.
+//!
+//! A change of topology makes a node save its table after almost every packet, although few records
+//! change in between. Snapshots therefore share a baseline, and copy only the records that have been
+//! modified since it was taken.
+
+use std::sync::Arc;
+
+use crate::table::hot_state::HotSnapshot;
+use crate::table::marks::{GROUP, IN_BASELINE, Marks};
+use crate::table::{Peer, PeerIx, Table, pong_time};
+use crate::wire::flags::Flags;
+use crate::wire::packet::Epoch;
+use sim_store::time::Millis;
+
+/// With fewer modified records, a new baseline saves too little.
+const FEW_RECORDS: usize = 8;
+
+/// The listed fields of a [`Peer`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct PeerState {
+    pub(crate) ping_sent: Millis,
+    answered: Millis,
+    pub(crate) epoch: Epoch,
+    pub(crate) master: Option<PeerIx>,
+    pub(crate) has_link: bool,
+    ix: PeerIx,
+}
+
+impl PeerState {
+    #[inline]
+    fn new(index: usize, peer: &Peer) -> PeerState {
+        PeerState {
+            ping_sent: peer.ping_sent,
+            answered: peer.answered,
+            epoch: peer.config_epoch,
+            master: peer.replica_of(),
+            has_link: peer.link().is_some(),
+            ix: PeerIx(index as u16),
+        }
+    }
+}
+
+/// The states that the snapshots of a table share.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Baseline {
+    /// Indexed by `PeerIx`.
+    states: Arc<Vec<PeerState>>,
+    /// The number of records that saves have copied since the baseline was taken.
+    copied: usize,
+}
+
+#[derive(Debug)]
+pub(crate) struct TableSnapshot {
+    baseline: Arc<Vec<PeerState>>,
+    /// The states that override the baseline, sorted by index.
+    modified: Vec<PeerState>,
+    hot: HotSnapshot,
+}
+
+impl TableSnapshot {
+    pub(crate) fn capacity(&self) -> usize {
+        self.hot.flags.len()
+    }
+
+    pub(crate) fn state(&self, ix: PeerIx) -> &PeerState {
+        match self.modified.binary_search_by_key(&ix, |state| state.ix) {
+            Ok(position) => &self.modified[position],
+            Err(_) => &self.baseline[ix.index()],
+        }
+    }
+
+    pub(crate) fn flags(&self, ix: PeerIx) -> Flags {
+        self.hot.flags[ix.index()]
+    }
+
+    pub(crate) fn pong_received(&self, ix: PeerIx) -> Millis {
+        pong_time(self.state(ix).answered, self.hot.pong_secs(ix))
+    }
+}
+
+impl Table {
+    pub(crate) fn snapshot(&self) -> TableSnapshot {
+        let mut modified = Vec::with_capacity(GROUP);
+        for (group, marks) in self.marks.chunks(GROUP).enumerate() {
+            let mut mask = Marks::lacking(marks, IN_BASELINE);
+            while mask != 0 {
+                let index = group * GROUP + mask.trailing_zeros() as usize;
+                modified.push(PeerState::new(index, &self.peers[index]));
+                mask &= mask - 1;
+            }
+        }
+        let baseline = Arc::clone(&self.baseline.states);
+        TableSnapshot { baseline, modified, hot: self.hot_state.snapshot() }
+    }
+
+    /// Takes one of a series of snapshots. Once their copies have cost as much as a new baseline,
+    /// it is replaced.
+    pub(crate) fn next_snapshot(&mut self) -> TableSnapshot {
+        let mut snapshot = self.snapshot();
+        self.baseline.copied += snapshot.modified.len();
+        if self.baseline.copied < self.capacity() || snapshot.modified.len() < FEW_RECORDS {
+            return snapshot;
+        }
+
+        let mut states = self.baseline.states.to_vec();
+        for state in std::mem::take(&mut snapshot.modified) {
+            self.marks[state.ix.index()].set(IN_BASELINE, true);
+            match states.get_mut(state.ix.index()) {
+                Some(old) => *old = state,
+                None => states.push(state),
+            }
+        }
+        self.baseline = Baseline { states: Arc::new(states), copied: 0 };
+        snapshot.baseline = Arc::clone(&self.baseline.states);
+        snapshot
+    }
+
+    /// Asserts that no listed field of a record has changed without clearing its mark.
+    pub(super) fn audit_baseline(&self, ix: PeerIx) {
+        if self.marks[ix.index()].has(IN_BASELINE) {
+            let current = PeerState::new(ix.index(), self.peer(ix));
+            assert_eq!(self.baseline.states[ix.index()], current, "stale baseline");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lab::Lab;
+
+    #[test]
+    fn snapshots_keep_the_state_of_their_time() {
+        let mut lab = Lab::formed(10, 10, 1_000);
+        let mut saved = Vec::new();
+        for round in 0..60 {
+            if round == 10 {
+                lab.kill(1);
+            }
+            lab.run(70);
+            let table = &mut lab.node(0).bus.table;
+            saved.push((table.next_snapshot(), table.clone()));
+        }
+
+        for (snapshot, table) in &saved {
+            for &ix in table.order() {
+                assert_eq!(*snapshot.state(ix), PeerState::new(ix.index(), table.peer(ix)));
+                assert_eq!(snapshot.flags(ix), table.flags(ix));
+                assert_eq!(snapshot.pong_received(ix), table.pong_received(ix));
+            }
+        }
+    }
+
+    #[test]
+    fn a_save_copies_only_the_modified_records() {
+        let mut lab = Lab::formed(20, 0, 15_000);
+        let table = &mut lab.node(0).bus.table;
+        table.next_snapshot();
+        table.set_config_epoch(PeerIx(3), Epoch(77));
+        assert_eq!(table.next_snapshot().modified.len(), 1);
+
+        lab.assert_audit_detects(0, "stale baseline", |node| {
+            node.bus.table.unlisted_mut(PeerIx(4)).config_epoch = Epoch(78);
+        });
+    }
+}
