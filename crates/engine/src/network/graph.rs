@@ -132,16 +132,23 @@ impl Hasher for SiteHasher {
     }
 }
 
-/// Paths are also cached in a dense matrix if there are at most this many sites.
-const MAX_DENSE_SITES: usize = 64;
+/// A summary of a [`Path`] in one byte.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum PathKind {
+    Intact,
+    OnlyCut,
+    Other,
+}
+
+const ONLY_CUT: Path = Path { cut: true, ..Path::INTACT };
 
 /// The network graph. Its vertices are sites and its edges are impaired paths.
 #[derive(Debug, Clone)]
 pub struct Paths {
     graph: GraphMap<Site, Path, Directed, BuildHasherDefault<SiteHasher>>,
-    /// A row-major matrix of all paths, which speeds up the per-message lookup. It is empty in
-    /// large networks.
-    rows: Vec<Path>,
+    /// A row-major matrix of all paths, which spares most messages a lookup in the graph. It is
+    /// empty until a path is impaired.
+    rows: Vec<PathKind>,
     /// The number of sites, which is also the row length of the matrix.
     sites: usize,
 }
@@ -156,17 +163,18 @@ impl Paths {
         }
         graph.add_node(Site::Clients);
         let sites = graph.node_count();
-        let rows =
-            if sites <= MAX_DENSE_SITES { vec![Path::INTACT; sites * sites] } else { Vec::new() };
-        Paths { graph, rows, sites }
+        Paths { graph, rows: Vec::new(), sites }
     }
 
     #[must_use]
     #[inline]
     pub fn between(&self, from: Site, to: Site) -> Path {
-        match self.matrix_index(from, to) {
-            Some(index) => self.rows[index],
-            None => self.graph.edge_weight(from, to).copied().unwrap_or_default(),
+        match self.matrix_index(from, to).map(|index| self.rows[index]) {
+            Some(PathKind::Intact) => Path::INTACT,
+            Some(PathKind::OnlyCut) => ONLY_CUT,
+            Some(PathKind::Other) | None => {
+                self.graph.edge_weight(from, to).copied().unwrap_or_default()
+            }
         }
     }
 
@@ -196,9 +204,14 @@ impl Paths {
             self.graph.remove_edge(from, to);
         } else {
             self.graph.add_edge(from, to, path);
+            self.rows.resize(self.sites * self.sites, PathKind::Intact);
         }
         if let Some(index) = self.matrix_index(from, to) {
-            self.rows[index] = path;
+            self.rows[index] = match path {
+                Path::INTACT => PathKind::Intact,
+                ONLY_CUT => PathKind::OnlyCut,
+                _ => PathKind::Other,
+            };
         }
     }
 
@@ -347,7 +360,7 @@ impl Paths {
             assert_eq!(self.between(from, to), path, "stale path matrix");
             edges += usize::from(self.matrix_index(from, to).is_some());
         }
-        let impaired = self.rows.iter().filter(|&&path| path != Path::INTACT).count();
+        let impaired = self.rows.iter().filter(|&&kind| kind != PathKind::Intact).count();
         assert_eq!(impaired, edges, "stale path matrix");
     }
 }
@@ -392,13 +405,14 @@ mod tests {
     #[test]
     fn dense_and_sparse_lookups_agree() {
         let [mut few, mut many] = [3, 100].map(Paths::new);
-        assert!(!few.rows.is_empty() && many.rows.is_empty());
         for paths in [&mut few, &mut many] {
             paths.change(site(0), site(2), |path| path.cut = true);
             paths.change(site(2), Site::Clients, |path| path.loss_per_mille = 3);
             paths.change(site(1), site(0), |path| path.cut = true);
             paths.change(site(1), site(0), |path| path.cut = false);
         }
+        // Without its matrix, a network answers from the graph.
+        many.rows.clear();
         let sites = [site(0), site(1), site(2), Site::Clients, Site::Beside(NodeNo(1))];
         for (from, to) in sites.into_iter().flat_map(|from| sites.map(|to| (from, to))) {
             assert_eq!(few.between(from, to), many.between(from, to), "{from:?} {to:?}");
@@ -444,7 +458,8 @@ mod tests {
     #[should_panic(expected = "stale path matrix")]
     fn audit_detects_a_stale_matrix() {
         let mut paths = Paths::new(2);
-        paths.rows[1].cut = true;
+        paths.set(site(0), site(1), ONLY_CUT);
+        paths.rows[1] = PathKind::OnlyCut;
         paths.audit();
     }
 }
