@@ -26,7 +26,7 @@ use crate::workload::history::handovers::Handovers;
 use crate::workload::history::key_history::{AckedWrite, Element, KeyHistory, Origin, Tip};
 use crate::workload::history::lineage::{DatasetLineages, LineageNo, LineageRole};
 use crate::workload::history::owners::{
-    bus_of, claimed_by_newer_masters, find_by_id, importers, imports, own_slots, owner, owners,
+    bus_of, claimed_by_newer_masters, find_by_id, importers, imports, own_slots,
 };
 use crate::workload::settings::{Settings, Write};
 use crate::world::World;
@@ -134,8 +134,9 @@ impl WriteHistory {
 
     /// Records the current slot owners when the workload starts.
     pub(crate) fn start(&mut self, world: &World) {
-        self.last_owners = owners(world);
-        self.handovers.update(world.now(), &self.last_owners);
+        let owners = world.slot_owners();
+        self.last_owners = Owners::clone(&owners);
+        self.handovers.update(world.now(), owners);
         self.has_started = true;
     }
 
@@ -240,7 +241,7 @@ impl WriteHistory {
             return last_owner;
         }
 
-        let current = owner(world, slot).or(last_owner);
+        let current = world.slot_owners().owner(slot).or(last_owner);
         self.last_owners.assign(slot, slot, current);
         current
     }
@@ -357,7 +358,7 @@ impl WriteHistory {
         // `Unlinked` is only reported while invariants are checked. It is skipped here, so that a
         // loss gets the same time with and without the checks.
         if self.has_started && !matches!(change, DataChange::Unlinked { .. }) {
-            self.handovers.update(at, &owners(world));
+            self.handovers.update(at, world.slot_owners());
         }
 
         let Some(server) = world.node(node) else { return };
@@ -431,7 +432,7 @@ impl WriteHistory {
 
         let mut owned_slots = SlotSet::default();
         if bus.is_master() && self.has_started {
-            for run in owners(world).runs().iter().filter(|run| run.owner == node) {
+            for run in world.slot_owners().runs().iter().filter(|run| run.owner == node) {
                 owned_slots.insert_run(run.first, run.last);
             }
         }

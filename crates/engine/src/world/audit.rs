@@ -66,6 +66,7 @@ impl<P: Program> World<P> {
             self.network.audit();
             self.audit_references();
             self.audit_bus_connections();
+            self.audit_slot_owners();
             return;
         }
         let number = NodeNo(part as u32);
@@ -168,8 +169,11 @@ mod tests {
     use crate::network::message::Message;
     use crate::world::Setup;
     use sim_node::config::Config;
+    use sim_node::effect::Input;
     use sim_node::table::{PeerIx, Table};
+    use sim_node::wire::packet::Epoch;
     use sim_store::rng::Seed;
+    use sim_store::slot::Slot;
     use sim_store::time::{Span, Time};
 
     /// A bus link of the test cluster.
@@ -199,6 +203,37 @@ mod tests {
         let mut world = cluster();
         table(&mut world).set_slot_count(PeerIx(0), 7);
         world.run_until(Time::ZERO + Span::secs(600)).unwrap();
+    }
+
+    #[test]
+    fn slot_owners_follow_claims_epochs_and_exits() {
+        let mut world = cluster();
+        let original = world.slot_owners().owner(Slot::LAST);
+        assert_eq!(original, Some(NodeNo(2)));
+
+        let bus = &mut world.machines[1].running.as_mut().unwrap().program.bus;
+        let myself = bus.myself;
+        bus.del_slot(Slot::LAST);
+        bus.add_slot(Slot::LAST, myself);
+        world.handle(NodeNo(1), Input::PassEnds);
+        assert_eq!(world.slot_owners().owner(Slot::LAST), original);
+
+        table(&mut world).set_config_epoch(myself, Epoch(9));
+        world.handle(NodeNo(1), Input::PassEnds);
+        assert_eq!(world.slot_owners().owner(Slot::LAST), Some(NodeNo(1)));
+
+        world.end_process(NodeNo(1), None);
+        assert_eq!(world.slot_owners().owner(Slot::LAST), original);
+        world.audit_slot_owners();
+    }
+
+    #[test]
+    #[should_panic(expected = "stale slot owners")]
+    fn detects_an_unnoticed_claim() {
+        let mut world = cluster();
+        drop(world.slot_owners());
+        world.machines[0].running.as_mut().unwrap().program.bus.del_slot(Slot::FIRST);
+        world.audit_at_end();
     }
 
     #[test]

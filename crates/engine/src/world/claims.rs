@@ -1,8 +1,10 @@
 //! Decides which master owns a slot that several of them claim.
 
 use std::cmp::Reverse;
+use std::sync::Arc;
 
 use crate::network::NodeNo;
+use crate::world::activity::{Activity, Touched};
 use crate::world::{Program, World};
 use sim_node::Node;
 use sim_store::id::{NodeId, NodeIx};
@@ -37,7 +39,15 @@ pub struct Claimant<'w> {
     pub priority: ClaimPriority,
 }
 
-/// Returns the master with the strongest claim to each slot.
+impl<'w> Claimant<'w> {
+    fn shared_slots(self) -> &'w Arc<SlotSet> {
+        let bus = &self.server.bus;
+        &bus.table.peer(bus.myself).slots
+    }
+}
+
+/// Returns the master with the strongest claim to each slot. To consider all masters, use
+/// [`World::slot_owners`], which is faster.
 pub fn slot_owners<'w>(masters: impl IntoIterator<Item = Claimant<'w>>) -> Owners<NodeNo> {
     // Claims with a higher priority come last, and overwrite the others.
     let mut masters: Vec<_> = masters.into_iter().collect();
@@ -53,6 +63,71 @@ pub fn slot_owners<'w>(masters: impl IntoIterator<Item = Claimant<'w>>) -> Owner
     owners
 }
 
+#[derive(Debug, Clone)]
+struct Claim {
+    priority: ClaimPriority,
+    slots: Arc<SlotSet>,
+}
+
+/// The last result of [`World::slot_owners`], and the claims that it was computed from.
+#[derive(Debug, Clone, Default)]
+pub(super) struct OwnerCache {
+    updated_at: Option<Activity>,
+    /// Indexed by `NodeNo`.
+    claims: Vec<Option<Claim>>,
+    owners: Arc<Owners<NodeNo>>,
+}
+
+impl OwnerCache {
+    fn has_claim(&self, node: NodeNo, claimant: Option<Claimant<'_>>) -> bool {
+        let cached = self.claims[node.index()].as_ref().map(|claim| (claim.priority, &claim.slots));
+        cached == claimant.map(|master| (master.priority, master.shared_slots()))
+    }
+
+    /// Replaces a node's claim, and adds the slots whose owner may change to `affected`.
+    fn set_claim(&mut self, node: NodeNo, claimant: Option<Claimant<'_>>, affected: &mut SlotSet) {
+        let new = claimant.map(|master| Claim {
+            priority: master.priority,
+            slots: Arc::clone(master.shared_slots()),
+        });
+
+        match (&self.claims[node.index()], &new) {
+            (Some(old), Some(new)) if old.priority == new.priority => {
+                affected.union_with(&old.slots.without(&new.slots));
+                affected.union_with(&new.slots.without(&old.slots));
+            }
+            (old, new) => {
+                for claim in old.iter().chain(new) {
+                    affected.union_with(&claim.slots);
+                }
+            }
+        }
+        self.claims[node.index()] = new;
+    }
+
+    /// Gives each of the slots to its strongest claimant.
+    fn reassign(&mut self, slots: &SlotSet) {
+        let owners = Arc::make_mut(&mut self.owners);
+        for (first, last) in slots.runs() {
+            owners.assign(first, last, None);
+        }
+
+        let mut claimed = Vec::new();
+        for (node, claim) in (0..).map(NodeNo).zip(&self.claims) {
+            let Some(claim) = claim else { continue };
+            for run in claim.slots.intersection(slots).runs() {
+                claimed.push((claim.priority, node, run));
+            }
+        }
+
+        // Claims with a higher priority come last, and overwrite the others.
+        claimed.sort_unstable();
+        for (_, node, (first, last)) in claimed {
+            owners.assign(first, last, Some(node));
+        }
+    }
+}
+
 impl<P: Program> World<P> {
     /// Returns the nodes that have a process.
     pub(super) fn servers(&self) -> impl Iterator<Item = (NodeNo, &Node)> {
@@ -62,16 +137,55 @@ impl<P: Program> World<P> {
 
     /// Returns the cluster masters that have loaded their data, in node order.
     pub fn claimants(&self) -> impl Iterator<Item = Claimant<'_>> {
-        self.servers().filter_map(|(node, server)| {
-            let bus = server.cluster()?;
-            if server.is_loading() || bus.table.is_empty() || !bus.is_master() {
-                return None;
+        (0..self.node_count() as u32).filter_map(|node| self.claimant(NodeNo(node)))
+    }
+
+    fn claimant(&self, node: NodeNo) -> Option<Claimant<'_>> {
+        let server = self.node(node)?.as_node()?;
+        let bus = server.cluster()?;
+        if server.is_loading() || bus.table.is_empty() || !bus.is_master() {
+            return None;
+        }
+
+        let myself = bus.table.peer(bus.myself);
+        let priority = ClaimPriority::new(myself.config_epoch.0, bus.id_of(self.ids(), bus.myself));
+        let name = bus.table.node(bus.myself);
+        Some(Claimant { node, server, name, slots: &myself.slots, priority })
+    }
+
+    /// Returns the claimant with the strongest claim to each slot. Only the nodes that have run
+    /// since the last call are examined, and the same allocation is returned until a claim changes.
+    #[must_use]
+    pub fn slot_owners(&self) -> Arc<Owners<NodeNo>> {
+        let mut cache = self.owner_cache.borrow_mut();
+        let is_disrupted =
+            cache.updated_at.is_none_or(|then| self.activity.since(then) == Touched::Everything);
+        cache.updated_at = Some(self.activity);
+        cache.claims.resize(self.node_count(), None);
+
+        let mut affected: Option<SlotSet> = None;
+        for (node, machine) in (0..).map(NodeNo).zip(&self.machines) {
+            let has_run = machine.may_have_new_claim.take();
+            if !has_run && !is_disrupted {
+                continue;
             }
-            let myself = bus.table.peer(bus.myself);
-            let priority =
-                ClaimPriority::new(myself.config_epoch.0, bus.id_of(self.ids(), bus.myself));
-            let name = bus.table.node(bus.myself);
-            Some(Claimant { node, server, name, slots: &myself.slots, priority })
-        })
+            let claimant = self.claimant(node);
+            if !cache.has_claim(node, claimant) {
+                cache.set_claim(node, claimant, affected.get_or_insert_default());
+            }
+        }
+
+        if let Some(affected) = &affected {
+            cache.reassign(affected);
+        }
+        Arc::clone(&cache.owners)
+    }
+
+    /// Asserts that the cached owners, if there are any, match the masters' slot maps.
+    pub(super) fn audit_slot_owners(&self) {
+        let is_cached = self.owner_cache.borrow().updated_at.is_some();
+        if is_cached {
+            assert_eq!(*self.slot_owners(), slot_owners(self.claimants()), "stale slot owners");
+        }
     }
 }

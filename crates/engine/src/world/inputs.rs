@@ -431,6 +431,7 @@ impl<P: Program> World<P> {
 
         let mut ctx = Ctx { now, ids: &mut self.ids, out: &mut self.out };
         running.program.handle(input, &mut ctx);
+        machine.may_have_new_claim.set(true);
         self.activity.touch(node);
 
         self.record_key_events(node);

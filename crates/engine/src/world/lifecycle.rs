@@ -43,6 +43,7 @@ impl<P: Program> Machine<P> {
             pid_rng: Box::new(seed.stream(Purpose::Pid, u64::from(node), 0)),
             running: None,
             ports_linger: false,
+            may_have_new_claim: false.into(),
             setup: Box::new(setup),
         }
     }

@@ -1,5 +1,6 @@
 //! A node's machine, which holds its process and the state that survives restarts.
 
+use std::cell::Cell;
 use std::collections::VecDeque;
 
 use crate::network::message::Message;
@@ -45,6 +46,8 @@ pub(crate) struct Machine<P> {
     pub(crate) running: Option<Box<RunningProcess<P>>>,
     /// Whether the listening sockets of a killed process are still open.
     pub(crate) ports_linger: bool,
+    /// Whether the process has handled an input since the slot owners were last computed.
+    pub(crate) may_have_new_claim: Cell<bool>,
 }
 
 /// A running process and its kernel-side state.

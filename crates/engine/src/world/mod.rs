@@ -55,6 +55,7 @@ pub mod view;
 #[cfg(test)]
 mod tests;
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use crate::network::graph;
@@ -77,6 +78,7 @@ use crate::network::graph::Paths;
 use crate::world::activity::Activity;
 use crate::world::audit::AuditSchedule;
 use crate::world::box_pool::BoxPool;
+use crate::world::claims::OwnerCache;
 use crate::world::clients::OpenClients;
 use crate::world::disk::DiskConfig;
 use crate::world::event::{Incarnation, LinkEvent, QueuedEvent, WorldEvent};
@@ -145,6 +147,7 @@ pub struct World<P: Program = Node> {
     /// The number of notices emitted so far, excluding view changes.
     notices: u64,
     activity: Activity,
+    owner_cache: RefCell<OwnerCache>,
     audits: AuditSchedule,
 }
 
@@ -219,6 +222,7 @@ impl<P: Program> World<P> {
             fingerprint: Fingerprint::default(),
             notices: 0,
             activity: Activity::START,
+            owner_cache: RefCell::default(),
             audits: AuditSchedule::default(),
         };
 
@@ -373,6 +377,12 @@ impl<P: Program> World<P> {
         self.out.notices = self.observers.wants.notices;
         self.out.beliefs = self.observers.wants.beliefs;
         self.out.writes = self.observers.wants.commands;
+    }
+
+    /// Asks the observers again for the log level that they want.
+    pub fn refresh_log_level(&mut self) {
+        self.observers.refresh_log_level();
+        self.out.log_level = self.observers.wants.log;
     }
 
     /// Returns the time of the next event.

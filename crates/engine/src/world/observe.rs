@@ -33,7 +33,8 @@ use sim_store::time::{Span, Time, Wall};
 
 /// A subscriber to simulation records.
 pub trait Observer {
-    /// Returns the record categories to subscribe to. This is only read at registration.
+    /// Returns the record categories to subscribe to. This is only read at registration, and by
+    /// [`refresh_log_level`](crate::world::World::refresh_log_level).
     fn wants(&self) -> Wants;
 
     /// Handles one record from a subscribed category.
@@ -338,6 +339,13 @@ impl Observers {
             self.ledger.get_or_insert_default();
         }
         self.all.push((wants, observer));
+    }
+
+    pub(super) fn refresh_log_level(&mut self) {
+        for (wants, observer) in &mut self.all {
+            wants.log = observer.wants().log;
+        }
+        self.wants.log = self.all.iter().filter_map(|(wants, _)| wants.log).min();
     }
 
     pub(super) fn want_rehearsal(&self) -> bool {

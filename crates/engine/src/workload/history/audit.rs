@@ -4,6 +4,7 @@
 //! that still contains the write.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crate::network::NodeNo;
 use crate::workload::event::{Cause, Event};
@@ -11,7 +12,7 @@ use crate::workload::history::ancestry::{BranchPoint, KeyAncestry};
 use crate::workload::history::copies::WritePosition;
 use crate::workload::history::key_history::{AckedWrite, KeyHistory, WriteRun};
 use crate::workload::history::lineage::LineageNo;
-use crate::workload::history::owners::{bus_of, find_by_id, importers, owners};
+use crate::workload::history::owners::{bus_of, find_by_id, importers};
 use crate::workload::history::{FullResyncRecord, Loss, WriteHistory};
 use crate::world::World;
 use sim_node::Node;
@@ -61,7 +62,7 @@ impl Blame {
 struct WriteAuditor<'a> {
     history: &'a WriteHistory,
     world: &'a World,
-    owners: Owners<NodeNo>,
+    owners: Arc<Owners<NodeNo>>,
     importers: BTreeMap<Slot, Vec<NodeNo>>,
     ancestry: KeyAncestry,
     result: WriteAudit,
@@ -86,7 +87,7 @@ impl WriteHistory {
         let mut auditor = WriteAuditor {
             history: self,
             world,
-            owners: owners(world),
+            owners: world.slot_owners(),
             importers: importers(world),
             ancestry: KeyAncestry::default(),
             result: WriteAudit::default(),

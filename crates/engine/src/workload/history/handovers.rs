@@ -1,5 +1,7 @@
 //! Records when slots changed hands, to date the losses that no full resync marks.
 
+use std::sync::Arc;
+
 use crate::network::NodeNo;
 use sim_store::slot::Slot;
 use sim_store::slot::owners::{OwnedRun, Owners};
@@ -9,6 +11,8 @@ use sim_store::time::Time;
 pub(super) struct Handovers {
     /// The last effective owner of each slot, which may be down.
     current: Owners<NodeNo>,
+    /// The argument of the last update.
+    latest: Arc<Owners<NodeNo>>,
     /// The times at which nodes became the effective owners of slots, oldest first.
     gains: Vec<(Time, OwnedRun<NodeNo>)>,
     /// Oldest first.
@@ -26,13 +30,18 @@ struct SlotDiscard {
 
 impl Handovers {
     /// Records the effective owners from `at` onwards.
-    pub(super) fn update(&mut self, at: Time, owners: &Owners<NodeNo>) {
-        for OwnedRun { first, last, owner: (_, new_owner) } in self.current.changes(owners) {
+    pub(super) fn update(&mut self, at: Time, owners: Arc<Owners<NodeNo>>) {
+        if owners == self.latest {
+            return;
+        }
+
+        for OwnedRun { first, last, owner: (_, new_owner) } in self.current.changes(&owners) {
             if let Some(owner) = new_owner {
                 self.current.assign(first, last, Some(owner));
                 self.gains.push((at, OwnedRun { first, last, owner }));
             }
         }
+        self.latest = owners;
     }
 
     pub(super) fn record_discard(&mut self, at: Time, slots: OwnedRun<NodeNo>, offset: u64) {

@@ -11,6 +11,7 @@ use proptest::test_runner::{Config as Cases, RngAlgorithm, TestRng, TestRunner};
 
 use super::*;
 use crate::workload::change_log::SharedChangeLog;
+use crate::world::claims::slot_owners;
 use crate::world::{ClientEvent, ProcessStatus, Setup};
 use sim_node::config::Config;
 use sim_store::keys::keyspace::Value;
@@ -205,7 +206,8 @@ impl HistoryFixture {
 
     /// Returns the list contents and the counter value on the slot's owner.
     fn truth(&self) -> Option<(Vec<u64>, u64)> {
-        let server = self.world.node(owner(&self.world, Slot::of_key(LIST.as_bytes()))?)?;
+        let owners = slot_owners(self.world.claimants());
+        let server = self.world.node(owners.owner(Slot::of_key(LIST.as_bytes()))?)?;
         let value = |key: &str| server.keys.get(key.as_bytes()).map(|entry| entry.value.clone());
         let list = match value(LIST) {
             Some(Value::List(list)) => list,

@@ -4,20 +4,15 @@ use std::collections::BTreeMap;
 
 use crate::network::NodeNo;
 use crate::world::World;
-use crate::world::claims::{ClaimPriority, slot_owners};
+use crate::world::claims::ClaimPriority;
 use sim_node::Node;
 use sim_node::bus::Bus;
 use sim_store::id::NodeIx;
-use sim_store::slot::owners::Owners;
 use sim_store::slot::{Slot, SlotSet};
 
 /// Returns the slots that a node claims for itself.
-pub(super) fn own_slots(bus: &Bus) -> SlotSet {
-    let mut slots = SlotSet::default();
-    for (first, last, _) in bus.slots.runs().filter(|&(_, _, owner)| owner == bus.myself) {
-        slots.insert_run(first, last);
-    }
-    slots
+pub(super) fn own_slots(bus: &Bus) -> &SlotSet {
+    &bus.table.peer(bus.myself).slots
 }
 
 /// Returns the slots claimed by masters that have a higher config epoch than this node. Their
@@ -26,7 +21,7 @@ pub(super) fn claimed_by_newer_masters(world: &World, bus: &Bus) -> SlotSet {
     let epoch = bus.table.peer(bus.myself).config_epoch.0;
     let mut slots = SlotSet::default();
     for (_, newer, _) in masters(world).filter(|&(_, _, claim)| claim.config_epoch() > epoch) {
-        slots.union_with(&own_slots(newer));
+        slots.union_with(own_slots(newer));
     }
     slots
 }
@@ -45,18 +40,6 @@ pub(super) fn find_by_id(world: &World, name: NodeIx) -> Option<(NodeNo, &Node)>
 
 fn masters(world: &World) -> impl Iterator<Item = (NodeNo, &Bus, ClaimPriority)> {
     world.claimants().map(|master| (master.node, &master.server.bus, master.priority))
-}
-
-/// Returns the effective owner of every slot.
-pub(super) fn owners(world: &World) -> Owners<NodeNo> {
-    slot_owners(world.claimants())
-}
-
-/// Returns the master that owns a slot. If several claim it, the one with the highest priority
-/// wins.
-pub(super) fn owner(world: &World, slot: Slot) -> Option<NodeNo> {
-    let owners = masters(world).filter(|(_, bus, _)| bus.slots.owner(slot) == Some(bus.myself));
-    owners.max_by_key(|&(_, _, claim)| claim).map(|(node, _, _)| node)
 }
 
 /// Returns the masters that are importing each slot.

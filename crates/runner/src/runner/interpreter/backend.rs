@@ -93,6 +93,8 @@ pub trait Backend<'p> {
     fn view(&self) -> Box<dyn ClusterView + '_>;
     /// Returns the text of a node's file, if it exists.
     fn file(&self, node: NodeNo, file: NodeFile) -> Option<String>;
+    /// Announces that `last_log_line` may be called until the current process jobs are complete.
+    fn keep_last_log_lines(&mut self) {}
     /// Returns the last line that a node has logged.
     fn last_log_line(&self, node: NodeNo) -> String;
     /// Executes `log NODES`.

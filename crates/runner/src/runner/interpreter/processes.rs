@@ -100,6 +100,9 @@ impl dyn Backend<'_> + '_ {
             upgrade => return self.change_machine(upgrade, stays_down),
         };
 
+        if tasks.iter().any(|&(task, _)| task == Task::AwaitPorts) {
+            self.keep_last_log_lines();
+        }
         self.continue_job(ProcessJob { step: step.clone(), tasks })?;
         self.schedule_restart(step);
         // A kill can be the exit that another job is waiting for.

@@ -53,6 +53,7 @@ impl<'a> Backend<'a> for Runner<'a> {
                 let ends_early = self.options.ends_at_rest || self.options.ends_despite_clients;
                 self.early_end.is_allowed = ends_early && index >= self.early_end.quiet_from;
                 self.logs.borrow_mut().reach(index);
+                self.update_log_subscription(self.script.timers.awaits_processes());
             }
             ScriptEvent::Starting => self.terminal_host().show_background()?,
             ScriptEvent::RedisCli(cli) => self.note_before(cli)?,
@@ -132,6 +133,10 @@ impl<'a> Backend<'a> for Runner<'a> {
                 (!text.is_empty()).then_some(text)
             }
         }
+    }
+
+    fn keep_last_log_lines(&mut self) {
+        self.update_log_subscription(true);
     }
 
     fn last_log_line(&self, node: NodeNo) -> String {

@@ -1,6 +1,7 @@
 //! Collects the logs of all nodes.
 //!
-//! A line is retained only if a later step may still show it.
+//! A line is retained only if a later step may still show it. While nothing can read any log, the
+//! store unsubscribes, so that the nodes format no lines.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -22,13 +23,14 @@ pub(crate) struct LogStore {
     fresh: Option<Vec<LogLine>>,
     /// The index of the current step.
     step_index: usize,
+    is_unsubscribed: bool,
 }
 
 /// The retained part of one node's log.
 #[derive(Debug, Default)]
 struct KeptLog {
     lines: Vec<LogLine>,
-    /// The most recent line, which is always retained.
+    /// The most recent line, which explains a failed start.
     last: String,
     /// The number of lines that `log` steps have already shown.
     shown: usize,
@@ -44,7 +46,7 @@ pub(crate) type SharedLogStore = Rc<RefCell<LogStore>>;
 impl Observer for LogStore {
     fn wants(&self) -> Wants {
         // Request every level; each node already filters by its own `loglevel`.
-        Wants { log: Some(Level::Debug), ..Wants::default() }
+        Wants { log: (!self.is_unsubscribed).then_some(Level::Debug), ..Wants::default() }
     }
 
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
@@ -55,12 +57,8 @@ impl Observer for LogStore {
         }
         let log = &mut self.logs[node.index()];
         text.clone_into(&mut log.last);
-        if self.step_index < log.news_until.max(log.file_until) {
+        if log.is_shown_from(self.step_index) {
             log.lines.push(line());
-        } else {
-            // No remaining step shows this log, so free its memory.
-            log.lines = Vec::new();
-            log.shown = 0;
         }
     }
 }
@@ -93,7 +91,7 @@ impl LogStore {
             }
         }
 
-        LogStore { logs, fresh: live.then(Vec::new), step_index: 0 }
+        LogStore { logs, fresh: live.then(Vec::new), step_index: 0, is_unsubscribed: false }
     }
 
     /// Retains every line, for a run whose steps are not known in advance.
@@ -103,9 +101,24 @@ impl LogStore {
         }
     }
 
-    /// Sets the index of the current step.
+    /// Sets the index of the current step, and frees the logs that no remaining step shows.
     pub(crate) fn reach(&mut self, index: usize) {
         self.step_index = index;
+        for log in self.logs.iter_mut().filter(|log| !log.is_shown_from(index)) {
+            log.lines = Vec::new();
+            log.shown = 0;
+        }
+    }
+
+    /// Subscribes to the logs only if they may be shown, or may have to explain a failed start.
+    /// Returns true if the subscription has changed.
+    pub(crate) fn update_subscription(&mut self, awaits_start: bool) -> bool {
+        let was_subscribed = !self.is_unsubscribed;
+        let is_needed = awaits_start
+            || self.fresh.is_some()
+            || self.logs.iter().any(|log| log.is_shown_from(self.step_index));
+        self.is_unsubscribed = !is_needed;
+        is_needed != was_subscribed
     }
 
     /// Returns true if there are new lines for the live log.
@@ -144,6 +157,11 @@ impl LogStore {
 }
 
 impl KeptLog {
+    /// Returns true if the step at `index` or a later one shows this log.
+    fn is_shown_from(&self, index: usize) -> bool {
+        index < self.news_until.max(self.file_until)
+    }
+
     /// Retains the lines that the step at `index` will show.
     fn keep_for_step(&mut self, index: usize, shows_whole_file: bool) {
         if shows_whole_file {
@@ -167,6 +185,18 @@ mod tests {
     use super::*;
     use sim_store::text::log::Role;
     use sim_store::time::{EventId, Time, Wall};
+
+    #[test]
+    fn subscribes_only_while_a_log_may_be_read() {
+        let mut store = LogStore::new(2, &[], false);
+        store.logs[1].keep_for_step(3, false);
+        for (step, awaits_start, expected) in [(3, false, true), (4, false, false), (5, true, true)]
+        {
+            store.reach(step);
+            store.update_subscription(awaits_start);
+            assert_eq!(store.wants().log.is_some(), expected, "step {step}");
+        }
+    }
 
     /// With `loglevel debug`, a cluster of five masters writes 22 MB in a minute.
     #[test]

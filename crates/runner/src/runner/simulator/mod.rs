@@ -190,6 +190,13 @@ impl<'a> Runner<'a> {
         self.check_memory_budget()
     }
 
+    fn update_log_subscription(&mut self, awaits_start: bool) {
+        let has_changed = self.logs.borrow_mut().update_subscription(awaits_start);
+        if has_changed {
+            self.stage.world.refresh_log_level();
+        }
+    }
+
     pub(super) fn interpreter(&mut self) -> &mut (dyn Backend<'a> + 'a) {
         self
     }
