@@ -2,7 +2,7 @@
 //!
 //! The state is divided into parts: each node, and then the network. The parts are audited in turn,
 //! at intervals proportional to their size, so that audits take a small, fixed share of any run.
-//! They only read the state, and do not allocate in an idle cluster.
+//! They do not affect the run, and do not allocate in an idle cluster without a workload.
 
 use crate::network::message::Kind;
 use crate::network::{NodeNo, Site};

@@ -133,10 +133,10 @@ impl Bus {
         true
     }
 
-    /// Calls `del_slot` and `add_slot`, or has the same effect.
+    /// Assigns a slot to a node, like `del_slot` followed by `add_slot`.
     pub(super) fn reassign_slot(&mut self, slot: Slot, to: PeerIx) {
-        // In a reshard, most nodes have already learned of the new owner. An only slot is added
-        // again, because that can set MIGRATE_TO.
+        // In a reshard, most nodes already know the new owner. A node with a single slot takes the
+        // slow path, because adding its first slot can set MIGRATE_TO.
         if self.slots.owner(slot) == Some(to) && self.table.peer(to).slot_count > 1 {
             self.slots.changes += 1;
             self.remove_from_unclaimed(|unclaimed| unclaimed.remove(slot));

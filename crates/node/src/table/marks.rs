@@ -19,7 +19,7 @@ pub(super) const REPORTED: u8 = 1 << 3;
 pub(super) const IN_BASELINE: u8 = 1 << 4;
 
 impl Marks {
-    /// Returns a bitmask of the entries that do not have `mark`, among at most [`GROUP`].
+    /// Returns a bitmask of the entries without `mark`. `group` has at most [`GROUP`] entries.
     #[inline]
     pub(super) fn lacking(group: &[Marks], mark: u8) -> u32 {
         let Some(group) = group.first_chunk::<GROUP>() else {

@@ -94,8 +94,8 @@ impl Table {
         TableSnapshot { baseline, modified, hot: self.hot_state.snapshot() }
     }
 
-    /// Takes one of a series of snapshots. Once their copies have cost as much as a new baseline,
-    /// it is replaced.
+    /// Takes a snapshot for a save. Replaces the baseline once saves have copied as many records
+    /// as the table holds.
     pub(crate) fn next_snapshot(&mut self) -> TableSnapshot {
         let mut snapshot = self.snapshot();
         self.baseline.copied += snapshot.modified.len();
