@@ -1,5 +1,7 @@
 //! The actual roles and slot owners of a simulated cluster.
 
+use std::sync::Arc;
+
 use sim_engine::network::NodeNo;
 use sim_engine::world::claims::slot_owners;
 use sim_engine::world::{ProcessStatus, World};
@@ -14,7 +16,7 @@ use sim_store::slot::{SLOTS, Slot};
 pub struct ShardLayout {
     /// The masters that have a process and own slots in their own view, by ascending config epoch.
     pub masters: Vec<NodeNo>,
-    owners: Owners<NodeNo>,
+    owners: Arc<Owners<NodeNo>>,
 }
 
 /// Returns the cluster nodes that have a process and have loaded their data.
@@ -41,13 +43,19 @@ impl ShardLayout {
     /// Takes the snapshot. If several masters claim a slot, the strongest claim wins.
     #[must_use]
     pub fn of(world: &World) -> ShardLayout {
-        let mut claimants: Vec<_> =
-            world.claimants().filter(|master| master.server.dataset_state().is_serving).collect();
-        claimants.retain(|master| !master.slots.is_empty());
+        let (mut claimants, starting): (Vec<_>, Vec<_>) = world
+            .claimants()
+            .filter(|master| !master.slots.is_empty())
+            .partition(|master| master.server.dataset_state().is_serving);
         claimants.shared_sort_by_key(|master| master.priority);
 
         let masters = claimants.iter().map(|master| master.node).collect();
-        ShardLayout { masters, owners: slot_owners(claimants) }
+        let owners = if starting.is_empty() {
+            world.slot_owners()
+        } else {
+            Arc::new(slot_owners(claimants))
+        };
+        ShardLayout { masters, owners }
     }
 
     #[must_use]

@@ -308,7 +308,11 @@ impl Network {
     }
 
     /// Buffers a message until the path or the connection opens.
-    pub(crate) fn hold(&mut self, now: Time, by: EventId, from: LinkId, message: Message) {
+    pub(crate) fn hold(&mut self, now: Time, by: EventId, from: LinkId, mut message: Message) {
+        // A partition can leave a packet on each of a million links.
+        if let Message::Packet(packet) = &mut message {
+            packet.gossip.shrink();
+        }
         let list = self.connections[from.connection()].held_mut(from);
         self.held.push(list, now, by, message);
     }

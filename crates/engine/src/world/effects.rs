@@ -290,7 +290,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn transmit_unless_intercepted(
         &mut self,
         node: NodeNo,

@@ -324,7 +324,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn absorb_packet(&mut self, link: LinkId, packet: &Packet) {
         let length = u64::from(packet.wire_bytes());
         self.fingerprint.absorb((u64::from(link.0) << 32) | (length << 4) | packet.kind as u64);

@@ -97,6 +97,7 @@ impl Bus {
     }
 
     /// Updates a known sender's address if it has changed, like `nodeUpdateAddressIfNeeded` (§5.4).
+    #[inline(always)]
     pub(super) fn update_address(
         &mut self,
         ctx: &mut BusCtx<'_>,

@@ -11,6 +11,7 @@ impl Bus {
         self.audit_slots();
         self.audit_replica_counts();
         self.audit_published_view();
+        self.audit_shard_origins(ids);
 
         // Indices are reused, so a dangling one would later refer to an unrelated node.
         let open_slots = self.slots.migrating.values().chain(self.slots.importing.values());

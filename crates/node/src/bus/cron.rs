@@ -116,7 +116,6 @@ impl Bus {
         // The list is borrowed from the outbox, so that the cron does not allocate.
         let mut due_peers = std::mem::take(&mut ctx.out.silent);
         self.table.silent_since(pong_cutoff, &mut due_peers);
-        self.table.retain_due(&mut due_peers, now, ctx.config.node_timeout);
         if let Some(replica) = self.manual_failover_replica() {
             self.table.insert_in_order(&mut due_peers, replica);
         }
@@ -179,6 +178,12 @@ impl Bus {
             return false;
         }
 
+        // A dead peer that is already flagged has a new link in every run, and needs nothing else.
+        let is_link_old = now - self.table.peer(peer).link_ctime > timeout;
+        if flags.is_failing() && !is_link_old && !is_taking_over {
+            return false;
+        }
+
         // Any packet shows that the peer is alive, even if the PONG is still missing.
         let ping_age = now - ping_sent;
         let silence = ping_age.min(now - self.table.peer(peer).data_received);
@@ -186,7 +191,6 @@ impl Bus {
         // Only the link may be broken, so close it and let the next run reconnect (§7.4.2).
         let is_stuck =
             silence > timeout.half() || proposed::gives_up_on_ping(self, ping_age, timeout);
-        let is_link_old = now - self.table.peer(peer).link_ctime > timeout;
         if is_stuck && is_link_old {
             self.close_link(ctx, peer);
         }

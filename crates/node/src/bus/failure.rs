@@ -246,12 +246,17 @@ impl Bus {
     /// (§6.4).
     #[inline(always)]
     pub(crate) fn failure_report_count(&mut self, ctx: &mut BusCtx<'_>, suspect: PeerIx) -> u32 {
-        if !self.table.is_reported(suspect) {
-            return 0;
+        self.purge_reports(ctx, suspect);
+        self.table.report_count(suspect)
+    }
+
+    /// Removes the failure reports about a node that no longer count (§6.4).
+    #[inline(always)]
+    pub(super) fn purge_reports(&mut self, ctx: &mut BusCtx<'_>, suspect: PeerIx) {
+        if self.table.is_reported(suspect) {
+            self.expire_reports(ctx, suspect);
+            later::drop_reports_of_former_owners(self, ctx, suspect);
         }
-        self.expire_reports(ctx, suspect);
-        later::drop_reports_of_former_owners(self, ctx, suspect);
-        self.table.reporters(suspect).len() as u32
     }
 
     /// Removes the failure reports that are older than twice the node timeout (§6.4).
@@ -261,8 +266,8 @@ impl Bus {
             return;
         }
         let cutoff = ctx.now.millis() - ctx.config.report_validity();
-        for reporter in self.table.expire_reports(suspect, cutoff) {
-            observe::report_dropped(self, ctx, suspect, reporter);
+        for report in self.table.expire_reports(suspect, cutoff) {
+            observe::report_dropped(self, ctx, suspect, report.reporter);
         }
     }
 

@@ -227,8 +227,8 @@ impl Bus {
 
         // Adopt the sender's pong time, which saves a ping, unless there is doubt about the peer.
         if !self.table.is_ping_pending(peer) && !later::freezes_pong_time(self, peer) {
-            let reports = self.failure_report_count(ctx, peer);
-            if reports == 0 && gossip.pong_received <= max_pong_secs {
+            self.purge_reports(ctx, peer);
+            if !self.table.is_reported(peer) && gossip.pong_received <= max_pong_secs {
                 self.table.advance_pong(peer, gossip.pong_received);
             }
         }

@@ -55,7 +55,7 @@ impl Bus {
         debug_assert!(self.table.link(ix).is_none(), "the peer already has a link");
         let link = ctx.out.new_link();
         self.table.set_link(ix, Some(link));
-        self.table.set_link_ctime(ix, now);
+        self.table.unlisted_mut(ix).link_ctime = now;
         ctx.out.effects.push(Effect::Connect { link, peer: ix, to });
     }
 

@@ -298,7 +298,7 @@ impl Bus {
     /// Returns true if a node is a master with at least one slot.
     #[must_use]
     pub(crate) fn owns_slots(&self, ix: PeerIx) -> bool {
-        self.table.flags(ix).is_master() && self.table.peer(ix).slot_count > 0
+        self.table.flags(ix).is_master() && self.table.has_slots(ix)
     }
 
     /// Returns this node's master, or `None` if this node is a master or its master is unknown.

@@ -40,9 +40,9 @@ pub(super) fn fail_by_quorum(bus: &Bus, ctx: &mut Ctx<'_>, peer: PeerIx) {
     }
 
     let table = &bus.table;
-    let reports = table.reporters(peer);
+    let reports = table.fail_reports(peer);
     let mut reporters = Vec::with_capacity(reports.len() + 1);
-    reporters.extend(reports.iter().map(|&reporter| table.node(reporter)));
+    reporters.extend(reports.iter().map(|report| table.node(report.reporter)));
     if bus.counts_own_suspicion() {
         reporters.push(table.node(bus.myself));
     }

@@ -57,6 +57,7 @@ impl Bus {
     }
 
     /// Queues a message on a link (§4.3).
+    #[inline(always)]
     pub(super) fn queue(&mut self, ctx: &mut BusCtx<'_>, link: LinkId, packet: Box<Packet>) {
         self.count_sent(ctx, &packet);
         ctx.out.effects.push(Effect::Send(link, packet));

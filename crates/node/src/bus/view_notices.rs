@@ -139,8 +139,8 @@ impl Bus {
             let of = table.node(ix);
             let epoch = table.peer(ix).config_epoch;
             ctx.out.view_notice(|| Notice::ConfigEpoch { of, epoch });
-            for &reporter in table.reporters(ix) {
-                let by = table.node(reporter);
+            for report in table.fail_reports(ix) {
+                let by = table.node(report.reporter);
                 ctx.out.view_notice(|| Notice::Reported { about: of, by });
             }
         }

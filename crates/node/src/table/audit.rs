@@ -54,10 +54,9 @@ impl Table {
         assert_eq!(marks.has(HAS_SLOTS), self.peer(ix).slot_count > 0, "stale HAS_SLOTS bit");
         assert_eq!(marks.has(NEEDS_LINK), unlinked == 1, "stale need of a link");
         assert_eq!(self.is_ping_pending(ix), !self.ping_sent(ix).is_never(), "stale ping time");
-        let link_secs = super::whole_seconds(self.peer(ix).link_ctime);
-        assert_eq!(self.link_secs[ix.index()], link_secs, "stale link time");
         self.audit_baseline(ix);
-        let reports = self.reporters(ix);
+        self.reports.audit(ix);
+        let reports = self.fail_reports(ix);
         assert_eq!(self.is_reported(ix), !reports.is_empty(), "stale REPORTED bit");
         assert_eq!(self.is_healthy(ix), self.compute_healthy(ix), "stale HEALTHY bit");
         assert_eq!(self.is_eligible(ix), self.compute_eligible(ix), "stale ELIGIBLE bit");
@@ -65,8 +64,8 @@ impl Table {
         let bucket_len = usize::from(bits[ix.index()].bucket_len());
         assert_eq!(bucket_len, self.order.bucket(ix).count(), "stale bucket length");
 
-        for &reporter in reports {
-            assert!(self.contains(reporter), "failure report from a removed node");
+        for report in reports {
+            assert!(self.contains(report.reporter), "failure report from a removed node");
         }
         // The converse does not hold: as in Redis, a nodes.conf can put a node in two lists.
         if let Some(master) = self.peer(ix).replica_of() {

@@ -108,12 +108,6 @@ impl Table {
         self.peers[ix.index()].set_link(link);
     }
 
-    #[inline(always)]
-    pub(crate) fn set_link_ctime(&mut self, ix: PeerIx, time: Millis) {
-        self.unlisted_mut(ix).link_ctime = time;
-        self.link_secs[ix.index()] = whole_seconds(time);
-    }
-
     /// Initialises a node's link and last pong time to their steady-state values.
     pub(crate) fn init_steady_state(&mut self, ix: PeerIx, link: Option<LinkId>, answered: Millis) {
         self.set_link(ix, link);
@@ -194,7 +188,7 @@ impl Table {
     }
 
     /// Records a pong received directly from a node.
-    #[inline]
+    #[inline(always)]
     pub fn set_pong_received(&mut self, ix: PeerIx, time: Millis) {
         self.note_new_time(ix);
         self.peer_mut(ix).answered = time;
@@ -220,25 +214,29 @@ impl Table {
     /// have not been purged yet (§6.4).
     #[must_use]
     pub fn fail_reports(&self, ix: PeerIx) -> Vec<FailReport> {
-        let reporters = self.reporters(ix).iter();
-        reporters
-            .filter_map(|&reporter| {
-                Some(FailReport { reporter, time: self.reports.time(ix, reporter)? })
-            })
-            .collect()
+        self.reports.list(ix, |_| true)
     }
 
-    /// Returns the senders of the [reports](Self::fail_reports) about a node.
+    /// Returns the [reports](Self::fail_reports) about a node from the selected reporters.
+    pub(crate) fn reports_from(
+        &self,
+        ix: PeerIx,
+        is_selected: impl Fn(PeerIx) -> bool,
+    ) -> Vec<FailReport> {
+        self.reports.list(ix, is_selected)
+    }
+
+    /// Returns the number of [reports](Self::fail_reports) about a node.
     #[inline]
-    pub(crate) fn reporters(&self, ix: PeerIx) -> &[PeerIx] {
-        self.reports.reporters(ix)
+    pub(crate) fn report_count(&self, ix: PeerIx) -> u32 {
+        self.reports.count(ix)
     }
 
     /// Adds or refreshes a failure report. Returns true if it is new.
     #[inline]
     pub(crate) fn put_report(&mut self, ix: PeerIx, report: FailReport) -> bool {
         let is_new = self.reports.put(ix, report);
-        if is_new && self.reporters(ix).len() == 1 {
+        if is_new && !self.is_reported(ix) {
             self.refresh_reported(ix);
         }
         is_new
@@ -251,15 +249,15 @@ impl Table {
             return false;
         }
         let was_stored = self.reports.remove(ix, reporter);
-        if was_stored && self.reporters(ix).is_empty() {
+        if was_stored && self.report_count(ix) == 0 {
             self.refresh_reported(ix);
         }
         was_stored
     }
 
-    /// Removes the reports about a node that are older than `cutoff`, and returns their senders.
+    /// Removes and returns the reports about a node that are older than `cutoff`.
     #[inline]
-    pub(crate) fn expire_reports(&mut self, ix: PeerIx, cutoff: Millis) -> Vec<PeerIx> {
+    pub(crate) fn expire_reports(&mut self, ix: PeerIx, cutoff: Millis) -> Vec<FailReport> {
         if !self.reports.may_have_older(ix, cutoff) {
             return Vec::new();
         }
@@ -269,9 +267,14 @@ impl Table {
     }
 
     fn refresh_reported(&mut self, ix: PeerIx) {
-        let is_reported = !self.reporters(ix).is_empty();
+        let is_reported = self.report_count(ix) > 0;
         self.marks[ix.index()].set(REPORTED, is_reported);
         self.refresh_healthy(ix);
+    }
+
+    #[inline]
+    pub(crate) fn has_slots(&self, ix: PeerIx) -> bool {
+        self.marks[ix.index()].has(HAS_SLOTS)
     }
 
     /// Sets a node's slots and their count.

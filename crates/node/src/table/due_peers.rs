@@ -74,6 +74,7 @@ impl Table {
             // Scan in iteration order, so that the result needs no sorting.
             let max_offset = self.hot_state.max_offset(cutoff_secs);
             self.collect(silent, |ix| self.hot_state.is_silent(ix, max_offset));
+            self.prefetch(silent);
             return;
         } else {
             self.hot_state.silent_since(cutoff_secs, silent);
@@ -82,29 +83,6 @@ impl Table {
         if silent.len() > 1 {
             silent.sort_unstable_by_key(|&ix| self.order.rank(ix));
         }
-    }
-
-    /// Removes peers for which no timer can have expired at `now`, without reading their records.
-    /// In a partition, that is almost all of them.
-    #[inline]
-    pub(crate) fn retain_due(&self, peers: &mut Vec<PeerIx>, now: Millis, timeout: Millis) {
-        // An idle node has only itself and one other peer to check.
-        if peers.len() <= 2 {
-            return;
-        }
-
-        // Times are rounded down to seconds, so an age is never underestimated.
-        let age = |seconds: u32| now - Millis(i64::from(seconds) * 1_000);
-        peers.retain(|&ix| {
-            if !self.is_ping_pending(ix) {
-                return age(self.pong_secs(ix)) > timeout.half();
-            }
-            let ping_age = age(self.ping_secs[ix.index()]);
-            let may_close_link =
-                ping_age > timeout.half() && age(self.link_secs[ix.index()]) > timeout;
-            may_close_link || (ping_age > timeout && !self.flags(ix).is_failing())
-        });
-        self.prefetch(peers);
     }
 
     /// Inserts `peer` into a list that is in iteration order, unless it is already listed or is no

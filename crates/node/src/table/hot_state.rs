@@ -227,6 +227,7 @@ impl HotState {
         self.store_pong(ix, seconds);
     }
 
+    #[inline(always)]
     fn store_pong(&mut self, ix: PeerIx, seconds: u32) {
         let offset = self.offset_of(seconds);
         self.earliest = self.earliest.min(seconds);

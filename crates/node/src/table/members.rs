@@ -80,10 +80,8 @@ impl Table {
             self.peers.push(peer);
             self.marks.push(Marks::default());
             self.ping_secs.push(0);
-            self.link_secs.push(0);
         } else {
             self.peers[at] = peer;
-            self.link_secs[at] = 0;
             self.marks[at] = Marks::default();
         }
         self.hot_state.reset(ix);

@@ -88,8 +88,6 @@ pub struct Table {
     marks: Vec<Marks>,
     /// The time of each pending ping in whole seconds, as gossip needs it.
     ping_secs: Vec<u32>,
-    /// The creation time of each outbound link in whole seconds, for the cron.
-    link_secs: Vec<u32>,
     suspects: suspects::SuspectCache,
     baseline: snapshot::Baseline,
     /// The share of `topology` that is due to PFAIL and FAIL flags alone.
@@ -140,7 +138,6 @@ impl Table {
             reports: FailureReports::default(),
             marks: Vec::new(),
             ping_secs: Vec::new(),
-            link_secs: Vec::new(),
             suspects: suspects::SuspectCache::default(),
             baseline: snapshot::Baseline::default(),
             failure_changes: 0,
@@ -424,7 +421,7 @@ impl Table {
     }
 
     /// Prepares a gossip section for `wanted` entries. Returns true if compact entries can be used.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn open_section(&mut self, section: &mut GossipSection, wanted: usize) -> bool {
         if self.shares_names {
             self.hot_state.prepare_probabilities(wanted);
@@ -450,6 +447,9 @@ impl Table {
     /// node. Pong times after `limit` are ignored (§5.9.2).
     #[inline]
     pub fn merge(&mut self, gossip: &[Gossip], limit: u32) -> usize {
+        if gossip.first().is_some_and(|entry| entry.flags.is_failing()) {
+            return 0;
+        }
         self.hot_state.merge(self.names.by_node(), gossip, limit)
     }
 

@@ -18,6 +18,12 @@ impl<T> Default for PeerMap<T> {
 }
 
 impl<T> PeerMap<T> {
+    /// Returns the values by position.
+    #[inline]
+    pub(super) fn values(&self) -> &[T] {
+        &self.values
+    }
+
     #[inline]
     pub(super) fn position(&self, ix: PeerIx) -> Option<usize> {
         let position = *self.positions.get(ix.index())?;

@@ -42,13 +42,15 @@ impl SmallSample {
         let mut seen_mask = skipped.map_or(0, |ix| 1 << ix.index());
 
         // The outcomes are random, so the loop uses arithmetic instead of unpredictable branches.
-        let mut needs_more = quota.wanted.min(candidates) > 0;
-        while needs_more {
+        loop {
             // Each random word supplies two attempts.
             let word = rng.bits();
             for random in [word as u32, (word >> 32) as u32] {
-                let (index, accepted) = pick(peer_bits, random);
-                let is_drawn = accepted & needs_more;
+                if sample.count >= quota.wanted || sample.count >= candidates || draws_left == 0 {
+                    return sample;
+                }
+
+                let (index, is_drawn) = pick(peer_bits, random);
                 let is_eligible = peer_bits[index].has(ELIGIBLE);
                 let reduces_candidates = !is_eligible & !flags[index].any(Flags::PASSED_OVER);
 
@@ -59,13 +61,11 @@ impl SmallSample {
                 sample.count = sample.count.wrapping_add(usize::from(new_bit != 0));
                 seen_mask |= new_bit;
 
-                // No counter can wrap, because `needs_more` is false once any limit is reached.
+                // No counter can wrap, because the loop ends once any limit is reached.
                 candidates = candidates.wrapping_sub(usize::from(is_drawn & reduces_candidates));
                 draws_left = draws_left.wrapping_sub(usize::from(is_drawn));
-                needs_more = (sample.count < quota.wanted.min(candidates)) & (draws_left > 0);
             }
         }
-        sample
     }
 
     #[inline]

@@ -94,12 +94,12 @@ impl Table {
         TableSnapshot { baseline, modified, hot: self.hot_state.snapshot() }
     }
 
-    /// Takes a snapshot for a save. Replaces the baseline once saves have copied as many records
-    /// as the table holds.
+    /// Takes a snapshot for a save. Replaces the baseline once saves have copied a quarter as many
+    /// records as the table holds, since scattered records cost more than a sequential copy.
     pub(crate) fn next_snapshot(&mut self) -> TableSnapshot {
         let mut snapshot = self.snapshot();
         self.baseline.copied += snapshot.modified.len();
-        if self.baseline.copied < self.capacity() || snapshot.modified.len() < FEW_RECORDS {
+        if self.baseline.copied < self.capacity() / 4 || snapshot.modified.len() < FEW_RECORDS {
             return snapshot;
         }
 

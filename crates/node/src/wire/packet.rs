@@ -183,6 +183,9 @@ impl Packet {
     }
 }
 
+/// The most packets that a pool keeps. The end of a partition releases far more than are reused.
+const MAX_POOLED: usize = 8_192;
+
 /// A pool of reusable packets.
 #[derive(Debug)]
 pub struct PacketPool {
@@ -228,7 +231,11 @@ impl PacketPool {
 
     /// Returns a packet to the pool. Only the gossip and the body are cleared, because the next
     /// user overwrites the header.
+    #[inline(always)]
     pub fn give(&mut self, mut packet: Box<Packet>) {
+        if self.free.len() >= MAX_POOLED {
+            return;
+        }
         packet.gossip.clear();
         packet.body = Body::Empty;
         self.free.push(packet);

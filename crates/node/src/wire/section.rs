@@ -96,8 +96,8 @@ pub(crate) struct CompactGossip {
     pub(crate) pong_offsets: Vec<u8>,
 }
 
-/// The most full entries that a section makes room for in advance.
-const MAX_RESERVED: usize = 32;
+/// The spare capacity that is not worth freeing.
+const MAX_SPARE_ENTRIES: usize = 8;
 
 /// The pong offset of a node that is not included.
 pub(crate) const ABSENT: u8 = 0;
@@ -117,11 +117,18 @@ impl GossipSection {
         self.len() == 0
     }
 
-    /// Reserves capacity, so that a reused section does not have to allocate later. The amount is
-    /// capped, because in a large cluster most entries are compact.
+    /// Reserves capacity, so that a reused section does not have to allocate later.
     #[inline]
     pub(crate) fn reserve(&mut self, entries: usize) {
-        self.own.reserve(entries.min(MAX_RESERVED));
+        self.own.reserve(entries);
+    }
+
+    /// Frees the spare capacity of a large section.
+    pub fn shrink(&mut self) {
+        if self.own.capacity() - self.own.len() > MAX_SPARE_ENTRIES {
+            // `shrink_to_fit` would let the allocator keep the block.
+            self.own = self.own.clone();
+        }
     }
 
     #[inline]

@@ -43,7 +43,7 @@ struct Member {
 }
 
 /// The source of a node's shard ID.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ShardOrigin {
     Founder(NodeId),
     Random { seed: u64 },
@@ -142,6 +142,15 @@ impl Bus {
                 .extend(added.map(|index| self.shards.origin(ids, PeerIx::nth(index))));
         }
         Arc::clone(origins)
+    }
+
+    /// Asserts that every cached origin is either current or known to be stale.
+    pub(super) fn audit_shard_origins(&self, ids: &Ids) {
+        let cache = self.shards.origins.borrow();
+        for (ix, &cached) in (0..).map(PeerIx).zip(cache.origins.iter()) {
+            let is_current = cached == self.shards.origin(ids, ix);
+            assert!(is_current || cache.stale.contains(&ix), "stale shard origin");
+        }
     }
 
     pub(crate) fn shard_id(&self, ids: &Ids, ix: PeerIx) -> ShardId {

@@ -66,10 +66,8 @@ pub(crate) fn drop_reports_of_former_owners(bus: &mut Bus, ctx: &mut BusCtx<'_>,
         return;
     }
 
-    let reporters = bus.table.reporters(suspect).iter().copied();
-    let former_owners: Vec<PeerIx> = reporters.filter(|&peer| !bus.owns_slots(peer)).collect();
-    for reporter in former_owners {
-        bus.remove_report(ctx, suspect, reporter);
+    for report in bus.table.reports_from(suspect, |peer| !bus.owns_slots(peer)) {
+        bus.remove_report(ctx, suspect, report.reporter);
     }
 }
 

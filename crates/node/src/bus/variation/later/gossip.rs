@@ -111,7 +111,7 @@ pub(crate) fn announce_capabilities(bus: &Bus, packet: &mut Packet) {
 }
 
 /// Adds this node's shard ID, names and unexpired blacklist entries to a heartbeat, if it has them.
-#[inline]
+#[inline(always)]
 pub(crate) fn append_extensions(bus: &Bus, ctx: &BusCtx<'_>, packet: &mut Packet) {
     packet.gossip.extensions.shard = bus.shard(bus.myself);
     packet.gossip.extensions.names = bus.names_of(bus.myself).cloned();
