@@ -229,3 +229,19 @@ impl Bus {
         top
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::lab::Lab;
+
+    #[test]
+    #[should_panic(expected = "stale shard origin")]
+    fn the_audit_detects_a_change_that_bypasses_the_cache() {
+        Lab::formed(3, 0, 3_000).on_bus(0, |bus, ctx| {
+            bus.shards.join(bus.myself, None);
+            bus.shard_origins(ctx.ids);
+            bus.shards.seed ^= 1;
+            bus.audit_shard_origins(ctx.ids);
+        });
+    }
+}
