@@ -137,10 +137,7 @@ impl<P: Program> Machine<P> {
             return;
         };
 
-        let process = running.program.count_memory();
-        tally.bytes += process.bytes;
-        tally.objects += process.objects;
-
+        tally.merge(running.program.count_memory());
         tally.all(&running.deferred);
         for pending in &running.inbox {
             if let ProcessInput::Message(_, message) = &pending.input {

@@ -16,13 +16,16 @@ pub struct Backlog {
     held: u64,
     /// The stored commands, each with the offset of its last byte.
     commands: VecDeque<(u64, StreamCommand)>,
+    /// The size of `commands`. Any node's fork can trigger a census, which would otherwise walk
+    /// every backlog in the cluster.
+    memory: MemoryTally,
 }
 
 impl Backlog {
     /// Creates an empty backlog with a capacity of `size` bytes.
     #[must_use]
     pub fn new(size: u64) -> Backlog {
-        Backlog { size, held: 0, commands: VecDeque::new() }
+        Backlog { size, held: 0, commands: VecDeque::new(), memory: MemoryTally::default() }
     }
 
     /// Returns the capacity in bytes.
@@ -50,9 +53,12 @@ impl Backlog {
             "backlog offsets must increase"
         );
         self.held = (self.held + bytes).min(self.size);
+        command.tally(&mut self.memory);
         self.commands.push_back((end, command));
+
         let lost = end - self.held;
-        while self.commands.front().is_some_and(|(end, _)| *end <= lost) {
+        while let Some((_, oldest)) = self.commands.front().filter(|(end, _)| *end <= lost) {
+            self.memory.remove(oldest);
             self.commands.pop_front();
         }
     }
@@ -66,7 +72,7 @@ impl Backlog {
 
 impl Footprint for Backlog {
     fn tally(&self, tally: &mut MemoryTally) {
-        tally.all(self.commands.iter().map(|(_, command)| command));
+        tally.merge(self.memory);
     }
 }
 
@@ -92,6 +98,12 @@ mod tests {
                 let end = ends[ends.len() - 1] + bytes;
                 backlog.push(end, bytes, write(*len));
                 ends.push(end);
+
+                let mut walked = MemoryTally::default();
+                walked.all(backlog.after(0));
+                let mut reported = MemoryTally::default();
+                backlog.tally(&mut reported);
+                prop_assert_eq!(reported, walked);
             }
             let total = ends[ends.len() - 1];
             prop_assert_eq!(backlog.held(), total.min(size));

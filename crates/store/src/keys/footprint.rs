@@ -18,7 +18,7 @@ pub const ELEMENT_BYTES: u64 = 64;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct MemoryTally {
     pub bytes: u64,
-    /// The number of objects visited. This indicates how expensive the traversal was.
+    /// The number of objects, which bounds the cost of counting them again.
     pub objects: u64,
 }
 
@@ -35,6 +35,21 @@ impl MemoryTally {
         for item in items {
             item.tally(self);
         }
+    }
+
+    #[inline]
+    pub fn merge(&mut self, other: MemoryTally) {
+        self.bytes += other.bytes;
+        self.objects += other.objects;
+    }
+
+    /// Subtracts an item that was added earlier.
+    #[inline]
+    pub fn remove(&mut self, item: &impl Footprint) {
+        let mut removed = MemoryTally::default();
+        item.tally(&mut removed);
+        self.bytes -= removed.bytes;
+        self.objects -= removed.objects;
     }
 }
 
