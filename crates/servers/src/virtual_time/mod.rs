@@ -10,8 +10,9 @@
 //! early also inspects the replicas, once its cluster has settled.
 #![allow(clippy::result_large_err)] // A `Halt` is returned once per run.
 
-#[cfg(all(feature = "servers", unix))]
+#[cfg_attr(not(all(feature = "servers", unix)), allow(dead_code))]
 pub(crate) mod admission;
+#[cfg(all(feature = "servers", unix))]
 pub(crate) mod allowed;
 mod debugging;
 mod events;
