@@ -2,8 +2,8 @@
 //!
 //! When a zone of a 1,000-node cluster fails, every node stores about 100,000 reports, and each
 //! packet adds or refreshes hundreds from one reporter. The reports therefore form a matrix with a
-//! row for each reporter, so that a packet touches only one short array. Its reports form a batch,
-//! whose time is stored once.
+//! row for each reporter, so that a packet touches only one short array. The reports of one packet
+//! form a batch and share a timestamp.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use sim_store::time::Millis;
 const ROW_STEP: usize = 32;
 /// The number of batches that a new row has room for.
 const MIN_BATCHES: usize = 8;
-/// The most batches in a row. The remaining values of a byte mark special cells.
+/// The maximum number of batches per row. The remaining values of a byte mark special cells.
 const MAX_BATCHES: usize = 254;
 
 /// A master's report that a node is failing (§6.4).

@@ -183,7 +183,7 @@ impl Packet {
     }
 }
 
-/// The most packets that a pool keeps. The end of a partition releases far more than are reused.
+/// The capacity of a pool. The end of a partition releases far more packets than are reused.
 const MAX_POOLED: usize = 8_192;
 
 /// A pool of reusable packets.
