@@ -25,6 +25,13 @@ macro_rules! warning {
     };
 }
 
+/// Logs a formatted line as a warning, or as a notice since Redis 7.2.
+macro_rules! demoted_warning {
+    ($node:expr, $ctx:expr, $($text:tt)+) => {
+        $node.log($ctx, $node.demoted_level(), format_args!($($text)+))
+    };
+}
+
 pub mod bus;
 pub mod clients;
 mod compat;
@@ -33,6 +40,7 @@ pub mod effect;
 pub mod help;
 #[cfg(test)]
 mod lab;
+mod logging;
 pub mod persistence;
 pub mod process;
 pub mod replication;
@@ -49,7 +57,7 @@ use crate::clients::client::Clients;
 use crate::clients::command;
 use crate::clients::command::ShutdownState;
 use crate::config::{Config, Mode};
-use crate::effect::{Ctx, Effect, Input, Notice};
+use crate::effect::{Ctx, Input, Notice};
 use crate::persistence::loading::Loading;
 use crate::process::server::Server;
 use crate::process::{BootStage, Process};
@@ -58,7 +66,7 @@ use crate::slot_migration::SlotMigrations;
 use crate::wire::packet::MessageType;
 use sim_store::keys::keyspace::Keyspace;
 use sim_store::rules::Rule;
-use sim_store::text::log::{Level, Role};
+use sim_store::text::log::Level;
 use sim_store::time::{Millis, Span};
 
 /// The interval between runs of `clusterCron` (§1.1).
@@ -346,36 +354,6 @@ impl Node {
         let tick = self.tick_period();
         period <= tick
             || self.process.cron_loops.is_multiple_of(period.as_millis() / tick.as_millis())
-    }
-
-    /// Returns true if `loglevel` allows `level` and an observer wants it. Call this before
-    /// building an expensive log line.
-    #[inline]
-    pub(crate) fn logs(&self, ctx: &Ctx<'_>, level: Level) -> bool {
-        level >= self.config.loglevel && ctx.out.logs(level)
-    }
-
-    /// Writes a log line if its level is enabled (§13.1).
-    #[inline]
-    pub(crate) fn log(&self, ctx: &mut Ctx<'_>, level: Level, text: std::fmt::Arguments<'_>) {
-        if self.logs(ctx, level) {
-            self.log_as(ctx, self.log_role(), level, text.to_string());
-        }
-    }
-
-    /// Writes a log line with the given role character, reworded to match the simulated release.
-    pub(crate) fn log_as(&self, ctx: &mut Ctx<'_>, role: Role, level: Level, text: String) {
-        let (level, text) = self.config.version.release().reword_log(level, text);
-        // Rewording may have lowered the log level, so check the level again.
-        if self.logs(ctx, level) {
-            ctx.out.effects.push(Effect::Log { level, role, text });
-        }
-    }
-
-    /// Returns the role character for log lines. The character depends on whether a master is
-    /// configured for replication, not on the node's role in the cluster (§13.1).
-    fn log_role(&self) -> Role {
-        if self.replication.master.is_some() { Role::Replica } else { Role::Master }
     }
 }
 

@@ -1,4 +1,6 @@
-//! Backward-compatible aliases for renamed methods. Nothing in the workspace calls them.
+//! Backward-compatible aliases and retired methods. Nothing in the workspace calls them.
+
+mod log_wording;
 
 use wide::i16x8;
 

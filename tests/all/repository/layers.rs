@@ -26,6 +26,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &["config", "help", "wire"],
             &["table"],
             &["effect"],
+            &["logging"],
             &["bus"],
             &["persistence"],
             &["clients"],

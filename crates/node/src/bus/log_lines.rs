@@ -12,6 +12,7 @@ use crate::bus::election::CantFailoverReason;
 use crate::bus::log_arguments::{Argument, NodeNames};
 use crate::bus::{Bus, BusCtx};
 use crate::effect::Effect;
+use crate::logging::{DEMOTED_LEVEL, MASTER_TERM};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Epoch, Packet};
@@ -64,7 +65,7 @@ macro_rules! lines {
             }
 
             fn write(&self, release: Release, names: Option<NodeNames<'_>>, out: &mut String) -> fmt::Result {
-                let $master = if VALKEY.is_in(release) { "primary" } else { "master" };
+                let $master = MASTER_TERM.get(release).lower;
                 match *self {
                     $(BusLine::$line $({ $($field),+ })? => {
                         $($(let $field = Argument::shown($field, names);)+)?
@@ -111,7 +112,7 @@ lines! {
     PingReceived { by: Option<PeerIx> } = Debug("ping packet received: {}", Pointer(by));
     PongReceived { by: Option<PeerIx> } = Debug("pong packet received: {}", Pointer(by));
     Gossip { about: NodeId, at: Endpoint, flags: Flags }
-        = Debug("GOSSIP {about} {}:{}@{} {}", at.ip_text(), at.port, at.cport, flags.to_string().replace("master", master));
+        = Debug("GOSSIP {about} {}:{}@{} {flags}", at.ip_text(), at.port, at.cport);
 
     // Membership and addresses (§3.8, §5.3, §5.5).
     MeetingBegins { at: Endpoint, client: &'a str } only VALKEY_8_1
@@ -324,14 +325,13 @@ impl Bus {
     #[cold]
     fn log_by_level(&self, ctx: &mut BusCtx<'_>, line: BusLine<'_>) {
         let release = ctx.config.version.release();
-        let is_later = release.logs_node_names();
         let level = match line.level(release) {
-            Level::Warning if is_later && !line.stays_warning() => Level::Notice,
+            Level::Warning if !line.stays_warning() => DEMOTED_LEVEL.get(release),
             level => level,
         };
         if ctx.logs(level) && line.is_in(release) {
             let names = NodeNames { bus: self, ids: ctx.ids, release };
-            let names = (is_later && line.names_nodes()).then_some(names);
+            let names = line.names_nodes(release).then_some(names);
             let text = written(|out| line.write(release, names, out));
             let role = if ctx.replication().has_master { Role::Replica } else { Role::Master };
             ctx.out.effects.push(Effect::Log { level, role, text });
@@ -363,15 +363,23 @@ impl BusLine<'_> {
         )
     }
 
-    /// Returns true if newer releases add node names to the IDs in this line.
-    fn names_nodes(&self) -> bool {
-        !matches!(
-            self,
+    /// Returns true if `release` adds node names to the IDs in this line.
+    fn names_nodes(&self, release: Release) -> bool {
+        match self {
             BusLine::ConfigLoaded { .. }
-                | BusLine::NoConfig { .. }
-                | BusLine::HardReset { .. }
-                | BusLine::Forgets { .. }
-        )
+            | BusLine::NoConfig { .. }
+            | BusLine::HardReset { .. }
+            | BusLine::Forgets { .. }
+            | BusLine::Connecting { .. }
+            | BusLine::Refused { .. }
+            | BusLine::Gossip { .. }
+            | BusLine::PossiblyFailing { .. } => false,
+            BusLine::Renamed { .. } | BusLine::SenderIdMismatch { .. } => VALKEY.is_in(release),
+            BusLine::Pinging { .. } | BusLine::HandshakeCompleted { .. } => {
+                VALKEY_9_1.is_in(release)
+            }
+            _ => release.logs_node_names(),
+        }
     }
 }
 
@@ -441,6 +449,25 @@ mod tests {
         assert_eq!(text(Redis(8, 2, 3)), "Starting a failover election for epoch 7.");
         let valkeys = "Starting a failover election for epoch 7, node config epoch is 1";
         assert_eq!(text(Valkey(8, 1, 8)), valkeys);
+    }
+
+    #[test]
+    fn debug_lines_name_nodes_as_real_servers_do() {
+        for (version, name) in
+            [("redis-8.2", ""), ("valkey-8.1", ""), ("valkey-9.1", " (10.0.0.2:7000)")]
+        {
+            let mut lab = Lab::formed(3, 0, 3_000);
+            lab.record_debug_lines();
+            lab.set_version(Version::named(version).unwrap());
+            lab.run(10_000);
+
+            let node = id(1);
+            assert!(lab.logged(0, &format!("Pinging node {node}{name}")), "{version}");
+            assert!(
+                lab.logged(0, &format!("GOSSIP {node} 10.0.0.2:7000@17000 master")),
+                "{version}"
+            );
+        }
     }
 
     #[test]

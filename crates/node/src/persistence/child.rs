@@ -24,8 +24,16 @@ const STREAM_TARGET: ByRelease<&str> = ByRelease(
         (Since::VALKEY, " to pipe through parent process"),
     ],
 );
-const SLOTS_CHILD_MEMORY: ByRelease<&str> = ByRelease(
+const SAVE_CHILD_MEMORY: ByRelease<&str> = ByRelease(
     "RDB: 0 MB of memory used by copy-on-write",
+    &[(Since::redis(7, 0), "Fork CoW for RDB: current 0 MB, peak 0 MB, average 0 MB")],
+);
+const REWRITE_CHILD_MEMORY: ByRelease<&str> = ByRelease(
+    "AOF rewrite: 0 MB of memory used by copy-on-write",
+    &[(Since::redis(7, 0), "Fork CoW for AOF rewrite: current 0 MB, peak 0 MB, average 0 MB")],
+);
+const SLOTS_CHILD_MEMORY: ByRelease<&str> = ByRelease(
+    "Fork CoW for RDB: current 0 MB, peak 0 MB, average 0 MB",
     &[(Since::VALKEY, "Fork CoW for Slot migration: current 0 MB, peak 0 MB, average 0 MB")],
 );
 
@@ -171,7 +179,7 @@ impl Node {
         {
             self.child_log(ctx, pid, &dump_summary(dump));
         }
-        self.child_log(ctx, pid, "RDB: 0 MB of memory used by copy-on-write");
+        self.child_log(ctx, pid, SAVE_CHILD_MEMORY.get(self.config.version.release()));
         ctx.out.effects.push(Effect::Fork { pid, runs: CHILD_EXIT_DELAY });
     }
 
@@ -249,7 +257,7 @@ impl Node {
             ChildTask::Save => {
                 self.server.storage.file.clone_from(&child.dump);
                 self.child_log(ctx, pid, "DB saved on disk");
-                self.child_log(ctx, pid, "RDB: 0 MB of memory used by copy-on-write");
+                self.child_log(ctx, pid, SAVE_CHILD_MEMORY.get(self.config.version.release()));
             }
             // These children already logged their final lines when they finished sending.
             ChildTask::Stream | ChildTask::Slots => {}
@@ -262,7 +270,7 @@ impl Node {
                     "Parent agreed to stop sending diffs. Finalizing AOF...",
                     "Concatenating 0.00 MB of AOF diff received from parent.",
                     "SYNC append only file rewrite performed",
-                    "AOF rewrite: 0 MB of memory used by copy-on-write",
+                    REWRITE_CHILD_MEMORY.get(self.config.version.release()),
                 ] {
                     self.child_log(ctx, pid, text);
                 }
@@ -271,9 +279,7 @@ impl Node {
     }
 
     fn child_log(&self, ctx: &mut Ctx<'_>, pid: u32, text: &str) {
-        if self.logs(ctx, Level::Notice) {
-            self.log_as(ctx, Role::Fork(pid), Level::Notice, text.to_owned());
-        }
+        self.log_as(ctx, Role::Fork(pid), Level::Notice, format_args!("{text}"));
     }
 
     /// Reaps a child that has exited, and starts any save that was waiting for it.
@@ -359,10 +365,11 @@ impl Node {
         }
 
         let pid = child.pid;
+        let master = self.master_term().lower;
         notice!(
             self,
             ctx,
-            "Replica is about to load the RDB file received from the master, but there is a \
+            "Replica is about to load the RDB file received from the {master}, but there is a \
              pending RDB child running. Killing process {pid} and removing its temp file to \
              avoid any race"
         );

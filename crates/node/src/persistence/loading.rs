@@ -17,7 +17,7 @@ use crate::wire::replication::{Position, ReplMessage};
 use sim_store::keys::dump::{self, Dump, DumpOffset, MEMORY_WHEN_CREATED, MIN_SCHEDULED_DURATION};
 use sim_store::keys::footprint::Footprint;
 use sim_store::keys::keyspace::Keyspace;
-use sim_store::rules::Since;
+use sim_store::rules::{ByRelease, Since};
 use sim_store::text::number::percentage;
 use sim_store::time::{Span, Wall};
 
@@ -25,6 +25,10 @@ const SERVES_DURING_SWAP: Since = Since::redis(7, 0);
 const FORGETS_STREAM_DATABASE: Since = Since::valkey(9, 1);
 
 const LOGS_LOADED_KEYS: Since = Since::redis(7, 0).and_redis_6_2(6);
+const EXPIRED_COUNTS: ByRelease<&str> = ByRelease(
+    "keys expired: 0",
+    &[(Since::valkey(9, 0), "keys expired: 0, all fields expired hashes: 0")],
+);
 /// The interval at which events are handled during a host's extra load time.
 const POLL_INTERVAL: Span = Span::millis(100);
 
@@ -390,7 +394,8 @@ impl Node {
             self.keys = loading.dump.keys.loaded();
             if LOGS_LOADED_KEYS.is_in(self.config.version.release()) {
                 let keys = self.keys.total_len();
-                notice!(self, ctx, "Done loading RDB, keys loaded: {keys}, keys expired: 0.");
+                let expired = EXPIRED_COUNTS.get(self.config.version.release());
+                notice!(self, ctx, "Done loading RDB, keys loaded: {keys}, {expired}.");
             }
         }
 
@@ -429,7 +434,8 @@ impl Node {
              EOF reading RDB file. Failure loading rdb format from socket, assuming connection \
              error, resuming operation."
         );
-        warning!(self, ctx, "Failed trying to load the MASTER synchronization DB from socket");
+        let master = self.master_term().upper;
+        warning!(self, ctx, "Failed trying to load the {master} synchronization DB from socket");
 
         // Reconnect, unless the node was reconfigured during the load.
         if let LoadPurpose::Synchronize { link, .. } = loading.purpose

@@ -24,6 +24,7 @@ use sim_store::slot::Slot;
 use sim_store::time::{Millis, Span};
 
 const LOGS_CLEANING: Since = Since::valkey(9, 0);
+const VERSION_LABEL: ByRelease<&str> = ByRelease("version", &[(Since::VALKEY, "Valkey version")]);
 pub(super) const AOF_IS_MULTI_PART: Since = Since::redis(7, 0);
 pub(super) const AOF_RECORDS_OFFSET: Since = Since::redis(8, 0);
 const FATAL_LOAD_ERROR: ByRelease<&str> = ByRelease(
@@ -249,7 +250,8 @@ impl Node {
     ) {
         let age = saved_at.map_or(0, |saved_at| (ctx.now.secs() - saved_at).max(0));
         let version = format.map_or(self.config.version.release(), |format| format.release);
-        notice!(self, ctx, "Loading RDB produced by version {version}");
+        let label = VERSION_LABEL.get(self.config.version.release());
+        notice!(self, ctx, "Loading RDB produced by {label} {version}");
         notice!(self, ctx, "RDB age {age} seconds");
         notice!(self, ctx, "RDB memory usage when created 2.58 Mb");
     }

@@ -35,10 +35,15 @@ const TCP_BACKLOG: u32 = 511;
 /// The number of file descriptors that Redis reserves in addition to `maxclients` (§13.3).
 const RESERVED_OPEN_FILES: u32 = 32;
 
-const OVERCOMMIT_WARNING: &str = "WARNING overcommit_memory is set to 0! Background save may fail \
-    under low memory condition. To fix this issue add 'vm.overcommit_memory = 1' to \
-    /etc/sysctl.conf and then reboot or run the command 'sysctl vm.overcommit_memory=1' for this \
-    to take effect.";
+const LISTENER_SUFFIX: ByRelease<&str> = ByRelease("", &[(Since::redis(7, 2), " tcp")]);
+
+const OVERCOMMIT_PROBLEM: ByRelease<&str> = ByRelease(
+    "overcommit_memory is set to 0! Background save",
+    &[(
+        Since::redis(7, 0),
+        "Memory overcommit must be enabled! Without it, a background save or replication",
+    )],
+);
 
 const OPEN_BUS_WARNING: &str = "WARNING: the cluster bus port is not authenticated: 'tls-cluster' \
     is disabled and protected mode was waived with 'cluster-bus-port-protected-mode no'. Any host \
@@ -170,18 +175,24 @@ impl Node {
 
         let version = self.config.version;
         let pid = self.process.pid;
-        let build = format!(
-            "Redis version={version}, bits=64, commit=00000000, modified=0, pid={pid}, just started"
+        let product = version.product();
+        let level = self.demoted_level();
+        let build = format_args!(
+            "{product} version={version}, bits=64, commit=00000000, modified=0, pid={pid}, just started"
         );
-        self.log_early(ctx, "oO0OoO0OoO0Oo Redis is starting oO0OoO0OoO0Oo".to_owned());
-        self.log_early(ctx, build);
+        self.log_early(
+            ctx,
+            level,
+            format_args!("oO0OoO0OoO0Oo {product} is starting oO0OoO0OoO0Oo"),
+        );
+        self.log_early(ctx, level, build);
     }
 
     /// Runs the next startup stage.
     pub(crate) fn boot_step(&mut self, ctx: &mut Ctx<'_>) {
         match self.process.stage {
             BootStage::ReadingConfig => {
-                self.log_early(ctx, "Configuration loaded".to_owned());
+                self.log_early(ctx, self.demoted_level(), format_args!("Configuration loaded"));
                 self.enter(ctx, BootStage::SettingUp, stage_durations::SETTING_UP);
             }
             BootStage::SettingUp => self.run_setup_stage(ctx),
@@ -228,7 +239,8 @@ impl Node {
             self.verify_keys(ctx);
         }
 
-        notice!(self, ctx, "Ready to accept connections");
+        let listener = LISTENER_SUFFIX.get(self.config.version.release());
+        notice!(self, ctx, "Ready to accept connections{listener}");
         if WARNS_OF_MISSING_AUTH.is_in(self.config.version.release())
             && self.config.get("protected-mode").as_deref() == Some("yes")
         {
@@ -256,11 +268,19 @@ impl Node {
         ctx.out.effects.push(Effect::BootStepIn(pause));
     }
 
-    fn log_early(&self, ctx: &mut Ctx<'_>, text: String) {
-        if self.logs(ctx, Level::Warning) {
-            let role = EARLY_LOG_ROLE.get(self.config.version.release());
-            self.log_as(ctx, role, Level::Warning, text);
-        }
+    fn log_early(&self, ctx: &mut Ctx<'_>, level: Level, text: std::fmt::Arguments<'_>) {
+        let role = EARLY_LOG_ROLE.get(self.config.version.release());
+        self.log_as(ctx, role, level, text);
+    }
+
+    fn log_overcommit_warning(&self, ctx: &mut Ctx<'_>, role: Role) {
+        let problem = OVERCOMMIT_PROBLEM.get(self.config.version.release());
+        let text = format_args!(
+            "WARNING {problem} may fail under low memory condition. To fix this issue add \
+             'vm.overcommit_memory = 1' to /etc/sysctl.conf and then reboot or run the command \
+             'sysctl vm.overcommit_memory=1' for this to take effect."
+        );
+        self.log_as(ctx, role, Level::Warning, text);
     }
 
     /// Logs the configuration and host warnings. Since Redis 7.2, these appear at the top of the
@@ -270,13 +290,13 @@ impl Node {
         if self.config.forbids_select() {
             let text =
                 "WARNING: Changing databases number from 16 to 1 since we are in cluster mode";
-            self.log_early(ctx, text.to_owned());
+            self.log_early(ctx, Level::Warning, format_args!("{text}"));
         }
         if self.in_cluster_mode() && WARNS_OF_MISSING_AUTH.is_in(release) {
-            self.log_early(ctx, OPEN_BUS_WARNING.to_owned());
+            self.log_early(ctx, Level::Warning, format_args!("{OPEN_BUS_WARNING}"));
         }
         if self.process.host.overcommit_warning {
-            self.log_early(ctx, OVERCOMMIT_WARNING.to_owned());
+            self.log_overcommit_warning(ctx, EARLY_LOG_ROLE.get(release));
         }
     }
 
@@ -438,16 +458,15 @@ impl Node {
         if LUA_IS_A_MODULE.is_in(self.config.version.release()) {
             notice!(self, ctx, "Static Module 'lua' successfully loaded");
         }
-        warning!(self, ctx, "Server initialized");
+        demoted_warning!(self, ctx, "Server initialized");
         if self.process.host.overcommit_warning && !self.has_newer_startup_log() {
-            warning!(self, ctx, "{OVERCOMMIT_WARNING}");
+            self.log_overcommit_warning(ctx, self.log_role());
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-
     use crate::config::{Config, Mode};
     use crate::effect::{Exit, Notice};
     use crate::lab::{Lab, id};
@@ -455,6 +474,11 @@ mod tests {
     use crate::wire::flags::Flags;
     use crate::wire::packet::MessageType;
     use sim_store::text::log::{Level, Role};
+
+    const OVERCOMMIT_WARNING: &str = "WARNING overcommit_memory is set to 0! Background save may fail \
+        under low memory condition. To fix this issue add 'vm.overcommit_memory = 1' to \
+        /etc/sysctl.conf and then reboot or run the command 'sysctl vm.overcommit_memory=1' for this \
+        to take effect.";
 
     fn texts(lab: &Lab) -> Vec<String> {
         let notable = lab.lines.iter().filter(|line| line.level >= Level::Notice);
@@ -480,7 +504,7 @@ mod tests {
                 identity_line.as_str(),
                 "Running mode=cluster, port=7000.",
                 "Server initialized",
-                super::OVERCOMMIT_WARNING,
+                OVERCOMMIT_WARNING,
                 "Ready to accept connections",
             ]
         );
@@ -500,7 +524,7 @@ mod tests {
                 "monotonic clock: POSIX clock_gettime",
                 "Running mode=standalone, port=7000.",
                 "Server initialized",
-                super::OVERCOMMIT_WARNING,
+                OVERCOMMIT_WARNING,
                 "Ready to accept connections",
             ]
         );

@@ -14,16 +14,13 @@ use crate::replication::downstream::Replica;
 use crate::table::PeerIx;
 use crate::wire::replication::StreamCommand;
 use sim_store::resp::args;
-use sim_store::rules::{ByRelease, Rule, Since};
-use sim_store::text::log::Level;
+use sim_store::rules::{Rule, Since};
 use sim_store::time::Millis;
 
 const SCHEDULES_SHUTDOWN_WHILE_LOADING: Since = Since::redis(7, 0);
 const CANCELS_SLOT_MIGRATION: Since = Since::redis(8, 4);
 const SAVES_NODES_CONF: Since = Since::valkey(8, 0);
 const ACCEPTS_SHUTDOWN_FAILOVER: Since = Since::valkey(9, 0);
-const LAGGING_REPLICA_LEVEL: ByRelease<Level> =
-    ByRelease(Level::Warning, &[(Since::redis(7, 2), Level::Notice)]);
 
 /// A shutdown that is waiting for replicas.
 #[derive(Debug, Clone, Copy)]
@@ -83,7 +80,7 @@ impl Node {
             flags.nosave = true;
         }
 
-        warning!(self, ctx, "User requested shutdown...");
+        demoted_warning!(self, ctx, "User requested shutdown...");
         if CANCELS_SLOT_MIGRATION.is_in(self.config.version.release()) {
             self.cancel_migration(ctx, "server shutdown");
         }
@@ -164,7 +161,7 @@ impl Node {
         if LUA_IS_A_MODULE.is_in(release) {
             notice!(self, ctx, "Module lua unloaded");
         }
-        warning!(self, ctx, "Redis is now ready to exit, bye bye...");
+        warning!(self, ctx, "{} is now ready to exit, bye bye...", self.config.version.product());
         ctx.out.effects.push(Effect::Exit(Exit::Shutdown));
         ShutdownState::Done
     }
@@ -229,16 +226,16 @@ impl Node {
             return;
         }
 
-        let level = LAGGING_REPLICA_LEVEL.get(self.config.version.release());
+        let master = self.master_term().lower;
         for replica in replicas.iter().filter(|replica| !self.is_in_sync(replica)) {
             let behind = self.replication.history.offset as i64 - replica.acknowledged as i64;
             let lag = replica.lag(self.unix_now());
             let state = replica.stage.name();
             let text = format_args!(
-                "Lagging replica {replica} reported offset {behind} behind master, lag={lag}, \
+                "Lagging replica {replica} reported offset {behind} behind {master}, lag={lag}, \
                  state={state}."
             );
-            self.log(ctx, level, text);
+            self.log(ctx, self.demoted_level(), text);
         }
 
         let in_sync = replicas.iter().filter(|replica| self.is_in_sync(replica)).count();

@@ -15,7 +15,7 @@ impl Node {
     pub(crate) fn replication_cron(&mut self, ctx: &mut Ctx<'_>) {
         self.time_out_upstream(ctx);
         if self.replication.upstream == Upstream::Waiting {
-            self.connect_upstream(ctx, "Connecting to MASTER", "");
+            self.connect_upstream(ctx, "Connecting", "");
         }
         if let Upstream::Connected { link, .. } = self.replication.upstream {
             self.acknowledge(ctx, link);
@@ -39,22 +39,23 @@ impl Node {
             return;
         }
 
+        let master = self.master_term().upper;
         match self.replication.upstream {
             Upstream::Connecting { .. } | Upstream::Handshake { .. } => {
-                warning!(self, ctx, "Timeout connecting to the MASTER...");
+                warning!(self, ctx, "Timeout connecting to the {master}...");
                 self.retry_upstream(ctx);
             }
             Upstream::Transfer { .. } => {
                 warning!(
                     self,
                     ctx,
-                    "Timeout receiving bulk data from MASTER... If the problem persists try to \
+                    "Timeout receiving bulk data from {master}... If the problem persists try to \
                      set the 'repl-timeout' parameter in redis.conf to a larger value."
                 );
                 self.retry_upstream(ctx);
             }
             Upstream::Connected { .. } => {
-                warning!(self, ctx, "MASTER timeout: no data nor PING received...");
+                warning!(self, ctx, "{master} timeout: no data nor PING received...");
                 self.drop_master(ctx);
             }
             Upstream::Idle | Upstream::Waiting => {}

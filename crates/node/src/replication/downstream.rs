@@ -204,7 +204,7 @@ impl Node {
 
     fn remove_replica_at(&mut self, ctx: &mut Ctx<'_>, index: usize) {
         let replica = &self.replication.replicas[index];
-        warning!(self, ctx, "Connection with replica {replica} lost.");
+        demoted_warning!(self, ctx, "Connection with replica {replica} lost.");
         self.replication.replicas.remove(index);
         if self.replication.replicas.is_empty() {
             self.replication.alone_since = self.unix_now();
@@ -282,7 +282,7 @@ impl Node {
         }
 
         if refused_while_loading {
-            return Err(LOADING);
+            return Err(LOADING.get(self.config.version.release()));
         }
         if needs_auth(message) && !self.is_link_authenticated(link) {
             return Err(NOT_AUTHENTICATED);
@@ -438,11 +438,12 @@ impl Node {
                      (Replica request was: {wanted})."
                 );
                 if ahead {
+                    let master = self.master_term().lower;
                     warning!(
                         self,
                         ctx,
                         "Warning: replica {replica} tried to PSYNC with an offset that is \
-                         greater than the master replication offset."
+                         greater than the {master} replication offset."
                     );
                 }
             }

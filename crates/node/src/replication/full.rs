@@ -10,10 +10,11 @@ use crate::replication::downstream::{DataSetTransfer, Replica, ReplicaStage};
 use crate::wire::replication::{Position, ReplMessage, StreamCommand};
 use sim_store::keys::dump::{self, Dump, MIN_SCHEDULED_DURATION};
 use sim_store::keys::rdb::RdbFormat;
-use sim_store::rules::Since;
+use sim_store::rules::{ByRelease, Since};
 
 /// A replica with offset 0 counts as empty, so the master does not wait for its periodic PING.
 const PINGS_AN_EMPTY_STREAM: Since = Since::valkey(9, 1);
+const SYNC_METHOD: ByRelease<&str> = ByRelease("", &[(Since::VALKEY, " using: normal sync")]);
 
 impl Node {
     /// Starts a full resync, sharing the running background save if possible (A.9).
@@ -203,7 +204,8 @@ impl Node {
 
     fn log_diskless_save(&self, ctx: &mut Ctx<'_>, format: RdbFormat) {
         if !self.config.version.release().has_rdb_channel() {
-            notice!(self, ctx, "Starting BGSAVE for SYNC with target: replicas sockets");
+            let method = SYNC_METHOD.get(self.config.version.release());
+            notice!(self, ctx, "Starting BGSAVE for SYNC with target: replicas sockets{method}");
             return;
         }
 

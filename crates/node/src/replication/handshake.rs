@@ -110,10 +110,11 @@ impl Node {
         let error = if loss == LinkLoss::Closed { "Success" } else { loss_text(loss) };
         warning!(self, ctx, "Failed to read response from the server: {error}");
 
+        let master = self.master_term().title;
         if matches!(step, HandshakeStep::Psync | HandshakeStep::RdbChannel) {
-            warning!(self, ctx, "Master did not reply to PSYNC, will try later");
+            warning!(self, ctx, "{master} did not reply to PSYNC, will try later");
         } else if !OMITS_HANDSHAKE_WARNING.is_in(self.config.version.release()) {
-            warning!(self, ctx, "Master did not respond to command during SYNC handshake");
+            warning!(self, ctx, "{master} did not respond to command during SYNC handshake");
         }
     }
 
@@ -122,7 +123,12 @@ impl Node {
     }
 
     fn log_replconf_error(&self, ctx: &mut Ctx<'_>, option: &str, error: &str) {
-        notice!(self, ctx, "(Non critical) Master does not understand REPLCONF {option}: -{error}");
+        let master = self.master_term().title;
+        notice!(
+            self,
+            ctx,
+            "(Non critical) {master} does not understand REPLCONF {option}: -{error}"
+        );
     }
 
     /// Handles a read error on the last REPLCONF reply, after which Redis 6.2 still sends PSYNC.
@@ -176,7 +182,8 @@ impl Node {
         reply: ReplMessage,
     ) {
         if matches!(reply, ReplMessage::Refused(ANOTHER_NODE)) {
-            warning!(self, ctx, "Another node answers at the address of my master");
+            let master = self.master_term().lower;
+            warning!(self, ctx, "Another node answers at the address of my {master}");
             self.close_upstream(ctx);
             return;
         }
@@ -202,12 +209,14 @@ impl Node {
     fn handle_ping_reply(&mut self, ctx: &mut Ctx<'_>, link: LinkId, reply: &ReplMessage) {
         if !is_valid_ping_reply(reply) {
             if let ReplMessage::Refused(error) = reply {
-                warning!(self, ctx, "Error reply to PING from master: '-{error}'");
+                let master = self.master_term().lower;
+                warning!(self, ctx, "Error reply to PING from {master}: '-{error}'");
                 self.close_upstream(ctx);
             }
             return;
         }
-        notice!(self, ctx, "Master replied to PING, replication can continue...");
+        let master = self.master_term().title;
+        notice!(self, ctx, "{master} replied to PING, replication can continue...");
 
         // AUTH and the REPLCONF commands are pipelined.
         if let Some(login) = self.master_login() {
@@ -223,7 +232,8 @@ impl Node {
         match reply {
             ReplMessage::Fine(_) => self.await_reply_to(HandshakeStep::ListeningPort),
             ReplMessage::Refused(error) => {
-                warning!(self, ctx, "Unable to AUTH to MASTER: -{error}");
+                let master = self.master_term().upper;
+                warning!(self, ctx, "Unable to AUTH to {master}: -{error}");
                 self.close_upstream(ctx);
             }
             _ => {}
@@ -303,7 +313,10 @@ impl Node {
                 "Trying a partial resynchronization (request {id}:{}).",
                 offset + 1
             ),
-            None => notice!(self, ctx, "Partial resynchronization not possible (no cached master)"),
+            None => {
+                let master = self.master_term().lower;
+                notice!(self, ctx, "Partial resynchronization not possible (no cached {master})");
+            }
         }
     }
 
@@ -328,16 +341,19 @@ impl Node {
             }
             // Redis falls back to SYNC, which fails with the same error.
             ReplMessage::Refused(error @ NOT_AUTHENTICATED) => {
-                warning!(self, ctx, "Unexpected reply to PSYNC from master: -{error}");
+                let master = self.master_term().lower;
+                warning!(self, ctx, "Unexpected reply to PSYNC from {master}: -{error}");
                 notice!(self, ctx, "Retrying with SYNC...");
-                warning!(self, ctx, "MASTER aborted replication with an error: {error}");
+                let master = self.master_term().upper;
+                warning!(self, ctx, "{master} aborted replication with an error: {error}");
                 self.close_upstream(ctx);
             }
             ReplMessage::Refused(error) => {
+                let master = self.master_term().title;
                 notice!(
                     self,
                     ctx,
-                    "Master is currently unable to PSYNC but should be in the future: -{error}"
+                    "{master} is currently unable to PSYNC but should be in the future: -{error}"
                 );
                 self.close_upstream(ctx);
             }
@@ -350,7 +366,8 @@ impl Node {
         if has_channel {
             notice!(self, ctx, "Starting to receive RDB and replication stream in parallel.");
         } else {
-            notice!(self, ctx, "Full resync from master: {}:{}", goal.id, goal.offset);
+            let master = self.master_term().lower;
+            notice!(self, ctx, "Full resync from {master}: {}:{}", goal.id, goal.offset);
         }
 
         if !self.config.version.release().keeps_history_while_syncing() {
@@ -370,10 +387,12 @@ impl Node {
             matches!(self.replication.upstream, Upstream::Handshake { .. }),
             "a partial resync must follow a handshake"
         );
-        notice!(self, ctx, "Successful partial resynchronization with master.");
+        let master = self.master_term().lower;
+        notice!(self, ctx, "Successful partial resynchronization with {master}.");
 
         if id != cached.id {
-            warning!(self, ctx, "Master replication ID changed to {id}");
+            let master = self.master_term().title;
+            demoted_warning!(self, ctx, "{master} replication ID changed to {id}");
 
             // The old ID stays valid up to this offset. Sub-replicas must learn the new one.
             let history = &mut self.replication.history;
@@ -383,6 +402,7 @@ impl Node {
         }
 
         self.mark_upstream_connected(link, Position { id, offset: cached.offset });
-        notice!(self, ctx, "MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.");
+        let master = self.master_term().title;
+        self.log_sync(ctx, format_args!("{master} accepted a Partial Resynchronization."));
     }
 }

@@ -13,7 +13,10 @@ use crate::persistence::loading::key_delay;
 use crate::replication::downstream::ReplicaStage;
 use crate::wire::replication::ReplMessage;
 use sim_store::keys::dump::{self, Dump, DumpOffset};
+use sim_store::rules::{ByRelease, Since};
 use sim_store::time::Span;
+
+const ACK_SENDER: ByRelease<&str> = ByRelease("slave", &[(Since::VALKEY, "replica")]);
 
 /// The progress of a diskless sync.
 #[derive(Debug, Clone)]
@@ -113,7 +116,7 @@ impl Node {
 
         // With an RDB channel there is no pipe, because the child writes to the sockets directly.
         if !self.config.version.release().has_rdb_channel() {
-            warning!(
+            demoted_warning!(
                 self,
                 ctx,
                 "Diskless rdb transfer, done reading from pipe, {replicas} replicas still up."
@@ -132,9 +135,10 @@ impl Node {
             if self.config.version.release().has_rdb_channel() {
                 continue;
             }
+            let term = ACK_SENDER.get(self.config.version.release());
             let text = format!(
                 "Streamed RDB transfer with replica {replica} succeeded (socket). Waiting for \
-                 REPLCONF ACK from slave to enable streaming"
+                 REPLCONF ACK from {term} to enable streaming"
             );
             notice!(self, ctx, "{text}");
         }

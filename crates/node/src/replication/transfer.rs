@@ -1,5 +1,6 @@
 //! The replica's side of a full resync: receiving and loading the RDB (A.9).
 
+use std::fmt;
 use std::sync::Arc;
 
 use crate::Node;
@@ -17,15 +18,23 @@ const ALWAYS_ACKNOWLEDGES_LOAD: Since = Since::valkey(8, 0);
 const REUSES_RDB_AS_AOF_BASE: Since = Since::valkey(9, 1);
 const CHECKS_HEADER_BEFORE_FLUSH: Since = Since::valkey(9, 0);
 
-const FLUSHING: &str = "MASTER <-> REPLICA sync: Flushing old data";
-const LOADING: &str = "MASTER <-> REPLICA sync: Loading DB in memory";
-const HEADER_CHECK_PASSED: &str = "RDB signature and version check passed. Flushing old data";
-const FROM_MASTER: &str = "obtained from the master. This replica has persistence disabled";
-const LOAD_LINES: ByRelease<&[&str]> = ByRelease(
-    &[FLUSHING, LOADING],
+/// A line that a replica logs before it loads the RDB.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LoadLine {
+    Flushing,
+    Loading,
+    Cleaning,
+    HeaderCheckPassed,
+}
+
+const LOAD_LINES: ByRelease<&[LoadLine]> = ByRelease(
+    &[LoadLine::Flushing, LoadLine::Loading],
     &[
-        (Since::redis(8, 0), &[LOADING, FLUSHING]),
-        (Since::valkey(9, 0), &[LOADING, CLEANING, HEADER_CHECK_PASSED]),
+        (Since::redis(8, 0), &[LoadLine::Loading, LoadLine::Flushing]),
+        (
+            Since::valkey(9, 0),
+            &[LoadLine::Loading, LoadLine::Cleaning, LoadLine::HeaderCheckPassed],
+        ),
     ],
 );
 
@@ -37,6 +46,7 @@ impl Node {
         link: LinkId,
         message: ReplMessage,
     ) {
+        let master = self.master_term().lower;
         let Upstream::Transfer { goal, size, read, .. } = &mut self.replication.upstream else {
             return;
         };
@@ -45,12 +55,15 @@ impl Node {
         match message {
             ReplMessage::DumpSize(bytes) => {
                 *size = Some(bytes);
-                self.log_transfer(ctx, &format!("receiving {bytes} bytes from master"));
+                self.log_transfer(ctx, format_args!("receiving {bytes} bytes from {master}"));
             }
             ReplMessage::DumpBegins(dump) => {
                 // A size of 0 stands for a streamed RDB, which ends with an EOF mark.
                 *size = Some(0);
-                self.log_transfer(ctx, "receiving streamed RDB from master with EOF");
+                self.log_transfer(
+                    ctx,
+                    format_args!("receiving streamed RDB from {master} with EOF"),
+                );
                 if self.loads_from_connection() {
                     let parts_received = 0;
                     self.load_from_master(ctx, link, position, dump, Some(parts_received));
@@ -76,13 +89,17 @@ impl Node {
         }
     }
 
-    fn log_transfer(&self, ctx: &mut Ctx<'_>, action: &str) {
+    fn log_transfer(&self, ctx: &mut Ctx<'_>, action: fmt::Arguments<'_>) {
         let target = if self.loads_from_connection() { "parser" } else { "disk" };
         if self.downloads_in_a_thread() {
             notice!(self, ctx, "Replica main thread creating Bio thread to save RDB to disk");
-            notice!(self, ctx, "Replica bio thread: MASTER <-> REPLICA sync: {action} to {target}");
+            notice!(
+                self,
+                ctx,
+                "Replica bio thread: PRIMARY <-> REPLICA sync: {action} to {target}"
+            );
         } else {
-            notice!(self, ctx, "MASTER <-> REPLICA sync: {action} to {target}");
+            self.log_sync(ctx, format_args!("{action} to {target}"));
         }
     }
 
@@ -101,17 +118,39 @@ impl Node {
 
         // Stopping the append-only file may log a line, which must follow the first of these.
         let log_lines = LOAD_LINES.get(release);
-        notice!(self, ctx, "{}", log_lines[0]);
+        self.log_load_line(ctx, log_lines[0]);
         if self.config.appendonly {
             self.stop_append_only(ctx);
         }
         self.slot_migration.forget_slot_jobs();
         for &line in &log_lines[1..] {
-            if line == HEADER_CHECK_PASSED && !is_readable {
+            if line == LoadLine::HeaderCheckPassed && !is_readable {
                 continue;
             }
-            notice!(self, ctx, "{line}");
+            self.log_load_line(ctx, line);
         }
+    }
+
+    fn log_load_line(&self, ctx: &mut Ctx<'_>, line: LoadLine) {
+        match line {
+            LoadLine::Flushing => self.log_sync(ctx, format_args!("Flushing old data")),
+            LoadLine::Loading => self.log_sync(ctx, format_args!("Loading DB in memory")),
+            LoadLine::Cleaning => notice!(self, ctx, "{CLEANING}"),
+            LoadLine::HeaderCheckPassed => {
+                notice!(self, ctx, "RDB signature and version check passed. Flushing old data");
+            }
+        }
+    }
+
+    /// Logs a step of a resync, after the prefix `MASTER <-> REPLICA sync:`.
+    pub(super) fn log_sync(&self, ctx: &mut Ctx<'_>, step: fmt::Arguments<'_>) {
+        notice!(self, ctx, "{} <-> REPLICA sync: {step}", self.master_term().upper);
+    }
+
+    fn delete_received_file(&mut self, ctx: &mut Ctx<'_>) {
+        let master = self.master_term().lower;
+        let purpose = format!("obtained from the {master}. This replica has persistence disabled");
+        self.delete_sync_file(ctx, &purpose);
     }
 
     /// Returns true if the RDB is loaded directly from the socket.
@@ -155,10 +194,11 @@ impl Node {
     fn fail_load(&mut self, ctx: &mut Ctx<'_>, error: LoadError, is_diskless: bool) {
         let source = if is_diskless { "socket" } else { "disk" };
         warning!(self, ctx, "{error}");
+        let master = self.master_term().upper;
         warning!(
             self,
             ctx,
-            "Failed trying to load the MASTER synchronization DB from {source}, check server logs."
+            "Failed trying to load the {master} synchronization DB from {source}, check server logs."
         );
 
         let failed_before_flush =
@@ -169,7 +209,7 @@ impl Node {
             self.drop_dataset(ctx, DropCause::FailedResync);
         }
         if !is_diskless {
-            self.delete_sync_file(ctx, FROM_MASTER);
+            self.delete_received_file(ctx);
         }
         self.retry_upstream(ctx);
     }
@@ -191,7 +231,7 @@ impl Node {
         file: Option<&Dump>,
     ) {
         ctx.out.notice(Notice::Loaded);
-        self.delete_sync_file(ctx, FROM_MASTER);
+        self.delete_received_file(ctx);
         if self.replication.upstream.link() != Some(link) {
             // The node was reconfigured during the load.
             return;
@@ -201,7 +241,7 @@ impl Node {
         let had_rdb_channel = self.replication.upstream.has_channel();
         self.follow_from(link, position);
 
-        notice!(self, ctx, "MASTER <-> REPLICA sync: Finished with success");
+        self.log_sync(ctx, format_args!("Finished with success"));
         if had_rdb_channel {
             // The simulator buffers the stream on the master, so the replica's buffer is always
             // empty.
@@ -209,7 +249,7 @@ impl Node {
                 "Starting to stream replication buffer into the db (0 bytes).",
                 "Successfully streamed replication buffer into the db (0 bytes in total)",
             ] {
-                notice!(self, ctx, "MASTER <-> REPLICA sync: {text}");
+                self.log_sync(ctx, format_args!("{text}"));
             }
         }
 

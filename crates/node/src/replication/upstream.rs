@@ -184,17 +184,18 @@ impl Node {
         }
 
         self.replication.upstream = Upstream::Waiting;
-        self.connect_upstream(ctx, "Connecting to MASTER", "");
+        self.connect_upstream(ctx, "Connecting", "");
     }
 
     /// Caches this master's own replication position, so that it can request a partial resync after
     /// becoming a replica (`replicationCacheMasterUsingMyself`).
     pub(crate) fn cache_myself(&mut self, ctx: &mut Ctx<'_>) {
+        let master = self.master_term().lower;
         notice!(
             self,
             ctx,
-            "Before turning into a replica, using my own master parameters to synthesize a \
-             cached master: I may be able to synchronize with the new master with just a \
+            "Before turning into a replica, using my own {master} parameters to synthesize a \
+             cached {master}: I may be able to synchronize with the new {master} with just a \
              partial transfer."
         );
         self.replication.cached_master = Some(self.replication.history.position());
@@ -234,7 +235,7 @@ impl Node {
         self.replication.history.rename(new);
 
         let limit = self.replication.history.offset + 1;
-        warning!(
+        demoted_warning!(
             self,
             ctx,
             "Setting secondary replication ID to {old}, valid up to offset: {limit}. \
@@ -253,21 +254,22 @@ impl Node {
         replication.history.ensure_backlog(self.config.repl_backlog_size);
     }
 
-    /// Connects to the master. The log line consists of `why`, the master's address and `suffix`.
-    pub(crate) fn connect_upstream(&mut self, ctx: &mut Ctx<'_>, why: &str, suffix: &str) {
+    /// Connects to the master. The log line starts with `verb` and ends with `suffix`.
+    pub(crate) fn connect_upstream(&mut self, ctx: &mut Ctx<'_>, verb: &str, suffix: &str) {
         let Some(to) = self.replication.master else { return };
-        notice!(self, ctx, "{why} {}:{}{suffix}", to.ip_text(), to.port);
+        let master = self.master_term().upper;
+        notice!(self, ctx, "{verb} to {master} {}:{}{suffix}", to.ip_text(), to.port);
 
         let link = ctx.out.new_link();
         ctx.out.effects.push(Effect::ReplConnect { link, to });
         self.replication.upstream = Upstream::Connecting { link, last_io: self.unix_now() };
-        notice!(self, ctx, "MASTER <-> REPLICA sync started");
+        notice!(self, ctx, "{master} <-> REPLICA sync started");
     }
 
     /// Aborts the current sync attempt and reconnects immediately (A.4).
     pub(crate) fn retry_upstream(&mut self, ctx: &mut Ctx<'_>) {
         self.close_upstream(ctx);
-        self.connect_upstream(ctx, "Reconnecting to MASTER", " after failure");
+        self.connect_upstream(ctx, "Reconnecting", " after failure");
     }
 
     /// Closes the link to the master, whatever its state.
@@ -298,18 +300,19 @@ impl Node {
     /// Caches the replication position of a lost link and reconnects immediately (A.10).
     fn master_lost(&mut self, ctx: &mut Ctx<'_>) {
         self.cache_master(ctx, OldHistory::Keep);
-        self.connect_upstream(ctx, "Reconnecting to MASTER", "");
+        self.connect_upstream(ctx, "Reconnecting", "");
     }
 
     fn cache_master(&mut self, ctx: &mut Ctx<'_>, history: OldHistory) {
         let Upstream::Connected { known, .. } = self.replication.upstream else { return };
         let incoming = std::mem::take(&mut self.replication.incoming);
         self.replication.has_dropped_writes = incoming.holds_back_writes();
-        warning!(self, ctx, "Connection with master lost.");
+        let master = self.master_term().lower;
+        demoted_warning!(self, ctx, "Connection with {master} lost.");
         // If a client pause has blocked the stream, the offset includes a command that was never
         // executed. Such an offset must not be cached (§8.5.3b).
         if history == OldHistory::Keep && !incoming.is_held_back() {
-            notice!(self, ctx, "Caching the disconnected master state.");
+            notice!(self, ctx, "Caching the disconnected {master} state.");
             self.replication.cached_master = Some(known);
         }
         self.replication.upstream = Upstream::Waiting;
@@ -318,7 +321,8 @@ impl Node {
 
     pub(crate) fn discard_cached_master(&mut self, ctx: &mut Ctx<'_>) {
         if self.replication.cached_master.take().is_some() {
-            notice!(self, ctx, "Discarding previously cached master state.");
+            let master = self.master_term().lower;
+            notice!(self, ctx, "Discarding previously cached {master} state.");
         }
     }
 
@@ -368,8 +372,9 @@ impl Node {
             Upstream::Transfer { size: None, .. } => self.lost_awaiting_rdb(ctx, loss),
             Upstream::Transfer { .. } => {
                 let error = if loss == LinkLoss::Reset { error } else { "connection lost" };
-                warning!(self, ctx, "I/O error trying to sync with MASTER: {error}");
-                self.connect_upstream(ctx, "Reconnecting to MASTER", " after failure");
+                let master = self.master_term().upper;
+                warning!(self, ctx, "I/O error trying to sync with {master}: {error}");
+                self.connect_upstream(ctx, "Reconnecting", " after failure");
             }
             Upstream::Connected { .. } => self.master_lost(ctx),
             Upstream::Idle | Upstream::Waiting => {}
@@ -379,8 +384,9 @@ impl Node {
     /// Handles a connection that was lost while waiting for the RDB.
     pub(super) fn lost_awaiting_rdb(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss) {
         let why = loss_text(loss);
-        warning!(self, ctx, "I/O error reading bulk count from MASTER: {why}");
-        self.connect_upstream(ctx, "Reconnecting to MASTER", " after failure");
+        let master = self.master_term().upper;
+        warning!(self, ctx, "I/O error reading bulk count from {master}: {why}");
+        self.connect_upstream(ctx, "Reconnecting", " after failure");
     }
 
     /// Drops the sub-replicas and the backlog, because the dataset is about to be replaced (A.9).

@@ -27,7 +27,9 @@ impl Node {
             }
 
             // The remaining commands are refused during a load.
-            _ if self.is_loading() => SlotMessage::Refused(LOADING.to_owned()),
+            _ if self.is_loading() => {
+                SlotMessage::Refused(LOADING.get(self.config.version.release()).to_owned())
+            }
 
             SlotMessage::Introduce(node) => {
                 if self.bus.table.find(node).is_some() {

@@ -6,7 +6,6 @@
 //! which is why the checks can detect the defect.
 
 pub mod defects;
-mod log_wording;
 mod resolve;
 pub mod since;
 pub mod timing;

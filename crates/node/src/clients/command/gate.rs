@@ -93,7 +93,7 @@ impl GateRefusal {
                 ))
             }
             GateRefusal::MasterDown => super::MASTER_DOWN,
-            GateRefusal::Loading => CommandError::fixed(LOADING),
+            GateRefusal::Loading => CommandError::fixed(LOADING.get(release)),
             GateRefusal::BusyScript(error) => error,
             GateRefusal::Paused => return None,
         })

@@ -85,8 +85,7 @@ use sim_store::commands::error;
 use sim_store::keys::footprint::Footprint;
 use sim_store::resp::Args;
 use sim_store::resp3::Reply;
-use sim_store::rules::Rule;
-use sim_store::rules::Since;
+use sim_store::rules::{ByRelease, Rule, Since};
 use sim_store::slot::Slot;
 use sim_store::text::log::Level;
 
@@ -94,7 +93,10 @@ use sim_store::text::log::Level;
 const AUTH_PRECEDES_LOOKUP: Since = Since::valkey(9, 0);
 
 /// The error returned while the dataset is loading (§9.0.2).
-pub(crate) const LOADING: &str = "LOADING Redis is loading the dataset in memory";
+pub(crate) const LOADING: ByRelease<&str> = ByRelease(
+    "LOADING Redis is loading the dataset in memory",
+    &[(Since::VALKEY, "LOADING Valkey is loading the dataset in memory")],
+);
 
 const READONLY: &str = "READONLY You can't write against a read only replica.";
 const MASTER_DOWN: CommandError = CommandError::fixed(

@@ -14,11 +14,13 @@ pub(super) fn replicaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
     let client_info = own_line(call);
     let client_info = client_info.trim_end();
+    let term = call.node.master_term();
 
     if call.is(1, "no") && call.is(2, "one") {
         if call.node.replication.master.is_some() {
             call.node.unfollow(call.ctx);
-            let line = format_args!("MASTER MODE enabled (user request from '{client_info}')");
+            let line =
+                format_args!("{} MODE enabled (user request from '{client_info}')", term.upper);
             call.node.log(call.ctx, Level::Notice, line);
         }
         return Ok(Reply::ok());
@@ -27,8 +29,9 @@ pub(super) fn replicaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let master = master(call)?;
     if call.node.replication.master == Some(master) {
         let line = format_args!(
-            "REPLICAOF would result into synchronization with the master we are already connected \
-             with. No operation performed."
+            "REPLICAOF would result into synchronization with the {} we are already connected \
+             with. No operation performed.",
+            term.lower
         );
         call.node.log(call.ctx, Level::Notice, line);
         return Ok(Reply::Status("OK Already connected to specified master".to_owned()));

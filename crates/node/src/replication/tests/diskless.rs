@@ -227,3 +227,17 @@ fn loading_replica_refuses_sub_replicas_9_0_2() {
     let line = "Error reply to PING from master: '-LOADING Redis is loading the dataset in memory'";
     assert!(lab.logged(2, line));
 }
+
+#[test]
+fn loading_error_names_the_server_that_sends_it() {
+    let mut lab = streaming("0");
+    lab.ask(1, "CONFIG SET repl-diskless-load swapdb");
+    follow(&mut lab, 1);
+    lab.run(800);
+    lab.node(1).config.version = sim_store::rules::Version::named("valkey-8.1").unwrap();
+
+    let error = "LOADING Valkey is loading the dataset in memory";
+    assert_eq!(lab.ask(1, "DBSIZE").error(), Some(error));
+    lab.act(2, |node, ctx| node.follow(ctx, endpoint(1)));
+    assert!(lab.logged(2, &format!("Error reply to PING from master: '-{error}'")));
+}

@@ -1,7 +1,5 @@
-//! Differences in log wording between releases.
-//!
-//! The node code logs Redis 6.2.3 messages, and this module rewrites them for the node's release.
-//! Cluster bus messages have their own table in `crates/node/src/bus/log_lines.rs`.
+//! [`Release::reword_log`], which is part of the released API. Nodes do not use it, because it also
+//! rewrites quoted text.
 
 use crate::rules::version::Release::{self, Redis, Valkey};
 use crate::text::log::Level;
