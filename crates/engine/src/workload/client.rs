@@ -3,11 +3,13 @@
 mod lookup;
 mod probe;
 mod replies;
+mod rounds;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::network::NodeNo;
+use crate::workload::client::rounds::ShardRounds;
 use crate::workload::endpoints::EndpointNo;
 use crate::workload::history::KeyNo;
 use crate::workload::outage::WriteAttempt;
@@ -38,6 +40,7 @@ pub(crate) struct VirtualClient {
     disconnected_since: Option<Time>,
     /// The time at which the next command starts.
     due: Time,
+    rounds: ShardRounds,
     /// The sequence number of the last command or probe that was sent.
     last_sequence: u64,
     /// The event that delivered this client's most recent input. It is recorded as the cause of the
@@ -190,6 +193,7 @@ impl VirtualClient {
             refresh_attempts: 0,
             disconnected_since: None,
             due,
+            rounds: ShardRounds::default(),
             last_sequence: 0,
             reason: EventId::OUTSIDE,
         }
@@ -217,9 +221,10 @@ impl VirtualClient {
         };
 
         let may_begin = self.may_begin_command(shared);
+        let due = self.rounds.due().map_or(self.due, |round| round.min(self.due));
         let deadlines = self.commands.iter().filter_map(|command| match command {
             Some(command) => Some(command.stage.until()),
-            None if may_begin => Some(self.due),
+            None if may_begin => Some(due),
             None => None,
         });
         deadlines.chain(refresh).min()
@@ -253,8 +258,8 @@ impl VirtualClient {
         for position in 0..self.commands.len() {
             // A free pipeline position can take a new command.
             let Some(command) = &self.commands[position] else {
-                if self.due <= now && self.may_begin_command(shared) {
-                    self.begin_command(net, shared, position);
+                if self.may_begin_command(shared) {
+                    self.begin_due_command(net, shared, position);
                 }
                 continue;
             };
@@ -282,6 +287,27 @@ impl VirtualClient {
                 self.send(net, shared, position, to, false);
             }
             Library::RedisRbCluster => self.probe_next(net, shared, position),
+        }
+    }
+
+    /// Sends the next write of a round from a free pipeline position, or else a random command, if
+    /// one of them is due.
+    #[inline]
+    fn begin_due_command(
+        &mut self,
+        net: &mut impl Transport,
+        shared: &mut Shared,
+        position: usize,
+    ) {
+        let now = net.now();
+        let round_key = self.take_round_key(now, shared);
+        if let Some(key) = round_key {
+            net.react_to(EventId::OUTSIDE);
+            self.enqueue(now, shared, position, key, shared.settings.checks);
+            self.send_first(net, shared, position);
+            net.react_to(self.reason);
+        } else if self.due <= now {
+            self.begin_command(net, shared, position);
         }
     }
 
@@ -315,10 +341,15 @@ impl VirtualClient {
     fn pick_key(&mut self, keys_per_client: u32) -> KeyNo {
         let first_key = self.number * keys_per_client;
         let mut key = KeyNo(first_key + self.rng.below(keys_per_client));
-        while self.commands.iter().flatten().any(|command| command.key == key) {
+        while self.is_in_flight(key) {
             key = KeyNo(first_key + (key.0 + 1) % keys_per_client);
         }
         key
+    }
+
+    #[inline]
+    fn is_in_flight(&self, key: KeyNo) -> bool {
+        self.commands.iter().flatten().any(|command| command.key == key)
     }
 
     /// Queues a new command at the given pipeline position.

@@ -110,6 +110,20 @@ impl Workload {
         self.clients.iter().all(VirtualClient::is_idle)
     }
 
+    /// Returns true if writes to some slots have failed, and none has succeeded since.
+    #[must_use]
+    pub fn has_open_outage(&self) -> bool {
+        self.shared.outages.is_any_failing()
+    }
+
+    /// Returns the number of attempts that got an error, no reply or too few confirmations.
+    #[must_use]
+    pub fn failed_attempts(&self) -> u64 {
+        let tally = &self.shared.tally;
+        let refused: u64 = tally.refused.values().sum();
+        refused + tally.unanswered + tally.unreachable + tally.too_few_replicas + tally.failed_reads
+    }
+
     /// Closes all connections. Call this only when the workload is idle.
     pub fn close(&mut self, world: &mut World) {
         self.close_on(world);

@@ -118,9 +118,29 @@ impl WriteOutages {
     }
 
     #[inline]
+    fn index_of(&self, slot: Slot) -> usize {
+        self.ranges.partition_point(|range| range.last < slot.number())
+    }
+
+    #[inline]
     fn range(&mut self, slot: Slot) -> &mut SlotGroup {
-        let index = self.ranges.partition_point(|range| range.last < slot.number());
+        let index = self.index_of(slot);
         &mut self.ranges[index]
+    }
+
+    /// Returns the time of the last successful write to the range of `slot`.
+    pub(crate) fn last_success(&self, slot: Slot) -> Option<Time> {
+        let range = &self.ranges[self.index_of(slot)];
+        range.by.map(|_| range.served)
+    }
+
+    /// Returns true if a write to the range of `slot` has failed since its last successful one.
+    pub(crate) fn is_failing(&self, slot: Slot) -> bool {
+        self.ranges[self.index_of(slot)].failing_since.is_some()
+    }
+
+    pub(crate) fn is_any_failing(&self) -> bool {
+        self.ranges.iter().any(|range| range.failing_since.is_some())
     }
 
     /// Records a failed write, unless it went to a random node or predates the last success.

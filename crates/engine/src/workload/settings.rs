@@ -32,6 +32,10 @@ pub struct Settings {
     pub back_off: Span,
     /// Whether a CLUSTERDOWN reply makes a client fetch the slot map again.
     pub refreshes_on_clusterdown: bool,
+    /// Whether slot map requests and retries prefer the nodes to which a client is connected.
+    pub reuses_connections: bool,
+    /// The interval at which clients also write to each shard that has had no write, if any.
+    pub shard_interval: Option<Span>,
     /// The reply timeout.
     pub timeout: Span,
     /// The `WAIT` to send after each write, if any.
@@ -120,9 +124,15 @@ impl Settings {
             retries: 8,
             back_off: Span::millis(100),
             refreshes_on_clusterdown: false,
+            reuses_connections: false,
+            shard_interval: None,
             timeout: Span::millis(500),
             quorum: None,
         }
+    }
+
+    pub(crate) fn is_read_only(&self) -> bool {
+        !self.checks && self.reads_per_mille >= 1_000
     }
 
     /// Returns the backoff delay for a zero-based retry number.

@@ -322,6 +322,12 @@ pub struct WorkloadTable {
     /// Whether clients fetch the slot map again after CLUSTERDOWN, as redis-py and ioredis do.
     /// Default: false.
     pub refresh_on_clusterdown: Option<Located<bool>>,
+    /// Whether clients send slot map requests and retries to the nodes to which they are connected,
+    /// and so avoid those that have failed. Default: false.
+    pub reuse_connections: Option<Located<bool>>,
+    /// The interval at which clients also write to each shard that has had no write, so that the
+    /// measured outages do not depend on `rate`. Default: never.
+    pub write_each_shard: Option<Located<String>>,
     /// Whether the workload is already running when the script starts. Default: false.
     pub started: Option<Located<bool>>,
 }

@@ -177,6 +177,9 @@ pub struct WorkloadPlan {
     pub endless_after: Option<Span>,
     /// Whether a write that only stopped nodes have counts as lost.
     pub stopped_for_good: bool,
+    /// Whether a run that may end early also stops the clients early, once they and the cluster are
+    /// stable. No key sets this, because it changes the counts of commands.
+    pub may_stop_early: bool,
     /// The location of the workload's definition.
     pub span: ByteSpan,
 }

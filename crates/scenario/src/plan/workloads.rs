@@ -47,14 +47,22 @@ pub(super) fn read(
         }
 
         let started = value_or(&table.started, false);
-        let endless_after =
-            reader.parse_or("a duration", table.endless_after.as_ref(), None, |text| {
-                units::positive(text).map(Some)
-            });
+        let endless_after = optional_duration(table.endless_after.as_ref(), reader);
         let stopped_for_good = value_or(&table.stopped_for_good, false);
-        workloads.push(WorkloadPlan { settings, started, endless_after, stopped_for_good, span });
+        workloads.push(WorkloadPlan {
+            settings,
+            started,
+            endless_after,
+            stopped_for_good,
+            may_stop_early: false,
+            span,
+        });
     }
     workloads
+}
+
+fn optional_duration(key: Option<&Located<String>>, reader: &mut ValueReader<'_>) -> Option<Span> {
+    reader.parse_or("a duration", key, None, |text| units::positive(text).map(Some))
 }
 
 fn check_unique(
@@ -93,6 +101,8 @@ fn settings(table: &WorkloadTable, roster: &Roster, reader: &mut ValueReader<'_>
         command: command(table, reader),
         checks: value_or(&table.checks, false),
         refreshes_on_clusterdown: value_or(&table.refresh_on_clusterdown, false),
+        reuses_connections: value_or(&table.reuse_connections, false),
+        shard_interval: optional_duration(table.write_each_shard.as_ref(), reader),
         library: library(table, reader),
         site: site(table.beside.as_ref(), roster, reader),
         quorum: quorum(table, reader),

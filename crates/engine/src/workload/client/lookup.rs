@@ -10,16 +10,39 @@ use crate::workload::transport::Transport;
 use sim_store::resp::Reply;
 use sim_store::time::Time;
 
+/// A client that reuses its connections still picks any member once in this many times, because all
+/// of its connections may lead to nodes with an outdated slot map.
+const ANY_MEMBER_ONCE_IN: u32 = 16;
+
 impl VirtualClient {
-    /// Returns the endpoint of a random cluster member.
+    /// Returns the endpoint for a request that any cluster member can answer.
     pub(super) fn random_endpoint(
         &mut self,
         net: &impl Transport,
         shared: &mut Shared,
     ) -> EndpointNo {
+        if shared.settings.reuses_connections {
+            let connected = self.random_connected_endpoint();
+            if let Some(endpoint) = connected {
+                return endpoint;
+            }
+        }
+
         let members = shared.endpoints.members();
         let node = members[self.rng.below(members.len() as u32) as usize];
         shared.endpoints.of_node(net, node)
+    }
+
+    /// Picks an open connection. A timeout closes a connection, so this avoids the nodes that have
+    /// failed.
+    fn random_connected_endpoint(&mut self) -> Option<EndpointNo> {
+        let all = (0..self.connections.len() as u32).map(EndpointNo);
+        let open = Vec::from_iter(all.filter(|to| self.connections[to.index()].is_some()));
+        let wants_any_member = self.rng.below(ANY_MEMBER_ONCE_IN) == 0;
+        if open.is_empty() || wants_any_member {
+            return None;
+        }
+        Some(open[self.rng.below(open.len() as u32) as usize])
     }
 
     /// Sends `CLUSTER SLOTS` to refresh the slot map.
@@ -65,14 +88,14 @@ impl VirtualClient {
         self.disconnected_since = None;
         shared.outages.regroup(self.map.runs());
         shared.tally.refreshes += 1;
+        self.plan_rounds(shared);
     }
 
     /// Handles a failed slot map refresh. If no node is reachable, this counts as an outage of all
     /// slots.
     pub(super) fn handle_failed_refresh(&mut self, net: &impl Transport, shared: &mut Shared) {
         let Refresh::InFlight { until, .. } = self.refresh else { return };
-        let is_read_only = !shared.settings.checks && shared.settings.reads_per_mille >= 1_000;
-        if !shared.is_running || is_read_only || shared.can_reach_a_node(net) {
+        if !shared.is_running || shared.settings.is_read_only() || shared.can_reach_a_node(net) {
             self.disconnected_since = None;
             return;
         }

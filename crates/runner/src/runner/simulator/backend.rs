@@ -49,8 +49,7 @@ impl<'a> Backend<'a> for Runner<'a> {
         self.sink.identify_nodes(&|node| WorldView(&self.stage.world).id(node));
         match event {
             ScriptEvent::Reached(index) => {
-                let ends_early = self.options.ends_at_rest || self.options.ends_despite_clients;
-                self.early_end.is_allowed = ends_early && index >= self.early_end.quiet_from;
+                self.allow_early_end(index);
                 self.logs.borrow_mut().reach(index);
                 self.update_log_subscription(self.script.timers.awaits_processes());
             }

@@ -3,6 +3,7 @@
 use crate::runner::Options;
 use crate::runner::simulator::Runner;
 use sim_engine::invariants::InvariantChecker;
+use sim_engine::workload::Workload;
 use sim_node::clients::command::pauses_writes;
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::PlannedStep;
@@ -12,13 +13,21 @@ use sim_store::time::{Span, Time};
 /// How long clients take to refresh their slot maps.
 const UNTIL_CLIENTS_NOTICE: Span = Span::secs(8);
 
+/// The least time for which a cluster must be stable before its clients may stop early. A replica
+/// migrates 5 s after a master has been orphaned (§8.7).
+const STABLE_MIN: Span = Span::secs(6);
+
 /// The state of the early-exit check.
 #[derive(Debug, Default)]
 pub(crate) struct EarlyEnd {
     /// The result of [`quiet_from`] for the script.
     pub(crate) quiet_from: usize,
     /// True if the remaining steps give the same result regardless of when they run.
-    pub(crate) is_allowed: bool,
+    is_allowed: bool,
+    /// True during a wait that may be cut short, because its only purpose is to run the workloads.
+    may_stop_clients: bool,
+    /// The number of failed attempts of all workloads at the last poll.
+    failed_attempts: u64,
     /// When the cluster was first seen to be quiescent.
     since: Option<Time>,
     /// True once the rest of the run can be skipped.
@@ -75,11 +84,47 @@ impl Runner<'_> {
         self.script.timers.is_empty() && self.terminals.detached.is_empty()
     }
 
+    /// Decides whether the step at `index` may end early.
+    pub(super) fn allow_early_end(&mut self, index: usize) {
+        let ends_early = self.options.ends_at_rest || self.options.ends_despite_clients;
+        let quiet_from = self.early_end.quiet_from;
+        self.early_end.is_allowed = ends_early && index >= quiet_from;
+
+        let is_stop = |planned: &PlannedStep| matches!(planned.step, Step::StopWorkload(_));
+        let precedes_last_stops = match self.plan.steps.get(index..quiet_from) {
+            Some([wait, stops @ ..]) if !stops.is_empty() => {
+                matches!(wait.step, Step::Wait(_)) && stops.iter().all(is_stop)
+            }
+            _ => false,
+        };
+        self.early_end.may_stop_clients = self.options.ends_at_rest
+            && precedes_last_stops
+            && self.plan.workloads.iter().all(|workload| workload.may_stop_early);
+    }
+
+    /// Returns true if the current wait can end, because the cluster has been quiescent and every
+    /// command has succeeded for a node timeout. The clients would only add more such commands.
+    pub(super) fn poll_stable_clients(&mut self) -> bool {
+        if !self.early_end.may_stop_clients {
+            return false;
+        }
+        let failed_attempts = self.stage.crew.workloads().map(Workload::failed_attempts).sum();
+        let has_new_failure = failed_attempts != self.early_end.failed_attempts;
+        self.early_end.failed_attempts = failed_attempts;
+
+        if has_new_failure || self.stage.crew.workloads().any(Workload::has_open_outage) {
+            self.early_end.since = None;
+            return false;
+        }
+        let quiescent_for = self.poll_quiescence_with_clients();
+        quiescent_for >= self.stage.node_timeout().max(STABLE_MIN)
+    }
+
     /// Returns true if the rest of the run can be skipped.
     pub(crate) fn poll_early_end(&mut self) -> bool {
         if self.early_end.is_allowed && !self.early_end.is_over {
             self.early_end.is_over = if self.options.ends_despite_clients {
-                self.poll_quiescence_with_clients()
+                self.poll_quiescence_with_clients() >= UNTIL_CLIENTS_NOTICE
             } else {
                 self.poll_quiescence()
             };
@@ -182,14 +227,14 @@ impl Runner<'_> {
         checker.try_settle_early(&self.stage.world)
     }
 
-    /// Returns true once the cluster has been quiescent long enough for its clients to catch up.
-    fn poll_quiescence_with_clients(&mut self) -> bool {
+    /// Returns the time for which the cluster has been quiescent, apart from its workloads.
+    fn poll_quiescence_with_clients(&mut self) -> Span {
         if !self.nothing_is_pending() || !self.stage.is_quiescent_ignoring_workloads() {
             self.early_end.since = None;
-            return false;
+            return Span::ZERO;
         }
         let now = self.stage.now();
         let since = *self.early_end.since.get_or_insert(now);
-        now.elapsed_since(since) >= UNTIL_CLIENTS_NOTICE
+        now.elapsed_since(since)
     }
 }

@@ -22,6 +22,9 @@ impl Runner<'_> {
                 self.skip_until(capped_target);
                 return Ok(());
             }
+            if self.poll_stable_clients() {
+                return Ok(());
+            }
             if self.stage.now() >= capped_target {
                 break;
             }
