@@ -65,7 +65,7 @@ fn affected_nodes(faults: &[Fault], roster: &Roster) -> String {
     names(&nodes, roster)
 }
 
-fn affected_paths(faults: &[Fault]) -> Vec<(Site, Site)> {
+pub(super) fn affected_paths(faults: &[Fault]) -> Vec<(Site, Site)> {
     faults.iter().filter_map(fault_path).collect()
 }
 
@@ -136,11 +136,11 @@ impl Arrow {
 }
 
 /// One side of an arrow is either `clients` or a list of nodes.
-fn can_share_side(a: Site, b: Site) -> bool {
+pub(super) fn can_share_side(a: Site, b: Site) -> bool {
     a.node().is_some() == b.node().is_some()
 }
 
-fn side(sites: &[Site], roster: &Roster) -> String {
+pub(super) fn side(sites: &[Site], roster: &Roster) -> String {
     let nodes: Vec<NodeNo> = sites.iter().filter_map(|site| site.node()).collect();
     if nodes.is_empty() { "clients".to_owned() } else { names(&nodes, roster) }
 }

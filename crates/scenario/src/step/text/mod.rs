@@ -4,6 +4,7 @@
 //! returns [`UnwritableStep`] if the result differs from the original step. This guarantees that
 //! the output round-trips.
 
+mod arrows;
 mod assertion;
 mod fault;
 mod renaming;
@@ -70,20 +71,47 @@ impl TimedStep {
         let is_command = matches!(self.step, Step::Command(_));
         Ok(if is_command { template::expand(&line, |_| None).text } else { line })
     }
+
+    /// Like [`TimedStep::line`], but with the paths of a fault in their shortest form.
+    ///
+    /// # Errors
+    /// Fails if the step cannot be written.
+    pub fn short_line(&self, roster: &Roster) -> Result<String, UnwritableStep> {
+        Ok(arrows::shorten(self.line(roster)?, &self.step, roster))
+    }
 }
 
 impl Step {
+    /// Returns the sides of a partition, which may be a flapping one.
+    #[must_use]
+    pub fn partition_groups(&self) -> Option<&[Vec<NodeNo>]> {
+        match self {
+            Step::Pattern(Pattern::Flap { groups, .. }) => Some(groups),
+            Step::Disturb(faults) => match faults.as_slice() {
+                [Fault::Partition(groups)] => Some(groups),
+                _ => None,
+            },
+            _ => None,
+        }
+    }
+
+    /// Like [`Step::partition_groups`], but for editing the sides.
+    pub fn partition_groups_mut(&mut self) -> Option<&mut Vec<Vec<NodeNo>>> {
+        match self {
+            Step::Pattern(Pattern::Flap { groups, .. }) => Some(groups),
+            Step::Disturb(faults) => match faults.as_mut_slice() {
+                [Fault::Partition(groups)] => Some(groups),
+                _ => None,
+            },
+            _ => None,
+        }
+    }
+
     /// Adds the implicit `| rest` group to a partition that has only one group.
     pub(crate) fn with_rest(mut self, roster: &Roster) -> Step {
-        let groups = match &mut self {
-            Step::Pattern(Pattern::Flap { groups, .. }) => groups,
-            Step::Disturb(faults) => match faults.as_mut_slice() {
-                [Fault::Partition(groups)] => groups,
-                _ => return self,
-            },
-            _ => return self,
-        };
-        if let [group] = groups.as_slice() {
+        if let Some(groups) = self.partition_groups_mut()
+            && let [group] = groups.as_slice()
+        {
             groups.push(roster.all().filter(|node| !group.contains(node)).collect());
         }
         self
@@ -113,19 +141,15 @@ impl Entry {
     }
 
     /// Formats the entry as a single line. If the last group of a partition contains all remaining
-    /// nodes, it is abbreviated to `rest`.
+    /// nodes, it is abbreviated to `rest`. Paths get their shortest form, which may reorder them.
     ///
     /// # Errors
     /// Fails if the entry cannot be written.
     pub fn short_line(&self, roster: &Roster) -> Result<String, UnwritableStep> {
         let line = self.lines(roster)?.join(" ");
-        let groups = match self {
-            Entry::Step { step: Step::Pattern(Pattern::Flap { groups, .. }), .. } => groups,
-            Entry::Step { step: Step::Disturb(faults), .. } => match faults.as_slice() {
-                [Fault::Partition(groups)] => groups,
-                _ => return Ok(line),
-            },
-            _ => return Ok(line),
+        let Entry::Step { step, .. } = self else { return Ok(line) };
+        let Some(groups) = step.partition_groups() else {
+            return Ok(arrows::shorten(line, step, roster));
         };
 
         let Some((last_group, earlier_groups)) = groups.split_last() else { return Ok(line) };
