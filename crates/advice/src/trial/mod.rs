@@ -9,6 +9,7 @@
 //! writes.
 
 mod availability;
+pub(crate) mod healing;
 mod keys;
 mod outcome;
 mod probe;

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use crate::trial::KeyCount;
+use crate::trial::healing::Heal;
 use sim_engine::network::NodeNo;
 use sim_engine::service::Access;
 use sim_engine::world::World;
@@ -26,6 +27,8 @@ pub struct Run {
     /// The nodes that were stopped, paused or loading at each point at which this set changed, with
     /// the time since the fault.
     pub absences: Vec<(Span, Vec<NodeNo>)>,
+    /// The times at which severed paths were restored, in order.
+    pub heals: Vec<Heal>,
     /// The events of the pod steps, in order.
     pub pods: Vec<sim_runner::runner::record::PodEvent>,
     /// Whether all slots were available before the fault.

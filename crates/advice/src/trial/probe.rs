@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use std::rc::Rc;
 
 use crate::trial::availability::TrialDowntime;
+use crate::trial::healing::HealLog;
 use crate::trial::keys::{self, KeyCensus};
 use crate::trial::roles::ShardRoles;
 use crate::trial::script::PhaseTimes;
@@ -43,6 +44,7 @@ struct TrialProbe<'a> {
     marks: &'a PhaseTimes,
     activity: Rc<RefCell<ActivityWatch>>,
     roles: ShardRoles<'a>,
+    heals: HealLog<'a>,
     filling: Filling,
     connections: Vec<ClientNo>,
     census: KeyCensus,
@@ -68,6 +70,7 @@ pub fn run(plan: &Plan, seed: Seed) -> (Run, World) {
         marks: &marks,
         activity: Rc::default(),
         roles: ShardRoles::new(&plan.masters),
+        heals: HealLog::new(plan),
         filling: Filling::Empty,
         connections: Vec::new(),
         census: KeyCensus::default(),
@@ -114,6 +117,7 @@ impl Sampler for TrialProbe<'_> {
             self.census.collect(&stage.world);
         }
         self.roles.update(&stage.world, fault_at);
+        self.heals.update(&stage.world, fault_at, self.activity.borrow().last_fault.max(fault_at));
         self.pace_workloads(stage, fault_at);
         self.finish_if_settled(stage, fault_at, is_idle)
     }
@@ -245,6 +249,7 @@ impl TrialProbe<'_> {
             down,
             nodes,
             absences: self.roles.absences,
+            heals: self.heals.heals,
             started_healthy: !self.has_reached_fault
                 || downtime.started_healthy(&self.plan.masters),
             cuts_clients: self.activity.borrow().cuts_clients,

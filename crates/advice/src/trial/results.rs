@@ -277,6 +277,7 @@ mod tests {
             down: Vec::new(),
             nodes: Vec::new(),
             absences: Vec::new(),
+            heals: Vec::new(),
             pods: Vec::new(),
             started_healthy: true,
             cuts_clients: false,

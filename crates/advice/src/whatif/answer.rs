@@ -6,10 +6,8 @@ use crate::remedy::{Action, FailoverMode, NodeAccess, Shell};
 use crate::settings::SettingsAccount;
 use crate::start::{Disconnection, Link, StartingState};
 use crate::whatif::faults::{self, Extent};
-use crate::whatif::healing::Partition;
 use crate::whatif::outages::OUTAGE_TOLERANCE;
 use crate::whatif::question::WaitTimes;
-use crate::whatif::question::default_heal;
 use crate::whatif::symmetry::CanonicalForm;
 use crate::whatif::{
     Advice, Case, FaultOutcome, Trial, TrialRunner, WhatifQuestion, advice, names,
@@ -62,7 +60,6 @@ pub struct Answer {
     pub same_as: Option<String>,
     /// The assumed and unused parts of the settings.
     pub settings: SettingsAccount,
-    pub(crate) partition: Option<Partition>,
     pub(crate) cluster: ListedCluster,
     pub(crate) start: StartingState,
 }
@@ -280,7 +277,6 @@ impl WhatifQuestion<'_> {
             stops_processes: faults::stops_processes(&plan),
             reboot: faults::reboot_time(&plan),
             move_time: faults::move_time(&plan),
-            partition: Partition::of(&plan, default_heal(&plan)),
             same_as: None,
             settings: SettingsAccount::default().completed(&plan, &self.cluster),
             cluster: self.cluster.clone(),

@@ -12,7 +12,6 @@ pub mod advice;
 pub mod answer;
 mod each;
 mod faults;
-pub(crate) mod healing;
 mod hints;
 pub mod names;
 mod outages;

@@ -290,12 +290,12 @@ impl WaitTimes {
     }
 }
 
-/// Rounds up to a whole number of seconds.
 /// Returns the time at which a partition is healed, if the faults leave it open.
-pub(super) fn default_heal(plan: &Plan) -> Option<Span> {
+fn default_heal(plan: &Plan) -> Option<Span> {
     stays_cut(plan).then(|| ceil_secs(Extent::of(plan).last_start + WaitTimes::of(plan).cut))
 }
 
+/// Rounds up to a whole number of seconds.
 fn ceil_secs(span: Span) -> Span {
     Span::secs(span.as_micros().div_ceil(1_000_000))
 }

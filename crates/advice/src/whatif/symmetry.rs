@@ -123,6 +123,7 @@ impl Renumbering {
             down,
             nodes,
             absences,
+            heals: _,
             pods: _,
             lost_writes: _,
             started_healthy: _,
@@ -134,6 +135,10 @@ impl Renumbering {
         renumbered.down = self.sorted_nodes(down);
         renumbered.absences =
             absences.iter().map(|(since, absent)| (*since, self.sorted_nodes(absent))).collect();
+        for heal in &mut renumbered.heals {
+            heal.cut_off = self.sorted_nodes(&heal.cut_off);
+            heal.hidden = self.sorted_nodes(&heal.hidden);
+        }
 
         for (outcome, &index) in shards.iter().zip(&self.shards) {
             let shard = &mut renumbered.shards[index];

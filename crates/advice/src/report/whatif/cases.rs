@@ -8,6 +8,8 @@ use crate::report::whatif::words::{
 };
 use crate::report::whatif::{MARKED, RUNS_FOR_P99, assumptions, start};
 use crate::report::words::join_names;
+use crate::trial::Run;
+use crate::trial::healing::Heal;
 use crate::whatif::{Answer, FaultOutcome, Reason, names, pods};
 use sim_engine::network::NodeNo;
 use sim_runner::report::table::{Column, padded_row};
@@ -146,11 +148,24 @@ impl Answer {
         self.is_survived() && self.awaited_masters().is_some() && self.exceeds_node_timeout()
     }
 
-    /// Returns the number of runs in which service returns only once a partition has healed.
+    /// Returns the heal that restored service, for each run that needed one.
+    pub(super) fn awaited_heals(&self) -> impl Iterator<Item = &Heal> {
+        let recovered = self.trial.results().iter().filter(|run| run.has_recovered());
+        recovered.filter_map(Run::awaited_heal)
+    }
+
+    /// Returns the number of runs in which service returns only once the network has healed.
     pub(super) fn runs_awaiting_healing(&self) -> usize {
-        let Some(partition) = &self.partition else { return 0 };
-        let runs = self.trial.results().iter();
-        runs.filter(|run| run.has_recovered() && partition.is_awaited_by(run)).count()
+        self.awaited_heals().count()
+    }
+
+    /// Names the event that such runs wait for.
+    pub(super) fn healing(&self) -> &'static str {
+        if self.awaited_heals().all(|heal| heal.is_partition) {
+            "the partition heals"
+        } else {
+            "the network recovers"
+        }
     }
 
     /// Returns true if the cluster recovers, but in some run only once a partition has healed.
@@ -282,7 +297,8 @@ impl Cases<'_> {
             };
             let runs = if down_until_healed.iter().all(is_certain) { "" } else { ", in some runs" };
             let outage = describe_outage(&down_until_healed);
-            text += &format!(" {outage} until the partition heals{runs}.");
+            let healing = down_until_healed[0].answer.healing();
+            text += &format!(" {outage} until {healing}{runs}.");
         }
         text
     }

@@ -170,10 +170,11 @@ impl WhatifReport<'_> {
         }
 
         let awaiting = self.answer.runs_awaiting_healing();
+        let healing = self.answer.healing();
         let how = match self.answer.awaited_masters() {
-            _ if awaiting == trial.runs() => "only once the partition heals".to_owned(),
+            _ if awaiting == trial.runs() => format!("only once {healing}"),
             _ if awaiting > 0 => {
-                format!("only once the partition heals in {awaiting} of {} runs", trial.runs())
+                format!("only once {healing} in {awaiting} of {} runs", trial.runs())
             }
             Some(nodes) => {
                 format!("as soon as {} back", with_verb(&display_names(plan, &nodes), "is", "are"))

@@ -1,7 +1,7 @@
 //! The figures of a what-if report that depend on where a client is and how it behaves.
 
+use crate::trial::healing::MIN_SWITCHING_GAIN;
 use crate::trial::{OutageDetails, Run};
-use crate::whatif::healing::MIN_SWITCHING_GAIN;
 use crate::whatif::{Answer, SortedSample};
 use sim_store::time::Span;
 

@@ -15,6 +15,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::service::{Access, DownReason, Obstacle};
 use sim_runner::report::shell;
 use sim_runner::report::width::Width;
+use sim_runner::story::narration::capitalize;
 use sim_runner::story::service_text;
 use sim_scenario::step;
 use sim_store::rules::majority;
@@ -47,10 +48,9 @@ impl WhatifReport<'_> {
 
     /// Explains why service does not return while a partition lasts.
     fn explain_healing(&self, run: &Run, out: &mut WrappingWriter<'_>) -> io::Result<()> {
-        let Answer { plan, partition: Some(partition), away, .. } = self.answer else {
-            return Ok(());
-        };
-        let lost = [&partition.cut_off[..], away].concat();
+        let Answer { plan, away, .. } = self.answer;
+        let Some(heal) = self.answer.awaited_heals().next() else { return Ok(()) };
+        let lost = [&heal.cut_off[..], away].concat();
         let has_lost_master = plan.masters.iter().any(|master| lost.contains(&master.node));
         let has_too_few_replicas = plan.masters.iter().any(|master| {
             let nodes = master.replicas.iter().chain([&master.node]);
@@ -60,7 +60,7 @@ impl WhatifReport<'_> {
         let is_majority_unreachable = plan
             .masters
             .iter()
-            .any(|master| !lost.contains(&master.node) && partition.hidden.contains(&master.node));
+            .any(|master| !lost.contains(&master.node) && heal.hidden.contains(&master.node));
 
         let text = match Reason::of(plan, &lost) {
             Reason::NoMajority { left, of } => format!(
@@ -79,8 +79,9 @@ impl WhatifReport<'_> {
             }
             _ if has_lost_master && !is_majority_unreachable => {
                 format!(
-                    "The partition heals after {}, before a failover has restored service.",
-                    approx_duration(partition.heals_after)
+                    "{} after {}, before a failover has restored service.",
+                    capitalize(self.answer.healing()),
+                    approx_duration(heal.after)
                 )
             }
             _ if is_majority_unreachable => {
