@@ -8,9 +8,10 @@ use crate::cli::error::{CliError, CliResult};
 use crate::cli::input::{ScenarioFiles, note, read};
 use crate::cli::load::{listing, name, print_diagnostics, print_notes};
 use sim_advice::diagnosis::Diagnosis;
+use sim_advice::report::diagnosis::placement::caveats;
 use sim_advice::settings::{self, SettingsAccount};
 use sim_advice::start::Credentials;
-use sim_scenario::listing::Origin;
+use sim_scenario::listing::{ListedCluster, Origin};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::PodOptions;
 use sim_scenario::{FileSource, draft};
@@ -23,6 +24,16 @@ type InputFile = (String, Vec<u8>);
 pub(super) fn read_files(nodes: &Path, with: &[PathBuf]) -> CliResult<Vec<InputFile>> {
     let paths = std::iter::once(nodes).chain(with.iter().map(PathBuf::as_path));
     paths.map(|path| Ok((name(path), listing(path)?))).collect()
+}
+
+/// Parses the cluster in `files`, and prints notes on what a scenario of it assumes.
+pub(super) fn read_cluster(files: &[InputFile]) -> CliResult<ListedCluster> {
+    let cluster =
+        draft::read_all(files, sim_scenario::listing::read_files).map_err(CliError::Rejected)?;
+    print_notes(&cluster.notes);
+    print_notes(cluster.hostname_note().as_slice());
+    print_notes(&caveats(&cluster));
+    Ok(cluster)
 }
 
 /// The file given with `--config`, and the files that it includes.

@@ -39,25 +39,26 @@ pub(super) fn load_quietly(path: &Path, text: &[u8], overrides: &[String]) -> Cl
             let hint = "to explain a failover from logs, pass them to `sim diagnose`";
             Err(CliError::usage(message, hint))
         }
-        Err(rejected) => Err(listing_error(path, text).unwrap_or(CliError::Rejected(rejected))),
+        Err(_) if is_listing(text) => Err(listing_error(path)),
+        Err(rejected) => Err(CliError::Rejected(rejected)),
     }
 }
 
-/// Returns an error with the commands to use instead, if a file is a CLUSTER NODES listing.
-pub(super) fn listing_error(path: &Path, text: &[u8]) -> Option<CliError> {
-    // A scenario may contain a listing.
+/// Returns true if `text` is the output of CLUSTER NODES, and not a scenario that contains it.
+pub(super) fn is_listing(text: &[u8]) -> bool {
     let text = String::from_utf8_lossy(text);
-    if text.parse::<toml::Table>().is_ok() || text.contains("steps") {
-        return None;
-    }
-    sim_scenario::listing::read_for_analysis(&text).ok()?;
+    let is_scenario = text.parse::<toml::Table>().is_ok() || text.contains("steps");
+    !is_scenario && sim_scenario::listing::read_for_analysis(&text).is_ok()
+}
 
+/// Returns an error with the commands that accept a listing.
+fn listing_error(path: &Path) -> CliError {
     let name = name(path);
     let hint = format!(
         "`sim new my.toml --from {name}` creates a scenario from it, and `sim whatif {name} FAULT` \
          predicts one fault"
     );
-    Some(CliError::Usage { message: format!("{name} is a cluster listing, not a scenario"), hint })
+    CliError::Usage { message: format!("{name} is a cluster listing, not a scenario"), hint }
 }
 
 fn is_server_log(text: &[u8]) -> bool {

@@ -5,15 +5,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::cli::args::NewArgs;
-use crate::cli::error::{CliError, CliResult, ExitStatus};
+use crate::cli::error::{CliResult, ExitStatus};
 use crate::cli::existing::{self, ConfigFile};
-use crate::cli::load::print_notes;
 use crate::cli::output;
-use sim_advice::report::diagnosis::placement::caveats;
 use sim_runner::report::shell;
 use sim_runner::report::table::{Column, table};
+use sim_scenario::draft;
 use sim_scenario::visible::Visible;
-use sim_scenario::{draft, listing};
 
 const TEMPLATE: &str = include_str!("new.toml");
 
@@ -31,11 +29,7 @@ pub(super) fn run(args: &NewArgs, out: &mut dyn io::Write) -> CliResult {
 
 fn scenario_from_listing(nodes: &Path, with: &[PathBuf]) -> CliResult<String> {
     let files = existing::read_files(nodes, with)?;
-    let cluster = draft::read_all(&files, listing::read_files).map_err(CliError::Rejected)?;
-    print_notes(&cluster.notes);
-    print_notes(cluster.hostname_note().as_slice());
-    print_notes(&caveats(&cluster));
-
+    let cluster = existing::read_cluster(&files)?;
     let version = ConfigFile::read(None, nodes)?.version(&files);
     Ok(draft::generate_with_version(&cluster, Some(version)))
 }

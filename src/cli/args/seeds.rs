@@ -120,8 +120,9 @@ pub(in crate::cli) enum FuzzAction {
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct SearchArgs {
-    /// A scenario that provides the cluster, settings and workloads. The fuzzer generates the
-    /// faults, and also searches for schedules that fail one of the scenario's `expect` steps.
+    /// A scenario that provides the cluster, settings and workloads, or the output of CLUSTER NODES.
+    /// The fuzzer generates the faults, and also searches for schedules that fail one of the
+    /// scenario's `expect` steps.
     #[arg(value_name = "SCENARIO")]
     pub(in crate::cli) scenario: Option<PathBuf>,
 
@@ -249,7 +250,7 @@ pub(in crate::cli) enum ComparisonStage {
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct ExhaustiveArgs {
-    /// Kill and cut off each node, host and zone in turn, instead of random faults.
+    /// Kill, restart and cut off each node, host and zone in turn, instead of random faults.
     /// `--survive=node,host` selects the kinds.
     #[arg(
         long,
@@ -283,7 +284,8 @@ pub(in crate::cli) struct ExhaustiveArgs {
     #[arg(long, value_name = "LIST", value_delimiter = ',', requires = "exhaustive")]
     pub(in crate::cli) gaps: Vec<PartitionGap>,
 
-    /// The shapes of a partition [default: two-way,one-way,bridged].
+    /// The shapes of a partition [default: two-way,one-way,bridged]. With `--survive`, the partial
+    /// cuts during which an outage fails the search [default: none].
     #[arg(long, value_name = "LIST", value_delimiter = ',', requires = "exhaustive")]
     pub(in crate::cli) shapes: Vec<PartitionShape>,
 
@@ -291,7 +293,8 @@ pub(in crate::cli) struct ExhaustiveArgs {
     #[arg(long, value_name = "UNITS", requires = "exhaustive")]
     pub(in crate::cli) between: Option<PartitionUnit>,
 
-    /// The number of seeds per schedule [default: 3 for a single partition, otherwise 1].
+    /// The number of seeds per schedule [default: 3 for a single fault, otherwise 1; 2 for
+    /// `--survive` on more than 12 nodes].
     #[arg(
         long,
         value_name = "N",

@@ -4,22 +4,29 @@ use std::path::Path;
 
 use crate::cli::args::version_key;
 use crate::cli::error::{CliError, CliResult};
-use crate::cli::input::ScenarioFiles;
+use crate::cli::existing::{self, ConfigFile};
+use crate::cli::input::{self, ScenarioFiles};
 use crate::cli::load;
 use sim_fuzz::profile::Profile;
 use sim_fuzz::{BaseScenario, InvalidBaseScenario, embed_files};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 
-/// Loads the scenario at `path`, checks that its `expect` steps hold without faults, and prints how
-/// its steps are used. `set` contains the values of `--set`.
+/// Loads the scenario or the CLUSTER NODES listing at `path`, checks that its `expect` steps hold
+/// without faults, and prints how its steps are used. `set` contains the values of `--set`.
 pub(super) fn load(path: &Path, set: &[String], profile: &Profile) -> CliResult<BaseScenario> {
     let name = load::name(path);
-    let text = load::text(path)?;
+    let mut text = load::text(path)?;
+    let is_listing = load::is_listing(&text);
+    if is_listing {
+        text = scenario_of_listing(path, text, profile)?.into_bytes();
+    }
     let files = ScenarioFiles::of(path);
-    let file = sim_scenario::parse(&name, &text, set).map_err(|rejected| {
-        load::listing_error(path, &text).unwrap_or(CliError::Rejected(rejected))
-    })?;
+    let set = &with_assumptions(&name, &text, set, &files, profile);
+    let file = sim_scenario::parse(&name, &text, set).map_err(CliError::Rejected)?;
+    if is_listing {
+        note_listing_defaults(&file, profile);
+    }
 
     // Also load the scenario as `sim run` would, for diagnostics that point into the user's file.
     let mut overrides = set.to_vec();
@@ -51,6 +58,61 @@ pub(super) fn load(path: &Path, set: &[String], profile: &Profile) -> CliResult<
     base.check(profile, &source).map_err(CliError::Rejected)?;
     load::print_notes(&base.notes(profile, &source));
     Ok(base)
+}
+
+/// Returns a scenario that has nothing but the listed cluster.
+fn scenario_of_listing(path: &Path, text: Vec<u8>, profile: &Profile) -> CliResult<String> {
+    let files = [(load::name(path), text)];
+    let cluster = existing::read_cluster(&files)?;
+    let version = match profile.version {
+        Some(version) => version,
+        None => ConfigFile::read(None, path)?.version(&files),
+    };
+    Ok(format!("[cluster]\nversion = \"{version}\"\nnodes = '''\n{cluster}'''\n"))
+}
+
+fn note_listing_defaults(file: &ScenarioFile, profile: &Profile) {
+    let declared = file.cluster.as_ref().and_then(|cluster| cluster.value.version.as_ref());
+    if let Some(version) = profile.version.or(declared.map(|version| version.value.as_str())) {
+        input::note(&format!(
+            "a listing has no settings, so the nodes start from the defaults of {version} (see --as \
+             and --set)"
+        ));
+    }
+}
+
+/// Adds the overrides that let a file with only a cluster be fuzzed: an empty script, and a cluster
+/// that is already running.
+fn with_assumptions(
+    name: &str,
+    text: &[u8],
+    set: &[String],
+    files: &ScenarioFiles,
+    profile: &Profile,
+) -> Vec<String> {
+    let mut overrides = set.to_vec();
+    let table = String::from_utf8_lossy(text).parse::<toml::Table>();
+    if table.is_ok_and(|table| table.contains_key("cluster") && !table.contains_key("script")) {
+        overrides.insert(0, "script.steps=[]".to_owned());
+    }
+
+    let Ok(file) = sim_scenario::parse(name, text, &overrides) else { return overrides };
+    let Some(cluster) = file.cluster.as_ref().map(|cluster| &cluster.value) else {
+        return overrides;
+    };
+    let may_be_formed =
+        cluster.formed.is_none() && cluster.nodes.is_none() && cluster.masters.value > 0;
+    if !may_be_formed || to_base(file, files, profile).is_ok() {
+        return overrides;
+    }
+
+    let formed = [&overrides[..], &["cluster.formed=true".to_owned()]].concat();
+    let file = sim_scenario::parse(name, text, &formed);
+    if !file.is_ok_and(|file| to_base(file, files, profile).is_ok()) {
+        return overrides;
+    }
+    input::note("assuming `formed = true`, because the script does not create the cluster");
+    formed
 }
 
 /// Turns a parsed scenario into a base scenario that refers to no other files.

@@ -5,10 +5,9 @@ use std::io;
 
 use crate::cli::args::ExhaustiveArgs;
 use crate::cli::error::{CliError, CliResult};
-use sim_fuzz::BaseScenario;
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::driver::CampaignRun;
-use sim_fuzz::exhaustive::{InvalidSearch, PartitionDuration, SearchBounds};
+use sim_fuzz::exhaustive::{InvalidSearch, PartitionDuration, SearchBounds, SurvivalOptions};
 use sim_scenario::durations::approx_duration;
 use sim_scenario::units::plural;
 use sim_store::time::Span;
@@ -16,10 +15,14 @@ use sim_store::time::Span;
 /// Turns `campaign` into an exhaustive search if `--survive` or `--exhaustive` is given.
 pub(super) fn apply(args: &ExhaustiveArgs, campaign: Campaign) -> CliResult<Campaign> {
     if !args.survive.is_empty() {
-        let ground = campaign.ground.map(BaseScenario::with_default_promise).transpose();
-        let ground = ground.map_err(|error| search_error(error.into()))?;
-        let bounds = SearchBounds::surviving(args.survive.iter().copied().collect());
-        return Campaign { ground, ..campaign }.exhaustive(bounds).map_err(search_error);
+        let units = args.survive.iter().copied().collect();
+        let mut options = SurvivalOptions { units, ..SurvivalOptions::default() };
+        // A campaign of an earlier release was started without these options taking effect.
+        if campaign.profile.has_fourth_generator() {
+            options.shapes.extend(&args.shapes);
+            options.runs = args.runs;
+        }
+        return campaign.surviving(&options).map_err(search_error);
     }
     let Some(partitions) = args.exhaustive else { return Ok(campaign) };
 

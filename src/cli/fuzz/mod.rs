@@ -4,6 +4,7 @@ mod base;
 mod comparison;
 mod errors;
 mod exhaustive;
+mod ignored;
 mod junit;
 mod on_server;
 mod part;
@@ -66,6 +67,7 @@ pub(super) fn run(args: &FuzzArgs, out: &mut dyn io::Write, err: &mut dyn io::Wr
 
 /// Runs `sim fuzz` without a subcommand.
 fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
+    ignored::warn_of_options(args);
     if let Some(id) = &args.show {
         return show::run(id, args, out, err);
     }
@@ -109,6 +111,7 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
         format: args.format,
         is_full: args.full,
         replay,
+        base_args: show::base_args(args, &run.campaign),
         reports_early: run.reports_first,
     };
     let (CampaignOutcome { findings, unfinished }, throughput) =
@@ -315,7 +318,9 @@ fn campaign(args: &SearchArgs, server: Option<&FuzzedServer>) -> CliResult<Campa
     if args.without.is_some() {
         enable_known_fixes(&mut campaign)?;
     }
-    exhaustive::apply(&args.schedules, campaign)
+    let campaign = exhaustive::apply(&args.schedules, campaign)?;
+    ignored::warn_of_settings(args, &campaign);
+    Ok(campaign)
 }
 
 /// Resolves `--profile`, which names a built-in profile or a file.
@@ -364,6 +369,7 @@ fn enable_known_fixes(campaign: &mut Campaign) -> CliResult<()> {
 
 /// Runs `sim fuzz merge`.
 fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
+    ignored::warn_of_full_json(args.full, args.format);
     let junit = args.junit.as_deref().map(JunitReport::at).transpose()?;
     let mut run = open_merged(args)?;
     run.reports_first = args.format == FuzzFormat::Text && !run.campaign.profile.is_survival();
@@ -371,7 +377,8 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
     run.token = signals.token();
 
     // Any shard can rebuild a finding, because they all have the same settings.
-    let mut replay = show::command_for_dir(args.out.as_ref().unwrap_or(&args.from[0]));
+    let dir = args.out.as_ref().unwrap_or(&args.from[0]);
+    let mut replay = show::command_for_dir(dir);
     if let Some(server) = &run.state.server {
         replay.run_args.extend(server.run_args());
     }
@@ -380,6 +387,7 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
         format: args.format,
         is_full: args.full,
         replay,
+        base_args: show::base_args_for_dir(dir, &run.campaign),
         reports_early: run.reports_first,
     };
 

@@ -16,6 +16,8 @@ pub(super) struct ResultPrinter<'a> {
     pub(super) format: FuzzFormat,
     pub(super) is_full: bool,
     pub(super) replay: ReplayCommand,
+    /// The arguments that select the base scenario.
+    pub(super) base_args: Vec<String>,
     /// Whether text is printed during the search. Otherwise, it all waits for the verdict.
     pub(super) reports_early: bool,
 }

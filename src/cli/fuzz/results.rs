@@ -48,6 +48,7 @@ pub(super) fn publish(
     }
     // A short campaign has printed this finding just above.
     let first_planted = run.reported.first().filter(|_| !run.reports_early);
+    let base_args = printer.base_args.clone();
     let report = CampaignReport {
         tally: &state.tally,
         findings,
@@ -61,6 +62,7 @@ pub(super) fn publish(
             .filter(|_| run.reports_first)
             .or(first_planted),
         remedy: answer.remedy.as_ref(),
+        base_args: &base_args,
     };
 
     if let Some(dir) = &run.dir {
@@ -141,6 +143,7 @@ pub(super) fn write_page(args: &ReportArgs, out: &mut dyn io::Write) -> CliResul
         campaign: replayable(&campaign, &state),
         counterexample: None,
         remedy: None,
+        base_args: &[],
     });
     output.write(|file| file.write_all(html.as_bytes()))?;
 

@@ -182,15 +182,6 @@ fn is_stream(path: &Path) -> bool {
 
 /// Returns the arguments that determine which test case a seed stands for.
 pub(super) fn campaign_args(args: &SearchArgs) -> Vec<String> {
-    let mut options = vec![
-        ("--profile", Some(args.profile.clone()).filter(|name| name != "default")),
-        ("--as", args.version.clone()),
-        ("--on-server", args.on_server.as_deref().map(text)),
-        ("--without", args.without.clone()),
-    ];
-    options.extend(args.set.iter().map(|setting| ("--set", Some(setting.clone()))));
-    options.extend(exhaustive::options(&args.schedules));
-
     let mut words = Vec::from_iter(args.scenario.as_deref().map(text));
     let units = Vec::from_iter(args.schedules.survive.iter().map(|unit| unit.singular()));
     match units[..] {
@@ -198,6 +189,40 @@ pub(super) fn campaign_args(args: &SearchArgs) -> Vec<String> {
         ["node", "host", "zone"] => words.push("--survive".to_owned()),
         _ => words.push(format!("--survive={}", units.join(","))),
     }
+    words.extend(setting_args(args));
+    words.extend(given(exhaustive::options(&args.schedules)));
+    words
+}
+
+/// Returns the arguments of a random search on the same cluster.
+pub(super) fn base_args(args: &SearchArgs, campaign: &Campaign) -> Vec<String> {
+    if let Some(dir) = &args.out {
+        return base_args_for_dir(dir, campaign);
+    }
+    args.scenario.as_deref().map(text).into_iter().chain(setting_args(args)).collect()
+}
+
+/// Like [`base_args`], but for a campaign that is saved in `dir`.
+pub(super) fn base_args_for_dir(dir: &Path, campaign: &Campaign) -> Vec<String> {
+    let mut words = vec![text(&dir.join(directory::BASE_SCENARIO))];
+    words.extend(given([("--as", campaign.profile.version.map(str::to_owned))]));
+    words
+}
+
+fn setting_args(args: &SearchArgs) -> Vec<String> {
+    let mut options = vec![
+        ("--profile", Some(args.profile.clone()).filter(|name| name != "default")),
+        ("--as", args.version.clone()),
+        ("--on-server", args.on_server.as_deref().map(text)),
+        ("--without", args.without.clone()),
+    ];
+    options.extend(args.set.iter().map(|setting| ("--set", Some(setting.clone()))));
+    given(options)
+}
+
+/// Returns each option that has a value, followed by that value.
+fn given(options: impl IntoIterator<Item = (&'static str, Option<String>)>) -> Vec<String> {
+    let mut words = Vec::new();
     for (option, value) in options {
         if let Some(value) = value {
             words.extend([option.to_owned(), value]);

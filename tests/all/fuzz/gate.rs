@@ -160,7 +160,7 @@ fn each_level_fails_on_more_than_the_one_before() {
 fn a_finding_that_needs_a_defect_is_new_whatever_it_resembles() {
     let project = Project::with(&[("p.toml", "defects = ['no-ranks']")]);
     unwrapped(project.sim("fuzz --profile p.toml --seeds 281..281"))
-        .assert(1, &["NEW: durability", "without `no-ranks`, 0 of"]);
+        .assert(1, &["NEW: durability", "fresh seeds; without `no-ranks`"]);
     project.sim("fuzz --seeds 281..281").assert(0, &["0 new"]);
 }
 
@@ -190,8 +190,11 @@ fn the_recipe_of_the_guide_is_red_until_the_remedy_is_applied() {
         ("a.toml", include_str!("../../../examples/shop.toml")),
         ("p.toml", include_str!("../../../examples/faults.toml")),
     ]);
-    gate(&project, "--survive").assert(1, &["Remedy: `WAIT 2`"]);
-    gate(&project, "--survive --set workload.shop.wait=2").assert(0, &["PASSED"]);
+    gate(&project, "--survive")
+        .assert(1, &["Remedy: `WAIT 2` after each write and `appendonly yes`"]);
+    gate(&project, "--survive --set workload.shop.wait=2").assert(1, &["a restart of node 7000"]);
+    gate(&project, "--survive --set workload.shop.wait=2 --set config.appendonly=yes")
+        .assert(0, &["PASSED"]);
     gate(&project, "--profile p.toml --seeds 0..299").assert(1, &["Remedy: `WAIT 2`"]);
     gate(&project, "--profile p.toml --seeds 0..299 --set workload.shop.wait=2")
         .assert(0, &["held in 300"]);
@@ -229,7 +232,8 @@ fn a_zone_can_be_lost_permanently() {
         "a.toml",
         &format!("{sound}\nnode = [{{ port = 7004, member = true, zone = 'b' }}]"),
     );
-    gate(&project, search).assert(1, &["kill 7001 7003 7004"]);
+    gate(&project, search)
+        .assert(1, &["kill 7001 7004", "has every copy of slots 5461-10922", "0 new"]);
 }
 
 #[test]

@@ -11,11 +11,13 @@ mod explanations;
 mod first_new;
 mod gate;
 mod generation;
+mod options;
 mod own_cluster;
 mod remedies;
 mod removed_rules;
 mod report;
 mod shrinking;
+pub mod single_faults;
 mod stored;
 mod survive;
 

@@ -5,7 +5,7 @@
 //! message, were written by `sim fuzz --seeds 0..11 --shard N/2 --out shardN`. The one in format 2
 //! was written by `sim fuzz --seeds 10..11 --out format2`, and the one in format 3 by
 //! `sim fuzz --seeds 10..11 --out format3`. Formats 6, 8 and 9 have the same exhaustive search
-//! of their `ground.toml`.
+//! of their `ground.toml`, and `format9-survive` was started with `--survive --runs 30`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -22,7 +22,7 @@ const LABEL: &str = "stored results of an earlier version of sim";
 fn fixtures(name: &str) -> PathBuf {
     let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let _ = fs::remove_dir_all(&root);
-    let later = ["format2", "format3", "format6", "format8", "format9"];
+    let later = ["format2", "format3", "format6", "format8", "format9", "format9-survive"];
     for path in ["format1/shard0", "format1/shard1"].into_iter().chain(later) {
         let source = common::path("tests/data/campaign").join(path);
         let copy = root.join(source.file_name().unwrap());
@@ -185,4 +185,36 @@ fn a_campaign_of_revision_4_reports_replays_and_resumes() {
     let resumed = fuzz(&root, &format!("format9/ground.toml {search} --out format9"));
     let screen = String::from_utf8_lossy(&resumed.stdout);
     assert!(!screen.contains(LABEL) && screen.contains("of 81 test cases"), "{resumed:?}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_search_of_failure_domains_keeps_its_test_cases() {
+    let root = fixtures("format9-survive");
+    let released = fs::read_to_string(root.join("format9-survive/case25.toml")).unwrap();
+    let check_ids = || {
+        assert_eq!(report(&root, "--out format9-survive --show 25"), released);
+        let finding = report(&root, "--out format9-survive --show 6-76a0");
+        assert!(finding.contains("after 1088ms kill 7000 7002 7004"), "{finding}");
+    };
+    check_ids();
+
+    let search = "format9-survive/ground.toml --survive --runs 30 --out format9-survive";
+    let resumed = fuzz(&root, search);
+    let notes = String::from_utf8_lossy(&resumed.stderr);
+    assert!(notes.contains("in 48 test cases"), "{resumed:?}");
+    assert!(notes.contains("`--runs` has no effect"), "{resumed:?}");
+    assert!(String::from_utf8_lossy(&resumed.stdout).contains("restarts"), "{resumed:?}");
+    check_ids();
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_resumed_shard_merges_with_a_new_one() {
+    let root = fixtures("generators");
+    fs::write(root.join("third.toml"), "generator = 3").unwrap();
+    report(&root, "--profile third.toml --seeds 0..3 --shard 0/2 --out old");
+    report(&root, "--seeds 0..3 --shard 0/2 --out old");
+    report(&root, "--seeds 0..3 --shard 1/2 --out new");
+    assert!(report(&root, "merge old new").contains("in 4 test cases"));
 }

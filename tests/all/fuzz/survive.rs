@@ -59,7 +59,8 @@ fn without_a_promise_the_cluster_must_recover() {
 #[ignore = "slow"]
 fn data_survives_if_a_copy_does() {
     let two_masters = project("masters = 2, replicas-per-master = 1", &[NO_LOSS]);
-    let finished = two_masters.sim("fuzz a.toml --survive --set workload.app.wait=1");
+    let finished = two_masters
+        .sim("fuzz a.toml --survive --set workload.app.wait=1 --set config.appendonly=yes");
     finished.assert(0, &["However, not all slots are served again", "partitions"]);
 
     let no_replicas = project("masters = 3", &[NO_LOSS]);
@@ -76,7 +77,7 @@ fn shards_merge_into_the_same_report() {
     }
     let whole = project.sim("fuzz a.toml --survive --out whole --junit a.xml");
     let merged = project.sim("fuzz merge part0 part1 --out merged");
-    assert_eq!(merged.assert(1, &[]).stdout.replace("out merged", "out whole"), whole.stdout);
+    assert_eq!(merged.assert(1, &[]).stdout.replace("merged", "whole"), whole.stdout);
     assert!(project.read("a.xml").contains("1 of the 2 masters"));
 }
 

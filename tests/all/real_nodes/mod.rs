@@ -20,6 +20,7 @@ mod random;
 mod run;
 mod search;
 mod service;
+mod single_faults;
 mod story;
 mod upgrades;
 mod upstream;

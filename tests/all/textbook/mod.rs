@@ -2,7 +2,7 @@
 //! from the cluster specification.
 
 mod diagnose;
-mod oracle;
+pub mod oracle;
 mod survive;
 mod timeline;
 
@@ -14,7 +14,7 @@ use sim_runner::runner::record::{Ending, Summary};
 use sim_store::rng::Purpose;
 
 use crate::scenario::assertions::run_on_model;
-use crate::support::project::{Project, unwrapped};
+use crate::support::project::{Finished, Project, unwrapped};
 use crate::support::size::{extended, sample};
 use oracle::{Domain, Layout, Outcome};
 
@@ -268,11 +268,68 @@ fn whatif_says_whether_service_returns_before_a_partition_heals() {
     }
 }
 
+/// Each row has a fault that removes 7000 for two minutes or for good, and the headline for a cluster
+/// without replicas. With a replica, the cluster recovers on its own.
+#[test]
+fn whatif_says_what_ends_the_outage_of_each_fault() {
+    const NEVER: &str = "does NOT recover";
+    const RETURN: &str = "recovers as soon as 10.0.0.1:7000 is back";
+    const HEAL: &str = "recovers only once the partition heals";
+    const NETWORK: &str = "recovers only once the network recovers";
+    let removing = [
+        ("kill 7000", NEVER),
+        ("stop 7000", NEVER),
+        ("segfault 7000", NEVER),
+        ("power-off 7000", NEVER),
+        ("pause 7000", NEVER),
+        ("crash 7000 before send", NEVER),
+        ("kill 7000 for 2m", RETURN),
+        ("reboot 7000 for 2m", RETURN),
+        ("pause 7000 for 2m", RETURN),
+        ("isolate 7000 for 2m", HEAL),
+        ("cut 7000 <-> 7001 7002 for 2m", HEAL),
+        ("cut 7000 -> rest for 2m", HEAL),
+        ("cut rest -> 7000 for 2m", HEAL),
+        ("flap 7000 | rest every 2m for 4m", HEAL),
+        ("flap 7000 <-> rest every 2m for 4m", HEAL),
+        ("swizzle 7000 7001 every 2m", HEAL),
+        ("delay 7000 <-> rest 40s for 2m", NETWORK),
+        ("drop 95% 7000 <-> rest for 2m", NETWORK),
+    ];
+    let harmless = [
+        "cut 7000 <-> 7001 for 2m",
+        "delay 7000 <-> rest 1s for 2m",
+        "drop 5% 7000 <-> rest for 2m",
+        "drop 3 PONG 7000 -> 7001",
+        "hold PONG 7000 -> 7001 for 2m",
+        "flap 7000 | rest every 400ms for 2m",
+        "slow disk 7000 500ms",
+        "clock 7000 +1m",
+        "clock 7000 drift 50ppm",
+        "lose nodes.conf 7000",
+    ];
+
+    let mut cases = Vec::new();
+    for (fault, headline) in removing {
+        cases.extend([(0, fault, headline), (1, fault, "recovers on its own")]);
+    }
+    for fault in harmless {
+        cases.extend([0, 1].map(|replicas| (replicas, fault, "No impact on clients")));
+    }
+    for (replicas, fault, headline) in sample(2, cases) {
+        let project = Project::with(&[("nodes.txt", &Layout::new(3, replicas).listing())]);
+        let mut command = project.command("whatif nodes.txt --runs 1 --rate 5");
+        let output = unwrapped(Finished::of(command.arg(fault))).stdout;
+        let (first_sentence, _) = output.split_once(". ").unwrap();
+        assert!(first_sentence.contains(headline), "{fault}, {replicas} replicas: {output}");
+    }
+}
+
 #[test]
 fn a_listing_in_place_of_a_scenario_gets_one_hint() {
     let listing = Layout::new(3, 1).listing();
     let project = Project::with(&[("nodes.txt", &listing), ("bad.toml", "a b\n")]);
-    for command in ["run nodes.txt", "timeline nodes.txt", "fuzz nodes.txt --survive"] {
+    for command in ["run nodes.txt", "timeline nodes.txt"] {
         let finished = unwrapped(project.sim(command));
         finished.assert(2, &["is a cluster listing", "--from nodes.txt"]).assert_lacks("TOML");
     }

@@ -110,6 +110,48 @@ impl Layout {
         Outcome::Recovers
     }
 
+    /// Returns true if a restart within the node timeout erases a shard. No failover happens, so the
+    /// replicas copy an empty master.
+    pub fn restart_loses_data(&self, restarted: &Domain, is_persistent: bool) -> bool {
+        let mut masters = self.nodes.iter().filter(|node| node.is_master);
+        !is_persistent && masters.any(|master| restarted.ports.contains(&master.port))
+    }
+
+    /// Returns true if every shard gets a master that accepts writes while the links between two sets
+    /// of nodes are cut. The direction of the cut makes no difference, because TCP needs both.
+    pub fn serves_despite_cut(&self, one: &[u16], other: &[u16]) -> bool {
+        let cuts = |a: &Node, b: &Node| one.contains(&a.port) && other.contains(&b.port);
+        let is_linked = |a: &Node, b: &Node| !cuts(a, b) && !cuts(b, a);
+        let reached = |node: &Node, masters: &[&Node]| {
+            masters.iter().filter(|master| is_linked(node, master)).count()
+        };
+        let quorum = self.shards / 2 + 1;
+
+        // A master is replaced if a quorum times out on it, and an eligible replica reaches a quorum.
+        let original = Vec::from_iter(self.nodes.iter().filter(|node| node.is_master));
+        let mut masters = original.clone();
+        for (shard, master) in original.iter().enumerate() {
+            if self.shards - reached(master, &original) < quorum {
+                continue;
+            }
+            let voters =
+                Vec::from_iter(original.iter().copied().filter(|voter| voter.shard != shard));
+            let mut replicas =
+                self.nodes.iter().filter(|node| node.shard == shard && !node.is_master);
+            match replicas.find(|node| node.may_fail_over && reached(node, &voters) >= quorum) {
+                Some(winner) => masters[shard] = winner,
+                None => return false,
+            }
+        }
+
+        // A master refuses clients while it hears from fewer masters than a quorum.
+        masters.iter().all(|master| {
+            let shard = self.nodes.iter().filter(|node| node.shard == master.shard);
+            let replicas = shard.filter(|node| is_linked(node, master)).count() - 1;
+            reached(master, &masters) >= quorum && replicas >= self.min_replicas_to_write
+        })
+    }
+
     /// Returns the cluster in the format of CLUSTER NODES.
     pub fn listing(&self) -> String {
         let id = |port: u16| format!("{port:a<40}");
@@ -178,4 +220,18 @@ fn the_oracle_predicts_the_known_failures() {
         "",
     ];
     assert_eq!(failures, expected);
+}
+
+#[test]
+fn the_oracle_predicts_the_known_partial_cuts() {
+    for (masters, far, serves) in [
+        (3, &[7001][..], true),
+        (3, &[7001, 7002], true),
+        (3, &[7003], true),
+        (4, &[7002, 7003], false),
+        (5, &[7003, 7004], true),
+        (5, &[7002, 7003, 7004], true),
+    ] {
+        assert_eq!(Layout::new(masters, 1).serves_despite_cut(&[7000], far), serves, "{far:?}");
+    }
 }

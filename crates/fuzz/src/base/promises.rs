@@ -91,6 +91,52 @@ impl BaseScenario {
     /// Returns how long the clients must outlast the faults, so that the promised counters include
     /// the recovery.
     pub(crate) fn client_tail(&self, has_single_fault: bool) -> ClientTail {
+        self.client_tail_for(self.promised_steps(), has_single_fault)
+    }
+
+    /// Like [`BaseScenario::client_tail`], but for a single fault that only tests the safety of data.
+    pub(crate) fn data_only_tail(&self) -> ClientTail {
+        self.client_tail_for(self.promised_steps().filter(|step| concerns_data(step)), true)
+    }
+
+    pub(crate) fn promised_steps(&self) -> impl Iterator<Item = &Step> {
+        self.script.iter().flat_map(|script| script.steps(LineRole::Promise))
+    }
+
+    /// Returns true if a promise limits the outages that a workload measures.
+    pub(crate) fn limits_outages(&self) -> bool {
+        self.promised_steps().any(|step| {
+            matches!(step, Step::ExpectWorkload(_, assertion) if tolerated_outage(*assertion).0 > 0)
+        })
+    }
+
+    /// Returns true if a promise compares a number of commands with a limit, so that extra writes
+    /// could change its result.
+    pub(crate) fn depends_on_rate(&self) -> bool {
+        use Figure::{Failovers, LongestOutage, SlotSeconds};
+
+        self.promised_steps().any(|step| {
+            let Step::ExpectWorkload(_, assertion) = step else { return false };
+            let counts_commands =
+                !matches!(assertion.figure, Failovers | LongestOutage | SlotSeconds);
+            let has_limit = matches!(assertion.operand, WorkloadOperand::Number(_));
+            counts_commands && has_limit && !tests_for_zero(assertion)
+        })
+    }
+
+    /// Returns true if further successful commands cannot change the result of any promise.
+    pub(crate) fn counts_only_failures(&self) -> bool {
+        self.promised_steps().all(|step| match step {
+            Step::ExpectWorkload(_, assertion) => counts_only_failures(*assertion),
+            _ => true,
+        })
+    }
+
+    fn client_tail_for<'a>(
+        &self,
+        promises: impl Iterator<Item = &'a Step>,
+        has_single_fault: bool,
+    ) -> ClientTail {
         // After a single fault, the last outage begins when the fault is detected, or when a replica
         // has been silent for the default `min-replicas-max-lag`.
         let settling = if has_single_fault {
@@ -101,7 +147,7 @@ impl BaseScenario {
         let endless = longest_recovery(self.timeout);
 
         let mut tail = ClientTail::default();
-        for step in self.script.iter().flat_map(|script| script.steps(LineRole::Promise)) {
+        for step in promises {
             let Step::ExpectWorkload(_, assertion) = step else { continue };
             if is_audited(assertion.figure) {
                 continue;
@@ -132,6 +178,26 @@ pub(crate) fn concerns_data(promise: &Step) -> bool {
     }
 }
 
+/// Returns true if a promise is broken by slots that are not served.
+pub(crate) fn concerns_service(promise: &Step) -> bool {
+    use Figure::{LongestOutage, Refused, SlotSeconds};
+
+    match promise {
+        Step::ExpectWorkload(_, assertion) => {
+            matches!(assertion.figure, LongestOutage | SlotSeconds | Refused)
+        }
+        Step::Expect(condition) => {
+            matches!(condition, Condition::Cluster(_) | Condition::Healthy | Condition::Served)
+        }
+        _ => false,
+    }
+}
+
+/// Returns true for `expect slots are served`.
+pub(crate) fn is_promise_of_service(step: &Step) -> bool {
+    matches!(step, Step::Expect(Condition::Served))
+}
+
 /// Returns true if a counter comes from reading back the writes, which needs no running clients.
 fn is_audited(figure: Figure) -> bool {
     use Figure::{
@@ -149,6 +215,29 @@ fn is_audited(figure: Figure) -> bool {
             | Applied
             | Unknown
     )
+}
+
+/// Returns true if an assertion only depends on whether its figure is zero.
+pub(crate) fn tests_for_zero(assertion: &WorkloadAssertion) -> bool {
+    let boundary = match assertion.comparison {
+        Comparison::Equal | Comparison::AtMost | Comparison::More => 0,
+        Comparison::Less | Comparison::AtLeast => 1,
+    };
+    assertion.operand == WorkloadOperand::Number(boundary)
+}
+
+fn counts_only_failures(WorkloadAssertion { figure, operand, .. }: WorkloadAssertion) -> bool {
+    use Figure::{Acknowledged, Kept, NoticedApplied, NoticedLost, Reads, StaleReads, Writes};
+
+    match (figure, operand) {
+        // Each successful write adds to both sides.
+        (Kept, WorkloadOperand::Figure(Acknowledged)) => true,
+        (_, WorkloadOperand::Figure(_)) => false,
+        (Writes | Acknowledged | Kept | Reads, _) => false,
+        // Only a later read reveals these.
+        (StaleReads | NoticedLost | NoticedApplied, _) => false,
+        _ => true,
+    }
 }
 
 /// Returns the longest outage that an assertion may allow, or zero if it sets no such limit.

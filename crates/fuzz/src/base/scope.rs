@@ -22,6 +22,8 @@ pub(crate) struct PromiseScope {
     pub(crate) adds_nodes: bool,
     /// Whether the schedule is only meant to test the safety of data.
     pub(crate) is_data_only: bool,
+    /// Whether a cut lasts until the clients stop, so that service must return while it does.
+    pub(crate) is_cut_until_clients_stop: bool,
 }
 
 impl PromiseScope {

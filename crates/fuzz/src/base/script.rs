@@ -45,7 +45,7 @@ pub(crate) struct ScriptLine {
 }
 
 impl ScriptLine {
-    fn is(&self, test: impl Fn(&Step) -> bool) -> bool {
+    pub(crate) fn is(&self, test: impl Fn(&Step) -> bool) -> bool {
         self.step.as_ref().is_some_and(|planned| test(&planned.step))
     }
 

@@ -8,6 +8,7 @@ pub mod effects;
 pub mod script;
 pub mod search;
 pub(crate) mod selection;
+mod survival;
 pub mod tally;
 mod upgrades;
 pub mod verdict;
@@ -18,15 +19,13 @@ use std::sync::Arc;
 use rayon::prelude::*;
 
 use crate::base::BaseScenario;
-use crate::base::promises::PromiseCheck;
 use crate::campaign::dedup::unless_cancelled;
 use crate::campaign::script::SCRIPT_SEED;
-use crate::campaign::tally::{CaseOutcome, Tally};
+use crate::campaign::tally::Tally;
 use crate::causes::known::Weakness;
 use crate::causes::planted;
 use crate::causes::triage::FailureClass;
 use crate::causes::{RuleChange, ViolationCause};
-use crate::exhaustive::domains::Shortage;
 use crate::exhaustive::{InvalidSearch, Numbering, ScheduleSpace, SearchBounds};
 use crate::faults::kind::Kinds;
 use crate::generate::{self, TestCase};
@@ -184,6 +183,17 @@ impl Campaign {
         Ok(self)
     }
 
+    /// Returns true if both campaigns generate the same test case from each seed.
+    pub(crate) fn has_same_cases(&self, other: &Campaign) -> bool {
+        if self.ground != other.ground {
+            return false;
+        }
+        if self.ground.iter().any(|base| base.measures_outages(&self.profile)) {
+            return self.profile == other.profile;
+        }
+        self.profile.with_third_generator() == other.profile.with_third_generator()
+    }
+
     #[must_use]
     pub fn plan(&self, seed: Seed) -> ScenarioFile {
         self.script_for(seed).unwrap_or_else(|| self.case(seed).into_file())
@@ -232,18 +242,21 @@ impl Campaign {
             }
         };
 
-        let LoggedTrial { mut result, log, summary, clients } = trial::judge_and_log(&plan);
-        self.drop_violations_of_other_version(seed, &plan, &mut result.broken);
+        let mut trial = if self.profile.is_survival() {
+            self.run_single_fault(&plan)
+        } else {
+            trial::judge_and_log(&plan)
+        };
+        self.drop_violations_of_other_version(seed, &plan, &mut trial.result.broken);
 
         let kinds = Kinds::of_plan(&plan);
-        let mut tally = self.tally_of(seed, kinds, &result);
+        let mut tally = self.tally_of(seed, kinds, &trial.result);
         let faults = plan.steps.iter().filter(|planned| planned.after.is_some());
         tally.longest_fault_us =
             faults.filter_map(|planned| planned.lasts).max().unwrap_or_default().0;
-        if let Some(case) = tally.cases.get_mut(&seed.0) {
-            case.clients = clients;
-        }
+        self.record_outcome(seed, &trial, &mut tally);
 
+        let LoggedTrial { result, log, summary, .. } = trial;
         // A search must not vouch for a schedule that did not run to its end.
         if result.is_cut_short()
             && let Some(failure) = summary.failure
@@ -276,30 +289,7 @@ impl Campaign {
                 count.held += 1;
             }
         }
-
-        if self.profile.is_survival() {
-            let is_down = result.report.harm().is_down;
-            let promises = tally.promises.clone();
-            tally.cases.insert(seed.0, CaseOutcome { promises, clients: None, is_down });
-        }
         tally
-    }
-
-    /// Returns what the cluster lacks after the loss in a test case, if that explains `failure`.
-    pub(crate) fn shortage(
-        &self,
-        tally: &Tally,
-        failure: &Signature,
-        seed: Seed,
-    ) -> Option<&Shortage> {
-        let stays_down = tally.cases.get(&seed.0)?.is_down;
-        let shortage = self.profile.survival()?.domain(seed)?.shortage.as_ref()?;
-        let promises = self.ground.as_ref()?.promise_list();
-        let promise = promises.iter().find(|promise| promise.is_broken_by(failure))?;
-
-        let counts_losses = promise.concerns_data && promise.check != PromiseCheck::AfterRecovery;
-        let explains = !counts_losses || matches!(shortage, Shortage::NoCopy(_));
-        (stays_down && explains).then_some(shortage)
     }
 
     /// Returns true if `signature` breaks a promise. Every campaign promises that no server crashes.

@@ -77,6 +77,12 @@ pub struct CaseOutcome {
     pub clients: Option<ClientFigures>,
     /// Whether some slot is not served at the end.
     pub is_down: bool,
+    /// Whether no master serves some slot at the moment when a partial cut heals.
+    #[serde(default)]
+    pub awaits_heal: bool,
+    /// The longest time for which no master served some slot. Older campaigns lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub longest_downtime_ms: Option<u64>,
 }
 
 /// The numbers of test cases in which a promise held and failed. The others did not test it.

@@ -108,6 +108,12 @@ impl Evidence {
         names
     }
 
+    /// Returns true if the violation recurs with the fix for the weakness that it resembles.
+    pub(crate) fn is_refuted(&self) -> bool {
+        let recurs = self.change.as_ref().is_some_and(|change| change.effect == FixEffect::Recurs);
+        recurs && !self.is_confirmed
+    }
+
     pub(crate) fn resembled(&self) -> impl Iterator<Item = &'static Weakness> {
         self.resembled.iter().filter_map(|key| Weakness::from_key(key))
     }

@@ -10,6 +10,7 @@ mod evidence;
 mod fix_effect;
 pub(crate) mod hits;
 pub mod known;
+pub(crate) mod layout;
 pub(crate) mod planted;
 pub mod triage;
 

@@ -23,7 +23,7 @@ use sim_store::shared_sort::SharedSort;
 
 const STATE: &str = "campaign.json";
 pub const PROFILE: &str = "profile.toml";
-const BASE_SCENARIO: &str = "ground.toml";
+pub const BASE_SCENARIO: &str = "ground.toml";
 pub const TEXT_REPORT: &str = "report.txt";
 pub const HTML_REPORT: &str = "report.html";
 const FINDINGS: &str = "findings";
@@ -306,7 +306,7 @@ pub fn merged(folders: &[PathBuf]) -> CampaignResult<(Campaign, CampaignState)> 
         if shard.exhaustive != merged.exhaustive {
             return Err(cannot_merge(path, MergeObstacle::OtherBounds));
         }
-        if shard_campaign.profile != campaign.profile || shard_campaign.ground != campaign.ground {
+        if !shard_campaign.has_same_cases(&campaign) {
             return Err(cannot_merge(path, MergeObstacle::OtherSettings));
         }
         if shard.overlaps(&merged) {

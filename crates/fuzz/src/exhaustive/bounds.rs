@@ -19,8 +19,8 @@ pub struct SearchBounds {
     pub shapes: BTreeSet<PartitionShape>,
     pub gaps: BTreeSet<PartitionGap>,
     pub unit: PartitionUnit,
-    /// The kinds of failure domain to lose. Unless this is empty, the other bounds only describe the
-    /// partitions against which promises about data are tested.
+    /// The kinds of failure domain to lose. Unless this is empty, `shapes` are the cuts during which
+    /// an outage counts, and `grids` gives the number of seeds.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub survive: BTreeSet<PartitionUnit>,
 }

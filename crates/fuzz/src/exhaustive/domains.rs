@@ -39,7 +39,7 @@ pub(crate) enum Shortage {
 
 impl FailureDomain {
     /// Returns the domains of one kind. They are the groups that a step such as `kill zone a` names.
-    pub(super) fn all(unit: PartitionUnit, topology: &Topology, plan: &Plan) -> Vec<FailureDomain> {
+    pub(crate) fn all(unit: PartitionUnit, topology: &Topology, plan: &Plan) -> Vec<FailureDomain> {
         let members = topology.nodes();
         let groups = match unit {
             PartitionUnit::Node => {
@@ -85,7 +85,8 @@ fn hosts(plan: &Plan, members: &[NodeNo]) -> Vec<(String, Vec<NodeNo>)> {
 }
 
 impl Shortage {
-    fn without(lost: &[NodeNo], topology: &Topology, plan: &Plan) -> Option<Shortage> {
+    /// Returns what the nodes of `topology` lack once `lost` are gone, if anything.
+    pub(crate) fn without(lost: &[NodeNo], topology: &Topology, plan: &Plan) -> Option<Shortage> {
         let shards = Vec::from_iter(topology.shards.iter().filter(|shard| !shard.slots.is_empty()));
         let survivors = |shard: &TopologyShard| {
             let nodes = shard.nodes.iter().filter(|node| !lost.contains(node));

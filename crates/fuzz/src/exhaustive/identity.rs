@@ -1,13 +1,17 @@
 //! Decides which nodes and shards a scenario can tell apart, other than by their settings.
 
+use crate::base::BaseScenario;
+use crate::base::promises::{concerns_data, tests_for_zero};
 use crate::exhaustive::Numbering;
+use crate::exhaustive::partial_cuts::NodeClass;
+use crate::exhaustive::symmetry::first_equal;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Library, Settings};
-use sim_engine::world::FormedMaster;
-use sim_scenario::condition::{Comparison, Condition};
-use sim_scenario::plan::Plan;
-use sim_scenario::step::{Step, WorkloadAssertion, WorkloadOperand};
-use sim_store::slot::{SLOTS, Slot};
+use sim_node::config::Config;
+use sim_scenario::condition::Condition;
+use sim_scenario::plan::{NodePlan, Plan};
+use sim_scenario::step::Step;
+use sim_store::slot::{SLOTS, Slot, SlotSet};
 
 /// The number of keys per workload that are examined to find the shards that it writes to.
 const KEYS_MAX: usize = 1_000_000;
@@ -27,7 +31,7 @@ pub(super) struct ShardClass {
 
 /// Returns true if every node may behave differently, regardless of its settings and role.
 pub(super) fn distinguishes_nodes(plan: &Plan, numbering: Numbering) -> bool {
-    if plan.steps.iter().any(|step| step.has_names || !is_anonymous(&step.step)) {
+    if names_nodes(plan) {
         return true;
     }
     if numbering == Numbering::Original {
@@ -41,6 +45,16 @@ pub(super) fn distinguishes_nodes(plan: &Plan, numbering: Numbering) -> bool {
     let prefers_first_node =
         plan.workloads.iter().any(|workload| workload.settings.library == Library::RedisRbCluster);
     has_fixed_ids || prefers_first_node
+}
+
+/// Returns true if a step can tell one node or shard from another.
+pub(super) fn names_nodes(plan: &Plan) -> bool {
+    plan.steps.iter().any(|step| step.has_names || !is_anonymous(&step.step))
+}
+
+/// Returns the settings of a node in a form that can be compared with those of other nodes.
+pub(super) fn comparable_config(node: &NodePlan) -> Config {
+    Config { port: 0, lines: Vec::new(), ..node.config.clone() }
 }
 
 /// Returns the class of each shard in `plan.masters`. The search may treat shards of one class as
@@ -63,7 +77,7 @@ pub(super) fn shard_classes(plan: &Plan, numbering: Numbering) -> Vec<ShardClass
 
     // Compare the shards' key counts. The original numbering only checks whether there are any keys.
     for workload in &plan.workloads {
-        let counts = key_counts(&workload.settings, &plan.masters);
+        let counts = key_counts(&workload.settings, plan.masters.iter().map(|shard| &shard.slots));
         for (class, &count) in classes.iter_mut().zip(&counts) {
             class.loads.push(match numbering {
                 Numbering::Original => count.min(1),
@@ -74,21 +88,48 @@ pub(super) fn shard_classes(plan: &Plan, numbering: Numbering) -> Vec<ShardClass
     classes
 }
 
+/// Returns the class of each node for the partial cuts of `--survive`, indexed by node number.
+pub(super) fn node_classes(base: &BaseScenario, plan: &Plan) -> Vec<NodeClass> {
+    let shards = &base.topology().shards;
+    let configs = Vec::from_iter(plan.nodes.iter().map(comparable_config));
+    let settings = first_equal(&configs);
+
+    // The size of a shard affects how many writes it loses, but not whether it fails over.
+    let is_size_decisive =
+        base.promised_steps().any(|step| concerns_data(step) && checks_threshold(step));
+    let all_differ = names_nodes(plan) || is_size_decisive;
+    let slots = shards.iter().map(|shard| &shard.slots);
+    let counts = Vec::from_iter(
+        plan.workloads.iter().map(|workload| key_counts(&workload.settings, slots.clone())),
+    );
+
+    let mut traits = Vec::new();
+    for (index, shard) in shards.iter().enumerate() {
+        traits.push(ShardClass {
+            identity: all_differ.then_some(shard.nodes[0]),
+            has_slots: !shard.slots.is_empty(),
+            loads: counts.iter().map(|counts| counts[index].min(1)).collect(),
+        });
+    }
+
+    let mut classes = vec![NodeClass { shard: 0, settings: 0 }; plan.nodes.len()];
+    for (shard, class) in shards.iter().zip(first_equal(&traits)) {
+        for node in &shard.nodes {
+            classes[node.index()] = NodeClass { shard: class, settings: settings[node.index()] };
+        }
+    }
+    classes
+}
+
 fn checks_threshold(step: &Step) -> bool {
     matches!(step, Step::ExpectWorkload(_, assertion) if !tests_for_zero(assertion))
 }
 
-/// Returns true if an assertion only depends on whether its figure is zero.
-fn tests_for_zero(assertion: &WorkloadAssertion) -> bool {
-    let boundary = match assertion.comparison {
-        Comparison::Equal | Comparison::AtMost | Comparison::More => 0,
-        Comparison::Less | Comparison::AtLeast => 1,
-    };
-    assertion.operand == WorkloadOperand::Number(boundary)
-}
-
 /// Returns the number of a workload's keys in each shard.
-fn key_counts(workload: &Settings, shards: &[FormedMaster]) -> Vec<u64> {
+pub(super) fn key_counts<'a>(
+    workload: &Settings,
+    shards: impl Iterator<Item = &'a SlotSet>,
+) -> Vec<u64> {
     let keys = (0..workload.clients)
         .flat_map(|client| (0..workload.keys).map(move |key| (client, key)))
         .map(|(client, key)| format!("{}:{client}:{key}", workload.prefix));
@@ -96,7 +137,7 @@ fn key_counts(workload: &Settings, shards: &[FormedMaster]) -> Vec<u64> {
     for key in keys.take(KEYS_MAX) {
         per_slot[Slot::of_key(key.as_bytes()).index()] += 1;
     }
-    shards.iter().map(|shard| shard.slots.iter().map(|slot| per_slot[slot.index()]).sum()).collect()
+    shards.map(|slots| slots.iter().map(|slot| per_slot[slot.index()]).sum()).collect()
 }
 
 /// Divides `counts` into bands no wider than [`KEY_SKEW_PERCENT`], and returns the lowest value in

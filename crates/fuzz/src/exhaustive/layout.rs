@@ -128,8 +128,7 @@ fn colours(
             is_master: node == master,
             is_running: members.contains(&node),
             shard_class: &classes[&master],
-            // Compare the parsed settings only, and without the port, which differs between nodes.
-            config: Config { port: 0, lines: Vec::new(), ..planned.config.clone() },
+            config: identity::comparable_config(planned),
             clock_offset: planned.clock_offset,
             nodes_conf: planned.nodes_conf.as_deref(),
             server: planned.server.as_ref().map(|server| &server.value),

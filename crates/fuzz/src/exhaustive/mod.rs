@@ -13,6 +13,7 @@ mod bounds;
 pub(crate) mod domains;
 mod identity;
 mod layout;
+mod partial_cuts;
 mod risk;
 #[cfg(test)]
 mod soundness_tests;
@@ -28,6 +29,7 @@ pub use bounds::{
     PartitionShape, PartitionUnit, SearchBounds,
 };
 pub use identity::KEY_SKEW_PERCENT;
+pub use survival::SurvivalOptions;
 
 use crate::base::{BaseScenario, InvalidBaseScenario};
 use crate::exhaustive::block::ScheduleBlock;

@@ -3,6 +3,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use crate::base::promises::is_promise_of_service;
 use crate::base::scope::PromiseScope;
 use crate::base::script::{LineRole, UserScript};
 use crate::base::topology::Topology;
@@ -81,7 +82,19 @@ impl BaseScenario {
         if self.has_line(LineRole::Promise) && promises.all(|line| after_kill.admits(line)) {
             return Ok(self);
         }
+        self.with_promise_of_service()
+    }
 
+    /// Adds the promise that all slots are served, unless a promise already fails for an outage that
+    /// lasts as long as a cut.
+    pub(crate) fn with_outage_promise(self) -> Result<BaseScenario, InvalidBaseScenario> {
+        if self.limits_outages() || self.promised_steps().any(is_promise_of_service) {
+            return Ok(self);
+        }
+        self.with_promise_of_service()
+    }
+
+    fn with_promise_of_service(self) -> Result<BaseScenario, InvalidBaseScenario> {
         // At the end, the step would also judge the outcome of the script's own faults.
         let mut file = self.file;
         let lines = self.script.iter().flat_map(|script| &script.lines);

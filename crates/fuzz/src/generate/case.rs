@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::base::promises::{ClientTail, is_promise_of_service};
 use crate::base::scope::PromiseScope;
 use crate::base::script::{LineRole, ScriptLine, UserScript};
 use crate::base::{BaseScenario, OLDEST};
@@ -22,6 +23,11 @@ use sim_store::time::Span;
 /// How long a forgotten node may take to reappear: the 60 s ban, plus a handshake.
 const FORGET_BAN: Span = Span::secs(62);
 
+/// The interval at which clients that measure outages write to each shard.
+pub(crate) const SHARD_INTERVAL: Span = Span::secs(1);
+/// An interval that leaves only the writes at the start.
+const FIRST_ROUND_ONLY: Span = Span::secs(24 * 3_600);
+
 /// A generated test case.
 pub(crate) struct TestCase {
     /// The scenario without its steps.
@@ -31,6 +37,8 @@ pub(crate) struct TestCase {
     /// The base scenario's script, if it has setup steps or promises.
     script: Option<Arc<UserScript>>,
     pub(super) scope: PromiseScope,
+    /// Whether paths are written in their shortest form. Stored campaigns keep the long one.
+    pub(super) has_short_lines: bool,
 }
 
 impl TestCase {
@@ -52,17 +60,19 @@ impl TestCase {
             steps: self.steps.clone(),
             script: self.script.clone(),
             scope: self.scope.clone(),
+            has_short_lines: self.has_short_lines,
         }
     }
 
     /// Returns the scenario to print or save. If the test case is invalid, the error is reported
     /// when the scenario is loaded.
     pub(crate) fn into_file(self) -> ScenarioFile {
-        let TestCase { mut settings, steps, script, scope } = self;
+        let TestCase { mut settings, steps, script, scope, has_short_lines } = self;
         let Some(Plan { roster, .. }) = trial::load_nodes(&settings) else { return settings };
 
+        let write = if has_short_lines { TimedStep::short_line } else { TimedStep::line };
         let lines =
-            steps.iter().map(|step| step.line(&roster).unwrap_or_else(UnwritableStep::into_line));
+            steps.iter().map(|step| write(step, &roster).unwrap_or_else(UnwritableStep::into_line));
         let mut steps = lines.collect::<ScriptTable>().steps;
 
         // The generated steps end by stopping each workload, waiting, and checking the invariants.
@@ -73,6 +83,12 @@ impl TestCase {
                 last..last,
                 script.entries(|line| is_final_check(line) && scope.admits(line)),
             );
+            if scope.is_cut_until_clients_stop {
+                let checks = script.entries(|line| {
+                    line.role == LineRole::Promise && line.is(is_promise_of_service)
+                });
+                steps.splice(first_stop..first_stop, checks);
+            }
             steps
                 .splice(first_stop..first_stop, script.entries(|line| line.role == LineRole::Join));
             steps.splice(
@@ -123,7 +139,14 @@ impl BaseScenario {
         faults: Vec<TimedStep>,
         end: Span,
     ) -> TestCase {
-        self.for_profile(profile).into_case(profile, profile.version, seed, faults, end)
+        let base = self.for_profile(profile);
+        let tail = base.client_tail(profile.is_survival());
+        base.into_case(profile, profile.version, seed, faults, end, tail)
+    }
+
+    /// Returns true if the results depend on the outages that the workloads see.
+    pub(crate) fn measures_outages(&self, profile: &Profile) -> bool {
+        profile.is_survival() || self.limits_outages()
     }
 
     /// Returns the base with the changes that `profile` requires.
@@ -142,6 +165,16 @@ impl BaseScenario {
             }
         }
 
+        if profile.has_fourth_generator() && self.measures_outages(profile) {
+            // The length of an outage must not depend on the write rate, or on a client's random
+            // choice of nodes. A count of writes, however, is only valid at the user's rate.
+            let interval = if self.depends_on_rate() { FIRST_ROUND_ONLY } else { SHARD_INTERVAL };
+            for Located { value: workload, .. } in &mut base.file.workload {
+                workload.write_each_shard.get_or_insert(Located::new(interval.to_string()));
+                workload.reuse_connections.get_or_insert(Located::new(true));
+            }
+        }
+
         // A lesson refers to the steps that the test case replaces.
         base.file.lesson = None;
         base
@@ -157,6 +190,7 @@ impl BaseScenario {
         seed: Seed,
         mut faults: Vec<TimedStep>,
         mut faults_end: Span,
+        tail: ClientTail,
     ) -> TestCase {
         if let Some(background_time) =
             self.script.as_ref().and_then(|script| script.background_time)
@@ -165,7 +199,6 @@ impl BaseScenario {
             faults_end = start_at(Span::millis(start.as_millis().max(1)), &mut faults, faults_end);
         }
 
-        let tail = self.client_tail(profile.is_survival());
         if let Some(endless_after) = tail.endless_after {
             for workload in &mut self.file.workload {
                 workload.value.endless_after = Some(Located::new(endless_after.to_string()));
@@ -211,7 +244,7 @@ impl BaseScenario {
         add_defects(&mut settings, profile);
         add_rules(&mut settings, profile);
 
-        TestCase { settings, steps, script, scope }
+        TestCase { settings, steps, script, scope, has_short_lines: false }
     }
 
     /// Makes the scenario's time limit cover a schedule that is over at `end`.

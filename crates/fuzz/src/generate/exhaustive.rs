@@ -23,7 +23,7 @@ impl ScheduleSpace {
         let faultless = base.test_case(profile, Seed(0), Vec::new(), Span::ZERO);
         let plan = faultless.plan().map_err(InvalidSearch::Rejected)?;
         if !bounds.survive.is_empty() {
-            return ScheduleSpace::of_domains(base, &plan, bounds);
+            return ScheduleSpace::of_domains(base, &plan, bounds, profile.has_fourth_generator());
         }
         ScheduleSpace::enumerate(base, &plan, bounds, numbering)
     }
@@ -35,12 +35,28 @@ impl ScheduleSpace {
             return self.base().test_case(profile, seed, steps, end);
         };
 
-        let (steps, end) = survival.schedule(seed);
-        let mut case = self.base().test_case(profile, seed, steps, end);
-        case.scope.is_data_only = survival.loss(seed).is_data_only();
-        // The schedule decides which sides the clients reach.
-        for workload in &mut case.settings.workload {
-            workload.value.beside = None;
+        let loss = survival.loss(seed);
+        let is_partial = loss.kind.partial_shape().is_some();
+        let is_data_only = !survival.counts_outage(loss);
+        let base = self.base().for_profile(profile);
+        let tail = if is_data_only && profile.has_fourth_generator() {
+            base.data_only_tail()
+        } else {
+            base.client_tail(true)
+        };
+
+        let (steps, end) = survival.schedule(seed, tail.length);
+        let mut case = base.into_case(profile, profile.version, seed, steps, end, tail);
+        case.scope.is_data_only = is_data_only;
+        case.scope.is_cut_until_clients_stop = is_partial && !is_data_only;
+        case.has_short_lines = profile.has_fourth_generator();
+
+        // The schedule decides which sides the clients reach, and whether they leave a master.
+        for Located { value: workload, .. } in &mut case.settings.workload {
+            workload.beside = None;
+            if is_partial {
+                workload.refresh_on_clusterdown = Some(Located::new(true));
+            }
         }
         case
     }

@@ -24,7 +24,7 @@ mod schedule;
 pub(crate) mod settings;
 
 pub(crate) use crate::base::{FIRST_PORT, OLDEST};
-pub(crate) use crate::generate::case::TestCase;
+pub(crate) use crate::generate::case::{SHARD_INTERVAL, TestCase};
 pub(crate) use crate::generate::commands::requests_before_a_move;
 pub(crate) use crate::generate::exhaustive::smallest_cluster;
 pub use crate::generate::imports::embed_files;
@@ -115,7 +115,8 @@ pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -
         base.file.config.0.extend(settings::generate(seed, &profile.settings, initial_version));
     }
     base.file.node.extend(nodes.tables());
-    let mut case = base.into_case(profile, initial_version, seed, steps, end);
+    let tail = base.client_tail(false);
+    let mut case = base.into_case(profile, initial_version, seed, steps, end, tail);
     if !profile.withholds_faults() {
         case.scope.leaves_outsiders |= added.iter().any(|kind| REMOVE_NODES.contains(kind));
         case.scope.adds_nodes = added.iter().any(|kind| ADD_NODES.contains(kind));

@@ -16,7 +16,7 @@ use sim_store::rules::Defect;
 use sim_store::time::Span;
 
 /// The current revision of the generator.
-const GENERATOR: u32 = 3;
+const GENERATOR: u32 = 4;
 
 /// The longest ordinary fault, in node timeouts.
 pub(crate) const ORDINARY_TIMEOUTS: u32 = 4;
@@ -174,11 +174,24 @@ impl Profile {
     /// Selects the generator of a stored campaign, so that it keeps its test cases.
     pub fn use_generator_of(&mut self, stored: &Profile) {
         if stored.is_first_generator() {
-            self.use_first_generator();
-        } else if stored.withholds_faults() {
-            self.generator = self.generator.min(stored.generator);
+            return self.use_first_generator();
+        }
+        self.generator = self.generator.min(stored.generator);
+        if stored.withholds_faults() {
             self.lists_faults = false;
         }
+    }
+
+    /// Returns true if clients write to every shard when they measure outages, and a search of failure
+    /// domains includes restarts and partial cuts.
+    #[must_use]
+    pub fn has_fourth_generator(&self) -> bool {
+        self.generator >= 4
+    }
+
+    /// Returns the same profile without the changes of the fourth generator.
+    pub(crate) fn with_third_generator(&self) -> Profile {
+        Profile { generator: self.generator.min(3), ..self.clone() }
     }
 
     /// Returns true for the generators that leave out a fault if it would trivially break a promise.

@@ -43,6 +43,11 @@ impl<'a> Counterexample<'a> {
         Some(Counterexample { finding, experiment })
     }
 
+    /// Returns true if the unchanged counterexample fails with one of the seeds that test a remedy.
+    pub(super) fn recurs(&self) -> bool {
+        self.experiment.fails_within(ABSENCE_SEEDS)
+    }
+
     /// Replays the counterexample with a remedy. Returns `None` if it is then invalid, or does not
     /// reach its end.
     pub(super) fn fails_with(&self, remedy: &Remedy) -> Option<bool> {

@@ -80,6 +80,8 @@ pub enum RemedyObstacle {
     MissingShards,
     EarlierResults,
     NoCounterexample,
+    /// The unchanged cluster passes with fresh seeds too, so any change would seem to help.
+    NoRecurrence,
 }
 
 impl From<RemedyVerdict> for RemedyReport {
@@ -140,6 +142,14 @@ impl Campaign {
         let Some(mut search) = RemedySearch::new(self, findings, token) else {
             return RemedyVerdict::NotTried(RemedyObstacle::NoCounterexample).into();
         };
+        if !search.counterexamples.iter().any(Counterexample::recurs) {
+            let verdict = if token.is_cancelled() {
+                RemedyVerdict::CutShort(None)
+            } else {
+                RemedyVerdict::NotTried(RemedyObstacle::NoRecurrence)
+            };
+            return verdict.into();
+        }
         search.failures =
             failing_seeds(tally, search.base).into_iter().map(|seed| self.plan(seed)).collect();
         search.first_unused_seed = first_unused_seed;

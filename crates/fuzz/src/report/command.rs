@@ -42,13 +42,27 @@ impl ReplayCommand {
         words.push(vec![format!("--show {id}")]);
         words.push(vec!["| sim run -".to_owned()]);
         words.extend(self.run_args.iter().map(|arg| escaped(arg)));
-
-        let single_line = words.iter().map(|word| word.concat()).collect::<Vec<_>>().join(" ");
-        if display_width(&single_line) <= width {
-            return vec![single_line];
-        }
-        continued_lines(&words, width)
+        command_lines(&words, width)
     }
+}
+
+/// Returns the command that tries random sequences of all faults on the scenario in `base_args`.
+pub(super) fn wider_search_lines(base_args: &[String], width: usize) -> Vec<String> {
+    if base_args.is_empty() {
+        return Vec::new();
+    }
+    let mut words = vec![vec!["Wider search: sim fuzz".to_owned()]];
+    words.extend(base_args.iter().map(|arg| escaped(arg)));
+    words.push(vec!["--for 1m".to_owned()]);
+    command_lines(&words, width)
+}
+
+fn command_lines(words: &[Vec<String>], width: usize) -> Vec<String> {
+    let single_line = words.iter().map(|word| word.concat()).collect::<Vec<_>>().join(" ");
+    if display_width(&single_line) <= width {
+        return vec![single_line];
+    }
+    continued_lines(words, width)
 }
 
 const INDENT: &str = "    ";

@@ -4,10 +4,12 @@ use std::io;
 use std::path::Path;
 
 use crate::campaign::Finding;
+use crate::report::command::wider_search_lines;
 use crate::report::figures::{self, CoverageGaps};
 use crate::report::harm::{describe_harm, harm_sentence};
 use crate::report::origin::origin;
 use crate::report::ranking::{RankedResult, heading, ranked};
+use crate::report::survival::SurvivalReport;
 use crate::report::{CampaignReport, ReplayCommand, directory_name_in, remedy, replay, summary};
 use crate::trial::harm::HarmFigure;
 use sim_scenario::units::plural;
@@ -25,6 +27,11 @@ pub(super) fn write(
     if let Some(remedy) = report.remedy {
         lines.push(String::new());
         lines.extend(remedy::text(remedy).trim_end().lines().map(str::to_owned));
+    }
+    let tolerated = SurvivalReport::of(report).map(|survival| survival.tolerated_outage());
+    if let Some(paragraph) = tolerated.filter(|paragraph| !paragraph.is_empty()) {
+        lines.push(String::new());
+        lines.extend(paragraph);
     }
 
     let results = ranked(report);
@@ -57,6 +64,9 @@ pub(super) fn opening(report: &CampaignReport<'_>) -> Vec<String> {
     let mut lines = vec![report.headline()];
     lines.extend(report.promise_lines().iter().map(|line| format!("  {line}")));
     lines.extend_from_slice(&report.context.notes);
+    if SurvivalReport::of(report).is_some() {
+        lines.extend(wider_search_lines(report.base_args, usize::MAX));
+    }
     lines.push(summary(report));
     lines
 }

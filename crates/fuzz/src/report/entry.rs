@@ -6,9 +6,10 @@ use crate::report::harm::harm_sentence;
 use crate::report::layout::{COLUMNS, fitted, indented};
 use crate::report::origin::brief_origin;
 use crate::report::ranking::{RankedResult, ResultClass};
-use crate::report::{ReplayCache, ReplayCommand};
+use crate::report::{ReplayCache, ReplayCommand, shortage};
 use crate::trial;
 use sim_engine::world::Start;
+use sim_scenario::file::ScenarioFile;
 use sim_scenario::step::Step;
 use sim_scenario::units::{human, plural};
 
@@ -40,7 +41,7 @@ pub(super) fn description(result: &RankedResult<'_>, replays: &ReplayCache) -> V
     {
         lines.extend(indented(&cluster, "  ", "  "));
     }
-    lines.extend(steps(finding));
+    lines.extend(steps(&finding.shrunk.file));
 
     let mut sentences = consequences(finding, replays);
     sentences.extend(brief_origin(finding, replays));
@@ -61,8 +62,8 @@ fn describe_cluster(finding: &Finding) -> Option<String> {
     ))
 }
 
-pub(super) fn steps(finding: &Finding) -> Vec<String> {
-    let mut steps = actions(finding);
+pub(super) fn steps(file: &ScenarioFile) -> Vec<String> {
+    let mut steps = actions(file);
     if steps.len() > STEPS_MAX {
         let omitted = steps.split_off(STEPS_MAX - 1).len();
         steps.push(format!("... and {omitted} more steps"));
@@ -74,7 +75,9 @@ pub(super) fn steps(finding: &Finding) -> Vec<String> {
 pub(super) fn consequences(finding: &Finding, replays: &ReplayCache) -> Vec<String> {
     let mut sentences = Vec::from_iter(harm_sentence(finding, replays));
     // Unlike a violation, an `expect` step does not describe what went wrong.
-    if finding.signature.promise().is_some() {
+    if let Some(reason) = shortage::of_finding(finding, replays) {
+        sentences.push(reason);
+    } else if finding.signature.promise().is_some() {
         sentences
             .extend(ViolationExplanation::of_shrunk(&finding.shrunk, &finding.signature).reason);
     }
@@ -82,8 +85,8 @@ pub(super) fn consequences(finding: &Finding, replays: &ReplayCache) -> Vec<Stri
 }
 
 /// Returns the steps without the ending, which only stops the clients, waits and checks.
-fn actions(finding: &Finding) -> Vec<String> {
-    let Ok(mut plan) = trial::load(&finding.shrunk.file) else { return Vec::new() };
+fn actions(file: &ScenarioFile) -> Vec<String> {
+    let Ok(mut plan) = trial::load(file) else { return Vec::new() };
     plan.steps.retain(|planned| !matches!(planned.step, Step::ExpectAlways(_) | Step::Note(_)));
 
     let is_ending = |step: &Step| {

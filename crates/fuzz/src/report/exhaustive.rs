@@ -12,8 +12,10 @@ pub fn verdict(space: &ScheduleSpace, tally: &Tally) -> Vec<String> {
         format!("all {} within these bounds:", plural(space.schedules() as usize, "schedule"));
     let completed = tally.plans - tally.incomplete.len() as u64;
 
-    if space.survival.is_some() && completed == space.cases() {
-        return bounds(space);
+    if let Some(survival) = &space.survival
+        && completed == space.cases()
+    {
+        return [bounds(space), survival::not_tried(survival)].concat();
     }
     let headline = if completed != space.cases() {
         format!(
@@ -36,7 +38,7 @@ pub fn verdict(space: &ScheduleSpace, tally: &Tally) -> Vec<String> {
 /// partitions, and the nodes that it treats as interchangeable.
 pub(super) fn bounds(space: &ScheduleSpace) -> Vec<String> {
     if let Some(survival) = &space.survival {
-        return survival::bounds(space, survival);
+        return survival::tried(space, survival);
     }
     let bounds = space.bounds();
     let mut lines = Vec::new();

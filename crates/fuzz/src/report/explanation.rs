@@ -72,12 +72,8 @@ impl ViolationExplanation {
             && let Some(answer) = explain_promise(&promise.step, &story)
         {
             explanation.reason = reason(&promise.step, &answer);
-            if let Some(Question::Outage(_)) = question
-                && let Some(reason) = &mut explanation.reason
-                && let Some(from) = answer.from
-                && let Some(phase) = account::longest_phase(&story, from, &answer.names)
-            {
-                *reason += &format!(" {phase}");
+            if let Some(Question::Outage(_)) = question {
+                explanation.reason = outage_reason(&story, &answer);
             }
             explanation.why = answer_text(answer, broken, &story, timeline, story.ended);
         }
@@ -88,15 +84,39 @@ impl ViolationExplanation {
     }
 }
 
+/// Replays a test case, and gives the reason for its longest outage.
+pub(super) fn longest_outage_reason(file: &ScenarioFile) -> Option<String> {
+    let plan = trial::load(file).ok()?;
+    let recording = Question::Outage(None).recording_options();
+    let story = Story::with_options(&plan, &trial::full_run_options(), &recording, &mut Silence);
+    trial::count_events(&story.summary);
+
+    let question = Question::Outage(slot_of_longest_outage(&story));
+    outage_reason(&story, &why::answer(&story, &question, None).ok()?)
+}
+
+/// Returns a slot of the longest outage of the story's first workload.
+fn slot_of_longest_outage(story: &Story<'_>) -> Option<Slot> {
+    let outages = story.workloads.first()?.outages.iter();
+    Slot::new(outages.max_by_key(|outage| outage.to.since(outage.from))?.first)
+}
+
+/// Returns the first sentence of the answer about an outage, followed by its longest phase.
+fn outage_reason(story: &Story<'_>, answer: &why::Answer) -> Option<String> {
+    let mut sentences = vec![first_sentence(answer)?];
+    sentences
+        .extend(answer.from.and_then(|from| account::longest_phase(story, from, &answer.names)));
+    Some(sentences.join(" "))
+}
+
 /// Explains why a promise is broken. If it checks a workload, that must be the story's first.
 fn explain_promise(promise: &Step, story: &Story<'_>) -> Option<why::Answer> {
     // The outage that affects the most slots need not be the longest.
     if let Step::ExpectWorkload(_, assertion) = promise
         && assertion.figure == Figure::LongestOutage
     {
-        let outages = story.workloads.first()?.outages.iter();
-        let longest = outages.max_by_key(|outage| outage.to.since(outage.from))?;
-        return why::answer(story, &Question::Outage(Some(Slot::new(longest.first)?)), None).ok();
+        let slot = slot_of_longest_outage(story)?;
+        return why::answer(story, &Question::Outage(Some(slot)), None).ok();
     }
 
     // A condition that did not hold is examined at the end of the run.
@@ -112,6 +132,10 @@ fn reason(promise: &Step, answer: &why::Answer) -> Option<String> {
     {
         return None;
     }
+    first_sentence(answer)
+}
+
+fn first_sentence(answer: &why::Answer) -> Option<String> {
     Some(format!("{}, because {}.", capitalize(&answer.claim), answer.because.as_ref()?))
 }
 

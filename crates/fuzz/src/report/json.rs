@@ -108,11 +108,12 @@ pub fn results(report: &CampaignReport<'_>) -> Vec<Value> {
         "verdict": verdict(report.status()),
         "failing_cases": (tally.failing > 0 || tally.broken.is_empty()).then_some(tally.failing),
         "promises": promises(report),
-        "domains": SurvivalReport::of(report).map(|survival| survival.json()),
+        "domains": SurvivalReport::of(report).map(|survival| survival.domain_records()),
+        "partial_cuts": SurvivalReport::of(report).map(|survival| survival.partial_cut_records()),
         "script_passed": report.verdict.script.as_ref().map(|script| *script == ScriptResult::Passed),
         "complete": !report.verdict.lacks_cases,
         "findings": report.findings.len(),
-        "new": report.findings.iter().filter(|finding| finding.cause.is_new()).count(),
+        "new": report.findings.iter().filter(|finding| report.replays.is_new(finding)).count(),
         "failed_promises": report.verdict.broken.iter().map(Signature::id).collect::<Value>(),
         "notes": context.notes,
         "outcomes": outcomes,
@@ -194,7 +195,7 @@ fn violation(
 }
 
 fn add_shrunk(record: &mut Value, finding: &Finding, replays: &ReplayCache) {
-    let Finding { shrunk, signature, cause, .. } = finding;
+    let Finding { shrunk, signature, .. } = finding;
     if let Ok(plan) = trial::load(&shrunk.file) {
         record["steps"] = plan.steps.iter().flat_map(|step| step.lines()).collect();
         if finding.is_script() {
@@ -205,8 +206,8 @@ fn add_shrunk(record: &mut Value, finding: &Finding, replays: &ReplayCache) {
     record["scenario"] = json!(replay::text(&shrunk.file));
     record["explanation"] = json!(ViolationExplanation::of_shrunk(shrunk, signature).why);
     record["confirmed"] = json!(is_confirmed(finding, replays));
-    record["new"] = json!(finding.cause.is_new());
-    record["known"] = cause.weaknesses().iter().copied().map(weakness).collect();
+    record["new"] = json!(replays.is_new(finding));
+    record["known"] = replays.weaknesses(finding).iter().copied().map(weakness).collect();
 
     let aftermath = replays.aftermath(finding);
     record["harm"] = harm(aftermath.violations.get(signature).copied().unwrap_or(shrunk.harm));

@@ -21,6 +21,7 @@ pub mod remedy;
 pub mod replay;
 mod replays;
 mod screen;
+mod shortage;
 mod survival;
 pub mod verdict;
 
@@ -35,7 +36,7 @@ use crate::Signature;
 use crate::campaign::tally::Tally;
 use crate::campaign::verdict::CampaignVerdict;
 use crate::campaign::{Campaign, Finding};
-use crate::causes::known::Weakness;
+use crate::causes::ViolationCause;
 use crate::remedy::RemedyReport;
 use crate::trial::aftermath::Aftermath;
 use crate::trial::legacy;
@@ -119,6 +120,7 @@ impl FuzzReport<'_> {
             campaign: None,
             counterexample: None,
             remedy: None,
+            base_args: &[],
         }
     }
 }
@@ -136,6 +138,8 @@ pub struct CampaignReport<'a> {
     /// The counterexample that was printed before the report.
     pub counterexample: Option<&'a Finding>,
     pub remedy: Option<&'a RemedyReport>,
+    /// The arguments of `sim fuzz` that select the base scenario, for the command of a wider search.
+    pub base_args: &'a [String],
 }
 
 impl CampaignReport<'_> {
@@ -170,13 +174,20 @@ impl CampaignReport<'_> {
 fn summary(report: &CampaignReport<'_>) -> String {
     let CampaignReport { tally, findings, .. } = report;
     let total = plural(findings.len(), "finding");
-    let new = findings.iter().filter(|finding| finding.cause.is_new()).count();
-    let known = findings.iter().filter(|finding| Weakness::of(finding).is_some()).count();
+    let new = findings.iter().filter(|finding| report.replays.is_new(finding)).count();
+    let is_named = |finding: &&Finding| !report.replays.weaknesses(finding).is_empty();
+    let known = findings.iter().filter(is_named).count();
     let mut line = format!("{total}: {new} new, {known} known");
 
-    let side_effects = findings.len() - new - known;
+    let is_side_effect =
+        |finding: &&Finding| matches!(finding.cause, ViolationCause::SideEffect(_));
+    let side_effects = findings.iter().filter(is_side_effect).count();
     if side_effects > 0 {
         line += &format!(", {side_effects} caused by fixes");
+    }
+    let others = findings.len() - new - known - side_effects;
+    if others > 0 {
+        line += &format!(", {others} not attributed to a bug");
     }
 
     let not_shrunk =
@@ -189,6 +200,15 @@ fn summary(report: &CampaignReport<'_>) -> String {
 
 fn list(all: &[impl ToString]) -> String {
     all.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}
+
+/// Lists the first few names, and counts the others.
+fn shortened(names: &[impl ToString]) -> String {
+    const NAMED_MAX: usize = 3;
+    if names.len() <= NAMED_MAX {
+        return list(names);
+    }
+    format!("{} and {} more", list(&names[..NAMED_MAX]), names.len() - NAMED_MAX)
 }
 
 /// Returns the directory name for a new finding: its invariant, violation ID and fault kinds.

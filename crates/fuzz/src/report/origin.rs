@@ -3,7 +3,7 @@
 use crate::campaign::Finding;
 use crate::causes::{Evidence, FixEffect, TestedChange, ViolationCause};
 use crate::on_server::ServerEvidence;
-use crate::report::{ReplayCache, list};
+use crate::report::{ReplayCache, list, shortage};
 use crate::trial::experiment::{Contrast, FailureCount};
 
 /// Returns the two sentences that fit on the screen: how often the finding recurs, and its cause.
@@ -11,24 +11,16 @@ pub(super) fn brief_origin(finding: &Finding, replays: &ReplayCache) -> Vec<Stri
     let mut evidence = replays.evidence(finding);
 
     // The counts for a fix that does not help are left to the full report.
-    let mut caveat = "";
     if let Some(unconfirmed) = evidence.as_mut().filter(|evidence| !evidence.is_confirmed) {
-        let change = unconfirmed.change.take();
-        if change.is_some_and(|change| change.effect == FixEffect::Recurs) {
-            caveat = ", but recurs with its fix";
-        }
+        unconfirmed.change = None;
     }
     let mut sentences = Vec::from_iter(evidence.iter().map(|evidence| counts(finding, evidence)));
 
-    let mut ids: Vec<_> = finding
-        .cause
-        .weaknesses()
-        .iter()
-        .map(|weakness| format!("`{}`", weakness.cause().id))
-        .collect();
+    let weaknesses = replays.weaknesses(finding).iter();
+    let mut ids = Vec::from_iter(weaknesses.map(|weakness| format!("`{}`", weakness.cause().id)));
     ids.dedup();
     if !ids.is_empty() {
-        sentences.push(format!("{} {}{caveat}.", relation(finding, replays), ids.join(" and ")));
+        sentences.push(format!("{} {}.", relation(finding, replays), ids.join(" and ")));
     } else if evidence.is_none() || matches!(finding.cause, ViolationCause::SideEffect(_)) {
         sentences.extend(required_change(&finding.cause));
     }
@@ -48,7 +40,7 @@ pub(super) fn origin(finding: &Finding, replays: &ReplayCache) -> Vec<String> {
         ));
     }
 
-    for weakness in finding.cause.weaknesses() {
+    for weakness in replays.weaknesses(finding) {
         let relation = relation(finding, replays);
         lines.push(format!(
             "{relation} `{}`: {} ({}).",
@@ -57,7 +49,9 @@ pub(super) fn origin(finding: &Finding, replays: &ReplayCache) -> Vec<String> {
             weakness.link
         ));
     }
-    if matches!(finding.cause, ViolationCause::Rule(_) | ViolationCause::Unknown) {
+    if let Some(reason) = shortage::of_finding(finding, replays) {
+        lines.push(reason);
+    } else if matches!(finding.cause, ViolationCause::Rule(_) | ViolationCause::Unknown) {
         lines.push("New: it is not attributed to a known weakness.".to_owned());
     }
     lines.extend(required_change(&finding.cause));

@@ -168,6 +168,7 @@ fn why(obstacle: RemedyObstacle) -> &'static str {
         RemedyObstacle::MissingShards => "`sim fuzz merge` tries them once all shards are complete",
         RemedyObstacle::EarlierResults => "these results come from an earlier version of sim",
         RemedyObstacle::NoCounterexample => "no counterexample could be shrunk",
+        RemedyObstacle::NoRecurrence => "the failure does not recur with fresh seeds",
     }
 }
 

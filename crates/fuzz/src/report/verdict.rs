@@ -57,11 +57,20 @@ impl CampaignReport<'_> {
             CampaignStatus::Passed if self.tally.broken.is_empty() => {
                 return format!("PASSED: {}", self.violations());
             }
+            CampaignStatus::Passed if self.has_refuted_finding() => {
+                return format!("PASSED: no new finding in {cases}");
+            }
             CampaignStatus::Passed => {
                 return format!("PASSED: no new finding in {cases}, only known weaknesses");
             }
         };
         format!("{verdict}; {}", self.violations())
+    }
+
+    fn has_refuted_finding(&self) -> bool {
+        let mut evidence =
+            self.findings.iter().filter_map(|finding| self.replays.evidence(finding));
+        evidence.any(|evidence| evidence.is_refuted())
     }
 
     /// Counts the test cases that have a violation.

@@ -22,6 +22,7 @@ mod promise;
 mod renumber;
 mod search;
 mod settings;
+mod targets;
 mod times;
 
 pub(crate) use goal::ShrinkScope;
@@ -64,7 +65,7 @@ impl Shrunk {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effort {
-    /// Removes steps, clients and idle time, and rounds the durations.
+    /// Removes steps, clients, idle time and the needless nodes of faults, and rounds the durations.
     Campaign,
     /// Also minimises the cluster, the settings and each duration.
     Thorough,
@@ -138,6 +139,7 @@ fn run_passes(
 ) -> Option<Shrunk> {
     search.isolate();
     search.simplify_at_once();
+    search.remove_fault_nodes();
     if effort == Effort::Thorough {
         search.simplify_thoroughly();
     }

@@ -33,7 +33,7 @@ pub(super) fn with_settings(
     })
 }
 
-fn renumber_entry(entry: &Entry, renaming: &Renaming<'_>) -> Option<Entry> {
+pub(super) fn renumber_entry(entry: &Entry, renaming: &Renaming<'_>) -> Option<Entry> {
     Some(match *entry {
         Entry::Step { at, after, lasts, begin, ref step } => {
             Entry::Step { at, after, lasts, begin, step: renumber_step(step, renaming)? }

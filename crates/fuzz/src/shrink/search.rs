@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::shrink::candidate::ParsedCase;
 use crate::shrink::goal::{Goal, PredicateGoal, RunLength, ShrinkGoal, ShrinkScope};
-use crate::shrink::{added, ending, idle, nodes, settings, times};
+use crate::shrink::{added, ending, idle, nodes, settings, targets, times};
 use crate::trial;
 use crate::trial::find_first::find_first;
 use sim_runner::runner::cancellation;
@@ -89,6 +89,28 @@ impl ShrinkSearch<ShrinkGoal<'_>> {
         (self.case.steps.len() < case.steps.len()).then(|| self.case.clone())
     }
 
+    /// Removes the needless nodes from each fault, and writes its paths in their shortest form.
+    /// Returns true if a node was removed.
+    pub(super) fn remove_fault_nodes(&mut self) -> bool {
+        let mut is_smaller = false;
+        for index in 0..ending::start(&self.case) {
+            while self.remove_nodes_at(index) {
+                is_smaller = true;
+            }
+        }
+        self.accept_first(vec![targets::shortest_lines(&self.case)]);
+        is_smaller
+    }
+
+    fn remove_nodes_at(&mut self, index: usize) -> bool {
+        let mut is_smaller = false;
+        for removed in targets::groups(&self.case, index) {
+            let candidate = targets::without_nodes(&self.case, index, &removed);
+            is_smaller |= self.accept_first(Vec::from_iter(candidate));
+        }
+        is_smaller
+    }
+
     fn may_change_cluster(&self) -> bool {
         self.goal.target.promise().is_none()
     }
@@ -96,6 +118,7 @@ impl ShrinkSearch<ShrinkGoal<'_>> {
     fn simplify_structure(&mut self) -> bool {
         let mut is_smaller = self.accept_first(settings::without_clients(&self.case));
         is_smaller |= self.drop_steps(1);
+        is_smaller |= self.remove_fault_nodes();
         is_smaller |= self.accept_repeatedly(added::fewer);
         if self.may_change_cluster() {
             is_smaller |= self.accept_repeatedly(nodes::smaller);

@@ -121,6 +121,11 @@ impl<'a> Experiment<'a> {
         }
     }
 
+    /// Returns true if the unchanged test case fails with one of the first `seeds` fresh seeds.
+    pub(crate) fn fails_within(&self, seeds: u32) -> bool {
+        self.failures(SEEDS_MIN) > 0 || self.failures(seeds) > 0
+    }
+
     /// Runs the test case without and with a change, until it is clear whether that helps.
     #[must_use]
     pub fn compare(&self, changed: &Plan) -> Contrast {

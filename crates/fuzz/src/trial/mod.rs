@@ -23,7 +23,7 @@ use crate::trial::promise::{PromiseLog, failed_step, is_promise};
 use crate::trial::signature::Signature;
 use crate::trigger::EventLog;
 use sim_engine::invariants::{Invariant, Report};
-use sim_engine::world::observe::{Observer, Record, Wants};
+use sim_engine::world::observe::{Observer, Record, RecordPayload, Wants};
 use sim_runner::runner::record::{Ending, Summary};
 use sim_runner::runner::{self, Finished, Options, cancellation};
 use sim_scenario::diagnostic::Rejected;
@@ -31,6 +31,7 @@ use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 use sim_store::id::Ids;
+use sim_store::time::Time;
 
 /// A measure of the fuzzer's work that does not depend on the machine. It never affects a result.
 static SIMULATED_EVENTS: AtomicU64 = AtomicU64::new(0);
@@ -68,6 +69,8 @@ pub(crate) struct LoggedTrial {
     pub(crate) summary: Summary,
     pub(crate) log: EventLog,
     pub(crate) clients: Option<ClientFigures>,
+    /// The time at which a fault last began or ended.
+    pub(crate) last_fault_at: Time,
 }
 
 /// Validates a scenario by serialising and reloading it, so that errors have source locations.
@@ -138,16 +141,20 @@ pub(crate) fn judge_and_log(plan: &Plan) -> LoggedTrial {
     if !has_promises(plan) {
         return run(plan, &early_exit_options());
     }
+    judge_and_audit(plan)
+}
 
+/// Like [`judge_and_log`], but measures the workloads even if no promise needs that.
+pub(crate) fn judge_and_audit(plan: &Plan) -> LoggedTrial {
     // The plan is rerun after each broken promise, so the last run gets furthest.
     let mut last_trial = None;
     let promises = broken_promises(plan, |plan| {
-        let mut trial = run(plan, &early_exit_options());
+        let mut trial = run_with(plan, &early_exit_options(), PromiseLog::auditing(plan));
         // A cluster that seems to be stuck may still recover in the time that was skipped.
         if failed_step(plan, &trial.summary)
             .is_some_and(|failed| matches!(failed.step, Step::Expect(_)))
         {
-            trial = run(plan, &full_run_options());
+            trial = run_with(plan, &full_run_options(), PromiseLog::auditing(plan));
         }
         let summary = trial.summary.clone();
         last_trial = Some(trial);
@@ -248,6 +255,7 @@ pub(crate) fn early_exit_options() -> Options {
 struct TrialObserver {
     reached: Reached,
     log: EventLog,
+    last_fault_at: Time,
 }
 
 impl Observer for TrialObserver {
@@ -258,22 +266,28 @@ impl Observer for TrialObserver {
     fn record(&mut self, record: &Record<'_>, ids: &Ids) {
         self.reached.record(record, ids);
         self.log.record(record, ids);
+        if let RecordPayload::Fault(_) = record.what {
+            self.last_fault_at = record.at;
+        }
     }
 }
 
 pub(crate) fn run(plan: &Plan, options: &Options) -> LoggedTrial {
+    run_with(plan, options, PromiseLog::new(plan))
+}
+
+fn run_with(plan: &Plan, options: &Options, mut promises: PromiseLog<'_>) -> LoggedTrial {
     let observer = Rc::new(RefCell::new(TrialObserver::default()));
-    let mut promises = PromiseLog::new(plan);
     let finished =
         runner::run_watched(plan, options, &mut promises, Some(Box::new(Rc::clone(&observer))));
     count_events(&finished.summary);
-    let TrialObserver { reached, log } = observer.take();
+    let TrialObserver { reached, log, last_fault_at } = observer.take();
 
     let report = finished.report.unwrap_or_default();
     let broken = report.violations().map(Signature::of).collect();
     let ending = finished.summary.ending;
     let result = TrialResult { ending, broken, report, reached, held: promises.held(ending) };
-    LoggedTrial { result, summary: finished.summary, log, clients: promises.clients }
+    LoggedTrial { result, summary: finished.summary, log, clients: promises.clients, last_fault_at }
 }
 
 #[cfg(test)]

@@ -109,6 +109,13 @@ pub(crate) fn without_invariant_steps(plan: &Plan) -> Plan {
     plan
 }
 
+/// Returns a copy of `plan` that does not stop at any `expect` step.
+pub(crate) fn without_checks(plan: &Plan) -> Plan {
+    let mut plan = without_invariant_steps(plan);
+    plan.steps.retain(|planned| !is_promise(&planned.step));
+    plan
+}
+
 /// The results of all workloads of a run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientFigures {
@@ -123,13 +130,20 @@ pub(crate) struct PromiseLog<'a> {
     met: BTreeSet<String>,
     /// `None` if no promise reads a counter, because looking for warnings takes time.
     warnings: Option<Vec<Diagnostic>>,
+    /// Whether to fill in `clients`, which takes an audit of all writes.
+    audits: bool,
     pub(super) clients: Option<ClientFigures>,
 }
 
 impl<'a> PromiseLog<'a> {
     pub(crate) fn new(plan: &'a Plan) -> PromiseLog<'a> {
         let warnings = plan.steps.iter().any(reads_counter).then(Vec::new);
-        PromiseLog { plan, met: BTreeSet::new(), warnings, clients: None }
+        PromiseLog { plan, met: BTreeSet::new(), warnings, audits: false, clients: None }
+    }
+
+    /// Like [`PromiseLog::new`], but also records the results of the workloads.
+    pub(crate) fn auditing(plan: &'a Plan) -> PromiseLog<'a> {
+        PromiseLog { audits: true, ..PromiseLog::new(plan) }
     }
 
     /// Returns the promises that held. A counter is left out if it had nothing to count, or if
@@ -163,8 +177,7 @@ impl Sink for PromiseLog<'_> {
     }
 
     fn look_at_unfinished(&mut self, workload: &Workload, world: &World) {
-        // Only the reports on promises use these figures, and an audit takes time.
-        if !trial::has_promises(self.plan) {
+        if !self.audits {
             return;
         }
         let summary = workload.summary(world);

@@ -11,9 +11,9 @@ use crate::cli::args::{ComparisonStage, SearchArgs};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::fuzz::comparison::output::{ComparisonOutput, StagePrinter};
 use crate::cli::fuzz::{INCOMPLETE, on_server, parse_time_limit, show};
-use crate::cli::jobs;
 use crate::cli::progress::Progress;
 use crate::cli::signal::Signals;
+use crate::cli::{input, jobs};
 use sim_fuzz::baseline::{
     Build, BuildPair, ComparisonRun, ComparisonVerdict, EvidenceGap, SearchStages,
 };
@@ -82,6 +82,9 @@ fn search_stages<'a>(
     // Random scenarios have their own clusters and faults.
     let is_customised = args.scenario.is_some() || args.profile != "default";
     let outcomes = builds.are_of_one_series() && !is_customised && !args.comparison.failures_only;
+    if args.comparison.failures_only && !builds.are_of_one_series() {
+        input::warn("`--failures-only` has no effect unless both builds are of one release series");
+    }
     if args.comparison.only != Some(ComparisonStage::Outcomes) {
         return Ok(SearchStages { faults: Some(campaign), outcomes });
     }

@@ -280,6 +280,7 @@ fn quoted_scenarios_match_their_files() {
         [
             include_str!("../../../../examples/two_zones.toml"),
             include_str!("../../../../examples/shop.toml"),
+            include_str!("../../../../examples/three_zones.toml"),
             include_str!("../../../../examples/faults.toml")
         ]
     );

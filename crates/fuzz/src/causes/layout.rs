@@ -1,0 +1,108 @@
+//! Finds out whether the placement of the nodes explains the outage in a run.
+
+use crate::base::topology::Topology;
+use crate::exhaustive::PartitionUnit;
+use crate::exhaustive::domains::{FailureDomain, Shortage};
+use crate::trial;
+use sim_engine::network::{NodeNo, Site};
+use sim_engine::world::{ProcessStatus, World};
+use sim_runner::runner::{Options, WorldView};
+use sim_scenario::plan::Plan;
+use sim_store::shared_sort::SharedSort;
+use sim_store::slot::SLOTS;
+use sim_store::time::Time;
+
+/// Nodes that are down or cut off, and without which the others cannot serve all slots.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct LayoutFault {
+    pub(crate) lost: LostNodes,
+    pub(crate) shortage: Shortage,
+    /// Whether an earlier failover has moved a master to where it then was.
+    pub(crate) follows_failover: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum LostNodes {
+    Domain(Box<FailureDomain>),
+    /// The names of nodes that do not form a domain.
+    Other(Vec<String>),
+}
+
+impl LayoutFault {
+    /// Examines the longest outage of `plan`, with the roles that the nodes had when it began.
+    /// Returns `None` if some side of the network had all that it needed to recover.
+    pub(crate) fn of(plan: &Plan) -> Option<LayoutFault> {
+        let plan = &trial::promise::without_checks(plan);
+        let report = trial::judge(plan).report;
+        let outages = report.service().clients.downtime().intervals();
+        let (from, to) = outages.into_iter().max_by_key(|&(from, to)| to.since(from))?;
+
+        // The roles are ambiguous while a slot has no running master, or two.
+        let before = world_at(plan, Time(from.0.checked_sub(1)?));
+        let topology = Topology::observed(&WorldView(&before), &plan.roster);
+        if !has_one_master_per_slot(&topology) {
+            return None;
+        }
+
+        let during = world_at(plan, from + to.since(from).half());
+        let mut losses = Vec::new();
+        for side in reachable_sides(&during) {
+            let mut lost = topology.nodes();
+            lost.retain(|node| !side.contains(node));
+            let shortage = Shortage::without(&lost, &topology, plan)?;
+            losses.push((lost, shortage));
+        }
+        losses.shared_sort_by_key(|(lost, _)| lost.len());
+        let (lost, shortage) = losses.into_iter().find(|(lost, _)| !lost.is_empty())?;
+
+        let was_replica = |node| plan.masters.iter().any(|shard| shard.replicas.contains(node));
+        let mut masters = topology.shards.iter().map(|shard| &shard.nodes[0]);
+        Some(LayoutFault {
+            follows_failover: matches!(shortage, Shortage::NoMajority { .. })
+                && masters.any(|master| lost.contains(master) && was_replica(master)),
+            lost: LostNodes::of(&lost, &topology, plan),
+            shortage,
+        })
+    }
+}
+
+impl LostNodes {
+    fn of(nodes: &[NodeNo], topology: &Topology, plan: &Plan) -> LostNodes {
+        for unit in [PartitionUnit::Node, PartitionUnit::Host, PartitionUnit::Zone] {
+            let mut domains = FailureDomain::all(unit, topology, plan).into_iter();
+            if let Some(domain) = domains.find(|domain| domain.nodes == nodes) {
+                return LostNodes::Domain(Box::new(domain));
+            }
+        }
+        LostNodes::Other(nodes.iter().map(|&node| plan.name(node)).collect())
+    }
+}
+
+fn world_at(plan: &Plan, time: Time) -> World {
+    let options = Options { until: Some(time), without_logs: true, ..Options::default() };
+    trial::run_until(plan, &options, &|_| false).world
+}
+
+fn has_one_master_per_slot(topology: &Topology) -> bool {
+    let mut owners = vec![0_u32; usize::from(SLOTS)];
+    for slot in topology.shards.iter().flat_map(|shard| shard.slots.iter()) {
+        owners[slot.index()] += 1;
+    }
+    owners.iter().all(|&count| count == 1)
+}
+
+/// Returns the running nodes on each side of the network that the clients reach.
+fn reachable_sides(world: &World) -> Vec<Vec<NodeNo>> {
+    let paths = world.graph();
+    let reaches_clients = |&node: &NodeNo| {
+        !paths.between(Site::Clients, node.into()).is_closed()
+            && !paths.between(node.into(), Site::Clients).is_closed()
+    };
+
+    let mut sides = paths.sides();
+    for side in &mut sides {
+        side.retain(|&node| world.status(node) == ProcessStatus::Running);
+    }
+    sides.retain(|side| side.iter().any(reaches_clients));
+    sides
+}

@@ -1,0 +1,65 @@
+//! States what `--survive` has tried, and what it has left out.
+
+use crate::exhaustive::ScheduleSpace;
+use crate::exhaustive::survival::{KeylessShards, LossKind, Survival};
+use sim_runner::story::narration::capitalize;
+use sim_scenario::units::{human, plural};
+
+/// Returns sentences on the faults and the domains.
+pub(in crate::report) fn tried(space: &ScheduleSpace, survival: &Survival) -> Vec<String> {
+    let length = human(survival.cut_length);
+    let faults = if survival.has(LossKind::Restart) {
+        format!("restarted at once, and cut off wholly and partly for at least {length}")
+    } else {
+        format!("and cut off for {length}")
+    };
+    let seeds = plural(space.bounds().grids[0].runs as usize, "seed");
+    let mut sentences =
+        vec![format!("Each failure domain was killed for good, {faults}, with {seeds}.")];
+
+    if survival.has_all_partitions {
+        sentences.push("The partitions are all two-way splits.".to_owned());
+    } else if survival.has(LossKind::Partition) {
+        let sample = "The partitions are a sample: each master with all of its replicas but one, and \
+                      random splits.";
+        sentences.push(sample.to_owned());
+    }
+    let has_partial_cuts = survival.partial_cuts().next().is_some();
+    if has_partial_cuts {
+        sentences.push("During a partial cut, clients move to a working master.".to_owned());
+    }
+    if survival.has_all_partitions || has_partial_cuts {
+        sentences.push("Equivalent cuts ran once.".to_owned());
+    }
+
+    for domain in &survival.whole {
+        sentences.push(capitalize(&format!(
+            "{} is left out: it holds the whole cluster.",
+            domain.label()
+        )));
+    }
+    for &unit in &space.bounds().survive {
+        if survival.domains.iter().chain(&survival.whole).all(|domain| domain.unit != unit) {
+            sentences.push(format!("The scenario has no {unit}."));
+        }
+    }
+    for KeylessShards { workload, count } in &survival.keyless {
+        sentences.push(format!("Workload {workload} has no key in {}.", plural(*count, "shard")));
+    }
+    sentences
+}
+
+/// Returns sentences on the ordinary faults that the search lacks.
+pub(in crate::report) fn not_tried(survival: &Survival) -> Vec<String> {
+    let mut sentences = vec![
+        "Not tried: two faults in a row, power loss, pauses, slow links, and cuts that affect only \
+         clients."
+            .to_owned(),
+    ];
+    if !survival.has(LossKind::Restart) {
+        let earlier = "The campaign has the test cases of an earlier release, which lack restarts and \
+                       partial cuts. Start a new one to add them.";
+        sentences.push(earlier.to_owned());
+    }
+    sentences
+}

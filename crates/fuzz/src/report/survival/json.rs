@@ -1,0 +1,65 @@
+//! The results of `--survive` in the JSON summary.
+
+use serde_json::{Value, json};
+
+use crate::campaign::verdict::PromiseResult;
+use crate::exhaustive::survival::LossKind;
+use crate::report::survival::{OutageMeasure, SurvivalReport, Tested};
+use sim_engine::network::NodeNo;
+
+impl SurvivalReport<'_> {
+    /// Returns a record for each domain.
+    pub(in crate::report) fn domain_records(&self) -> Value {
+        let mut records = Vec::new();
+        for domain in &self.survival.domains {
+            let mut record = self.results(&self.losses_of(domain));
+            record["kind"] = json!(domain.unit.singular());
+            record["name"] = json!(domain.name);
+
+            let restarts =
+                self.tested(|loss| loss.kind == LossKind::Restart && loss.nodes == domain.nodes);
+            record["restart"] = if self.survival.has(LossKind::Restart) {
+                self.results(&restarts)
+            } else {
+                Value::Null
+            };
+            records.push(record);
+        }
+        records.into()
+    }
+
+    /// Returns a record for each one-way or bridged cut.
+    pub(in crate::report) fn partial_cut_records(&self) -> Value {
+        let Some(base) = &self.campaign.ground else { return Value::Null };
+        let names = |nodes: &[NodeNo]| {
+            Value::from_iter(nodes.iter().map(|node| &*base.topology().roster[node.index()].0))
+        };
+
+        let mut records = Vec::new();
+        for cut in self.survival.partial_cuts() {
+            let tested = self.cases_of(cut);
+            let (from, to) = cut.ends();
+            let mut record = self.results(&tested);
+            record["shape"] = json!(cut.kind.partial_shape());
+            record["from"] = names(from);
+            record["to"] = names(to);
+            record["awaits_heal"] = json!(tested.awaits_heal());
+            record["seed"] = json!(tested.cases.first().map(|(seed, _)| seed.0));
+            records.push(record);
+        }
+        records.into()
+    }
+
+    fn results(&self, tested: &Tested<'_>) -> Value {
+        let promises = self.report.verdict.promises.iter().map(PromiseResult::step);
+        let stays_down = tested.stays_down();
+        let is_endless = stays_down || tested.awaits_heal();
+        json!({
+            "cases": tested.cases.len(),
+            "failed_promises": promises.filter(|step| tested.failures(step) > 0).collect::<Value>(),
+            "stays_down": stays_down,
+            "longest_outage_ms": self.longest_outage(tested, OutageMeasure::Clients).filter(|_| !is_endless),
+            "lost_writes": tested.most_lost(),
+        })
+    }
+}

@@ -1,0 +1,60 @@
+//! The restarts and partial cuts of `sim fuzz --survive` have the same result on real servers.
+
+use std::path::Path;
+
+use crate::fuzz::single_faults::{project, summary};
+use crate::real_nodes::servers;
+use crate::support::project::Project;
+use crate::support::size::extended;
+
+/// Replays a test case on a server, and returns true if it keeps its promises.
+fn passes_on(server: &Path, project: &Project, args: &str, seed: u64) -> bool {
+    let shown = project.sim(&format!("fuzz a.toml --survive {args} --show {seed}"));
+    project.write("b.toml", &shown.stdout.replace("\"expect invariants hold\",", ""));
+    let finished = project.sim(&format!("run b.toml --server {}", server.display()));
+    assert!(matches!(finished.code, Some(0 | 1)), "{finished:?}");
+    finished.code == Some(0)
+}
+
+#[test]
+#[ignore = "real servers"]
+fn a_restart_loses_writes_only_without_persistence() {
+    let project = project("quick_restart");
+    // The restarts follow 18 losses of single nodes and 9 partitions.
+    let restart_of = |node: u64| 27 + node;
+    for server in servers().into_iter().step_by(extended(4, 1)) {
+        for (node, appendonly, passes) in [
+            (0, "no", false),
+            (2, "no", false),
+            (3, "no", true),
+            (0, "yes", true),
+            (1, "yes", true),
+        ] {
+            let args = format!("--set config.appendonly={appendonly}");
+            let seed = restart_of(node);
+            assert_eq!(
+                passes_on(&server, &project, &args, seed),
+                passes,
+                "{server:?} {args} {seed}"
+            );
+            assert!(project.read("b.toml").contains(&format!("kill 700{node} for 100ms")));
+        }
+    }
+}
+
+#[test]
+#[ignore = "real servers"]
+fn the_same_partial_cuts_cause_an_outage() {
+    let project = project("partial_partition");
+    let args = "--shapes one-way,bridged --runs 1";
+    let summary = summary(&project, args);
+    let cuts = summary["partial_cuts"].as_array().unwrap();
+    assert!(cuts.iter().any(|cut| cut["awaits_heal"] == true));
+
+    for server in servers().into_iter().step_by(extended(4, 1)) {
+        for cut in cuts.iter().step_by(extended(2, 1)) {
+            let passes = passes_on(&server, &project, args, cut["seed"].as_u64().unwrap());
+            assert_eq!(passes, cut["awaits_heal"] == false, "{server:?} {cut}");
+        }
+    }
+}
