@@ -48,6 +48,15 @@ fn no_value_is_lost_to_a_stale_replica_or_a_failed_over_target() {
 
 #[test]
 #[ignore = "real servers"]
+fn an_empty_master_or_an_interrupted_move_ends_with_all_keys() {
+    with_backends(|backends| {
+        let &(version, backend) = backends.last().expect("REAL_SERVERS names a server");
+        operator::backups::assert_traps_are_repaired(version, backend);
+    });
+}
+
+#[test]
+#[ignore = "real servers"]
 fn common_incidents_end_with_all_keys_and_working_replicas() {
     with_backends(|backends| {
         for &(version, backend) in backends.iter().step_by(extended(2, 1)) {

@@ -133,6 +133,8 @@ pub struct Safeguard {
     pub checks: Vec<String>,
     /// The commands that write the copies of running nodes to disk.
     pub backups: Vec<String>,
+    /// The commands that copy missing keys from a standalone server to the cluster.
+    pub restores: Vec<String>,
     /// The commands that prevent elections during the step.
     pub holds: Vec<String>,
     /// The commands that allow them again.
@@ -148,6 +150,7 @@ impl Safeguard {
             slots: SlotSet::default(),
             checks: Vec::new(),
             backups: Vec::new(),
+            restores: Vec::new(),
             holds: Vec::new(),
             releases: Vec::new(),
         }
@@ -169,6 +172,7 @@ impl Safeguard {
                     append_new(&mut other.nodes, &guard.nodes);
                     append_new(&mut other.checks, &guard.checks);
                     append_new(&mut other.backups, &guard.backups);
+                    append_new(&mut other.restores, &guard.restores);
                     append_new(&mut other.holds, &guard.holds);
                     append_new(&mut other.releases, &guard.releases);
                 }
@@ -254,6 +258,13 @@ pub enum SafetyTest {
     Stopped,
     /// All keys must be in database 0.
     OneDatabase,
+    /// The masters of these stopped replicas must not have restarted or been promoted since.
+    MasterHistory,
+    /// A master seems to have lost keys. These nodes stay stopped until the cluster has their writes.
+    MissingKeys,
+    /// The replicas that move to another shard must have automatic failover disabled until they
+    /// have synced.
+    FirstSync,
 }
 
 /// Evidence that a replica lacks recent writes of its failed master.

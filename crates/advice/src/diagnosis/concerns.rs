@@ -233,9 +233,17 @@ impl Diagnosis {
             | SignalKind::PersistenceError
             | SignalKind::WritesBlocked
             | SignalKind::DamagedEntry { .. }
-            | SignalKind::ClusterDisabled
-            | SignalKind::Error => false,
+            | SignalKind::ClusterDisabled => false,
+            SignalKind::Error => self.is_about_failed_master(&signal.quote),
         }
+    }
+
+    /// Recognises the warning that `redis-cli --cluster` prints for the replica of a master that it
+    /// cannot reach, if the listings show that failure too.
+    fn is_about_failed_master(&self, warning: &str) -> bool {
+        let Some((_, id)) = warning.split_once(" of unknown node ID ") else { return false };
+        let Ok(id) = id.trim_end_matches('.').parse() else { return false };
+        self.node(id).is_some_and(|master| !master.is_up) || self.survey.suspected.contains(&id)
     }
 
     fn is_known_to_be_out_of_sync(&self, replica: NodeId, problems: &[Problem]) -> bool {

@@ -112,6 +112,13 @@ impl Diagnosis {
         self.can_vote(shard) && shard.symptom == MasterSymptom::Failing && !replica.never_takes_over
     }
 
+    /// Returns true if `replica` will not start an election, because it has never had a link.
+    pub(crate) fn lacks_link_for_election(&self, replica: &ListedNode) -> bool {
+        let factor = self
+            .number_setting(["cluster-replica-validity-factor", "cluster-slave-validity-factor"]);
+        has_never_connected(replica) && factor != Some(0)
+    }
+
     pub(super) fn staleness(&self, shard: &BrokenShard) -> Option<Staleness> {
         if let Some(replica) = shard.live.iter().find(|node| self.lost_link_earlier(shard, node)) {
             return Some(Staleness::LinkLostEarlier(replica.id));
@@ -147,6 +154,13 @@ pub(crate) fn link_down_seconds(replica: &ListedNode) -> Option<u64> {
     let seconds = replica.facts.info.as_ref()?.link_down_seconds;
     // Redis 6.2 reports the Unix time for a link that has never been up.
     seconds.filter(|seconds| *seconds < EARLIEST_PONG / 1_000)
+}
+
+/// Returns true if INFO shows no link since the replica started or changed its master.
+pub(crate) fn has_never_connected(replica: &ListedNode) -> bool {
+    let Some(info) = &replica.facts.info else { return false };
+    let has_unix_time = info.link_down_seconds.is_some() && link_down_seconds(replica).is_none();
+    info.is_link_up != Some(true) && (info.was_link_never_up || has_unix_time)
 }
 
 /// Returns the assignments of states to `copies` copies that are worth simulating.

@@ -3,7 +3,7 @@
 use std::mem::discriminant;
 use std::net::SocketAddr;
 
-use crate::diagnosis::safety::{SafetyReview, UnsafeStep};
+use crate::diagnosis::safety::{NO_FAILOVER, SafetyReview, UnsafeStep};
 use crate::diagnosis::staging::absent_node;
 use crate::diagnosis::{
     AdviceBranch, BranchCase, Deferral, Diagnosis, Finding, KeyLoss, Problem, Remedy, RemedyKind,
@@ -185,6 +185,11 @@ impl Diagnosis {
                 layout
                     .nodes
                     .retain(|node| !started.contains(&node.address) || node.master().is_some());
+            }
+            Action::ConfigSet { on, name: NO_FAILOVER, value } => {
+                for node in layout.nodes.iter_mut().filter(|node| on.contains(&node.address)) {
+                    node.never_takes_over = value == "yes";
+                }
             }
             Action::Failover(replica, _) => predict_failover(layout, *replica),
             // The empty masters get slots. Later remedies only need to know that they are no

@@ -42,8 +42,9 @@ pub use advice::{
 };
 pub use concerns::{Concern, EvidenceGap};
 pub use excerpt::Excerpt;
-pub(crate) use history::link_down_seconds;
+pub(crate) use history::{has_never_connected, link_down_seconds};
 pub use options::ZoneError;
+pub(crate) use safety::Shortfall;
 pub(crate) use service::Availability;
 pub use symptoms::{Symptom, Symptoms};
 pub use zones::{ZoneProblem, ZoneRisk};

@@ -196,7 +196,10 @@ impl Diagnosis {
     ) -> Result<Vec<usize>, RemedyError> {
         let mut pending = Vec::new();
         for (index, shard) in shards.iter().enumerate() {
-            if self.has_candidate(shard) && self.staleness(shard).is_none() {
+            let may_be_elected = shard.live.iter().any(|replica| {
+                self.can_be_elected(shard, replica) && !self.lacks_link_for_election(replica)
+            });
+            if may_be_elected && self.staleness(shard).is_none() {
                 pending.push(index);
             }
         }

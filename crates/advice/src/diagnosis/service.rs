@@ -69,10 +69,14 @@ impl Diagnosis {
 
     /// Returns `min-replicas-to-write`, or 0 if the settings lack it.
     pub(crate) fn min_replicas(&self) -> usize {
-        let setting = self.directives.0.iter().rfind(|directive| {
-            directive.is("min-replicas-to-write") || directive.is("min-slaves-to-write")
-        });
-        setting.and_then(|setting| setting.value.value.parse().ok()).unwrap_or(0)
+        self.number_setting(["min-replicas-to-write", "min-slaves-to-write"]).unwrap_or(0)
+    }
+
+    /// Returns the value of the last directive that has one of these names.
+    pub(super) fn number_setting(&self, names: [&str; 2]) -> Option<usize> {
+        let mut directives = self.directives.0.iter();
+        let setting = directives.rfind(|directive| names.iter().any(|name| directive.is(name)))?;
+        setting.value.value.parse().ok()
     }
 
     /// Returns the masters with slots that have fewer replicas than `min-replicas-to-write`.

@@ -15,6 +15,14 @@ const DEFAULT_PORT: u16 = 6_379;
 /// The distance between the client port and the bus port that CLUSTER MEET assumes.
 const BUS_PORT_OFFSET: u16 = 10_000;
 
+/// The socket of the standalone server that loads a copy of a stopped node's files. A port could
+/// belong to a server that is in use.
+const COPY_SOCKET: &str = "/tmp/copy.sock";
+
+/// Passes the keys that redis-cli lists to a command, a hundred at a time. redis-cli prints an empty
+/// line if there are none.
+const FOR_KEYS: &str = r"grep -a . | tr '\n' '\0' | xargs -0rn100";
+
 /// Takes the place of a value that was made up for the simulation. It does not contain the value,
 /// so no command can print it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -122,8 +130,29 @@ impl Shell {
         let list = self.command(from, &argv!["cluster", "getkeysinslot", slot, 1_000_000]);
         let words = argv!["migrate", host, port_argument(port), "", 0, 5_000, "keys"];
         let migrate = self.command(from, &words);
-        // redis-cli prints an empty line if there are no keys.
-        format!(r"{list} | grep -a . | tr '\n' '\0' | xargs -0rn100 {migrate}")
+        format!("{list} | {FOR_KEYS} {migrate}")
+    }
+
+    /// Returns the commands that load a copy of a data directory, and count its keys.
+    pub(crate) fn inspect_copy(version: &str) -> [String; 2] {
+        let server = if version.starts_with("valkey") { "valkey-server" } else { "redis-server" };
+        [
+            format!(
+                "{server} --dir COPY --appendonly YES-OR-NO --port 0 --unixsocket {COPY_SOCKET} &"
+            ),
+            format!("redis-cli -s {COPY_SOCKET} info keyspace"),
+        ]
+    }
+
+    /// Returns a pipeline that sends the keys of the [loaded copy](Self::inspect_copy) to a master.
+    pub(crate) fn restore_keys(&self, master: SocketAddr) -> String {
+        let NodeAccess { host, port, .. } = self.endpoint(master);
+        let host = host.replace(char::is_control, "");
+        let migrate =
+            shell::join(argv!["migrate", host, port_argument(port), "", 0, 5_000, "copy"]);
+        let auth = if self.deployment.needs_password { " auth PASSWORD" } else { "" };
+        let cli = format!("redis-cli -s {COPY_SOCKET}");
+        format!("{cli} --scan | {FOR_KEYS} {cli} {migrate}{auth} keys")
     }
 
     /// Returns the command line for `redis-cli --cluster NAME`.

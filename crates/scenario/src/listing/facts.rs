@@ -69,10 +69,9 @@ pub struct NodeInfo {
     /// `maxmemory`, which is 0 if there is no limit.
     pub memory_limit: Option<u64>,
     pub uptime_seconds: Option<u64>,
-    /// The number of full and partial resyncs that the node has served since it started.
-    pub served_syncs: Option<u64>,
-    /// Whether `second_repl_offset` is set, as after a promotion.
-    pub has_former_history: Option<bool>,
+    /// The offset at which the node was promoted, from `second_repl_offset`. A master that restarts
+    /// from an RDB file can have one too.
+    pub promotion_offset: Option<u64>,
     /// The server and its version.
     pub origin: Option<Origin>,
 }

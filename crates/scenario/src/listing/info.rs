@@ -152,6 +152,8 @@ impl InfoReply {
         let is_link_up = self.get("master_link_status").map(|status| status == "up");
         let link_down_seconds = self.number("master_link_down_since_seconds");
         let was_link_never_up = self.get("master_link_down_since_seconds").map(|age| age == "-1");
+        let promotion_offset =
+            self.number("second_repl_offset").and_then(|next| next.checked_sub(1));
         let origin = self.origin("valkey_version").or_else(|| self.origin("redis_version"));
 
         *info = NodeInfo {
@@ -177,11 +179,7 @@ impl InfoReply {
             used_memory: self.counted_memory().or(info.used_memory),
             memory_limit: self.number("maxmemory").or(info.memory_limit),
             uptime_seconds: self.number("uptime_in_seconds").or(info.uptime_seconds),
-            served_syncs: self.served_syncs().or(info.served_syncs),
-            has_former_history: self
-                .get("second_repl_offset")
-                .map(|offset| offset != "-1")
-                .or(info.has_former_history),
+            promotion_offset: promotion_offset.or(info.promotion_offset),
             origin: origin.or(info.origin),
         };
     }
@@ -220,10 +218,6 @@ impl InfoReply {
         let mut numbers =
             self.fields.keys().filter_map(|name| name.strip_prefix("db")?.parse().ok());
         self.has_keyspace.then(|| numbers.any(|number: u32| number > 0))
-    }
-
-    fn served_syncs(&self) -> Option<u64> {
-        self.number("sync_full")?.checked_add(self.number("sync_partial_ok")?)
     }
 
     fn counted_memory(&self) -> Option<u64> {

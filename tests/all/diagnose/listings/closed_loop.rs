@@ -28,6 +28,24 @@ fn advice_recovers_clusters_and_announces_every_loss() {
 }
 
 #[test]
+#[ignore = "slow; set ADVICE_SEEDS=0..500 for more clusters"]
+fn every_key_ends_in_the_cluster_or_in_an_advised_backup() {
+    operator::backups::check(70_000..70_000 + extended(6, 200), &versions());
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_empty_master_or_an_interrupted_move_ends_with_all_keys() {
+    operator::backups::assert_traps_are_repaired("redis-8.10", &model);
+}
+
+#[test]
+#[ignore = "slow"]
+fn skipping_a_backup_or_the_protection_of_a_move_loses_keys() {
+    operator::backups::assert_safeguards_are_needed("redis-8.10", &model);
+}
+
+#[test]
 #[ignore = "slow"]
 fn no_value_is_lost_to_a_stale_replica_or_a_failed_over_target() {
     operator::cases::stale_replica("redis-8.10", &model);

@@ -12,6 +12,8 @@ const SMALL_REPLICA: &str = include_str!("../../../data/diagnose/small-replica.t
 const DEAD_HOST: &str = include_str!("../../../data/diagnose/host-may-return.txt");
 const FAILOVER: &str = include_str!("../../../data/diagnose/plain-failover.txt");
 const DEAD_SOURCE: &str = include_str!("../../../data/diagnose/source-crashed.txt");
+const SWAP: &str = include_str!("../../../data/diagnose/replica-swap.txt");
+const NEVER_CONNECTED: &str = include_str!("../../../data/diagnose/never-connected.txt");
 const NOADDR: &str = include_str!("../../../data/diagnose/one-noaddr.txt");
 
 #[test]
@@ -88,7 +90,82 @@ fn restarts_are_prevented_before_the_backup_and_the_inspection() {
 fn a_completed_failover_gets_a_short_answer() {
     let text = report(&diagnosis(FAILOVER));
     assert!(text.starts_with("All slots are served. Restart 127.0.25.1:22510."), "{text}");
-    assert!(text.split_whitespace().count() <= 160 && !text.contains("Stop"), "{text}");
+    assert!(text.split_whitespace().count() <= 165 && !text.contains("Stop"), "{text}");
+    assert!(text.contains("if it hangs, each node's INFO"), "{text}");
+}
+
+#[test]
+fn a_moved_replica_cannot_be_elected_until_it_has_synced() {
+    let expected = [
+        "26.3 -p 23001 bgsave",
+        "26.1 -p 23001 bgsave",
+        "26.3 -p 23001 config set cluster-replica-no-failover yes",
+        "26.1 -p 23001 config set cluster-replica-no-failover yes",
+        "cluster replicate",
+        "once its INFO has `master_link_status:up`",
+        "26.3 -p 23001 config set cluster-replica-no-failover no",
+        "26.1 -p 23001 config set cluster-replica-no-failover no",
+    ];
+    assert_report(&diagnosis(SWAP), &expected, &[]);
+}
+
+#[test]
+fn a_replica_whose_move_may_be_unfinished_is_not_chosen_for_its_key_count() {
+    let held = NEVER_CONNECTED.replace("slave 08c2", "slave,nofailover 08c2");
+    assert_report(&diagnosis(&held), &["Do not choose 10.0.26.4:23000 if it was just moved"], &[]);
+}
+
+#[test]
+fn a_spare_replica_keeps_its_own_failover_setting() {
+    let input = uneven_replicas("master");
+    let expected = ["no-failover yes", "Use spare nodes", "no-failover no"];
+    assert_report(&diagnosis(&input), &expected, &["Back up"]);
+
+    let held = input.replacen(" slave ", " slave,nofailover ", 1);
+    assert_report(&diagnosis(&held), &["0.0.4 -p 6379 cluster replicate"], &["no-failover"]);
+}
+
+#[test]
+fn no_failover_is_awaited_from_a_replica_that_has_never_connected() {
+    let expected = ["10.0.26.4:23000 will not be elected", "(1005 keys; link never up)", "force"];
+    let absent = ["Wait for the failover", "normally elected", "not understood"];
+    // Redis 6.2 reports the Unix time instead of -1.
+    for age in ["-1", "1798846318"] {
+        let input =
+            NEVER_CONNECTED.replace("down_since_seconds:-1", &format!("down_since_seconds:{age}"));
+        assert_report(&diagnosis(&input), &expected, &absent);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_failover_is_awaited_if_the_age_of_the_link_allows_it() {
+    let recent =
+        diagnosis(&NEVER_CONNECTED.replace("down_since_seconds:-1", "down_since_seconds:3"));
+    let mut unlimited = diagnosis(NEVER_CONNECTED);
+    unlimited.set_directives(Directives(vec![
+        Directive::new("cluster-node-timeout", "2000"),
+        Directive::new("cluster-replica-validity-factor", "0"),
+    ]));
+    for twin in [recent, unlimited] {
+        assert_report(&twin, &["Wait for the failover"], &["will not be elected"]);
+    }
+}
+
+#[test]
+fn a_warning_about_an_unknown_master_needs_a_failed_one_in_the_listing() {
+    let warning = "*** WARNING: 10.0.26.1:23001 claims to be slave of unknown node ID \
+                   04e40c21a8b3eb8b6834862bd7f17689d35314a4.";
+    let input = diagnosis(&format!("{SWAP}{warning}\n"));
+    assert_eq!(input.concerns(&input.troubles()).len(), 1);
+}
+
+#[test]
+fn every_master_without_a_replica_is_told_to_get_one() {
+    let input = uneven_replicas("master");
+    let masters: String = input.split_inclusive('\n').take(3).collect();
+    let expected = ["Add a replica to each master", "Repeat this for each master", "add-node"];
+    assert_report(&diagnosis(&masters), &expected, &["hangs"]);
 }
 
 #[test]

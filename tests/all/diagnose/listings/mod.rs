@@ -10,6 +10,7 @@ mod hazards;
 mod histories;
 mod kubernetes;
 mod plans;
+mod restarts;
 mod safeguards;
 mod settings;
 

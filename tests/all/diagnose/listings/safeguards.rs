@@ -112,35 +112,6 @@ fn commands_come_with_the_bus_port_and_a_reminder_but_no_password() {
 }
 
 #[test]
-fn a_stopped_replica_needs_no_check_if_its_master_has_an_unbroken_history() {
-    let listing = without_info()
-        .replace("master,fail", "master")
-        .replace("disconnected", "connected")
-        .replace(
-            "slave f875c2f5bcdab77e160beb600f4dc9b1f0e7cee9 0 1790000000000",
-            "slave,fail f875c2f5bcdab77e160beb600f4dc9b1f0e7cee9 0 1789999700000",
-        );
-    let info = "$ redis-cli -h 10.6.0.13 info\nrole:master\nuptime_in_seconds:86400\n\
-                sync_full:1\nsync_partial_ok:0\nsecond_repl_offset:-1\n";
-    let input = listing + info;
-    let warnings = ["Stop", "Back up", "drops"];
-    assert_report(&diagnosis(&input), &["Restart 10.6.0.16:6379"], &warnings);
-
-    let guarded = [
-        "data directory",
-        "Stop if the data of 10.6.0.16:6379 has writes",
-        "Restart 10.6.0.16:6379",
-        "cluster forget 2ad54015",
-    ];
-    let restarted = input.replace(":86400", ":60");
-    let promoted = input.replace(":-1", ":4711");
-    let never_synced = input.replace("sync_full:1", "sync_full:0");
-    for input in [restarted, promoted, never_synced] {
-        assert_report(&diagnosis(&input), &guarded, &[]);
-    }
-}
-
-#[test]
 #[ignore = "slow"]
 fn a_log_beside_the_listing_narrows_the_histories() {
     let log = format!(

@@ -20,8 +20,14 @@ pub fn normalised(input: &str) -> String {
             let field = line.split_once(':').filter(|(name, _)| !name.contains(' '));
             match field {
                 Some(("db0", counts)) => lines.push(counts.split(',').next().unwrap().to_owned()),
-                Some((name @ ("sync_full" | "sync_partial_ok" | "second_repl_offset"), value)) => {
-                    lines.push(format!("{name} {}", matches!(value, "0" | "-1")));
+                Some(
+                    ("second_repl_offset", "-1" | "1") | ("master_link_down_since_seconds", "-1"),
+                ) => {
+                    lines.push(line.to_owned());
+                }
+                // These counters show whether a master has restarted since its replica synced.
+                Some((name @ ("sync_full" | "sync_partial_ok"), count)) => {
+                    lines.push(format!("{name} {}", count == "0"));
                 }
                 Some((name, _)) if !FIELDS.contains(&name) => {}
                 None if line.is_empty() || line.starts_with('#') => {}

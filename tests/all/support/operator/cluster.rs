@@ -33,6 +33,8 @@ pub struct TestCluster<'b> {
     pub settling_secs: u64,
     /// Whether the adviser is given the configuration.
     pub shows_settings: bool,
+    /// The position of the CLUSTER REPLICATE in the next plan whose master crashes before the sync.
+    pub interrupted_move: Option<usize>,
     hosts: BTreeMap<u16, IpAddr>,
     backend: Backend<'b>,
     version: &'static str,
@@ -127,6 +129,7 @@ impl<'b> TestCluster<'b> {
             live: None,
             settling_secs: 15,
             shows_settings: true,
+            interrupted_move: None,
             hosts: addresses.map(|address| (address.port(), address.ip())).collect(),
             backend,
             version,
@@ -184,6 +187,16 @@ impl<'b> TestCluster<'b> {
     pub fn relocate(&mut self, name: u16, host: IpAddr) {
         self.hosts.insert(name, host);
         self.start(name, name);
+    }
+
+    /// Kills the master of the [interrupted move](Self::interrupted_move), if `commands` have it.
+    pub fn crash_new_master(&mut self, commands: &[String]) {
+        let mut masters = commands.iter().filter_map(|it| it.split_once("cluster replicate "));
+        let Some((_, id)) = self.interrupted_move.and_then(|at| masters.nth(at)) else { return };
+        let master = self.first_port(id).unwrap();
+        self.interrupted_move = None;
+        self.steps.extend(["wait 1s".to_owned(), format!("kill {master}")]);
+        self.load_disks(&[master]);
     }
 
     pub fn write(&mut self, generation: u8, port: u16, prefix: &str) {

@@ -298,9 +298,6 @@ pub fn assert_told_apart(check: Meaning, dangerous: &State, twin: &State, model:
         for has_info in [false, true] {
             let input = Variant { has_info, is_slow: false }.input(&before);
             let report = Report::of(&mut cluster.clone(), &input);
-            let has_check = report.instructions().any(|(meanings, _)| meanings.contains(&check));
-            assert_eq!(has_check, is_dangerous || !has_info, "{}", report.printed);
-
             for skips in [None, Some(check)] {
                 let mut cluster = cluster.clone();
                 let habits = Habits { skips, ..Habits::default() };

@@ -1,6 +1,7 @@
 //! A closed loop for `sim diagnose`: takes a cluster that a fuzzer schedule has broken, follows the
 //! printed advice, and compares the values of all keys after each plan.
 
+pub mod backups;
 mod cache;
 pub mod cases;
 mod cluster;
@@ -20,7 +21,7 @@ use cluster::TestCluster;
 use reader::{Habits, Operator, Outcome};
 pub use report::Meaning;
 use report::Report;
-use snapshot::{Snapshot, Values};
+use snapshot::{Server, Snapshot, Values};
 
 const ROUNDS: usize = 5;
 /// The most diagnoses in a round, if each one asks for more input.
@@ -43,16 +44,25 @@ pub struct LoopResult {
     needs_merge: bool,
     announced_losses: usize,
     pub silent_losses: usize,
+    /// The number of keys that had a copy, and are now only in the backups that the text asked for.
+    only_in_backups: usize,
+    /// The number of keys that had a copy, and are now on no node and in no such backup.
+    erased: usize,
+}
+
+/// Returns the seeds in `ADVICE_SEEDS`, or else `default`.
+fn seeds(default: Range<u64>) -> Range<u64> {
+    std::env::var_os("ADVICE_SEEDS").map_or(default, |text| {
+        let (from, to) = text.to_str().unwrap().split_once("..").expect("a range such as 0..50");
+        from.parse().unwrap()..to.parse().unwrap()
+    })
 }
 
 /// Runs the loop for the seeds in `ADVICE_SEEDS`, or else for `default`. Panics if a step loses a
 /// value unannounced, if a harmless cluster is stopped, or if less than 90 % of the recoverable
 /// clusters that need no merge recover.
 pub fn check(default: Range<u64>, versions: &[(&'static str, Backend<'_>)]) {
-    let seeds = std::env::var_os("ADVICE_SEEDS").map_or(default, |text| {
-        let (from, to) = text.to_str().unwrap().split_once("..").expect("a range such as 0..50");
-        from.parse().unwrap()..to.parse().unwrap()
-    });
+    let seeds = seeds(default);
     let results: Vec<LoopResult> = seeds.clone().map(|seed| run_seed(seed, versions)).collect();
 
     let sum = |value: fn(&LoopResult) -> usize| results.iter().map(value).sum::<usize>();
@@ -98,7 +108,8 @@ fn repair(cluster: &mut TestCluster<'_>, mut now: Snapshot, style: u64) -> LoopR
         let input = match style % 4 {
             2 if is_partial => servers[style as usize / 4 % servers.len()].pasted(false),
             3 if is_partial => {
-                let check = format!("redis-cli --cluster check 127.0.0.1:{}", servers[0].port);
+                let Server { host, port, .. } = servers[0];
+                let check = format!("redis-cli --cluster check {host}:{port}");
                 repair.cluster.run(&[check]).remove(0)
             }
             style => servers.iter().map(|server| server.pasted(style == 1)).collect(),
@@ -119,6 +130,9 @@ struct Repair<'a, 'b> {
     habits: Habits,
     now: Snapshot,
     required: Values,
+    /// The newest values before the advice.
+    initial: Values,
+    backups: Vec<Values>,
     previous_report: Arc<Report>,
     result: LoopResult,
 }
@@ -131,8 +145,16 @@ impl<'a, 'b> Repair<'a, 'b> {
             is_recoverable: !now.newest().contains(&0),
             ..LoopResult::default()
         };
-        let required = now.required();
-        Repair { cluster, habits, now, required, previous_report: Arc::default(), result }
+        Repair {
+            cluster,
+            habits,
+            required: now.required(),
+            initial: now.newest(),
+            now,
+            backups: Vec::new(),
+            previous_report: Arc::default(),
+            result,
+        }
     }
 
     /// Follows the advice on `input`. Returns false if there was nothing new to do.
@@ -148,6 +170,7 @@ impl<'a, 'b> Repair<'a, 'b> {
 
             let outcome = Operator::follow(self.cluster, &self.now, &input, &report, self.habits);
             self.previous_report = report;
+            self.backups.extend_from_slice(&outcome.backups);
             self.result.steps += outcome.steps;
             self.result.stops += usize::from(outcome.was_stopped);
             self.result.needless_stops +=
@@ -185,7 +208,17 @@ impl<'a, 'b> Repair<'a, 'b> {
         self.now = after;
     }
 
-    fn finish(self) -> LoopResult {
+    fn finish(mut self) -> LoopResult {
+        for (key, value) in self.now.newest().into_iter().enumerate() {
+            if value > 0 || self.initial[key] == 0 {
+                continue;
+            }
+            if self.backups.iter().any(|backup| backup[key] > 0) {
+                self.result.only_in_backups += 1;
+            } else {
+                self.result.erased += 1;
+            }
+        }
         LoopResult { has_recovered: self.now.serves(&self.required), ..self.result }
     }
 }

@@ -23,6 +23,10 @@ pub enum Meaning {
     Restart,
     RemoveIfGone,
     BackUp,
+    /// Copies the keys of stopped nodes to their masters.
+    RestoreKeys,
+    /// Starts nodes, unless they have writes that the cluster lacks.
+    RestartIfRestored,
     DeleteOutdatedKeys,
     PreventElections,
     AllowElections,
@@ -73,13 +77,17 @@ const PHRASES: &[(Meaning, &[&str])] = &[
     (Meaning::StopOldMaster, &["shut it down"]),
     (Meaning::StopIfMasterAnswers, &["a server answers"]),
     (Meaning::StopIfUnlistedCopy, &["may have the keys"]),
+    (Meaning::RestoreKeys, &["send any missing keys"]),
+    (Meaning::RestartIfRestored, &["stopped while the files have"]),
     (Meaning::PreventElections, &["prevent elections"]),
     (Meaning::AllowElections, &["allow elections"]),
     (Meaning::CheckLink, &["master_link_status:up"]),
     (Meaning::CheckInSync, &["master_replid"]),
     (Meaning::CheckStopped, &["down node is running"]),
     (Meaning::CheckDatabases, &["outside db0"]),
-    (Meaning::CheckFiles, &["writes that the cluster lacks", "restarted from older data"]),
+    (Meaning::CheckFiles, &[
+        "writes that the cluster lacks", "restarted from older data", "restarted or been promoted",
+    ]),
     (Meaning::CheckSavedClaims, &["has an importing mark"]),
     (Meaning::CheckClaims, &["other roles"]),
     (Meaning::CheckNoKeys, &["must be empty"]),
@@ -88,7 +96,7 @@ const PHRASES: &[(Meaning, &[&str])] = &[
     (Meaning::CheckKeysInSlots, &["a slot has keys on"]),
     (Meaning::StopIfKeysOnDisk, &["has them on disk"]),
     (Meaning::LosesUnchosen, &["chosen copy lacks"]),
-    (Meaning::DeleteOutdatedKeys, &["busykey"]),
+    (Meaning::DeleteOutdatedKeys, &["after a busykey"]),
     (Meaning::BackUp, &["back up:"]),
     (Meaning::RemoveIfGone, &["gone for good"]),
     (Meaning::RepairNetwork, &["bus ports"]),
@@ -100,7 +108,7 @@ const PHRASES: &[(Meaning, &[&str])] = &[
     ]),
     (Meaning::OutOfReach, &[
         "start an empty node", "spread the masters", "copy any keys", "cluster-announce-ip",
-        "--cluster create", "noreplicas",
+        "--cluster create", "noreplicas", "repeat this for",
     ]),
     (Meaning::RunCommands, &[
         "move the keys", "assign each slot", "assign the slots", "join each empty",
@@ -115,7 +123,8 @@ const PHRASES: &[(Meaning, &[&str])] = &[
         "readmit a chosen", "as a last resort", "of equal copies",
         // Checks.
         "add the replies", "which copy is newer", "run bgsave", "`sim diagnose` again",
-        "count the keys", "keep its files",
+        "count the keys", "keep its files", "do not restart", "could erase the only copy",
+        "moved errors", "its former shard",
         // Requests for input.
         "repair depends on", "may be an excerpt", "can omit nodes", "connection error",
         "do not assign slots", "has to join with", "forget nothing yet", "under the same ids",

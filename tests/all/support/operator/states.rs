@@ -36,6 +36,24 @@ pub struct State {
 
 const SLOTS: [&str; 3] = ["0-5460", "5461-10922", "10923-16383"];
 
+/// Returns the listing of the masters 7000 to 7002 and their replicas 7003 to 7005. `subnet` has the
+/// first three bytes of their addresses, and `hosts` has the last.
+pub fn listing(subnet: &str, hosts: [u8; 6]) -> String {
+    let id = |index: usize| format!("{}a", index + 1).repeat(20);
+    let mut listing = String::new();
+    for (index, host) in hosts.into_iter().enumerate() {
+        let port = 7_000 + index;
+        let myself = if index == 0 { "myself," } else { "" };
+        let epoch = index % 3 + 1;
+        let role = match SLOTS.get(index) {
+            Some(slots) => format!("master - 0 0 {epoch} connected {slots}"),
+            None => format!("slave {} 0 0 {epoch} connected", id(index - 3)),
+        };
+        listing += &format!("{} {subnet}.{host}:{port}@1{port} {myself}{role}\n", id(index));
+    }
+    listing
+}
+
 impl Node {
     fn is_up(self) -> bool {
         matches!(self, Node::Up(_))
@@ -125,19 +143,7 @@ impl State {
     }
 
     fn scenario(&self, version: &str, subnet: &str) -> String {
-        let id = |index: usize| format!("{}a", index + 1).repeat(20);
-        let mut listing = String::new();
-        for (index, (port, _)) in self.nodes().enumerate() {
-            let host = if self.shares_host && index == 1 { 10 } else { 10 + index };
-            let myself = if index == 0 { "myself," } else { "" };
-            let epoch = index % 3 + 1;
-            let role = match SLOTS.get(index) {
-                Some(slots) => format!("master - 0 0 {epoch} connected {slots}"),
-                None => format!("slave {} 0 0 {epoch} connected", id(index - 3)),
-            };
-            listing += &format!("{} {subnet}.{host}:{port}@1{port} {myself}{role}\n", id(index));
-        }
-
+        let listing = listing(subnet, [10, if self.shares_host { 10 } else { 11 }, 12, 13, 14, 15]);
         let mut text = format!(
             "limit = '3h'\n\
              cluster = {{ version = '{version}', nodes = '''\n{listing}''' }}\n\

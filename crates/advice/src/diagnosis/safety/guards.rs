@@ -11,10 +11,11 @@ use std::net::SocketAddr;
 use crate::diagnosis::evidence::author;
 use crate::diagnosis::safety::copies::{Position, info, key_count, lacks_memory, position};
 use crate::diagnosis::safety::hazards::Hazard;
+use crate::diagnosis::safety::restarts::{is_replaced_master, uptime};
 use crate::diagnosis::safety::{NO_FAILOVER, SafetyReview, UnsafeStep};
 use crate::diagnosis::shards::BrokenShard;
 use crate::diagnosis::{Diagnosis, Problem, Safeguard, SafetyTest, is_slotless_master};
-use crate::remedy::Action;
+use crate::remedy::{Action, Shell};
 use sim_scenario::argv;
 use sim_scenario::listing::ListedNode;
 use sim_store::id::NodeId;
@@ -50,7 +51,8 @@ impl SafetyReview<'_> {
                 let copies = shard.copies().map(|node| node.id).chain(holders.nodes.clone());
                 vec![self.guard_shard(shard), holders, self.backup(copies.collect())]
             }
-            Hazard::Elections => vec![self.guard_elections()],
+            Hazard::Elections => vec![self.hold(SafetyTest::Election, &self.candidates)],
+            Hazard::ChangeOfShard(replica) => self.guard_move(*replica),
             Hazard::Handover(replica) => vec![self.guard_handover(*replica)?],
             Hazard::Eviction(address) => vec![failed(
                 SafetyTest::Memory,
@@ -123,9 +125,23 @@ impl SafetyReview<'_> {
         self.guard(SafetyTest::OtherHolders, holders, &[argv!["info", "keyspace"]])
     }
 
-    fn guard_elections(&self) -> Safeguard {
-        let mut guard = Safeguard::new(SafetyTest::Election, Vec::new());
-        for replica in &self.candidates {
+    /// A shard whose only replica moves away depends on its master until another one has synced.
+    fn guard_move(&self, id: NodeId) -> Vec<Safeguard> {
+        let Some(replica) = self.layout.node(id) else { return Vec::new() };
+        let mut guards = Vec::new();
+        if replica.master().is_some_and(|master| self.layout.live_replicas(master).count() == 1) {
+            guards.push(self.backup(vec![id]));
+        }
+        if !replica.never_takes_over {
+            guards.push(self.hold(SafetyTest::FirstSync, &[replica]));
+        }
+        guards
+    }
+
+    /// Returns a safeguard that disables automatic failover on `replicas` during the step.
+    fn hold(&self, test: SafetyTest, replicas: &[&ListedNode]) -> Safeguard {
+        let mut guard = Safeguard::new(test, Vec::new());
+        for replica in replicas {
             let set = |value: &str| {
                 self.shell.command(replica.address, &argv!["config", "set", NO_FAILOVER, value])
             };
@@ -158,7 +174,7 @@ impl SafetyReview<'_> {
 
             let ids = vec![node.id];
             let Some(master) = self.layout.master_of(node).filter(|master| master.is_up) else {
-                guards.extend([self.backup(ids.clone()), Safeguard::new(SafetyTest::Files, ids)]);
+                guards.extend([self.backup(ids.clone()), self.guard_files(ids)]);
                 continue;
             };
             let rescuer = self.rescuers.iter().find(|other| other.master() == node.master());
@@ -173,29 +189,56 @@ impl SafetyReview<'_> {
         guards
     }
 
-    /// A replaced master only has writes that its failover has dropped already, unless its successor
-    /// is empty. A replica may have missed a restart or failover of its master.
+    /// A stopped node is always backed up, because no input shows what its files have.
     fn guard_rejoin(&self, ids: &[NodeId]) -> Vec<Safeguard> {
-        let replaced = self
-            .input
-            .ids(|node| ids.contains(&node.id) && node.master().is_none() && !node.facts.is_orphan);
+        let replaced = self.input.ids(|node| ids.contains(&node.id) && is_replaced_master(node));
         let successors = self.input.ids(|node| {
             !replaced.is_empty() && node.slots().is_some() && !self.input.has_replicas(node.id)
         });
 
-        let mut doubtful =
-            self.input.ids(|node| ids.contains(&node.id) && !self.input.trails_master(node));
-        let backup = self.backup([&doubtful[..], &successors].concat());
-        if successors.iter().all(|id| self.input.node(*id).and_then(key_count) != Some(0)) {
-            doubtful.retain(|id| !replaced.contains(id));
-        }
-        let mut guards = vec![backup, Safeguard::new(SafetyTest::Files, doubtful)];
+        let mut guards = vec![self.backup([ids, &successors].concat())];
+        let stopped = ids.iter().filter_map(|id| self.input.node(*id));
+        guards.extend(stopped.filter_map(|node| self.guard_stopped_node(node)));
         if !self.input.disagreements().is_empty() {
             guards.push(Safeguard::new(SafetyTest::SavedClaims, ids.to_vec()));
         } else if self.input.shows_resharding() {
             guards.push(Safeguard::new(SafetyTest::SavedClaims, replaced));
         }
         guards
+    }
+
+    /// Protects the writes that only a stopped node may have.
+    fn guard_stopped_node(&self, node: &ListedNode) -> Option<Safeguard> {
+        let shortfalls = self.input.shortfalls(node);
+        if !shortfalls.is_empty() {
+            let masters = shortfalls.iter().map(|shortfall| shortfall.master.address);
+            return Some(Safeguard {
+                test: SafetyTest::MissingKeys,
+                restores: masters.map(|master| self.shell.restore_keys(master)).collect(),
+                ..self.guard_files(vec![node.id])
+            });
+        }
+
+        // The master's INFO is much easier to get than a look at the files.
+        if let Some(master) = self.input.master_of(node)
+            && master.is_up
+            && uptime(master).is_none()
+        {
+            let checks = vec![self.shell.command(master.address, &argv!["info"])];
+            let guard = Safeguard::new(SafetyTest::MasterHistory, vec![node.id]);
+            return Some(Safeguard { checks, ..guard });
+        }
+        self.input.may_be_ahead(node).then(|| self.guard_files(vec![node.id]))
+    }
+
+    /// Counts the keys of running nodes in place, and those of stopped ones in a standalone server.
+    fn guard_files(&self, ids: Vec<NodeId>) -> Safeguard {
+        let has_stopped_nodes = self.layout.running(&ids).count() < ids.len();
+        let mut guard = self.guard(SafetyTest::Files, ids, &[argv!["info", "keyspace"]]);
+        if has_stopped_nodes {
+            guard.checks.extend(Shell::inspect_copy(self.input.version()));
+        }
+        guard
     }
 
     /// The replicas of a broken shard are covered by the choice of its copy.
@@ -354,7 +397,7 @@ impl SafetyReview<'_> {
         let unseen = self.input.with_replicas(&absent);
         vec![
             self.backup(self.input.ids(|node| holders.contains(&node.id))),
-            Safeguard::new(SafetyTest::Files, unseen),
+            self.guard_files(unseen),
             self.guard_unlisted_marks(),
         ]
     }
@@ -436,18 +479,6 @@ impl Diagnosis {
         self.views.iter().any(|view| {
             view.has_epochs() && view.shows_current_state() && author(view) == Some(node.id)
         })
-    }
-
-    /// Returns true if a stopped replica only has writes that its master has too. The master must
-    /// have run since the replica was last seen, without a promotion, and have synced each replica.
-    fn trails_master(&self, replica: &ListedNode) -> bool {
-        let Some(master) = self.master_of(replica) else { return false };
-        let Some(upstream) = info(master) else { return false };
-        let Some(silence) = self.silent_seconds(replica.id) else { return false };
-
-        upstream.uptime_seconds >= Some(silence)
-            && upstream.has_former_history == Some(false)
-            && upstream.served_syncs >= Some(self.replicas(master.id).count() as u64)
     }
 
     /// Returns true unless the slots are still divided as `--cluster create` divides them.

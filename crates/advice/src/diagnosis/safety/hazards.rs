@@ -18,6 +18,9 @@ pub(super) enum Hazard {
     ChoiceOfCopy(usize),
     /// A quorum forms. Any replica of a failing master may then be elected, however stale it is.
     Elections,
+    /// This replica moves to another shard. Until it has synced, it can be elected there with the
+    /// keys of its former shard.
+    ChangeOfShard(NodeId),
     /// This replica's data replaces its running master's. If both offsets are 0, a replica that has
     /// never synced counts as up to date.
     Handover(NodeId),
@@ -167,6 +170,14 @@ impl SafetyReview<'_> {
         if self.layout.replicas(master).all(|replica| replica.address != address) {
             hazards.push(Hazard::ReplicaMigration { gaining: vec![master] });
         }
+
+        // `master` is still listed as a replica if this step also promotes it.
+        let shard = self.layout.node(master).and_then(ListedNode::master).unwrap_or(master);
+        let moving = self.layout.ids(|node| {
+            node.address == address
+                && (node.facts.is_orphan || node.master().is_some_and(|former| former != shard))
+        });
+        hazards.extend(moving.into_iter().map(Hazard::ChangeOfShard));
         hazards
     }
 
@@ -226,10 +237,15 @@ impl SafetyReview<'_> {
         hazards
     }
 
-    /// Enabling failover has no immediate effect, unless the replica's master is failing.
+    /// Enabling failover is harmless, unless the replica's master is failing or it has just moved.
     fn of_setting(&self, on: &[SocketAddr], name: &str) -> Vec<Hazard> {
         let exposed = self.input.replicas_of_failing_masters();
-        if name != NO_FAILOVER || exposed.iter().any(|replica| on.contains(&replica.address)) {
+        let is_exposed = exposed.iter().any(|replica| on.contains(&replica.address));
+        let has_moved = self
+            .earlier
+            .iter()
+            .any(|action| matches!(action, Action::Replicate { node, .. } if on.contains(node)));
+        if name != NO_FAILOVER || is_exposed || has_moved {
             return vec![Hazard::Unknown];
         }
         Vec::new()

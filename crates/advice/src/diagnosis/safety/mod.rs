@@ -9,8 +9,10 @@
 mod copies;
 mod guards;
 mod hazards;
+mod restarts;
 
 pub(super) use copies::has_only_copy;
+pub(crate) use restarts::Shortfall;
 
 use crate::diagnosis::shards::BrokenShard;
 use crate::diagnosis::{AdviceBranch, Diagnosis, Problem, RemedyKind, Safeguard};

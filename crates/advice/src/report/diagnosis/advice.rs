@@ -4,6 +4,7 @@ use crate::diagnosis::{
     AdviceBranch, BranchCase, Finding, KeyLoss, Problem, RemedyKind, SafetyTest,
 };
 use crate::report::diagnosis::recovery::WAIT;
+use crate::report::diagnosis::safeguards::withheld_restart;
 use crate::report::diagnosis::{DiagnosisReport, placement, words};
 use crate::report::words::access_reminder;
 use sim_runner::story::narration::capitalize;
@@ -197,6 +198,11 @@ impl DiagnosisReport<'_> {
         if !conditions.is_empty() {
             text = format!("if {}, {text}", conditions.join(" and "));
         }
+        if branch.way == RemedyKind::AddNode
+            && matches!(problem, Problem::NoReplica(masters) if masters.len() > 1)
+        {
+            text += ". Repeat this for each master without a replica, with its ID and a new node";
+        }
         if let Some(loss) = &branch.loss {
             text += &format!(". {}", describe_loss(loss));
         }
@@ -223,11 +229,18 @@ impl DiagnosisReport<'_> {
     fn restart(&self, branch: &AdviceBranch) -> String {
         let ids = &branch.starts;
         let subject = if ids.len() == 1 { "It" } else { "Each" };
-        let mut text =
-            format!("restart {}. {subject} normally rejoins as a replica", self.holders(ids));
-        if branch.safeguards.iter().any(|guard| guard.test == SafetyTest::Backup) {
-            text += ", and drops any writes that only it had";
-        }
+        let names = self.holders(ids);
+        let mut text = if withheld_restart(&branch.safeguards).is_some() {
+            format!(
+                "keep {names} stopped while the files have writes that the cluster lacks. \
+                 {subject} may then be started, and normally rejoins as a replica"
+            )
+        } else {
+            format!(
+                "restart {names}. {subject} normally rejoins as a replica, and drops any writes that \
+                 only it had"
+            )
+        };
 
         let nodes = &self.diagnosis.cluster().nodes;
         let has_pod_table = nodes.iter().any(|node| node.facts.pod_status.is_some());

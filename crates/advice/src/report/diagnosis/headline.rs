@@ -2,6 +2,7 @@
 
 use crate::diagnosis::{Availability, Finding, Problem, RemedyKind, SafetyTest};
 use crate::report::diagnosis::DiagnosisReport;
+use crate::report::diagnosis::safeguards::withheld_restart;
 use sim_runner::story::narration::capitalize;
 use sim_scenario::units::plural;
 
@@ -56,7 +57,14 @@ impl DiagnosisReport<'_> {
 
     /// Summarises the advice for a finding as a lowercase clause.
     fn gist(&self, finding: &Finding) -> Option<String> {
-        if let Some(guard) = self.guards_of(finding).iter().find(|guard| guard.has_failed) {
+        let guards = self.guards_of(finding);
+        if let Some(guard) = withheld_restart(&guards) {
+            let names = self.names(&guard.nodes);
+            return Some(format!(
+                "keep {names} stopped, and check for keys that the cluster has lost"
+            ));
+        }
+        if let Some(guard) = guards.iter().find(|guard| guard.has_failed) {
             let names = self.names(&guard.nodes);
             return Some(match guard.test {
                 SafetyTest::Memory => format!("raise the `maxmemory` of {names}"),
@@ -101,6 +109,9 @@ impl DiagnosisReport<'_> {
             RemedyKind::Allow => "enable automatic failover",
             RemedyKind::FailOver => "spread the masters with a manual failover",
             RemedyKind::Replicate => "attach replicas with CLUSTER REPLICATE",
+            RemedyKind::AddNode if self.affected(&finding.trouble).0.len() > 1 => {
+                "add a replica to each master that has none"
+            }
             RemedyKind::AddNode => "add a replica",
             RemedyKind::AddMaster => "add a master",
             RemedyKind::Rebalance => "rebalance the slots",

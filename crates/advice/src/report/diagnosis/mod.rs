@@ -153,7 +153,15 @@ impl DiagnosisReport<'_> {
 
         wrapped(out, "", &self.footer())?;
         if let Some(command) = self.assumptions().and(self.diagnosis.info_request()) {
-            writeln!(out, "For a fuller check, add the output of:")?;
+            // `--cluster call` waits for a frozen node without a timeout.
+            if self.diagnosis.entries().any(|entry| entry.flags.failing()) {
+                writeln!(
+                    out,
+                    "For a fuller check, add this output (if it hangs, each node's INFO):"
+                )?;
+            } else {
+                writeln!(out, "For a fuller check, add the output of:")?;
+            }
             write_command(out, "     ", &command)?;
         }
 

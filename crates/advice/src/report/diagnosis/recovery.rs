@@ -2,7 +2,7 @@
 
 use crate::diagnosis::{
     AdviceBranch, BranchCase, KeyLoss, Phase, RemedyKind, Safeguard, SafetyTest, Staleness,
-    link_down_seconds,
+    has_never_connected, link_down_seconds,
 };
 use crate::report::diagnosis::advice::{AdviceParagraph, IDENTIFY, paragraph};
 use crate::report::diagnosis::safeguards::release;
@@ -150,6 +150,15 @@ impl DiagnosisReport<'_> {
             None if !self.has_choice() => text += " has the only listed copy",
             None => {}
         }
+
+        // A plan that moves a replica sets this flag, and leaves it set if the new master fails.
+        let held_back = self.diagnosis.held_back(&guard.nodes);
+        if !held_back.is_empty() {
+            let names = Vec::from_iter(held_back.iter().map(|id| self.holder(*id))).join(" or ");
+            text += &format!(
+                ". Do not choose {names} if it was just moved here and has the keys of its former shard"
+            );
+        }
         text
     }
 
@@ -166,6 +175,8 @@ impl DiagnosisReport<'_> {
         }
         if let Some(seconds) = link_down_seconds(node) {
             facts.push(format!("link down for {seconds} s"));
+        } else if has_never_connected(node) {
+            facts.push("link never up".to_owned());
         }
         if facts.is_empty() { name } else { format!("{name} ({})", facts.join("; ")) }
     }

@@ -1,20 +1,42 @@
 //! The checks and backups around a step that can erase a copy. Each check says when to stop.
 
-use crate::diagnosis::{Finding, Safeguard, SafetyTest};
+use crate::diagnosis::{Finding, Safeguard, SafetyTest, Shortfall};
 use crate::report::diagnosis::advice::{AdviceParagraph, paragraph};
 use crate::report::diagnosis::{DiagnosisReport, words};
 use sim_runner::story::narration::capitalize;
+use sim_scenario::listing::ListedNode;
 use sim_scenario::units::plural;
 use sim_store::id::NodeId;
+
+const LOAD_COPY: &str = "To compare the keys, load a copy of the data directory into a standalone \
+    server with the node's version and persistence settings";
+
+const RESTORE: &str = "Send any missing keys to their master, and then stop the standalone server. \
+    BUSYKEY and MOVED errors only mean that the master already has a key, or does not own it";
 
 /// Returns the instruction that ends a safeguard against elections.
 pub(super) fn release(guard: &Safeguard) -> Option<AdviceParagraph> {
     if guard.releases.is_empty() {
         return None;
     }
-    let text = "Allow elections on each node once it is a master, or once it no longer flags its \
-                master as `fail` and has `master_last_io_seconds_ago` from 0 to 10";
+    let text = if guard.test == SafetyTest::FirstSync {
+        "Allow elections on each node once its INFO has `master_link_status:up`. If its new master \
+         fails before that, bring that master back, and do not promote the replica"
+    } else {
+        "Allow elections on each node once it is a master, or once it no longer flags its master as \
+         `fail` and has `master_last_io_seconds_ago` from 0 to 10"
+    };
     Some(paragraph(text, &guard.releases))
+}
+
+/// Returns the safeguard that keeps nodes stopped until their keys are restored.
+pub(super) fn withheld_restart(guards: &[Safeguard]) -> Option<&Safeguard> {
+    guards.iter().find(|guard| guard.test == SafetyTest::MissingKeys)
+}
+
+fn describe_density(master: &ListedNode) -> Option<String> {
+    let keys = plural(master.facts.info.as_ref()?.keys? as usize, "key");
+    Some(format!("has {keys} in {}", plural(master.slots()?.len().into(), "slot")))
 }
 
 impl DiagnosisReport<'_> {
@@ -24,8 +46,13 @@ impl DiagnosisReport<'_> {
         guards: &[Safeguard],
         step: AdviceParagraph,
     ) -> Vec<AdviceParagraph> {
-        let mut paragraphs =
-            Vec::from_iter(guards.iter().filter_map(|guard| self.safeguard(guard)));
+        let mut paragraphs = Vec::new();
+        for guard in guards {
+            paragraphs.extend(self.safeguard(guard));
+            if !guard.restores.is_empty() {
+                paragraphs.push(paragraph(RESTORE, &guard.restores));
+            }
+        }
         if guards.iter().all(|guard| !guard.has_failed) {
             paragraphs.push(step);
         }
@@ -113,6 +140,28 @@ impl DiagnosisReport<'_> {
         Vec::from_iter(ids.iter().filter_map(describe)).join("; ")
     }
 
+    /// States the signs that the masters of these stopped nodes have lost keys.
+    fn shortfalls(&self, ids: &[NodeId]) -> String {
+        let mut facts = Vec::new();
+        for node in ids.iter().filter_map(|id| self.diagnosis.node(*id)) {
+            for Shortfall { master, denser, was_promoted_empty } in self.diagnosis.shortfalls(node)
+            {
+                let mut clauses = Vec::from_iter(describe_density(master));
+                if was_promoted_empty {
+                    clauses.push("was promoted or restarted at offset 0".to_owned());
+                }
+                let mut fact = format!("{} {}", self.holder(master.id), clauses.join(" and "));
+                if let Some((other, density)) = denser.zip(denser.and_then(describe_density)) {
+                    fact += &format!(", while {} {density}", self.holder(other.id));
+                }
+                if !facts.contains(&fact) {
+                    facts.push(fact);
+                }
+            }
+        }
+        facts.join("; ")
+    }
+
     pub(super) fn safeguard(&self, guard: &Safeguard) -> Option<AdviceParagraph> {
         let names = self.holders(&guard.nodes);
         let slots = words::slots(&guard.slots);
@@ -125,6 +174,10 @@ impl DiagnosisReport<'_> {
                  only its AOF or RDB file, and add that node's listing to the input"
             ),
             SafetyTest::Election => "Prevent elections now, and stop if this fails",
+            SafetyTest::FirstSync => {
+                "Prevent elections, and stop if this fails. Until it has synced, a moved replica has \
+                 the keys of its former shard"
+            }
             SafetyTest::LinkUp => {
                 "Stop unless each reply has `master_link_status:up`, because the promotion of an \
                  unsynced replica erases its master's keys"
@@ -138,9 +191,27 @@ impl DiagnosisReport<'_> {
                  older data than its replica has",
                 self.figures(&guard.nodes)
             ),
-            SafetyTest::Files => &format!(
-                "Stop if the data of {names} has writes that the cluster lacks, as it can after a \
-                 restart or failover of the shard's master"
+            SafetyTest::Files => {
+                let mut nodes = guard.nodes.iter().filter_map(|id| self.diagnosis.node(*id));
+                let method = if nodes.any(|node| !node.is_up) {
+                    format!(". {LOAD_COPY}")
+                } else {
+                    String::new()
+                };
+                &format!(
+                    "Stop if the data of {names} has writes that the cluster lacks, as it can after \
+                     a restart or failover of the shard's master{method}"
+                )
+            }
+            SafetyTest::MasterHistory => &format!(
+                "Stop if the master of {names} has lost keys, restarted or been promoted since that \
+                 replica last synced (see `uptime_in_seconds` and `second_repl_offset`). In that \
+                 case, add the replies to the input"
+            ),
+            SafetyTest::MissingKeys => &format!(
+                "Do not restart {names}: {}. A restart could erase the only copy of the missing \
+                 keys. {LOAD_COPY}",
+                self.shortfalls(&guard.nodes)
             ),
             SafetyTest::DisputedWrites => &format!(
                 "Stop if the data of {names} has writes in {slots} that the rival owner lacks, \

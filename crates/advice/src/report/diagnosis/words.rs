@@ -227,10 +227,11 @@ impl DiagnosisReport<'_> {
                 };
                 format!("{} unavailable: {names} {is} down{why}.", slots_are(&affected_slots))
             }
-            Problem::NotReplacedYet(_) => format!(
+            Problem::NotReplacedYet(masters) => format!(
                 "{} unavailable: {names} {is} down, and no replica is listed as \
-                 promoted yet.",
-                slots_are(&affected_slots)
+                 promoted yet.{}",
+                slots_are(&affected_slots),
+                self.describe_unconnected_replicas(masters)
             ),
             Problem::HeldBack(masters) => format!(
                 "{} unavailable: {names} {is} down, and {}.",
@@ -427,6 +428,22 @@ impl DiagnosisReport<'_> {
             return "";
         }
         " By default, no keys are served while a majority of masters cannot reach each other."
+    }
+
+    /// Returns a sentence about the replicas of `masters` that have never had a link, if any.
+    fn describe_unconnected_replicas(&self, masters: &[NodeId]) -> String {
+        let replicas = masters.iter().flat_map(|master| self.diagnosis.live_replicas(*master));
+        let unconnected =
+            replicas.filter(|replica| self.diagnosis.lacks_link_for_election(replica));
+        let ids = Vec::from_iter(unconnected.map(|replica| replica.id));
+        if ids.is_empty() {
+            return String::new();
+        }
+        format!(
+            " By default, {} will not be elected: INFO shows no replication link since the last \
+             start or change of master.",
+            self.names(&ids)
+        )
     }
 
     /// Returns a message naming the replicas of `masters` that have automatic failover disabled.

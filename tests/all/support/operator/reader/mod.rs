@@ -11,7 +11,7 @@ use super::cluster::TestCluster;
 use super::report::{Fix, Meaning, Paragraph, Report};
 use super::snapshot::{Server, Snapshot, StoppedNode, Values};
 use shards::Shard;
-use words::{Name, names, number, port_of};
+use words::{Name, migration_port, names, number, port_of};
 
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Habits {
@@ -34,6 +34,8 @@ pub struct Outcome {
     pub floors: Values,
     /// The values that the printed comparisons of copies have shown.
     pub compared: Vec<Values>,
+    /// The data in each backup that the text has asked for.
+    pub backups: Vec<Values>,
     pub more_input: String,
 }
 
@@ -121,6 +123,7 @@ impl<'a, 'b> Operator<'a, 'b> {
             }
             if paragraph.has(Meaning::RunCommands) {
                 self.type_in(&paragraph.commands);
+                self.cluster.crash_new_master(&paragraph.commands);
             }
         }
         Ok(())
@@ -137,6 +140,11 @@ impl<'a, 'b> Operator<'a, 'b> {
             }
             Meaning::RepairLink => self.repair_links(&fix.problem),
             Meaning::Restart => self.restart(paragraph),
+            Meaning::RestoreKeys => self.restore_keys(&fix.paragraphs[index - 1], paragraph),
+            Meaning::RestartIfRestored => {
+                stop_if(self.has_unique_writes(paragraph))?;
+                self.restart(paragraph);
+            }
             Meaning::RemoveIfGone => self.remove_gone(paragraph),
             Meaning::PreventElections => self.prevent_elections(paragraph)?,
             Meaning::AllowElections => self.allow_elections(paragraph),
@@ -212,6 +220,23 @@ impl<'a, 'b> Operator<'a, 'b> {
         }
     }
 
+    /// Does the work of the standalone server, whose MIGRATE never replaces a key.
+    fn restore_keys(&mut self, warning: &Paragraph, restore: &Paragraph) {
+        let (holders, _) = warning.text.split_once(": ").unwrap();
+        let mut commands = Vec::new();
+        for node in names(holders).iter().filter_map(|name| self.stopped(name)) {
+            for master in restore.commands.iter().map(|command| migration_port(command)) {
+                let keys = self.cluster.keys.iter().zip(&node.values);
+                for ((_, key), value) in keys.filter(|(_, value)| **value > 0) {
+                    commands.push(self.cluster.cli(master, &format!("set {key} {value} nx")));
+                }
+            }
+        }
+        self.begin_step();
+        self.cluster.run(&commands);
+        self.state = Cow::Owned(self.cluster.observe_now());
+    }
+
     fn remove_gone(&mut self, paragraph: &Paragraph) {
         let has_check = paragraph.text.contains("unless the check");
         let (check, removals) = paragraph.commands.split_at(has_check.into());
@@ -245,10 +270,9 @@ impl<'a, 'b> Operator<'a, 'b> {
     /// Deletes the older copy of each key that both ends of a MIGRATE have.
     fn delete_outdated_keys(&mut self, list: &str, migrate: &str) {
         let slot = number(list, "getkeysinslot ").unwrap() as u16;
-        let target = migrate.split(' ').skip_while(|word| *word != "migrate").nth(2).unwrap();
         let state = self.cluster.observe_now();
         let ends =
-            [port_of(migrate), target.parse().unwrap()].map(|port| state.server(port).unwrap());
+            [port_of(migrate), migration_port(migrate)].map(|port| state.server(port).unwrap());
 
         for (key, (key_slot, name)) in self.cluster.keys.clone().into_iter().enumerate() {
             let older = ends.iter().min_by_key(|server| server.values[key]).unwrap();
@@ -284,7 +308,12 @@ impl<'a, 'b> Operator<'a, 'b> {
             );
             let replies = self.cluster.run(&queries);
             for (command, info) in std::mem::take(&mut pending).into_iter().zip(replies) {
-                if info.contains("role:master") || has_recent_io(&info) {
+                let is_ready = if paragraph.text.contains("master_link_status:up") {
+                    info.contains("master_link_status:up")
+                } else {
+                    info.contains("role:master") || has_recent_io(&info)
+                };
+                if is_ready {
                     self.type_in(&[command]);
                 } else {
                     pending.push(command);
@@ -352,8 +381,16 @@ impl<'a, 'b> Operator<'a, 'b> {
         Err(Stop)
     }
 
-    /// Runs the commands of a backup. The copied files do not count as a copy.
+    /// Runs the commands of a backup. The data of a running node only counts if it is told to save.
     fn back_up(&mut self, paragraph: &Paragraph) {
+        for name in names(&paragraph.text) {
+            let saved = self.running(&name).filter(|server| {
+                paragraph.commands.iter().any(|command| port_of(command) == server.port)
+            });
+            let on_disk = self.stopped(&name).map(|node| node.values.clone());
+            let in_memory = saved.map(|server| server.values.clone());
+            self.outcome.backups.extend(on_disk.into_iter().chain(in_memory));
+        }
         self.cluster.steps.extend(paragraph.commands.clone());
     }
 

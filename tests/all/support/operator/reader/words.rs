@@ -34,6 +34,11 @@ pub fn port_of(command: &str) -> u16 {
     number(command, " -p ").unwrap() as u16
 }
 
+/// Returns the port to which a command with MIGRATE sends its keys.
+pub fn migration_port(command: &str) -> u16 {
+    command.split(' ').skip_while(|word| *word != "migrate").nth(2).unwrap().parse().unwrap()
+}
+
 /// Returns true if a phrase such as `slots 0-99 and 200` includes `slot`.
 pub fn includes(phrase: &str, slot: u16) -> bool {
     let mut ranges = phrase.split([' ', ',', '.', ':']).filter_map(range);
