@@ -1,6 +1,6 @@
 //! Validation of CONFIG SET, which changes either all of its directives or none.
 
-use crate::config::releases::{self, Mutability};
+use crate::config::releases::{self, Mutability, SELECTS_SLOT_STATS};
 use crate::config::setting::{self, Mismatch, SettingKind};
 use crate::config::{Config, ConfigError, find};
 use sim_store::rules::Since;
@@ -10,7 +10,6 @@ use sim_store::text::number;
 /// gives no reason for rejecting the value of a directive that has its own parser.
 const HAS_UNIFORM_DIRECTIVES: Since = Since::redis(7, 0);
 const ALIASES_ARE_DUPLICATES: Since = Since::redis(8, 10);
-const SLOT_STATS_TRACK_MEMORY: Since = Since::redis(8, 4);
 
 /// The reason why CONFIG SET fails.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -179,7 +178,7 @@ impl Config {
         }
 
         let enables_memory_tracking = directive.name == "cluster-slot-stats-enabled"
-            && SLOT_STATS_TRACK_MEMORY.is_in(release)
+            && SELECTS_SLOT_STATS.is_in(release)
             && value.split(' ').any(|word| matches!(word, "yes" | "mem"));
         if enables_memory_tracking {
             let reason = "memory tracking cannot be enabled at runtime".to_owned();

@@ -36,7 +36,7 @@ use sim_store::text::glob;
 use sim_store::text::log::Level;
 use sim_store::time::Millis;
 
-const DEFAULT_BACKLOG_SIZE: ByRelease<u64> = ByRelease(1 << 20, &[(Since::VALKEY, 10 << 20)]);
+const DEFAULT_BACKLOG_SIZE: ByRelease<u64> = ByRelease(1 << 20, &[(Since::valkey(8, 0), 10 << 20)]);
 const DROPS_GOPHER: Since = Since::redis(7, 0);
 const SHOWS_CLUSTER_CONFIG_FILE: Since = Since::redis(7, 0);
 

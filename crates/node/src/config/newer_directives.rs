@@ -2,6 +2,7 @@
 //! Their values are stored as text. Each row ends with the [`Support`] of the directive.
 
 use crate::config::persistence::SHUTDOWN_WORDS;
+use crate::config::releases::SELECTS_SLOT_STATS;
 use crate::config::setting::SettingKind;
 use crate::config::support::Support::{self, Irrelevant, Modelled};
 use crate::config::support::{
@@ -12,8 +13,7 @@ use crate::config::support::{
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 
-const LOGS_JSON: Since = Since::valkey(9, 0);
-const SELECTS_SLOT_STATS: Since = Since::redis(8, 4);
+const LOGS_JSON: Since = Since::valkey(9, 1);
 
 /// A directive added after Redis 6.2.
 #[derive(Debug, PartialEq, Eq)]
@@ -131,6 +131,7 @@ macro_rules! later {
     };
 }
 
+/// The directives that `CONFIG GET *` shows. Stored snapshots can depend on their order.
 const LISTED: &[LaterDirective] = later! {
     Since::redis(7, 0) => {
         "aof-disable-auto-gc" = "no" => Irrelevant,
@@ -168,7 +169,7 @@ const LISTED: &[LaterDirective] = later! {
         "set-max-listpack-entries" = "128" => Irrelevant,
         "set-max-listpack-value" = "64" => Irrelevant,
     }
-    Since::redis(7, 4).and_valkey(8, 1) => {
+    Since::redis(7, 4).and_valkey(8, 0) => {
         "aof-rewrite-cpulist" = "" => Irrelevant,
         "bgsave-cpulist" = "" => Irrelevant,
         "bio-cpulist" = "" => Irrelevant,
@@ -177,44 +178,68 @@ const LISTED: &[LaterDirective] = later! {
         "max-new-tls-connections-per-cycle" = "1" => Irrelevant,
         "server-cpulist" = "" => Irrelevant,
     }
-    Since::redis(8, 2).and_valkey(8, 1) => {
+    Since::redis(8, 2).and_valkey(8, 0) => {
         "cluster-slot-stats-enabled" = "no" => Modelled,
         "prefetch-batch-max-size" = "16" => Irrelevant,
     }
-    Since::redis(8, 2) => {
+    Since::redis(8, 0) => {
         "cluster-compatibility-sample-ratio" = "0" => Irrelevant,
         "replica-full-sync-buffer-limit" = "0" => BUFFERS,
+    }
+    Since::redis(8, 2) => {
         "vset-force-single-threaded-execution" = "no" => Irrelevant,
     }
-    Since::redis(8, 10) => {
+    Since::redis(8, 4) => {
         "aof-load-corrupt-tail-max-size" = "0" => AOF_TAIL,
+    }
+    Since::redis(8, 8) => {
         "array-slice-size" = "4096" => Irrelevant,
         "array-sparse-kmax" = "10" => Irrelevant,
         "array-sparse-kmin" = "5" => Irrelevant,
+    }
+    Since::redis(8, 10) => {
         "backup-sealed-ttl" = "0" => Irrelevant,
         "backupdirname" = "backupdir" => Irrelevant,
         "cluster-bus-port-protected-mode" = "no" => BUS_PROTECTION,
+    }
+    Since::redis(8, 4) => {
         "cluster-slot-migration-handoff-max-lag-bytes" = "1048576" => Modelled,
         "cluster-slot-migration-write-pause-timeout" = "10000" => Modelled,
+    }
+    Since::redis(8, 10) => {
         "hash-max-template-entries" = "0" => Irrelevant,
         "hash-min-template-entries" = "0" => Irrelevant,
         "hash-rdb-load-max-template-entries" = "0" => Irrelevant,
         "hash-rdb-load-min-template-entries" = "0" => Irrelevant,
         "hash-rdb-load-template-disassembly-threshold" = "0" => Irrelevant,
+    }
+    Since::redis(8, 6) => {
         "key-memory-histograms" = "no" => Irrelevant,
+    }
+    Since::redis(8, 4) => {
         "lookahead" = "16" => Irrelevant,
+    }
+    Since::redis(8, 10) => {
         "preload-file" = "" => LOADING,
+    }
+    Since::redis(8, 8) => {
         "slowlog-entry-max-argc" = "32" => HISTORIES,
         "slowlog-entry-max-string-len" = "128" => HISTORIES,
+    }
+    Since::redis(8, 6) => {
         "stream-idmp-duration" = "100" => Modelled,
         "stream-idmp-maxsize" = "100" => Modelled,
     }
     Since::valkey(8, 1) => {
         "active-defrag-cycle-us" = "500" => Irrelevant,
+    }
+    Since::valkey(8, 0) => {
         "availability-zone" = "" => Modelled,
         "cluster-announce-client-ipv4" = "" => ANNOUNCEMENTS,
         "cluster-announce-client-ipv6" = "" => ANNOUNCEMENTS,
         "cluster-blacklist-ttl" = "60" => Modelled,
+    }
+    Since::valkey(8, 1) => {
         "cluster-manual-failover-timeout" = "5000" => Modelled,
         "commandlog-execution-slower-than" = "10000" => Modelled,
         "commandlog-large-reply-max-len" = "128" => Irrelevant,
@@ -222,27 +247,45 @@ const LISTED: &[LaterDirective] = later! {
         "commandlog-reply-larger-than" = "1048576" => Irrelevant,
         "commandlog-request-larger-than" = "1048576" => Irrelevant,
         "commandlog-slow-execution-max-len" = "128" => Modelled,
+    }
+    Since::valkey(8, 0) => {
         "dual-channel-replication-enabled" = "no" => SYNC_CHANNELS,
         "extended-redis-compatibility" = "no" => IDENTITY,
+    }
+    Since::valkey(8, 1) => {
         "import-mode" = "no" => EXPIRY,
         "log-format" = "legacy" => Irrelevant,
         "log-timestamp-format" = "legacy" => Irrelevant,
+    }
+    Since::valkey(8, 0) => {
         "primaryauth" = "" => Modelled,
         "primaryuser" = "" => Modelled,
+    }
+    Since::valkey(8, 1) => {
         "rdb-version-check" = "strict" => Modelled,
         "rdma-bind" = "" => Irrelevant,
         "rdma-completion-vector" = "-1" => Irrelevant,
         "rdma-port" = "0" => TCP_OPTIONS,
         "rdma-rx-size" = "1048576" => Irrelevant,
+    }
+    Since::valkey(8, 0) => {
         "unixsocketgroup" = "" => Irrelevant,
     }
-    Since::valkey(9, 1) => {
+    Since::valkey(9, 0) => {
         "cluster-announce-client-port" = "0" => ANNOUNCEMENTS,
         "cluster-announce-client-tls-port" = "0" => ANNOUNCEMENTS,
+    }
+    Since::valkey(9, 1) => {
         "cluster-config-save-behavior" = "sync" => CONFIG_SAVES,
+    }
+    Since::valkey(9, 0) => {
         "cluster-databases" = "1" => Modelled,
         "cluster-slot-migration-log-max-len" = "1000" => HISTORIES,
+    }
+    Since::valkey(9, 1) => {
         "hash-seed" = "" => Irrelevant,
+    }
+    Since::valkey(9, 0) => {
         "mptcp" = "no" => TCP_OPTIONS,
         "repl-mptcp" = "no" => TCP_OPTIONS,
         "slot-migration-max-failover-repl-bytes" = "0" => MIGRATION_LIMITS,
@@ -260,21 +303,27 @@ const HIDDEN: &[LaterDirective] = later! {
     }
     Since::redis(8, 2) => {
         "lazyexpire-nested-arbitrary-keys" = "yes" => EXPIRY,
+    }
+    Since::redis(8, 0) => {
         "repl-rdb-channel" = "yes" => SYNC_CHANNELS,
     }
-    Since::redis(8, 10) => {
+    Since::redis(8, 4) => {
         "cluster-slot-migration-max-archived-tasks" = "32" => HISTORIES,
         "cluster-slot-migration-sync-buffer-drain-timeout" = "60000" => MIGRATION_LIMITS,
     }
-    Since::valkey(8, 1) => {
+    Since::valkey(8, 0) => {
         "debug-context" = "" => Irrelevant,
         "enable-debug-assert" = "no" => Irrelevant,
         "events-per-io-thread" = "2" => Irrelevant,
+    }
+    Since::VALKEY => {
         "lua-enable-insecure-api" = "no" => LUA_API,
     }
     Since::valkey(9, 1) => {
         "cluster-message-gossip-perc" = "10" => HEARTBEATS,
         "io-threads-always-active" = "no" => Irrelevant,
+    }
+    Since::valkey(9, 0) => {
         "min-io-threads-avoid-copy-reply" = "7" => Irrelevant,
         "min-string-size-avoid-copy-reply" = "16384" => Irrelevant,
         "min-string-size-avoid-copy-reply-threaded" = "65536" => Irrelevant,
@@ -299,8 +348,11 @@ pub(super) fn hidden_in(release: Release) -> impl Iterator<Item = &'static Later
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
-    use crate::config::{Config, find};
+    use crate::config::{Config, Directive, directives, find, releases};
+    use crate::lab::series::names_by_release;
     use sim_store::rules::Version;
 
     #[test]
@@ -312,6 +364,29 @@ mod tests {
             let mut config = Config::of(*newest.iter().find(knows).unwrap());
             config.set(later.name, later.default).unwrap();
             assert_eq!(config.get(later.name).as_deref(), Some(later.default), "{}", later.name);
+        }
+    }
+
+    /// The recording has the names from `CONFIG GET *`, plus the hidden directives.
+    #[test]
+    fn intermediate_series_have_the_directives_of_their_real_servers() {
+        // Security patches added these to Valkey 7.2 and 8.0 after the recorded releases.
+        let backported = ["lua-enable-deprecated-api", "lua-enable-insecure-api"];
+
+        let recording = include_str!("../../tests/data/series/directives.txt");
+        for (release, real) in names_by_release(recording) {
+            // The CONFIG command does not know the directives that are only valid in a file.
+            let old = directives().filter(|old| !old.hidden || real.contains(old.name));
+            let mut known: BTreeSet<&str> = old.flat_map(Directive::names).collect();
+            known.extend(known_to(release).chain(hidden_in(release)).map(|later| later.name));
+            let tls = releases::TLS.iter().filter(|(_, since, _)| since.is_in(release));
+            known.extend(tls.map(|&(name, ..)| name));
+            known.retain(|name| !releases::is_obsolete(release, name));
+
+            let differences = known.symmetric_difference(&real);
+            let differences: Vec<_> =
+                differences.filter(|name| !backported.contains(name)).collect();
+            assert!(differences.is_empty(), "{release:?}: {differences:?}");
         }
     }
 

@@ -7,6 +7,9 @@ use sim_store::rules::version::Release;
 
 const V7: Since = Since::redis(7, 0);
 
+/// `cluster-slot-stats-enabled` can name individual metrics, among them the memory of each slot.
+pub(super) const SELECTS_SLOT_STATS: Since = Since::redis(8, 6);
+
 /// Defaults that differ from the directive tables.
 const DEFAULTS: [(&str, Since, &str); 11] = [
     ("acl-pubsub-default", V7, "resetchannels"),
@@ -19,17 +22,17 @@ const DEFAULTS: [(&str, Since, &str); 11] = [
     ("lazyfree-lazy-user-flush", Since::valkey(8, 0), "yes"),
     ("loading-process-events-interval-bytes", Since::redis_only(8, 0), "524288"),
     ("replica-lazy-flush", Since::valkey(8, 0), "yes"),
-    ("syslog-ident", Since::VALKEY, "valkey"),
+    ("syslog-ident", Since::valkey(8, 0), "valkey"),
 ];
 
 /// Directives that the CONFIG command no longer knows.
 const OBSOLETE: [(&str, Since); 6] = [
     ("dynamic-hz", Since::valkey(8, 1)),
-    ("events-per-io-thread", Since::valkey(9, 0)),
+    ("events-per-io-thread", Since::valkey(9, 1)),
     ("gopher-enabled", V7),
     ("io-threads-do-reads", Since::redis(8, 0).and_valkey(8, 1)),
     ("lua-replicate-commands", V7),
-    ("sanitize-dump-payload", Since::valkey(9, 0)),
+    ("sanitize-dump-payload", Since::valkey(9, 1)),
 ];
 
 /// Directives that CONFIG GET shows only when it is given their exact name.
@@ -45,7 +48,7 @@ const HIDDEN: [(&str, Since); 6] = [
 /// The TLS directives and their defaults. The simulated Redis 6.2 is built without TLS.
 pub(super) const TLS: [(&str, Since, &str); 23] = [
     ("tls-auth-clients", V7, "yes"),
-    ("tls-auth-clients-user", Since::redis(8, 10).and_valkey(9, 0), "off"),
+    ("tls-auth-clients-user", Since::redis(8, 6).and_valkey(9, 0), "off"),
     ("tls-auto-reload-interval", Since::valkey(9, 1), "0"),
     ("tls-ca-cert-dir", V7, ""),
     ("tls-ca-cert-file", V7, ""),
@@ -129,7 +132,7 @@ pub(super) fn real_kind(release: Release, name: &str) -> Option<SettingKind> {
     Some(match name {
         "cluster-announce-ip" => SettingKind::Text,
         "cluster-blacklist-ttl" => Integer(i64::MIN, i64::MAX),
-        "cluster-slot-stats-enabled" if Since::redis(8, 4).is_in(release) => {
+        "cluster-slot-stats-enabled" if SELECTS_SLOT_STATS.is_in(release) => {
             // The value is a list of words, which is parsed like the shutdown options.
             SettingKind::ShutdownOptions(&["no", "yes", "cpu", "net", "mem"])
         }
@@ -150,7 +153,7 @@ pub(super) fn real_kind(release: Release, name: &str) -> Option<SettingKind> {
             "noeviction",
         ]),
         "maxmemory-samples" if Since::redis(7, 4).and_valkey(8, 0).is_in(release) => Integer(1, 64),
-        "repl-diskless-load" if Since::redis(8, 4).is_in(release) => {
+        "repl-diskless-load" if Since::redis(8, 6).is_in(release) => {
             Choice(&["disabled", "on-empty-db", "swapdb", "flushdb"])
         }
         "repl-diskless-load" if Since::valkey(8, 1).is_in(release) => {

@@ -3,6 +3,7 @@
 //! Connections are established instantly, and packets arrive instantly and in order unless a test
 //! cuts the link. Each node ticks every 100 ms, and the ticks are staggered by a few milliseconds.
 
+pub(crate) mod series;
 mod wires;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

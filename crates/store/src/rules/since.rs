@@ -3,6 +3,10 @@
 //! Code should not compare version numbers directly. Instead, declare a [`Since`] constant named
 //! after the behaviour at the top of the file that needs it. For a value that varies between
 //! releases, declare a [`ByRelease`] table.
+//!
+//! A threshold names the first series that has the behaviour, which may lie between two modelled
+//! releases. No Redis 8.4 server was available for comparison, so a command or directive of 8.6 is
+//! also accepted in 8.4, unless the release notes or command metadata of 8.6 list it as new.
 
 use std::fmt;
 

@@ -258,7 +258,7 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     // Vector sets
     name_only("vadd", V8_0), name_only("vcard", V8_0), name_only("vdim", V8_0), name_only("vemb", V8_0),
     name_only("vgetattr", V8_0), name_only("vinfo", V8_0), name_only("vlinks", V8_0), name_only("vrandmember", V8_0),
-    name_only("vrem", V8_0), name_only("vsetattr", V8_0), name_only("vsim", V8_0), name_only("vismember", V8_2),
+    name_only("vrem", V8_0), name_only("vsetattr", V8_0), name_only("vsim", V8_0), name_only("vismember", V8_0),
     name_only("vrange", V8_4),
 
     // Keys of any type

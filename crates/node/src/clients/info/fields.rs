@@ -9,25 +9,33 @@ use crate::clients::command::DenialReason;
 use crate::clients::info::memory;
 use sim_store::rules::Since;
 
-const RENAMES_SERVER_FIELDS: Since = Since::VALKEY;
+const RENAMES_SERVER_FIELDS: Since = Since::valkey(8, 0);
 
 const SEVEN: Since = Since::redis(7, 0);
+const REDIS_7_4_VALKEY: Since = Since::redis(7, 4).and_valkey(7, 2);
 const EIGHT: Since = Since::redis(7, 4).and_valkey(8, 0);
 const REDIS_8: Since = Since::redis(7, 4);
+const REDIS_8_4: Since = Since::redis(8, 4);
+const REDIS_8_6: Since = Since::redis(8, 6);
+const REDIS_8_8: Since = Since::redis(8, 8);
 const REDIS_8_10: Since = Since::redis(8, 10);
-const VALKEY: Since = Since::valkey(7, 2);
+const VALKEY: Since = Since::VALKEY;
+const VALKEY_8: Since = Since::valkey(8, 0);
+const VALKEY_8_1: Since = Since::valkey(8, 1);
 const VALKEY_9: Since = Since::valkey(9, 0);
-const NEWEST: Since = Since::redis(8, 10).and_valkey(9, 1);
+const VALKEY_9_1: Since = Since::valkey(9, 1);
+const REDIS_8_6_VALKEY_9: Since = Since::redis(8, 6).and_valkey(9, 0);
 
 /// Each entry is `(first release, anchor, new fields)`. The new fields are inserted before the
 /// anchor, which is a Redis 6.2 field. An anchor of the form `name$` means the end of the section
 /// that starts with the field `name`.
 const FIELDS: &[(Since, &str, &[&str])] = &[
-    (VALKEY, "redis_git_sha1", &["server_name", "valkey_version", "valkey_release_stage"]),
-    (VALKEY, "lru_clock", &["clients_hz"]),
-    (VALKEY, "redis_version$", &["availability_zone"]),
+    (VALKEY, "redis_git_sha1", &["server_name", "valkey_version"]),
+    (VALKEY_8_1, "redis_git_sha1", &["valkey_release_stage"]),
+    (VALKEY_8_1, "lru_clock", &["clients_hz"]),
+    (VALKEY_8, "redis_version$", &["availability_zone"]),
     (SEVEN, "multiplexing_api", &["monotonic_clock"]),
-    (EIGHT, "redis_version$", &["listener0"]),
+    (REDIS_7_4_VALKEY, "redis_version$", &["listener0"]),
     (REDIS_8, "used_memory_peak_perc", &["used_memory_peak_time"]),
     (EIGHT, "total_system_memory", &["allocator_muzzy"]),
     (SEVEN, "used_memory_lua_human", &["used_memory_vm_eval"]),
@@ -47,13 +55,12 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
     (REDIS_8_10, "used_memory_scripts", &["used_memory_hash_templates"]),
     (SEVEN, "mem_clients_slaves", &["mem_total_replication_buffers"]),
     (REDIS_8, "mem_clients_slaves", &["mem_replica_full_sync_buffer"]),
-    (VALKEY_9, "mem_clients_slaves", &["mem_replicas_repl_buffer"]),
+    (VALKEY_9_1, "mem_clients_slaves", &["mem_replicas_repl_buffer"]),
+    (REDIS_8_8, "mem_aof_buffer", &["mem_clients_normal_shared", "mem_clients_normal_unshared"]),
     (
-        REDIS_8_10,
+        REDIS_8_4,
         "mem_aof_buffer",
         &[
-            "mem_clients_normal_shared",
-            "mem_clients_normal_unshared",
             "mem_cluster_slot_migration_output_buffer",
             "mem_cluster_slot_migration_input_buffer",
             "mem_cluster_slot_migration_input_buffer_peak",
@@ -63,20 +70,21 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
     (VALKEY_9, "mem_aof_buffer", &["mem_cluster_slot_import", "mem_cluster_slot_export"]),
     (EIGHT, "active_defrag_running", &["mem_overhead_db_hashtable_rehashing"]),
     (EIGHT, "clients_in_timeout_table", &["pubsub_clients", "watching_clients"]),
-    (REDIS_8_10, "connected_clients$", &["active_clients"]),
+    (REDIS_8_8, "connected_clients$", &["active_clients"]),
+    (EIGHT, "connected_clients$", &["total_watched_keys"]),
     (
-        EIGHT,
+        REDIS_7_4_VALKEY,
         "connected_clients$",
-        &["total_watched_keys", "total_blocking_keys", "total_blocking_keys_on_nokey"],
+        &["total_blocking_keys", "total_blocking_keys_on_nokey"],
     ),
     (
-        VALKEY,
+        VALKEY_8_1,
         "connected_clients$",
         &["paused_reason", "paused_actions", "paused_timeout_milliseconds"],
     ),
     (SEVEN, "current_cow_size", &["async_loading", "current_cow_peak"]),
     (SEVEN, "rdb_last_cow_size", &["rdb_saves"]),
-    (REDIS_8_10, "rdb_last_cow_size", &["rdb_saves_consecutive_failures"]),
+    (REDIS_8_6, "rdb_last_cow_size", &["rdb_saves_consecutive_failures"]),
     (SEVEN, "aof_enabled", &["rdb_last_load_keys_expired", "rdb_last_load_keys_loaded"]),
     (SEVEN, "aof_last_write_status", &["aof_rewrites", "aof_rewrites_consecutive_failures"]),
     (REDIS_8_10, "module_fork_in_progress", &["backup_in_progress"]),
@@ -97,8 +105,8 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
         &["instantaneous_input_repl_kbps", "instantaneous_output_repl_kbps"],
     ),
     (REDIS_8, "expired_keys", &["expired_subkeys"]),
-    (REDIS_8_10, "expired_keys", &["expired_subkeys_active"]),
-    (REDIS_8_10, "expired_stale_perc", &["expired_keys_active"]),
+    (REDIS_8_6, "expired_keys", &["expired_subkeys_active"]),
+    (REDIS_8_6, "expired_stale_perc", &["expired_keys_active"]),
     (VALKEY_9, "expired_stale_perc", &["expired_fields"]),
     (VALKEY_9, "expired_time_cap_reached_count", &["expired_keys_with_volatile_items_stale_perc"]),
     (SEVEN, "keyspace_hits", &["evicted_clients"]),
@@ -106,15 +114,9 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
     (SEVEN, "keyspace_hits", &["total_eviction_exceeded_time", "current_eviction_exceeded_time"]),
     (SEVEN, "latest_fork_usec", &["pubsubshard_channels"]),
     (SEVEN, "tracking_total_keys", &["total_active_defrag_time", "current_active_defrag_time"]),
-    (
-        VALKEY,
-        "total_connections_received$",
-        &[
-            "io_threaded_freed_objects",
-            "io_threaded_accept_processed",
-            "io_threaded_poll_processed",
-        ],
-    ),
+    (VALKEY_8, "total_connections_received$", &["io_threaded_freed_objects"]),
+    (VALKEY_8_1, "total_connections_received$", &["io_threaded_accept_processed"]),
+    (VALKEY_8, "total_connections_received$", &["io_threaded_poll_processed"]),
     (
         EIGHT,
         "total_connections_received$",
@@ -127,7 +129,7 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
     ),
     (SEVEN, "total_connections_received$", &["reply_buffer_shrinks", "reply_buffer_expands"]),
     (
-        EIGHT,
+        REDIS_7_4_VALKEY,
         "total_connections_received$",
         &[
             "eventloop_cycles",
@@ -138,7 +140,7 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
         ],
     ),
     (
-        REDIS_8_10,
+        REDIS_8_8,
         "total_connections_received$",
         &[
             "eventloop_cycles_with_clients_processing",
@@ -149,12 +151,11 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
             "slowlog_commands_count",
             "slowlog_commands_time_ms_max",
             "slowlog_commands_time_ms_sum",
-            "hash_templates",
-            "hash_template_keys",
         ],
     ),
+    (REDIS_8_10, "total_connections_received$", &["hash_templates", "hash_template_keys"]),
     (
-        EIGHT,
+        REDIS_7_4_VALKEY,
         "total_connections_received$",
         &[
             "acl_access_denied_auth",
@@ -163,10 +164,10 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
             "acl_access_denied_channel",
         ],
     ),
-    (NEWEST, "total_connections_received$", &["acl_access_denied_tls_cert"]),
-    (VALKEY_9, "total_connections_received$", &["acl_access_denied_db"]),
-    (VALKEY, "master_failover_state", &["replicas_waiting_psync"]),
-    (VALKEY_9, "used_cpu_sys$", &["used_active_time_main_thread"]),
+    (REDIS_8_6_VALKEY_9, "total_connections_received$", &["acl_access_denied_tls_cert"]),
+    (VALKEY_9_1, "total_connections_received$", &["acl_access_denied_db"]),
+    (VALKEY_8, "master_failover_state", &["replicas_waiting_psync"]),
+    (VALKEY_9_1, "used_cpu_sys$", &["used_active_time_main_thread"]),
 ];
 
 /// Takes a Redis 6.2 INFO section and inserts the additional fields that exist in the node's
@@ -260,7 +261,9 @@ mod tests {
     use std::fs;
     use std::path::Path;
 
+    use super::FIELDS;
     use crate::lab::Lab;
+    use crate::lab::series::names_by_release;
     use sim_store::rules::Version;
 
     /// Returns the field names of an INFO section, in order.
@@ -281,6 +284,25 @@ mod tests {
         assert_eq!(names("redis-7.0", "server")[..2], ["redis_version", "redis_git_sha1"]);
         assert_eq!(names("redis-8.2", "server").last().unwrap(), "listener0");
         assert!(names("valkey-8.1", "server").contains(&"availability_zone".to_owned()));
+    }
+
+    #[test]
+    fn intermediate_series_have_the_fields_of_their_real_servers() {
+        // These are shown since Redis 7.4, although a real server has them only since Redis 8.2.
+        let shown_early = [
+            "used_memory_peak_time",
+            "io_threaded_total_prefetch_batches",
+            "io_threaded_total_prefetch_entries",
+        ];
+
+        let recording = include_str!("../../../tests/data/series/info.txt");
+        for (release, real) in names_by_release(recording) {
+            for (since, _, names) in FIELDS {
+                for name in names.iter().filter(|name| !shown_early.contains(name)) {
+                    assert_eq!(since.is_in(release), real.contains(name), "{release:?}: {name}");
+                }
+            }
+        }
     }
 
     /// Compares the INFO output with `tests/data/info`, which lists the sections and fields

@@ -10,32 +10,41 @@ use std::iter::Peekable;
 use std::str::Chars;
 use std::sync::LazyLock;
 
+use crate::clients::command::lookup;
 use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
 
-const LISTS_NO_SUBCOMMANDS_AS_ARRAY: Since = Since::valkey(9, 0);
+const LISTS_NO_SUBCOMMANDS_AS_ARRAY: Since = Since::valkey(9, 1);
 
 /// The letter that marks a release's lines in `facts.txt`.
 const RECORDING: ByRelease<char> = ByRelease(
     'a',
     &[
         (Since::redis(8, 0), 'b'),
-        (Since::redis(8, 4), 'c'),
-        (Since::VALKEY, 'v'),
+        (Since::redis(8, 4), 'd'),
+        (Since::redis(8, 8), 'c'),
+        (Since::valkey(8, 0), 'v'),
         (Since::valkey(9, 0), 'w'),
     ],
 );
 
 const TABLE: &str = include_str!("facts.txt");
 
-/// Returns the name and unparsed fields of every command and subcommand in `release`.
+/// Returns the name and unparsed fields of every command and subcommand in `release`. Several series
+/// can share a recording, so the command table decides which of its commands they have.
 fn lines(release: Release) -> impl Iterator<Item = (&'static str, &'static str)> {
     let letter = RECORDING.get(release);
     TABLE.lines().filter_map(move |line| {
         let (versions, rest) = line.split_once(' ')?;
-        if versions.contains(letter) { rest.split_once(' ') } else { None }
+        let (name, fields) = rest.split_once(' ')?;
+        (versions.contains(letter) && !is_added_after(release, name)).then_some((name, fields))
     })
+}
+
+fn is_added_after(release: Release, name: &str) -> bool {
+    let (command, subcommand) = name.split_once('|').unwrap_or((name, ""));
+    lookup::later(&[command, subcommand]).is_some_and(|(since, _)| !since.is_in(release))
 }
 
 /// Returns the command names in `release`. Subcommands are written as `client|list`.
@@ -204,8 +213,11 @@ fn index_key_spec(text: &mut Peekable<Chars<'_>>) -> Reply {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
     use crate::clients::command::table::COMMANDS;
+    use crate::lab::series::names_by_release;
     use sim_store::rules::Version;
 
     #[test]
@@ -216,7 +228,11 @@ mod tests {
             .into_iter()
             .filter(|(name, _)| !["6.2.3", "redis-7.2", "redis-7.4"].contains(name));
         for release in versions.map(|(_, version)| version.release()) {
-            let recorded: Vec<&str> = names(release).collect();
+            let is_recorded = |name: &str| {
+                [name.to_owned(), name.to_uppercase()]
+                    .iter()
+                    .any(|name| RecordedCommand::find(release, name).is_some())
+            };
             for spec in &COMMANDS {
                 let subcommands = spec.subcommands.iter();
                 let subcommands = subcommands
@@ -224,14 +240,41 @@ mod tests {
                 for (name, since) in subcommands.chain([(spec.name, spec.since)]) {
                     // Redis 7 removed these from COMMAND.
                     let is_removed = ["host:", "post", "stralgo"].contains(&name);
-                    let is_recorded = recorded.iter().any(|known| known.eq_ignore_ascii_case(name));
-                    if is_recorded != (since.is_in(release) && !is_removed) {
+                    if is_recorded(name) != (since.is_in(release) && !is_removed) {
                         differences.push((release, name));
                     }
                 }
             }
         }
         assert_eq!(differences, []);
+    }
+
+    /// The recording has the replies to `COMMAND LIST`.
+    #[test]
+    fn intermediate_series_have_the_commands_of_their_real_servers() {
+        let recording = include_str!("../../../../tests/data/series/commands.txt");
+        for (release, real) in names_by_release(recording) {
+            // QUIT is handled before the lookup in the table.
+            for name in real.iter().filter(|&&name| name != "quit") {
+                let command = name.split('|').next().unwrap();
+                assert!(lookup::row(command.as_bytes()).is_some(), "{name}");
+                assert!(!is_added_after(release, name), "{release:?}: {name}");
+            }
+
+            // Valkey 7.2 shares the recording of Redis 7.0, which lacks the commands of 7.2.
+            if RECORDING.get(release) != 'a' {
+                assert_eq!(names(release).collect::<BTreeSet<_>>(), real, "{release:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn cluster_info_is_allowed_while_loading_since_redis_8_8_and_valkey_8_0() {
+        use Release::{Redis, Valkey};
+        let releases = [Redis(8, 6, 2), Redis(8, 8, 0), Valkey(7, 2, 7), Valkey(8, 0, 1)];
+        let is_allowed =
+            |release| RecordedCommand::find(release, "cluster|info").unwrap().has_flag("loading");
+        assert_eq!(releases.map(is_allowed), [false, true, false, true]);
     }
 
     #[test]
