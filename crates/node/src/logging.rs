@@ -20,7 +20,7 @@ pub(crate) struct Term {
 
 pub(crate) const MASTER_TERM: ByRelease<Term> = ByRelease(
     Term { lower: "master", title: "Master", upper: "MASTER" },
-    &[(Since::VALKEY, Term { lower: "primary", title: "Primary", upper: "PRIMARY" })],
+    &[(Since::valkey(8, 0), Term { lower: "primary", title: "Primary", upper: "PRIMARY" })],
 );
 
 /// The level of the warnings that Redis 7.2 demoted to notices.

@@ -26,11 +26,12 @@ use sim_store::time::Millis;
 
 // Release ranges for the `only` and `in` clauses below. The first matching `in` clause wins.
 const VALKEY: Since = Since::VALKEY;
+const VALKEY_8: Since = Since::valkey(8, 0);
 const VALKEY_8_1: Since = Since::valkey(8, 1);
 const VALKEY_9: Since = Since::valkey(9, 0);
 const VALKEY_9_1: Since = Since::valkey(9, 1);
-const REDIS_7_2_ONLY: Since = Since::redis_only(7, 2);
-const REDIS_7_4_AND_VALKEY: Since = Since::redis(7, 4).and_valkey(7, 2);
+const V7_2: Since = Since::redis(7, 2);
+const REDIS_7_4_AND_VALKEY_8: Since = Since::redis(7, 4).and_valkey(8, 0);
 
 /// Generates [`BusLine`] from a table of log lines. Format arguments are evaluated only when the
 /// line is written.
@@ -121,7 +122,7 @@ lines! {
         = Notice("Sending MEET packet to node {node} because there is no inbound link for it");
     LinkIsOld { node: NodeId } only VALKEY_8_1
         = Notice("Freeing outbound link to node {node} after receiving a MEET packet from this known node");
-    MeetingEnds { node: NodeId } only VALKEY_8_1
+    MeetingEnds { node: NodeId } only VALKEY
         = Notice("Successfully completed handshake with {node}");
     Renamed { from: NodeId, to: NodeId } = Debug("Renaming node {from} into {to}");
     HandshakeCompleted { node: NodeId } = Debug("Handshake with node {node} completed.");
@@ -140,20 +141,22 @@ lines! {
     ReportedFailing { by: NodeId, node: NodeId }
         = Verbose("Node {by} reported node {node} as not reachable."),
         in VALKEY_9 = Verbose("Node {by} reported node {node} as not reachable."),
-        in VALKEY = Notice("Node {by} reported node {node} as not reachable.");
+        in VALKEY_8 = Notice("Node {by} reported node {node} as not reachable.");
     ReportedBack { by: NodeId, node: NodeId } = Verbose("Node {by} reported node {node} is back online."),
         in VALKEY_9 = Verbose("Node {by} reported node {node} is back online."),
-        in VALKEY = Notice("Node {by} reported node {node} is back online.");
+        in VALKEY_8 = Notice("Node {by} reported node {node} is back online.");
     MarkedFailing { node: NodeId } = Notice("Marking node {node} as failing (quorum reached).");
     FailReceived { by: NodeId, node: NodeId } = Notice("FAIL message received from {by} about {node}");
     FailIgnored { by: NodeId, node: NodeId }
         = Notice("Ignoring FAIL message from unknown node {by} about {node}");
     ReplicaBack { node: NodeId }
         = Notice("Clear FAIL state for node {node}: replica is reachable again."),
-        in REDIS_7_2_ONLY = Notice("Clear FAIL state for node {node}:replica is reachable again.");
+        in VALKEY_8 = Notice("Clear FAIL state for node {node}: replica is reachable again."),
+        in V7_2 = Notice("Clear FAIL state for node {node}:replica is reachable again.");
     EmptyMasterBack { node: NodeId }
         = Notice("Clear FAIL state for node {node}: {master} without slots is reachable again."),
-        in REDIS_7_2_ONLY = Notice("Clear FAIL state for node {node}:{master} without slots is reachable again.");
+        in VALKEY_8 = Notice("Clear FAIL state for node {node}: {master} without slots is reachable again."),
+        in V7_2 = Notice("Clear FAIL state for node {node}:{master} without slots is reachable again.");
     MasterBack { node: NodeId }
         = Notice("Clear FAIL state for node {node}: is reachable again and nobody is serving its slots after \
                   some time.");
@@ -174,66 +177,66 @@ lines! {
     UpdateAboutMe = Warning("Discarding UPDATE message about myself.");
     NowReplica { of: NodeId, shard: ShardId }
         = Warning("Configuration change detected. Reconfiguring myself as a replica of {of}"),
-        in VALKEY
+        in VALKEY_8
         = Warning("Configuration change detected. Reconfiguring myself as a replica of node {of} in shard {shard}");
     SubReplica { of: NodeId }
         = Warning("I'm a sub-replica! Reconfiguring myself as a replica of grand{master} {of}");
-    NowReplicaOf { node: NodeId, of: NodeId, shard: ShardId } only VALKEY
+    NowReplicaOf { node: NodeId, of: NodeId, shard: ShardId } only VALKEY_8
         = Notice("Node {node} is now a replica of node {of} in shard {shard}");
     NowMaster { node: NodeId, shard: ShardId } only VALKEY_9
         = Notice("Reconfiguring node {node} as primary for shard {shard}");
     OtherSlots { by: NodeId, shard: ShardId } only VALKEY_9
         = Notice("Mismatch in topology information for sender node {by} in shard {shard}");
-    OldRole { by: NodeId, shard: ShardId, epoch: Epoch, newer: Epoch } only REDIS_7_4_AND_VALKEY
+    OldRole { by: NodeId, shard: ShardId, epoch: Epoch, newer: Epoch } only REDIS_7_4_AND_VALKEY_8
         = Notice("Ignore stale message from {by} in shard {shard}; gossip config epoch: {epoch}, current config \
                   epoch: {newer}");
-    LeavesShard { node: NodeId, shard: ShardId, count: u16 } only REDIS_7_4_AND_VALKEY
+    LeavesShard { node: NodeId, shard: ShardId, count: u16 } only REDIS_7_4_AND_VALKEY_8
         = Notice("Node {node} is no longer {master} of shard {shard}; removed all {count} slot(s) it used to own");
-    JoinsShard { node: NodeId, shard: ShardId } only REDIS_7_4_AND_VALKEY
+    JoinsShard { node: NodeId, shard: ShardId } only REDIS_7_4_AND_VALKEY_8
         = Notice("Node {node} is now part of shard {shard}");
-    SlotsHandedOver { by: NodeId, to: NodeId, shard: ShardId, count: u16, epoch: Epoch } only REDIS_7_4_AND_VALKEY
+    SlotsHandedOver { by: NodeId, to: NodeId, shard: ShardId, count: u16, epoch: Epoch } only REDIS_7_4_AND_VALKEY_8
         = Notice("A failover occurred in shard {shard}; node {by} lost {count} slot(s) to node {to} with a config \
                   epoch of {epoch}"),
-        in VALKEY
+        in VALKEY_8
         = Notice("A failover occurred in shard {shard}; node {by} lost {count} slot(s) and failed over to node {to} \
                   with a config epoch of {epoch}");
     DirtySlot { slot: Slot, me: NodeId, shard: ShardId } only VALKEY_9
         = Notice("Deleting keys in dirty slot {slot} on node {me} in shard {shard}");
     SlotsMoved { first: Slot, last: Slot, from: NodeId, from_shard: ShardId, to: NodeId, shard: ShardId }
-        only VALKEY
+        only VALKEY_8
         = Notice("Slot {first} is migrated from node {from} in shard {from_shard} to node {to} in shard {shard}."),
         in VALKEY_9
         = Notice("Slot range [{first}, {last}] is migrated from node {from} in shard {from_shard} to node {to} in \
                   shard {shard}.");
-    MigrationEnds { slot: Slot, to: NodeId, shard: ShardId } only VALKEY
+    MigrationEnds { slot: Slot, to: NodeId, shard: ShardId } only VALKEY_8
         = Notice("Slot {slot} is no longer being migrated to node {to} in shard {shard}.");
-    ImportEnds { slot: Slot, from: NodeId, shard: ShardId } only VALKEY
+    ImportEnds { slot: Slot, from: NodeId, shard: ShardId } only VALKEY_8
         = Notice("Slot {slot} is no longer being imported from node {from} in shard {shard}.");
-    ImportReleased { slot: Slot, from: NodeId, shard: ShardId } only VALKEY
+    ImportReleased { slot: Slot, from: NodeId, shard: ShardId } only VALKEY_8
         = Notice("Slot {slot} is no longer being imported from node {from} in shard {shard}; Clear my importing \
                   source for the slot.");
     LastSlotGiven { of: NodeId, shard: ShardId }
         = Warning("Configuration change detected. Reconfiguring myself as a replica of {of}"),
-        in VALKEY
+        in VALKEY_8
         = Notice("Lost my last slot during slot migration. Reconfiguring myself as a replica of {of} in shard {shard}");
-    NowEmptyMaster { to: NodeId, shard: ShardId } only VALKEY
+    NowEmptyMaster { to: NodeId, shard: ShardId } only VALKEY_8
         = Notice("My last slot was migrated to node {to} in shard {shard}. I am now an empty primary.");
-    SuccessorPromoted { by: NodeId, to: NodeId, shard: ShardId, epoch: Epoch } only VALKEY
+    SuccessorPromoted { by: NodeId, to: NodeId, shard: ShardId, epoch: Epoch } only VALKEY_8
         = Notice("A failover occurred in shard {shard}; node {by} failed over to node {to} with a config epoch of \
                   {epoch}");
     Migrating { to: NodeId } = Warning("Migrating to orphaned {master} {to}");
     EpochTaken { epoch: Epoch } = Warning("New configEpoch set to {epoch}");
     EpochCollision { with: NodeId, epoch: Epoch }
         = Verbose("WARNING: configEpoch collision with node {with}. configEpoch set to {epoch}");
-    SlotMigrating { slot: Slot, to: NodeId } only VALKEY
+    SlotMigrating { slot: Slot, to: NodeId } only VALKEY_8
         = Notice("Migrating slot {slot} to node {to}");
-    SlotImporting { slot: Slot, from: NodeId } only VALKEY
+    SlotImporting { slot: Slot, from: NodeId } only VALKEY_8
         = Notice("Importing slot {slot} from node {from}");
-    SlotAssigned { slot: Slot, to: NodeId, shard: ShardId } only VALKEY
+    SlotAssigned { slot: Slot, to: NodeId, shard: ShardId } only VALKEY_8
         = Notice("Assigning slot {slot} to node {to} in shard {shard}");
-    SlotStable { slot: Slot } only VALKEY = Notice("Marking slot {slot} stable");
+    SlotStable { slot: Slot } only VALKEY_8 = Notice("Marking slot {slot} stable");
     EpochAfterImport { slot: Slot } = Warning("configEpoch updated after importing slot {slot}"),
-        in VALKEY = Warning("ConfigEpoch updated after importing slot {slot}");
+        in VALKEY_8 = Warning("ConfigEpoch updated after importing slot {slot}");
     EpochAssigned { epoch: Epoch } = Warning("configEpoch set to {epoch} via CLUSTER SET-CONFIG-EPOCH");
     EpochReset = Warning("configEpoch set to 0 via CLUSTER RESET HARD");
     Forgets { node: NodeId, client: &'a str } only VALKEY_8_1
@@ -249,7 +252,7 @@ lines! {
     // Elections (§8.2, §8.3).
     ElectionDelayed { delay: Millis, rank: u32, shard_rank: u32, offset: u64 }
         = Warning("Start of election delayed for {delay} milliseconds (rank #{rank}, offset {offset})."),
-        in VALKEY
+        in VALKEY_8_1
         = Warning("Start of election delayed for {delay} milliseconds (rank #{rank}, primary rank \
                    #{shard_rank}, offset {offset}).");
     RankRaised { rank: u32, added: Millis }
@@ -266,7 +269,7 @@ lines! {
                    the election.");
     ElectionStarts { epoch: Epoch, config_epoch: Epoch }
         = Warning("Starting a failover election for epoch {epoch}."),
-        in VALKEY
+        in VALKEY_8_1
         = Warning("Starting a failover election for epoch {epoch}, node config epoch is {config_epoch}");
     ElectionWon = Warning("Failover election won: I'm the new {master}.");
     EpochWon { epoch: Epoch } = Warning("configEpoch set to {epoch} after successful failover");
@@ -280,35 +283,35 @@ lines! {
     AlreadyVoted { to: NodeId, epoch: Epoch }
         = Warning("Failover auth denied to {to}: already voted for epoch {epoch}");
     RequesterIsMaster { to: NodeId, epoch: Epoch } = Warning("Failover auth denied to {to}: it is a {master} node"),
-        in VALKEY = Warning("Failover auth denied to {to} for epoch {epoch}: it is a {master} node");
+        in VALKEY_8 = Warning("Failover auth denied to {to} for epoch {epoch}: it is a {master} node");
     MasterUnknown { to: NodeId, epoch: Epoch } = Warning("Failover auth denied to {to}: I don't know its {master}"),
-        in VALKEY = Warning("Failover auth denied to {to} for epoch {epoch}: I don't know its {master}");
+        in VALKEY_8 = Warning("Failover auth denied to {to} for epoch {epoch}: I don't know its {master}");
     NotSafeToVote { to: NodeId }
         = Warning("Failover auth denied to {to}: it is not safe to vote in this moment)");
     MasterUp { to: NodeId, epoch: Epoch } = Warning("Failover auth denied to {to}: its {master} is up"),
-        in VALKEY = Warning("Failover auth denied to {to} for epoch {epoch}: its {master} is up");
+        in VALKEY_8 = Warning("Failover auth denied to {to} for epoch {epoch}: its {master} is up");
     VotedRecently { to: NodeId, rest: Millis }
         = Warning("Failover auth denied to {to}: can't vote about this {master} before {rest} milliseconds");
     OldSlot { to: NodeId, slot: Slot, newer: Epoch, epoch: Epoch }
         = Warning("Failover auth denied to {to}: slot {slot} epoch ({newer}) > reqEpoch ({epoch})"),
-        in VALKEY = Warning("Failover auth denied to {to}: slot {slot} epoch ({newer}) > reqConfigEpoch ({epoch})");
+        in VALKEY_8_1 = Warning("Failover auth denied to {to}: slot {slot} epoch ({newer}) > reqConfigEpoch ({epoch})");
 
     // Manual failovers (§8.5).
     TakesOver { client: &'a str } = Warning("Taking over the {master} (user request)."),
-        in VALKEY = Notice("Taking over the {master} (user request from '{client}').");
+        in VALKEY_8 = Notice("Taking over the {master} (user request from '{client}').");
     FailoverAccepted { client: &'a str } = Warning("Manual failover user request accepted."),
-        in VALKEY = Notice("Manual failover user request accepted (user request from '{client}').");
+        in VALKEY_8 = Notice("Manual failover user request accepted (user request from '{client}').");
     ForceAcceptedFromMaster { client: &'a str }
         = Notice("Forced failover primary request accepted (primary request from '{client}').");
     ForceAccepted { client: &'a str } = Warning("Forced failover user request accepted."),
-        in VALKEY = Notice("Forced failover user request accepted (user request from '{client}').");
+        in VALKEY_8 = Notice("Forced failover user request accepted (user request from '{client}').");
     FailoverRequested { by: NodeId } = Warning("Manual failover requested by replica {by}.");
     PausedOffset { offset: u64 }
         = Warning("Received replication offset for paused {master} manual failover: {offset}");
     StreamProcessed = Warning("All {master} replication stream processed, manual failover can start.");
     VotesSoFar { needed: u32, votes: u32 }
         = Notice("Needed quorum: {needed}. Number of votes received so far: {votes}");
-    NewMaster { shard: ShardId, old: NodeId } only VALKEY
+    NewMaster { shard: ShardId, old: NodeId } only VALKEY_8_1
         = Notice("Setting myself to primary in shard {shard} after failover; my old primary is {old}");
     FailoverTimedOut = Warning("Manual failover timed out.");
 }
@@ -374,7 +377,7 @@ impl BusLine<'_> {
             | BusLine::Refused { .. }
             | BusLine::Gossip { .. }
             | BusLine::PossiblyFailing { .. } => false,
-            BusLine::Renamed { .. } | BusLine::SenderIdMismatch { .. } => VALKEY.is_in(release),
+            BusLine::Renamed { .. } | BusLine::SenderIdMismatch { .. } => VALKEY_8.is_in(release),
             BusLine::Pinging { .. } | BusLine::HandshakeCompleted { .. } => {
                 VALKEY_9_1.is_in(release)
             }
@@ -447,6 +450,7 @@ mod tests {
         let line = BusLine::ElectionStarts { epoch: Epoch(7), config_epoch: Epoch(1) };
         let text = |release| written(|out| line.write(release, None, out));
         assert_eq!(text(Redis(8, 2, 3)), "Starting a failover election for epoch 7.");
+        assert_eq!(text(Valkey(8, 0, 1)), text(Redis(8, 2, 3)));
         let valkeys = "Starting a failover election for epoch 7, node config epoch is 1";
         assert_eq!(text(Valkey(8, 1, 8)), valkeys);
     }

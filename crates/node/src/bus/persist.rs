@@ -15,7 +15,7 @@ use sim_store::slot::Slot;
 use sim_store::text::written;
 use sim_store::time::Millis;
 
-const FIRST_CONFIG_HAS_PORTS: Since = Since::VALKEY;
+const FIRST_CONFIG_HAS_PORTS: Since = Since::valkey(8, 0);
 
 impl Bus {
     /// Returns the current contents of `nodes.conf` (§12.1).

@@ -8,14 +8,17 @@ use sim_store::id::NodeId;
 use sim_store::rules::Since;
 
 const RESET_FLUSHES_THE_FILE: Since = Since::valkey(9, 0);
-const SOFT_RESET_LEAVES_SHARD: Since = Since::valkey(9, 0);
+const SOFT_RESET_MOVES_REPLICA: Since = Since::valkey(9, 0);
+const SOFT_RESET_MOVES_MASTER: Since = Since::valkey(9, 1);
 
 impl Bus {
     /// Forgets all other nodes and slot assignments (`clusterReset`, §9.21).
     pub(crate) fn reset_cluster(&mut self, ctx: &mut BusCtx<'_>, hard: bool, client: &str) {
         self.log(ctx, BusLine::Resets { client });
 
-        let leaves_shard = hard || SOFT_RESET_LEAVES_SHARD.is_in(self.rules.version.release());
+        let soft_reset_moves =
+            if self.is_master() { SOFT_RESET_MOVES_MASTER } else { SOFT_RESET_MOVES_REPLICA };
+        let leaves_shard = hard || soft_reset_moves.is_in(self.rules.version.release());
         if leaves_shard && later::tracks_shards(self) {
             self.move_to_new_shard(ctx);
         }

@@ -10,7 +10,7 @@ use sim_store::slot::{Slot, SlotSet};
 ///
 /// A paused command runs after the regular save, so Valkey saves the file again before
 /// broadcasting.
-const SAVES_BEFORE_ANNOUNCING_IMPORT: Since = Since::VALKEY;
+const SAVES_BEFORE_ANNOUNCING_IMPORT: Since = Since::valkey(8, 1);
 
 /// The actions of CLUSTER SETSLOT.
 #[derive(Clone, Copy)]

@@ -15,7 +15,7 @@ use sim_store::rules::{Since, majority};
 use sim_store::slot::SLOTS;
 use sim_store::time::Millis;
 
-const LOGS_WHY_DOWN: Since = Since::VALKEY;
+const LOGS_WHY_DOWN: Since = Since::valkey(8, 1);
 
 /// The counts of slot owners at the last state update, if there has been one.
 #[derive(Debug, Clone, Default)]

@@ -20,7 +20,7 @@ use sim_store::time::Millis;
 
 /// The number of clients that a server creates for itself at startup.
 const INTERNAL_CLIENTS: ByRelease<u64> =
-    ByRelease(2, &[(Since::redis(8, 0), 3), (Since::VALKEY, 1), (Since::valkey(9, 0), 2)]);
+    ByRelease(2, &[(Since::redis(8, 0), 3), (Since::valkey(8, 1), 1), (Since::valkey(9, 1), 2)]);
 
 /// All clients of a node, plus the state they share.
 #[derive(Debug, Clone, Default)]

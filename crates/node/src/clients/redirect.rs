@@ -31,9 +31,9 @@ const ABORT_PRECEDES_ROUTING: Since = Since::valkey(8, 0);
 /// The releases that route an EXEC like a shard channel command if its transaction contains one.
 const EXEC_KNOWS_CHANNELS: Since = Since::redis(7, 2);
 /// The releases that route SUNSUBSCRIBE like a read of keys, so that a replica redirects it.
-const UNSUBSCRIBE_READS_KEYS: Since = Since::redis_only(8, 2);
+const UNSUBSCRIBE_READS_KEYS: Since = Since::redis_only(8, 0);
 /// The releases that accept SUNSUBSCRIBE for any channel on any node.
-const UNSUBSCRIBE_IS_LOCAL: Since = Since::redis_only(8, 10);
+const UNSUBSCRIBE_IS_LOCAL: Since = Since::redis_only(8, 4);
 
 /// The reason this node cannot serve a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

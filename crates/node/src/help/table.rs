@@ -11,10 +11,10 @@ const V8_2: Since = Since::redis(8, 2).and_valkey(8, 0);
 const REDIS_7_4: Since = Since::redis(7, 4);
 const REDIS_8_4: Since = Since::redis(8, 4);
 const REDIS_8_10: Since = Since::redis(8, 10);
-const VALKEY: Since = Since::VALKEY;
 const VALKEY_8: Since = Since::valkey(8, 0);
 const VALKEY_8_1: Since = Since::valkey(8, 1);
 const VALKEY_9: Since = Since::valkey(9, 0);
+const VALKEY_9_1: Since = Since::valkey(9, 1);
 
 const fn row(since: Since, syntax: &'static str, description: &'static str) -> Row {
     Row { since, syntax, description }
@@ -203,7 +203,7 @@ pub(super) const TOPICS: &[(&str, &[Row])] = &[
     ]),
     ("script", &[
         row(V6_2, "DEBUG (YES|SYNC|NO)", "Turns the debugger on or off."),
-        row(VALKEY_9, "DEBUG (YES|SYNC|NO) [<engine_name>]", "Turns the debugger on or off."),
+        row(VALKEY_9_1, "DEBUG (YES|SYNC|NO) [<engine_name>]", "Turns the debugger on or off."),
         row(V6_2, "EXISTS <sha1> [<sha1> ...]", "Tests which scripts are cached."),
         row(V6_2, "FLUSH [ASYNC|SYNC]", "Forgets all scripts."),
         row(V6_2, "KILL", "Aborts a script that has not written yet."),
@@ -244,7 +244,7 @@ pub(super) const TOPICS: &[(&str, &[Row])] = &[
         row(V6_2, "--askpass", "Prompts for the password."),
         row(V6_2, "--no-auth-warning", "Accepts a password in the arguments silently."),
         row(V6_2, "-n <db>", "Selects a database."),
-        row(REDIS_8_10, "--name <name>", "Labels the connection."),
+        row(REDIS_8_4, "--name <name>", "Labels the connection."),
         row(V7_0, "-2", "Uses RESP2."),
         row(V6_2, "-3", "Uses RESP3."),
         row(V6_2, "-c", "Retries at the node that a redirect names."),
@@ -265,7 +265,7 @@ pub(super) const TOPICS: &[(&str, &[Row])] = &[
         row(REDIS_8_10, "--latency-percentiles <p1,p2,...>", "Adds percentiles to those times."),
         row(V6_2, "--intrinsic-latency <sec>", "Measures scheduling delays on this host."),
         row(V6_2, "--lru-test <keys>", "Generates traffic for testing eviction."),
-        row(REDIS_8_10, "--vset-recall <key>\n--vset-recall-count <count>\n--vset-recall-ef <ef>\n--vset-recall-ele <count>",
+        row(REDIS_8_4, "--vset-recall <key>\n--vset-recall-count <count>\n--vset-recall-ef <ef>\n--vset-recall-ele <count>",
             "Measures the accuracy of searches in a vector set."),
         row(V6_2, "--replica", "Prints the replication stream."),
         row(V6_2, "--rdb <filename>", "Downloads a snapshot."),
@@ -298,7 +298,7 @@ pub(super) const TOPICS: &[(&str, &[Row])] = &[
             "Closes open slots, and assigns those without an owner.\n\
              --cluster-search-multiple-owners\n\
              --cluster-fix-with-unreachable-masters"),
-        row(VALKEY, "fix (host:port | host port)",
+        row(VALKEY_8, "fix (host:port | host port)",
             "Closes open slots, and assigns those without an owner.\n\
              --cluster-search-multiple-owners\n\
              --cluster-fix-with-unreachable-primaries"),
@@ -320,7 +320,7 @@ pub(super) const TOPICS: &[(&str, &[Row])] = &[
              --cluster-pipeline <arg>\n\
              --cluster-threshold <arg>\n\
              --cluster-replace"),
-        row(VALKEY, "rebalance (host:port | host port)",
+        row(VALKEY_8, "rebalance (host:port | host port)",
             "Spreads the slots by weight.\n\
              --cluster-weight <node1=w1...nodeN=wN>\n\
              --cluster-use-empty-primaries\n\
@@ -333,7 +333,7 @@ pub(super) const TOPICS: &[(&str, &[Row])] = &[
             "Joins an empty node to the cluster.\n\
              --cluster-slave\n\
              --cluster-master-id <arg>"),
-        row(VALKEY, "add-node new_host:new_port existing_host:existing_port",
+        row(VALKEY_8, "add-node new_host:new_port existing_host:existing_port",
             "Joins an empty node to the cluster.\n\
              --cluster-replica\n\
              --cluster-primary-id <arg>"),
@@ -342,7 +342,7 @@ pub(super) const TOPICS: &[(&str, &[Row])] = &[
             "Sends a command to every node.\n\
              --cluster-only-masters\n\
              --cluster-only-replicas"),
-        row(VALKEY, "call host:port command arg arg .. arg",
+        row(VALKEY_8, "call host:port command arg arg .. arg",
             "Sends a command to every node.\n\
              --cluster-only-primaries\n\
              --cluster-only-replicas"),

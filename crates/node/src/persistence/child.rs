@@ -21,7 +21,7 @@ const STREAM_TARGET: ByRelease<&str> = ByRelease(
     "",
     &[
         (Since::redis(8, 0), " to replica socket"),
-        (Since::VALKEY, " to pipe through parent process"),
+        (Since::valkey(8, 0), " to pipe through parent process"),
     ],
 );
 const SAVE_CHILD_MEMORY: ByRelease<&str> = ByRelease(

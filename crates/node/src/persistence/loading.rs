@@ -27,7 +27,7 @@ const FORGETS_STREAM_DATABASE: Since = Since::valkey(9, 1);
 const LOGS_LOADED_KEYS: Since = Since::redis(7, 0).and_redis_6_2(6);
 const EXPIRED_COUNTS: ByRelease<&str> = ByRelease(
     "keys expired: 0",
-    &[(Since::valkey(9, 0), "keys expired: 0, all fields expired hashes: 0")],
+    &[(Since::valkey(9, 1), "keys expired: 0, all fields expired hashes: 0")],
 );
 /// The interval at which events are handled during a host's extra load time.
 const POLL_INTERVAL: Span = Span::millis(100);

@@ -23,10 +23,12 @@ use sim_store::rules::{ByRelease, Rule, Since};
 use sim_store::text::log::{Level, Role};
 use sim_store::time::Span;
 
-const WARNS_OF_MISSING_AUTH: Since = Since::redis(8, 10);
+const WARNS_OF_MISSING_AUTH: Since = Since::redis(8, 4);
+const WARNS_OF_OPEN_BUS: Since = Since::redis(8, 10);
 /// The role character in the first few log lines. Redis writes these lines before it has recorded
 /// its own PID (§13.1).
-const EARLY_LOG_ROLE: ByRelease<Role> = ByRelease(Role::Child, &[(Since::VALKEY, Role::Master)]);
+const EARLY_LOG_ROLE: ByRelease<Role> =
+    ByRelease(Role::Child, &[(Since::valkey(8, 1), Role::Master)]);
 
 /// The highest client port that leaves room for the bus port (§1.2.3).
 const MAX_PORT: u16 = 55_535;
@@ -292,7 +294,7 @@ impl Node {
                 "WARNING: Changing databases number from 16 to 1 since we are in cluster mode";
             self.log_early(ctx, Level::Warning, format_args!("{text}"));
         }
-        if self.in_cluster_mode() && WARNS_OF_MISSING_AUTH.is_in(release) {
+        if self.in_cluster_mode() && WARNS_OF_OPEN_BUS.is_in(release) {
             self.log_early(ctx, Level::Warning, format_args!("{OPEN_BUS_WARNING}"));
         }
         if self.process.host.overcommit_warning {

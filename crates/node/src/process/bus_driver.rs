@@ -8,10 +8,11 @@ use crate::effect::{Ctx, Effect, LinkEnd};
 use crate::effect::{KnownDifference, Notice};
 use crate::replication::upstream::OldHistory;
 use crate::wire::packet::Packet;
-use sim_store::rules::{Rule, Since};
+use sim_store::rules::{ByRelease, Rule, Since};
 use sim_store::slot::{Slot, SlotSet};
 
-const ASSERTS_NO_DELETION_IN_PAUSE: Since = Since::redis_only(7, 2);
+const ASSERTS_NO_DELETION_IN_PAUSE: ByRelease<bool> =
+    ByRelease(false, &[(Since::redis(7, 2), true), (Since::valkey(8, 1), false)]);
 
 impl Node {
     /// Runs `action` on the bus, then applies any `Decision`s that the bus made.
@@ -106,7 +107,7 @@ impl Node {
         for slot in slots.iter() {
             if self.keys.total_in_slot(slot) > 0 {
                 if self.clients.effective_pause().is_some()
-                    && ASSERTS_NO_DELETION_IN_PAUSE.is_in(self.config.version.release())
+                    && ASSERTS_NO_DELETION_IN_PAUSE.get(self.config.version.release())
                 {
                     ctx.out.differences.note(KnownDifference::CrashDuringPause);
                 }

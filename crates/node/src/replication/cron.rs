@@ -8,7 +8,7 @@ use crate::replication::upstream::Upstream;
 use crate::wire::replication::{ReplMessage, StreamCommand};
 use sim_store::rules::Since;
 
-const PINGS_ONLY_AN_IDLE_STREAM: Since = Since::redis(8, 2);
+const PINGS_ONLY_AN_IDLE_STREAM: Since = Since::redis(8, 0);
 
 impl Node {
     /// Runs the periodic replication tasks in the same order as Redis (A.4).

@@ -1,4 +1,4 @@
-//! Valkey 9.1 receives the RDB of a full resync in a background thread (A.9).
+//! Since 9.0, Valkey receives the RDB of a full resync in a background thread (A.9).
 //!
 //! The main thread only checks on that thread in the replication cron, so the load starts up to a
 //! second after the transfer has ended. Nothing is read from the master in the meantime.
@@ -12,7 +12,7 @@ use crate::wire::replication::Position;
 use sim_store::keys::dump::Dump;
 use sim_store::rules::Since;
 
-const DOWNLOADS_IN_A_THREAD: Since = Since::valkey(9, 1);
+const DOWNLOADS_IN_A_THREAD: Since = Since::valkey(9, 0);
 
 /// An RDB that has been received completely, but whose load has not started.
 #[derive(Debug, Clone)]

@@ -14,7 +14,7 @@ use sim_store::rules::{ByRelease, Since};
 
 /// A replica with offset 0 counts as empty, so the master does not wait for its periodic PING.
 const PINGS_AN_EMPTY_STREAM: Since = Since::valkey(9, 1);
-const SYNC_METHOD: ByRelease<&str> = ByRelease("", &[(Since::VALKEY, " using: normal sync")]);
+const SYNC_METHOD: ByRelease<&str> = ByRelease("", &[(Since::valkey(8, 0), " using: normal sync")]);
 
 impl Node {
     /// Starts a full resync, sharing the running background save if possible (A.9).

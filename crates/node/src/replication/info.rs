@@ -9,7 +9,7 @@ use sim_store::rules::{ByRelease, Since};
 use sim_store::text::number::percentage;
 
 const REPLICA_LINE_SUFFIX: ByRelease<&str> =
-    ByRelease("", &[(Since::redis(8, 10), ",io-thread=0"), (Since::VALKEY, ",type=replica")]);
+    ByRelease("", &[(Since::redis(8, 6), ",io-thread=0"), (Since::valkey(8, 0), ",type=replica")]);
 
 /// The `name:value` lines of an `INFO` section.
 #[derive(Default)]

@@ -16,7 +16,7 @@ use sim_store::rules::{ByRelease, Since};
 
 const ALWAYS_ACKNOWLEDGES_LOAD: Since = Since::valkey(8, 0);
 const REUSES_RDB_AS_AOF_BASE: Since = Since::valkey(9, 1);
-const CHECKS_HEADER_BEFORE_FLUSH: Since = Since::valkey(9, 0);
+const CHECKS_HEADER_BEFORE_FLUSH: Since = Since::valkey(9, 1);
 
 /// A line that a replica logs before it loads the RDB.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -31,8 +31,9 @@ const LOAD_LINES: ByRelease<&[LoadLine]> = ByRelease(
     &[LoadLine::Flushing, LoadLine::Loading],
     &[
         (Since::redis(8, 0), &[LoadLine::Loading, LoadLine::Flushing]),
+        (Since::valkey(9, 0), &[LoadLine::Flushing, LoadLine::Loading, LoadLine::Cleaning]),
         (
-            Since::valkey(9, 0),
+            Since::valkey(9, 1),
             &[LoadLine::Loading, LoadLine::Cleaning, LoadLine::HeaderCheckPassed],
         ),
     ],

@@ -15,7 +15,7 @@ pub(super) const SKIPS_UNCHANGED_BITS: Since = Since::redis(7, 0);
 const HAS_RANGE_UNITS: Since = Since::redis(7, 0);
 /// Since Redis 7.2, an invalid range is an error even if the key does not exist.
 const CHECKS_RANGE_FIRST: Since = Since::redis(7, 2);
-const BITCOUNT_END_IS_OPTIONAL: Since = Since::VALKEY;
+const BITCOUNT_END_IS_OPTIONAL: Since = Since::valkey(8, 0);
 /// Since Redis 8.2, BITOP has DIFF, DIFF1, ANDOR and ONE.
 const HAS_SET_OPERATORS: Since = Since::redis(8, 2);
 

@@ -22,13 +22,13 @@ const STRTOD: u8 = HEXADECIMAL | LEADING_SPACE | EMPTY;
 const NUMBERS: ByRelease<u8> = ByRelease(HEXADECIMAL, &[(Since::valkey(9, 1), 0)]);
 const BOUNDS: ByRelease<u8> = ByRelease(
     STRTOD,
-    &[(Since::redis(8, 0), EMPTY), (Since::redis(8, 10), STRTOD), (Since::valkey(9, 1), EMPTY)],
+    &[(Since::redis(8, 0), EMPTY), (Since::redis(8, 8), STRTOD), (Since::valkey(9, 1), EMPTY)],
 );
 const SORT_WEIGHTS: ByRelease<u8> = ByRelease(
     STRTOD | C_STRING,
     &[
         (Since::redis(8, 0), EMPTY | OUT_OF_RANGE | C_STRING),
-        (Since::redis(8, 10), HEXADECIMAL),
+        (Since::redis(8, 8), HEXADECIMAL),
         (Since::valkey(9, 1), C_STRING),
     ],
 );

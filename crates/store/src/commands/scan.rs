@@ -32,7 +32,7 @@ const EXPIRES: ByRelease<ScanExpiry> = ByRelease(
     ScanExpiry::Matching,
     &[
         (Since::redis(8, 2), ScanExpiry::Visited),
-        (Since::redis(8, 10), ScanExpiry::Matching),
+        (Since::redis(8, 6), ScanExpiry::Matching),
         (Since::valkey(8, 0), ScanExpiry::Returned),
     ],
 );

@@ -13,7 +13,7 @@ use crate::rules::Since;
 use crate::slot::Slot;
 
 const PATTERNS_NEED_ALL_KEYS: Since = Since::redis(7, 0);
-const ALLOWS_SAME_SLOT_PATTERNS: Since = Since::redis(7, 4).and_valkey(7, 2);
+const ALLOWS_SAME_SLOT_PATTERNS: Since = Since::redis(7, 4).and_valkey(8, 0);
 
 #[derive(Debug, Default)]
 struct SortOptions<'a> {

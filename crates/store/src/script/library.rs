@@ -15,9 +15,10 @@ use super::{Release, ScriptMode, server};
 use crate::keys::library::{FLAGS, LibraryFunction};
 use crate::rules::{ByRelease, Since};
 
-const INVALID_NAME_SUBJECT: ByRelease<&str> = ByRelease("Library", &[(Since::VALKEY, "Function")]);
+const INVALID_NAME_SUBJECT: ByRelease<&str> =
+    ByRelease("Library", &[(Since::valkey(8, 1), "Function")]);
 /// In Valkey, registered functions are validated after the library code has run.
-const VALIDATES_AFTER_LOADING: Since = Since::VALKEY;
+const VALIDATES_AFTER_LOADING: Since = Since::valkey(8, 1);
 
 /// Returns true if `name` is a valid library or function name.
 pub fn is_name(name: &str) -> bool {

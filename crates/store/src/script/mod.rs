@@ -46,9 +46,9 @@ use crate::text::log::Level;
 /// Since Redis 7.0, errors are tables with an `err` field, and their text starts with an error
 /// code.
 const STRUCTURED_ERRORS: Since = Since::redis(7, 0);
-/// Since Valkey 9.0, script errors omit the digest, and the error for a killed script names the
-/// command that killed it.
-const REWORDED_ERRORS: Since = Since::valkey(9, 0);
+/// The error for a killed script names the command that killed it.
+const NAMES_KILL_COMMAND: Since = Since::valkey(9, 0);
+const ERRORS_OMIT_DIGEST: Since = Since::valkey(9, 1);
 
 /// The server interface available to a running script.
 pub trait ScriptHost {

@@ -18,8 +18,10 @@ use crate::rules::{ByRelease, Since};
 use crate::text::float;
 use crate::text::log::Level;
 
-const INVALID_LEVEL: ByRelease<&str> =
-    ByRelease("Invalid debug level.", &[(Since::redis(7, 2), "Invalid log level.")]);
+const INVALID_LEVEL: ByRelease<&str> = ByRelease(
+    "Invalid debug level.",
+    &[(Since::redis(7, 2).and_valkey(8, 0), "Invalid log level.")],
+);
 /// Since Redis 7.2, a number is passed to a command with the fewest digits that round-trip.
 const PASSES_SHORTEST_NUMBERS: Since = Since::redis(7, 2);
 const SET_REPL_ARITY: ByRelease<&str> =
@@ -30,18 +32,19 @@ const NO_ARGUMENTS: ByRelease<&str> = ByRelease(
     "Please specify at least one argument for redis.call()",
     &[
         (Since::redis(7, 0), "Please specify at least one argument for this redis lib call"),
-        (Since::VALKEY, "Please specify at least one argument for this call"),
+        (Since::valkey(8, 0), "Please specify at least one argument for this call"),
     ],
 );
 const INVALID_ARGUMENT: ByRelease<&str> = ByRelease(
     "Lua redis() command arguments must be strings or integers",
     &[
         (Since::redis(7, 0), "Lua redis lib command arguments must be strings or integers"),
-        (Since::VALKEY, "Command arguments must be strings or integers"),
+        (Since::valkey(8, 0), "Command arguments must be strings or integers"),
     ],
 );
 /// In Valkey, the API is also available as `server`, and reports the Valkey version.
 const HAS_SERVER_API: Since = Since::VALKEY;
+const API_NAME: ByRelease<&str> = ByRelease("redis", &[(Since::valkey(8, 0), "server")]);
 const HAS_OS_CLOCK: Since = Since::redis(8, 0).and_valkey(8, 0);
 
 const LEVELS: [(&str, Level); 4] = [
@@ -292,7 +295,7 @@ impl ScriptRun {
 
     /// Returns the name that error messages use for the API table.
     pub(super) fn api_name(&self) -> &'static str {
-        if HAS_SERVER_API.is_in(self.release) { "server" } else { "redis" }
+        API_NAME.get(self.release)
     }
 
     /// Implements `redis.log(level, text, …)`.

@@ -14,7 +14,8 @@ use super::budget::{
 };
 use super::error::{self, ScriptError};
 use super::{
-    REWORDED_ERRORS, STRUCTURED_ERRORS, ScriptCall, ScriptMode, ScriptRandom, numbers, stack,
+    ERRORS_OMIT_DIGEST, NAMES_KILL_COMMAND, STRUCTURED_ERRORS, ScriptCall, ScriptMode,
+    ScriptRandom, numbers, stack,
 };
 use crate::keys::library::LibraryFunction;
 use crate::rules::version::Release;
@@ -55,7 +56,7 @@ impl ScriptRun {
 
     /// Resets the state for a new call, and grants it `work` units.
     pub(super) fn begin(&self, call: ScriptCall<'_>, work: u64, random: ScriptRandom) {
-        let kill_message = match (REWORDED_ERRORS.is_in(call.release), call.mode) {
+        let kill_message = match (NAMES_KILL_COMMAND.is_in(call.release), call.mode) {
             (true, ScriptMode::Script) => "Script killed by user with SCRIPT KILL.",
             (true, _) => "Script killed by user with FUNCTION KILL.",
             (false, _) => "Script killed by user with SCRIPT KILL...",
@@ -220,7 +221,7 @@ impl ScriptRun {
             return format!("ERR Error running script (call to f_{digest}): {location}: {text}");
         }
 
-        if REWORDED_ERRORS.is_in(self.release) {
+        if ERRORS_OMIT_DIGEST.is_in(self.release) {
             format!("{code}{text} script: on {location}.")
         } else {
             format!("{code}{text} script: {digest}, on {location}.")

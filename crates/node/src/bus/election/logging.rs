@@ -8,15 +8,19 @@ use sim_store::rules::{ByRelease, Since};
 use sim_store::time::Millis;
 
 /// The number of seconds between repeated lines about data that is too old.
-const DATA_AGE_LOG_PERIOD: ByRelease<i64> = ByRelease(300, &[(Since::redis(7, 2), 10)]);
+const DATA_AGE_LOG_PERIOD: ByRelease<i64> = ByRelease(
+    300,
+    &[(Since::redis(7, 2), 10), (Since::valkey(8, 0), 1), (Since::valkey(8, 1), 10)],
+);
 
 /// The number of seconds between repeated lines with any other reason.
-const LOG_PERIOD: ByRelease<i64> = ByRelease(300, &[(Since::redis(7, 2), 10), (Since::VALKEY, 1)]);
+const LOG_PERIOD: ByRelease<i64> =
+    ByRelease(300, &[(Since::redis(7, 2), 10), (Since::valkey(8, 0), 1)]);
 
 /// Redis only logs the line once the master has been marked FAIL for the node timeout plus this
 /// delay.
 const LOG_DELAY: Millis = Millis(5_000);
-const LOGS_WITHOUT_DELAY: Since = Since::VALKEY;
+const LOGS_WITHOUT_DELAY: Since = Since::valkey(8, 0);
 
 impl Bus {
     /// Records why the failover cannot proceed and logs the reason, subject to rate limiting

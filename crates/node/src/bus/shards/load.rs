@@ -5,9 +5,13 @@ use crate::bus::shards::update::MOVES_WHOLE_SHARD;
 use crate::bus::{Bus, later};
 use crate::table::PeerIx;
 use sim_store::id::Ids;
-use sim_store::rules::Since;
+use sim_store::rules::{ByRelease, Since};
 
-const SAVES_SHARD_IDS: Since = Since::redis_only(7, 2);
+/// Early releases refuse to load a replica whose saved shard ID differs from its master's.
+const REJECTS_SHARD_MISMATCH: ByRelease<bool> = ByRelease(
+    false,
+    &[(Since::redis(7, 2), true), (MOVES_WHOLE_SHARD, false), (Since::valkey(8, 1), false)],
+);
 /// In other releases, a master without a saved shard ID is in no list until its random ID changes
 /// (redis#14495).
 const LISTS_MASTERS_WITHOUT_ID: Since = Since::redis_only(8, 6);
@@ -77,7 +81,7 @@ impl Bus {
         }
 
         let release = self.rules.version.release();
-        if SAVES_SHARD_IDS.is_in(release) && !MOVES_WHOLE_SHARD.is_in(release) {
+        if REJECTS_SHARD_MISMATCH.get(release) {
             return Err(NodesConfError::Corrupted);
         }
         if MOVES_WHOLE_SHARD.is_in(release) && !UNLISTS_MOVED_REPLICAS.is_in(release) {

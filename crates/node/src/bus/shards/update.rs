@@ -17,7 +17,7 @@ const COMPARES_WITH_MASTER: Since = Since::redis_only(8, 0).and_redis_7_2(8).and
 /// The same, but with the end of the replica's chain of masters.
 const COMPARES_WITH_TOP_MASTER: Since = Since::valkey(8, 1);
 /// The search for the end of a chain stops if it returns to its start.
-const DETECTS_OWN_CYCLE: Since = Since::VALKEY;
+const DETECTS_OWN_CYCLE: Since = Since::valkey(8, 0);
 
 impl Bus {
     /// Returns true if a real server would never find the end of a node's chain of masters.

@@ -11,16 +11,16 @@ use sim_store::rules::version::Release;
 use sim_store::text::written;
 
 const ACCEPTS_PRIMARY: Since = Since::valkey(8, 0);
-const SHOWS_CAPABILITIES: Since = Since::valkey(8, 0);
+const SHOWS_CAPABILITIES: Since = Since::valkey(8, 1);
 const SHOWS_SHARD_CHANNELS: Since = Since::redis(7, 0);
 const SHOWS_WATCHED_KEYS: Since = Since::redis(7, 4).and_valkey(8, 0);
 const SHOWS_BUFFER_SIZES: Since = Since::redis(7, 0);
-const SHOWS_SHARED_OUTPUT: Since = Since::redis(8, 10);
+const SHOWS_SHARED_OUTPUT: Since = Since::redis(8, 8);
 const SHOWS_PROTOCOL: Since = Since::redis(7, 0);
 const SHOWS_LIBRARY: Since = Since::redis(7, 2);
 const SHOWS_IO_THREAD: Since = Since::redis(8, 0);
-const SHOWS_TRAFFIC: Since = Since::redis(8, 0).and_valkey(8, 0);
-const SHOWS_PIPELINING: Since = Since::redis(8, 10);
+const SHOWS_TRAFFIC: Since = Since::redis(8, 2).and_valkey(8, 0);
+const SHOWS_PIPELINING: Since = Since::redis(8, 8);
 
 /// The client type, as used by CLIENT LIST and CLIENT KILL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -98,7 +98,7 @@ const AUTH_PRECEDES_LOOKUP: Since = Since::valkey(9, 0);
 /// The error returned while the dataset is loading (§9.0.2).
 pub(crate) const LOADING: ByRelease<&str> = ByRelease(
     "LOADING Redis is loading the dataset in memory",
-    &[(Since::VALKEY, "LOADING Valkey is loading the dataset in memory")],
+    &[(Since::valkey(8, 0), "LOADING Valkey is loading the dataset in memory")],
 );
 
 const READONLY: &str = "READONLY You can't write against a read only replica.";

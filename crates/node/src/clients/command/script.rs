@@ -37,7 +37,7 @@ use sim_store::rules::{ByRelease, Since};
 const DEBUG_TAKES_ENGINE: Since = Since::valkey(9, 1);
 const NO_SCRIPT: ByRelease<&str> = ByRelease(
     "NOSCRIPT No matching script. Please use EVAL.",
-    &[(Since::VALKEY, "NOSCRIPT No matching script.")],
+    &[(Since::valkey(8, 0), "NOSCRIPT No matching script.")],
 );
 const EXISTS_NEEDS_A_DIGEST: Since = Since::redis(7, 0);
 /// Since Redis 7.0, SCRIPT LOAD and SCRIPT FLUSH are not replicated.
@@ -46,7 +46,7 @@ const SCRIPT_CACHE_IS_LOCAL: Since = Since::redis(7, 0);
 const EVICTS_EVAL_SCRIPTS: Since = Since::redis(7, 4).and_valkey(8, 0);
 const EVAL_SCRIPTS_MAX: usize = 500;
 /// In Valkey, SCRIPT LOAD also protects a script that EVAL has already added.
-const LOAD_PREVENTS_EVICTION: Since = Since::valkey(8, 1);
+const LOAD_PREVENTS_EVICTION: Since = Since::valkey(8, 0);
 
 /// The script cache and the scripting state of a node.
 #[derive(Debug, Clone)]

@@ -14,7 +14,7 @@ use crate::rules::Since;
 use crate::rules::version::Release;
 
 /// A negative LIMIT offset normally selects nothing. In a skiplist, Valkey counts it from the end.
-const COUNTS_OFFSET_FROM_END: Since = Since::VALKEY;
+const COUNTS_OFFSET_FROM_END: Since = Since::valkey(8, 0);
 
 /// How the bounds of a range are interpreted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -14,14 +14,14 @@ use crate::time::Millis;
 
 const EMPTY_READ_CREATES_CONSUMER: Since = Since::redis(7, 2);
 const COUNTS_ENTRIES_READ: Since = Since::redis(7, 0);
-const ALWAYS_PROPAGATES_SETID: Since = Since::redis(7, 2);
+const ALWAYS_PROPAGATES_SETID: Since = Since::redis(7, 2).and_valkey(8, 0);
 /// Since Redis 7.0, the commands that replicate a single XREADGROUP call are wrapped in MULTI and
 /// EXEC.
 const PROPAGATES_ATOMICALLY: Since = Since::redis(7, 0);
-/// Since Redis 8.10, the group's new last ID is propagated once per read instead of with each
+/// Since Redis 8.4, the group's new last ID is propagated once per read instead of with each
 /// XCLAIM.
-const PROPAGATES_LAST_ID_ONCE: Since = Since::redis(8, 10);
-const ALWAYS_PROPAGATES_CONSUMER: Since = Since::redis(8, 10);
+const PROPAGATES_LAST_ID_ONCE: Since = Since::redis(8, 4);
+const ALWAYS_PROPAGATES_CONSUMER: Since = Since::redis(8, 8);
 
 /// A read from a single stream by a member of a consumer group.
 pub(super) struct GroupRead<'a> {

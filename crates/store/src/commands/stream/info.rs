@@ -16,8 +16,8 @@ const CHECKS_SUBCOMMAND_FIRST: Since = Since::redis(7, 0);
 const REPORTS_ACTIVE_TIME: Since = Since::redis(7, 2);
 const REPORTS_IDEMPOTENCY: Since = Since::redis(8, 6);
 const REPORTS_NACKED: Since = Since::redis(8, 8);
-/// Since Redis 8.4, `radix-tree-nodes` does not count the leaves.
-const OMITS_LEAVES: Since = Since::redis(8, 4);
+/// Since Redis 8.10, `radix-tree-nodes` does not count the leaves.
+const OMITS_LEAVES: Since = Since::redis(8, 10);
 
 type InfoFields = Vec<(&'static str, Reply)>;
 

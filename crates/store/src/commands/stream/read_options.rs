@@ -14,7 +14,7 @@ use crate::time::Millis;
 const UNBALANCED_ERROR_NAMES_COMMAND: Since = Since::redis(7, 2);
 const PLUS_IS_LAST_ENTRY: Since = Since::redis(7, 4);
 /// In Valkey, `+` refers to the stream's last ID, even if the entry with that ID has been deleted.
-const PLUS_IS_LAST_ID: Since = Since::VALKEY;
+const PLUS_IS_LAST_ID: Since = Since::valkey(8, 0);
 const PLUS_ACCEPTS_NEW_STREAM: Since = Since::redis(7, 4).and_valkey(9, 0);
 const SCRIPTS_MAY_BLOCK: Since = Since::redis(7, 2);
 const HAS_CLAIM: Since = Since::redis(8, 4);

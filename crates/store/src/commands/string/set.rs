@@ -14,7 +14,7 @@ use crate::time::Millis;
 /// Since Redis 7.0, SET with GET replies with the old value even if its condition fails.
 const GET_PRECEDES_CONDITION: Since = Since::redis(7, 0);
 /// Earlier releases store a key whose deadline has passed, and expire it later.
-const SKIPS_EXPIRED_VALUE: Since = Since::redis(8, 4).and_valkey(8, 0);
+const SKIPS_EXPIRED_VALUE: Since = Since::redis(8, 8).and_valkey(8, 0);
 const GETEX_CHECKS_TTL_FIRST: Since = Since::valkey(9, 1);
 const MSETEX_REPORTS_EXPIRE_FIRST: Since = Since::REDIS;
 /// The errors of MSETEX for an invalid `numkeys`, and for too few pairs.

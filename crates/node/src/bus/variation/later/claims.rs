@@ -25,7 +25,7 @@ questions! {
     /// A master that gives away its last slot with SETSLOT replicates the new owner.
     demotes_on_last_setslot = Rule::LastSlotMakesAReplica;
     /// Slots that move between shards are logged.
-    logs_moved_slots = Since::VALKEY;
+    logs_moved_slots = Since::valkey(8, 0);
     /// Moved slots are logged as ranges instead of one by one.
     logs_slot_ranges = Since::valkey(9, 0);
 }

@@ -9,7 +9,7 @@ use sim_store::time::Millis;
 /// Valkey 8.1 adds FAIL without clearing PFAIL, and lists the node as `fail?,fail,noaddr`.
 const NOADDR_CLEARS_PFAIL: Since = Since::valkey(9, 0);
 
-const LOGS_SUSPICIONS: Since = Since::VALKEY;
+const LOGS_SUSPICIONS: Since = Since::valkey(8, 0);
 
 questions! {
     /// The failure flags in a replica's gossip are processed, although they add no report.

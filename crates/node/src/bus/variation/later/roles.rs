@@ -13,11 +13,11 @@ questions! {
     /// A master that is demoted within its shard keeps its slots until its successor claims them.
     keeps_slots_on_demotion = Rule::SlotsWaitForTheirOwner;
     /// A demotion only affects a successor that is still flagged as a replica.
-    promotes_only_replicas = Since::VALKEY;
+    promotes_only_replicas = Since::valkey(8, 1);
     /// A peer's demotion is fsynced to `nodes.conf`.
     fsyncs_demotions = Since::valkey(9, 0);
     /// A replica that a peer's message turns into a master also stops replicating.
-    stops_replicating_as_master = Since::valkey(9, 1);
+    stops_replicating_as_master = Since::valkey(9, 0);
     /// A node broadcasts a PONG after switching to a new master.
     broadcasts_role_changes = Rule::FollowersTellAll;
     /// A replica discards its replication history when it switches to an unrelated master.

@@ -14,7 +14,7 @@ const NEW_USERS_SANITIZE_PAYLOADS: Since = Since::redis(7, 2);
 pub(super) const HAS_SELECTORS: Since = Since::redis(7, 0);
 /// Since Redis 7.0, ACL GETUSER omits `allkeys`, `allchannels` and `allcommands`.
 const OMITS_ALL_FLAGS: Since = Since::redis(7, 0);
-const DROPS_SANITIZE_FLAG: Since = Since::valkey(9, 0);
+const DROPS_SANITIZE_FLAG: Since = Since::valkey(9, 1);
 
 /// Returns the SHA-256 hash of a password in hex.
 pub(super) fn hash(password: &[u8]) -> String {

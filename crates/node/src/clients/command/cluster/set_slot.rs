@@ -19,14 +19,19 @@ use sim_store::slot::Slot;
 use sim_store::time::Millis;
 
 /// Replicas that announce no version are older than replicated SETSLOT.
-const SKIPS_OLD_REPLICAS: Since = Since::VALKEY;
-const TAKES_TIMEOUT: Since = Since::VALKEY;
-const REFUSES_ITSELF_AS_PEER: Since = Since::valkey(9, 0);
+const SKIPS_OLD_REPLICAS: Since = Since::valkey(8, 0);
+const TAKES_TIMEOUT: Since = Since::valkey(8, 0);
+const REFUSES_ITSELF_AS_PEER: Since = Since::valkey(9, 1);
 
 /// The source line of the assertion that fails if SETSLOT blocks inside MULTI.
 const BLOCKED_IN_EXEC: ByRelease<&str> = ByRelease(
     "multi.c:278",
-    &[(Since::VALKEY, "multi.c:244"), (Since::valkey(9, 0), "multi.c:278")],
+    &[
+        (Since::valkey(8, 0), "multi.c:233"),
+        (Since::valkey(8, 1), "multi.c:244"),
+        (Since::valkey(9, 0), "multi.c:245"),
+        (Since::valkey(9, 1), "multi.c:278"),
+    ],
 );
 
 /// The default time to wait for replicas when SETSLOT has no TIMEOUT option.

@@ -12,7 +12,7 @@ use crate::wire::flags::Flags;
 use sim_store::resp3::Reply;
 use sim_store::rules::Since;
 
-const SHOWS_SHARD_ID: Since = Since::valkey(9, 0);
+const SHOWS_SHARD_ID: Since = Since::valkey(9, 1);
 const SLOTS_OF_FIRST_OWNER: Since = Since::valkey(8, 0);
 const SKIPS_FAILED_MEMBERS: Since = Since::redis_only(8, 0).and_redis_7_2(7).and_redis_7_4(2);
 

@@ -7,6 +7,7 @@ use crate::clients::client::Block;
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, Spec, wait};
 use crate::effect::{Effect, LinkId};
+use crate::persistence::storage::LUA_IS_A_MODULE;
 use sim_store::resp::Args;
 use sim_store::resp3::Reply;
 use sim_store::rules::{ByRelease, Since};
@@ -15,7 +16,6 @@ use sim_store::time::{Millis, Span};
 
 const SLOW_SCRIPT_TEXT: ByRelease<(&str, &str, &str)> =
     ByRelease(("Lua slow", "SHA1", ""), &[(Since::redis(7, 0), ("Slow", "name", "."))]);
-const LUA_IS_A_MODULE: Since = Since::valkey(9, 0);
 
 /// A script that exhausted its work budget and is treated as an infinite loop.
 #[derive(Debug, Clone)]

@@ -40,7 +40,7 @@ const UNKNOWN_COMMAND: ByRelease<&str> = ByRelease(
     "Unknown Redis command called from Lua script",
     &[
         (Since::redis(7, 0), "Unknown Redis command called from script"),
-        (Since::VALKEY, "Unknown command called from script"),
+        (Since::valkey(8, 0), "Unknown command called from script"),
     ],
 );
 const NAMES_UNKNOWN_SUBCOMMAND: Since = Since::valkey(9, 1);
@@ -48,7 +48,7 @@ const WRONG_ARITY: ByRelease<&str> = ByRelease(
     "Wrong number of args calling Redis command From Lua script",
     &[
         (Since::redis(7, 0), "Wrong number of args calling Redis command from script"),
-        (Since::VALKEY, "Wrong number of args calling command from script"),
+        (Since::valkey(8, 0), "Wrong number of args calling command from script"),
     ],
 );
 const NOT_ALLOWED: ByRelease<&str> = ByRelease(
@@ -58,9 +58,9 @@ const NOT_ALLOWED: ByRelease<&str> = ByRelease(
         (Since::valkey(9, 0), "This Valkey command is not allowed from script"),
     ],
 );
-const ACL_CHECK_API: ByRelease<&str> = ByRelease("redis", &[(Since::VALKEY, "server")]);
-const ACL_CHECK_CHECKS_ARITY: Since = Since::redis(8, 10);
-const SLOT_ERRORS_OMIT_SUBJECT: Since = Since::valkey(9, 0);
+const ACL_CHECK_API: ByRelease<&str> = ByRelease("redis", &[(Since::valkey(8, 0), "server")]);
+const ACL_CHECK_CHECKS_ARITY: Since = Since::redis(8, 6);
+const SLOT_ERRORS_OMIT_SUBJECT: Since = Since::valkey(9, 1);
 /// Valkey 9.1 checks a script's command for memory and routing before it checks the node's role.
 const ROUTES_BEFORE_ROLE_CHECKS: Since = Since::valkey(9, 1);
 

@@ -8,7 +8,7 @@ use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 
 const HAS_SHEBANG: Since = Since::redis(7, 0);
-const HAS_PLUGGABLE_ENGINES: Since = Since::VALKEY;
+const HAS_PLUGGABLE_ENGINES: Since = Since::valkey(8, 1);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct ScriptFlags {
