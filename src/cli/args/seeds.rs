@@ -225,7 +225,7 @@ pub(in crate::cli) struct ComparisonArgs {
     #[arg(long, value_enum, value_name = "STAGE", requires = "baseline")]
     pub(in crate::cli) only: Option<ComparisonStage>,
 
-    /// Do not compare the outcomes of random scenarios, because the patch is meant to change them.
+    /// Do not compare replies or outcomes, because the patch is meant to change them.
     #[arg(long, requires = "baseline")]
     pub(in crate::cli) failures_only: bool,
 

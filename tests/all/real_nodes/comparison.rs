@@ -207,3 +207,42 @@ fn a_changed_reply_is_found_although_no_check_fails() {
     project.sim("run found/regression.toml --server ./new").assert(1, &[]);
     project.sim("run found/regression.toml --server ./old").assert(0, &[]);
 }
+
+/// A scenario that passes with any `proto-max-bulk-len`, although that changes one of its replies.
+const UNASSERTED: &str = "\
+    cluster = { masters = 1, formed = true }\n\
+    script.steps = [\n\
+        'send on 7000 sadd s {0..99}',\n\
+        'redis-cli -p 7000 spop s',\n\
+        'redis-cli -p 7000 info server',\n\
+        'redis-cli -p 7000 setrange a 2000000 x',\n\
+        'expect on 7000 scard s = 99',\n\
+    ]\n";
+
+#[test]
+#[ignore = "real servers"]
+fn a_reply_that_the_suite_does_not_assert_is_compared() {
+    let project = Project::with(&[("a.toml", UNASSERTED)]);
+    write_mutant(&project, "old", "");
+    write_mutant(&project, "new", "--proto-max-bulk-len 1mb");
+    let compare = "fuzz --on-server ./new --baseline ./old --only suite --suite a.toml";
+
+    let result = project.sim(compare);
+    result.assert(1, &["CHANGED BEHAVIOUR in a.toml", "setrange a", "exceeds", "2000001"]);
+    result.assert(1, &["9 of 9 seeds on the new build, 0 of 9 on the baseline"]);
+    let replay = result.stdout.lines().find(|line| line.starts_with("  sim ")).unwrap();
+    shell(&project, replay).assert(1, &["CHANGED BEHAVIOUR"]);
+
+    project.sim(&format!("{compare} --failures-only")).assert(0, &["1 passed"]);
+}
+
+#[test]
+#[ignore = "real servers"]
+fn random_replies_and_a_changed_info_are_no_difference() {
+    let project = Project::with(&[("a.toml", UNASSERTED)]);
+    write_mutant(&project, "old", "");
+    write_mutant(&project, "new", "--hz 13");
+    project
+        .sim("fuzz --on-server ./new --baseline ./old --only suite --suite a.toml")
+        .assert(0, &["1 passed", "no regression found"]);
+}

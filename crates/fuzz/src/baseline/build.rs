@@ -1,5 +1,6 @@
 //! Runs a scenario on one side of a comparison.
 
+use crate::baseline::replies::{Replies, ReplyRecorder};
 use crate::baseline::symptom::Symptom;
 use crate::model_check::outcome::Outcome;
 use crate::on_server::{CaseEnd, FuzzedServer, IncompleteRun};
@@ -7,7 +8,7 @@ use crate::trial;
 use crate::trial::signature::Signature;
 use sim_engine::invariants::{Invariant, Report};
 use sim_runner::runner::cancellation::CancellationToken;
-use sim_runner::runner::record::{Silence, Summary};
+use sim_runner::runner::record::{Silence, Sink, Summary};
 use sim_runner::runner::{self, Options};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
@@ -46,6 +47,8 @@ impl BuildPair {
 pub(super) enum RunMode {
     /// The run is that of `sim run --check`.
     AsWritten,
+    /// Like `AsWritten`, but the run also records its replies.
+    Replies,
     /// The run ends once the cluster has settled, and continues after a failed `expect` step.
     Search,
     /// The run records its outcome, and checks no invariants.
@@ -61,6 +64,7 @@ pub(super) struct RunOutcome {
     pub(super) failure: Option<Diagnostic>,
     /// The outcome of a random scenario that ran to its end.
     pub(super) observed: Option<Outcome>,
+    pub(super) replies: Replies,
 }
 
 impl RunOutcome {
@@ -69,17 +73,21 @@ impl RunOutcome {
     }
 
     pub(super) fn shows(&self, symptom: &Symptom) -> bool {
-        if let Symptom::Outcome(observation) = symptom {
-            return self.observed.as_ref().is_some_and(|outcome| observation.holds_in(outcome));
+        match symptom {
+            Symptom::Outcome(observation) => {
+                self.observed.as_ref().is_some_and(|outcome| observation.holds_in(outcome))
+            }
+            Symptom::Reply(change) => change.occurs_in(&self.replies),
+            _ => self.symptoms.iter().any(|other| symptom.recurs_as(other)),
         }
-        self.symptoms.iter().any(|other| symptom.recurs_as(other))
     }
 
     pub(super) fn shares(&self, symptom: &Symptom) -> bool {
-        if symptom.is_outcome() {
-            return self.shows(symptom);
+        match symptom {
+            Symptom::Outcome(_) => self.shows(symptom),
+            Symptom::Reply(change) => !change.has_baseline_reply(&self.replies),
+            _ => self.symptoms.iter().any(|other| symptom.is_shared_by(other)),
         }
-        self.symptoms.iter().any(|other| symptom.is_shared_by(other))
     }
 
     /// Returns the failure that cut the run short.
@@ -103,7 +111,12 @@ impl RunOutcome {
         } else {
             report.violations().map(Signature::of).map(Symptom::Violation).collect()
         };
-        RunOutcome { symptoms, checked: checked(report), failure: summary.failure, observed: None }
+        RunOutcome {
+            symptoms,
+            checked: checked(report),
+            failure: summary.failure,
+            ..RunOutcome::default()
+        }
     }
 }
 
@@ -139,7 +152,8 @@ impl Build {
             return Err(Cancelled);
         }
         let result = token.apply(|| match mode {
-            RunMode::AsWritten => self.run_as_written(plan),
+            RunMode::AsWritten => self.run_as_written(plan, &mut Silence),
+            RunMode::Replies => self.record_replies(plan),
             RunMode::Search => self.search(plan),
             RunMode::Outcome => self.observe(plan),
         });
@@ -164,10 +178,13 @@ impl Build {
         Ok(RunOutcome::failing(symptom))
     }
 
-    fn run_as_written(&self, plan: &Plan) -> Result<RunOutcome, IncompleteRun> {
+    fn run_as_written(
+        &self,
+        plan: &Plan,
+        sink: &mut dyn Sink,
+    ) -> Result<RunOutcome, IncompleteRun> {
         let Some(server) = self.server() else {
-            let run =
-                runner::run(plan, &Options { judged: true, ..Options::default() }, &mut Silence);
+            let run = runner::run(plan, &Options { judged: true, ..Options::default() }, sink);
             return Ok(RunOutcome::of_script(
                 plan,
                 run.summary,
@@ -176,9 +193,15 @@ impl Build {
             ));
         };
 
-        let run = server.run_as_written(plan)?;
+        let run = server.run_as_written(plan, sink)?;
         let report = run.report.unwrap_or_default();
         Ok(RunOutcome::of_script(plan, run.summary, &report, run.crash_site.as_deref()))
+    }
+
+    fn record_replies(&self, plan: &Plan) -> Result<RunOutcome, IncompleteRun> {
+        let mut recorder = ReplyRecorder::default();
+        let outcome = self.run_as_written(plan, &mut recorder)?;
+        Ok(RunOutcome { replies: recorder.into_replies(), ..outcome })
     }
 
     fn observe(&self, plan: &Plan) -> Result<RunOutcome, IncompleteRun> {

@@ -68,6 +68,16 @@ impl ComparedCase {
         }
     }
 
+    /// Like [`ComparedCase::written`], but a changed reply also counts against the new build.
+    #[must_use]
+    pub fn with_replies(new: Plan, baseline: Plan) -> ComparedCase {
+        ComparedCase {
+            file: None,
+            new: SeedRuns::new(Some(new), RunMode::Replies),
+            baseline: SeedRuns::new(Some(baseline), RunMode::Replies),
+        }
+    }
+
     /// Loads a test case that was generated for the new build.
     ///
     /// # Errors
@@ -97,6 +107,10 @@ impl ComparedCase {
 
     pub(super) fn compares_outcomes(&self) -> bool {
         self.new.mode == RunMode::Outcome
+    }
+
+    pub(super) fn compares_replies(&self) -> bool {
+        self.new.mode == RunMode::Replies
     }
 
     /// Loads a variant of this case. Returns `None` if it is invalid.

@@ -147,7 +147,8 @@ impl SymptomTest {
             }
 
             let SeedCounts { new_failures, new_runs, baseline_failures, .. } = self.counts;
-            if sequential::is_shared(new_failures, baseline_failures, new_runs) {
+            let is_unstable = self.symptom.is_reply() && baseline_failures > 0;
+            if is_unstable || sequential::is_shared(new_failures, baseline_failures, new_runs) {
                 self.standing = Standing::Shared;
             }
         }
@@ -222,6 +223,7 @@ impl FailedCase {
 mod tests {
     use super::*;
     use crate::baseline::build::{Build, RunOutcome};
+    use crate::baseline::replies::Replies;
     use crate::trial;
     use crate::trial::signature::Signature;
 
@@ -241,11 +243,17 @@ mod tests {
         let mut test = SymptomTest::new(symptom.clone());
         test.required_evidence = sequential::required_evidence(0);
         let mut failed = FailedCase { case, tests: vec![test] };
+        let (builds, token) = without_runs();
+        failed.examine(&builds, Patience::Brief, &token);
+        failed.standing()
+    }
+
+    /// Returns two builds, and a token that cancels every run of them.
+    fn without_runs() -> (BuildPair, CancellationToken) {
         let builds = BuildPair { new: Build::Model("6.2.3"), baseline: Build::Model("6.2.3") };
         let token = CancellationToken::default();
         token.cancel();
-        failed.examine(&builds, Patience::Brief, &token);
-        failed.standing()
+        (builds, token)
     }
 
     #[test]
@@ -262,6 +270,32 @@ mod tests {
             ("x...", ".", Standing::Rare),
         ] {
             assert_eq!(standing(&step, new, baseline), expected, "{new} against {baseline}");
+        }
+    }
+
+    #[test]
+    fn a_changed_reply_counts_only_while_the_baseline_has_no_other() {
+        for (new, baseline, expected) in [
+            ("bbbbbbbbbbb", "aaaaaaaaaaa", Standing::Confirmed),
+            ("bcdefghijkl", "aaaaaaaaaaa", Standing::Confirmed),
+            ("bbbbbbbbbbb", "aaaaaaaaaac", Standing::Shared),
+            ("bbbaaa", "aaa", Standing::Rare),
+        ] {
+            let runs = |replies: &str| {
+                let run =
+                    |reply| RunOutcome { replies: Replies::single(reply), ..RunOutcome::default() };
+                replies.chars().map(run).enumerate().collect()
+            };
+            let plan = trial::read("cluster.masters = 3\nscript.steps = ['wait 1s']").unwrap();
+            let mut case = ComparedCase::with_replies(plan.clone(), plan);
+            case.new.outcomes = runs(new);
+            case.baseline.outcomes = runs(baseline);
+
+            let (builds, token) = without_runs();
+            let mut test = case.select_reply(&builds, &token).unwrap().unwrap();
+            test.required_evidence = sequential::required_evidence(0);
+            test.resume(&mut case, &builds, Patience::Brief, &token).unwrap();
+            assert_eq!(test.standing, expected, "{new} against {baseline}");
         }
     }
 

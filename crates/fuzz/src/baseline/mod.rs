@@ -6,7 +6,8 @@
 //! confirmed one is shrunk, and becomes a [`Regression`].
 //!
 //! Random scenarios have no assertions. They run on both builds, and `outcomes` turns a difference
-//! between the runs into a failure of the new build.
+//! between the runs into a failure of the new build. `replies` does the same for the replies that a
+//! scenario of the suite receives without asserting them.
 
 mod build;
 mod case;
@@ -15,6 +16,7 @@ mod observation;
 mod outcomes;
 mod queue;
 mod regression;
+mod replies;
 mod results;
 mod schedule;
 mod sequential;

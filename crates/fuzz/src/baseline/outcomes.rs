@@ -16,7 +16,7 @@ use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 
 /// For each selecting seed after the first, the number of runs by which the new build must lead.
-const REQUIRED_LEADS: [i32; 2] = [1, 2];
+pub(super) const REQUIRED_LEADS: [i32; 2] = [1, 2];
 /// The numbers of expectations and of seeds that are tried for a reproducer.
 const EXPECTATIONS_MAX: usize = 3;
 const SEEDS_MAX: u64 = 3;

@@ -134,7 +134,8 @@ fn replay(
     }
 
     // A violation appears as the failure of the step that checks it, if the script has one.
-    let outcome = builds.new.run(&plan, RunMode::AsWritten, token).ok()?;
+    let mode = if case.compares_replies() { RunMode::Replies } else { RunMode::AsWritten };
+    let outcome = builds.new.run(&plan, mode, token).ok()?;
     if outcome.failure.is_none() && !outcome.shows(&test.symptom) {
         return None;
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::baseline::build::{BuildPair, RunOutcome};
+use crate::baseline::build::{BuildPair, Cancelled, RunOutcome};
 use crate::baseline::case::{CaseId, ComparedCase};
 use crate::baseline::failed_case::{FailedCase, Standing, SymptomTest};
 use crate::baseline::regression::Regression;
@@ -49,7 +49,8 @@ impl CaseRecord {
         CaseRecord { id, status, elapsed: Duration::ZERO, checked: Vec::new() }
     }
 
-    /// Runs a case with its own seed on the new build and, if it fails, on the baseline.
+    /// Runs a case with its own seed on the new build. The baseline follows if that run fails, or
+    /// if the case compares outcomes or replies.
     #[must_use]
     pub fn run(
         id: CaseId,
@@ -75,6 +76,16 @@ impl CaseRecord {
                 );
             }
             tests.extend(selected);
+        }
+        if case.compares_replies() && !tests.iter().any(|test| test.symptom.ends_run()) {
+            match case.select_reply(builds, baseline_token) {
+                Ok(selected) => tests.extend(selected),
+                Err(Cancelled) if tests.is_empty() => {
+                    return CaseRecord::new(id, CaseStatus::NotRun);
+                }
+                // The violations are still worth reporting.
+                Err(Cancelled) => {}
+            }
         }
         if tests.is_empty() {
             return CaseRecord { checked, ..CaseRecord::new(id, CaseStatus::Passed) };

@@ -192,6 +192,7 @@ impl<'a> ComparisonRun<'a> {
     }
 
     /// Returns the indices of the cases to examine, by their failures so far and then by their cost.
+    /// Changed replies come last, because a failed check says more about the same bug.
     fn undecided(&self, patience: Patience) -> Vec<usize> {
         let mut queue = Vec::new();
         for (index, record) in self.results.records.iter().enumerate() {
@@ -202,7 +203,9 @@ impl<'a> ComparisonRun<'a> {
                 _ => false,
             };
             if is_due {
-                queue.push(((Reverse(failed.counts().new_failures), record.elapsed), index));
+                let is_reply = failed.leading_test().symptom.is_reply();
+                let failures = Reverse(failed.counts().new_failures);
+                queue.push(((is_reply, failures, record.elapsed), index));
             }
         }
         queue.sort_unstable();

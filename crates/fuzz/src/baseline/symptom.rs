@@ -3,6 +3,7 @@
 use std::fmt;
 
 use crate::baseline::observation::Observation;
+use crate::baseline::replies::ChangedReply;
 use crate::trial::signature::Signature;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -12,6 +13,8 @@ pub(crate) enum Symptom {
     Violation(Signature),
     /// A reply, a final state or a time that may differ between the builds.
     Outcome(Observation),
+    /// A reply in a scenario of the suite is not the one that the baseline always gives.
+    Reply(ChangedReply),
     /// The script stopped at the step with this text.
     Step(String),
     /// The script stopped with this message, for example because a server did not start.
@@ -56,8 +59,13 @@ impl Symptom {
         }
     }
 
+    /// Returns true for a change of behaviour, which no check reports as a failure.
     pub(crate) fn is_outcome(&self) -> bool {
-        matches!(self, Symptom::Outcome(_))
+        matches!(self, Symptom::Outcome(_) | Symptom::Reply(_))
+    }
+
+    pub(crate) fn is_reply(&self) -> bool {
+        matches!(self, Symptom::Reply(_))
     }
 
     /// Returns true if a server crashed, or may have failed to start.
@@ -67,7 +75,7 @@ impl Symptom {
 
     /// Returns true if the run was cut short, and so may hide other failures.
     pub(crate) fn ends_run(&self) -> bool {
-        !matches!(self, Symptom::Violation(_) | Symptom::Outcome(_))
+        !matches!(self, Symptom::Violation(_) | Symptom::Outcome(_) | Symptom::Reply(_))
     }
 }
 
@@ -85,6 +93,7 @@ impl fmt::Display for Symptom {
                 None => signature.fmt(f),
             },
             Symptom::Outcome(observation) => observation.fmt(f),
+            Symptom::Reply(change) => change.fmt(f),
             Symptom::Step(step) => write!(f, "`{step}` fails"),
             Symptom::Aborted(message)
             | Symptom::Unresponsive(message)

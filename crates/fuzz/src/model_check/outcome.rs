@@ -24,7 +24,7 @@ use sim_store::shared_sort::SharedSort;
 use sim_store::time::{Span, Time};
 
 /// Replaces a node ID or an epoch in a reply.
-pub(super) const MASK: &str = "<*>";
+pub(crate) const MASK: &str = "<*>";
 
 /// The INFO fields that are compared. The others are counters or depend on the host.
 const FIELDS: [&str; 5] =
@@ -276,7 +276,7 @@ fn epoch_orders(epochs: &[(u16, u64)]) -> Vec<(Fact, String)> {
 }
 
 /// Masks a reply, and removes the prompts of a redis-cli session.
-fn reply(output: &str) -> String {
+pub(crate) fn reply(output: &str) -> String {
     // redis-cli names its own product, which says nothing about the server.
     if output.starts_with("Could not connect to ") {
         return "Connection refused".to_owned();

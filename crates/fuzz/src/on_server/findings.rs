@@ -44,7 +44,7 @@ impl FuzzedServer {
     /// Fails if the run cannot be completed.
     pub fn script_failure(&self, file: &ScenarioFile) -> Result<Option<Finding>, IncompleteRun> {
         let plan = trial::load(file).map_err(|error| IncompleteRun::Script(error.to_string()))?;
-        let run = self.run_as_written(&plan)?;
+        let run = self.run_as_written(&plan, &mut Silence)?;
         let report = run.report.unwrap_or_default();
         let signature = match &run.crash_site {
             Some(site) => Some(Signature::of_crash(site)),

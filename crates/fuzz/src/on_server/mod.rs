@@ -21,7 +21,7 @@ use crate::trial::promise::PromiseLog;
 use crate::trial::signature::Signature;
 use crate::trial::{self, TrialResult};
 use sim_engine::world::Stats;
-use sim_runner::runner::record::{Ending, Silence, Summary};
+use sim_runner::runner::record::{Ending, Sink, Summary};
 use sim_runner::runner::{Options, cancellation};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
@@ -122,9 +122,13 @@ impl FuzzedServer {
     }
 
     /// Runs a scenario as `sim run --check` does.
-    pub(crate) fn run_as_written(&self, plan: &Plan) -> Result<RealFinished, IncompleteRun> {
+    pub(crate) fn run_as_written(
+        &self,
+        plan: &Plan,
+        sink: &mut dyn Sink,
+    ) -> Result<RealFinished, IncompleteRun> {
         let options = Options { judged: true, ..Options::default() };
-        let run = virtual_time::run(plan, &self.servers, &options, &mut Silence)
+        let run = virtual_time::run(plan, &self.servers, &options, sink)
             .inspect_err(|error| self.note_error(error))?;
         if run.summary.ending == Ending::CANCELLED {
             return Err(IncompleteRun::Cancelled);

@@ -97,7 +97,23 @@ impl ComparisonReport<'_> {
         format!("sim run {} {}", shell::quote(scenario), shell::join(&self.replay.run_args))
     }
 
+    /// Returns the command that compares the builds with these options.
+    fn compare_command(&self, options: &str) -> String {
+        let new = shell::quote(&self.new_path);
+        let baseline = shell::quote(&self.baseline_path);
+        format!("sim fuzz --on-server {new} --baseline {baseline} {options}")
+    }
+
+    /// Returns the command that shows a changed reply. `sim run` passes, and may not print it.
+    fn reply_command(&self, id: &CaseId) -> String {
+        self.compare_command(&format!("--only suite --suite {}", shell::quote(&id.to_string())))
+    }
+
     fn regression_command(&self, id: &CaseId, regression: &Regression) -> String {
+        if regression.symptom.is_reply() {
+            return self.reply_command(id);
+        }
+
         let check = if regression.failure.is_none() && !regression.symptom.is_outcome() {
             " --check"
         } else {
@@ -114,14 +130,15 @@ impl ComparisonReport<'_> {
     }
 
     /// Returns the command that repeats the first run of a case.
-    fn case_command(&self, id: &CaseId) -> String {
-        match id {
+    fn case_command(&self, record: &CaseRecord) -> String {
+        let is_reply =
+            record.failed().is_some_and(|failed| failed.leading_test().symptom.is_reply());
+        match &record.id {
+            CaseId::Suite(_) if is_reply => self.reply_command(&record.id),
             CaseId::Suite(name) => self.run_command(name) + " --check",
-            CaseId::Random(Seed(seed)) => format!(
-                "sim fuzz --on-server {} --baseline {} --only outcomes --seeds {seed}..{seed}",
-                shell::quote(&self.new_path),
-                shell::quote(&self.baseline_path)
-            ),
+            CaseId::Random(Seed(seed)) => {
+                self.compare_command(&format!("--only outcomes --seeds {seed}..{seed}"))
+            }
             CaseId::Generated(seed) => {
                 self.replay.lines(&seed.0.to_string(), usize::MAX).concat().trim_start().to_owned()
             }
@@ -199,7 +216,7 @@ impl ComparisonReport<'_> {
             }
             lines.extend(wrapped(&format!("- {}: {}", record.id, describe_case(record))));
             if record.failed().is_some() {
-                lines.push(format!("    {}", printable(&self.case_command(&record.id))));
+                lines.push(format!("    {}", printable(&self.case_command(record))));
             }
         }
         if records.len() > limit {
@@ -220,7 +237,7 @@ impl ComparisonReport<'_> {
             "stage": stage(&record.id),
             "status": status,
             "text": describe_case(record),
-            "replay": self.case_command(&record.id),
+            "replay": self.case_command(record),
         });
         if let Some(failed) = record.failed() {
             json["seeds"] = counts_json(failed.counts());
@@ -303,7 +320,11 @@ fn describe_failure(failed: &FailedCase) -> String {
 
 #[must_use]
 pub fn describe_verdict(results: &ComparisonResults) -> String {
-    let is_change = results.records.iter().any(|record| matches!(&record.status, CaseStatus::Regressed(regression) if regression.symptom.is_outcome()));
+    // `--failures-only` would not hide a failed check, so such a regression decides the wording.
+    let is_change = results.records.iter().all(|record| match &record.status {
+        CaseStatus::Regressed(regression) => regression.symptom.is_outcome(),
+        _ => true,
+    });
     match results.verdict() {
         ComparisonVerdict::Regression if is_change => {
             "CHANGED BEHAVIOUR; if that is intended, add `--failures-only`".to_owned()

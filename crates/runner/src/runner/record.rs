@@ -12,6 +12,7 @@ use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::RedisCli;
 use sim_store::id::NodeId;
+use sim_store::resp::Reply;
 use sim_store::rng::Seed;
 use sim_store::text::log::{Level, Role};
 use sim_store::time::{Span, Time, Wall};
@@ -68,6 +69,11 @@ pub trait Sink {
     /// [`RecordEvent::Command`] that shows the command.
     #[doc(hidden)]
     fn cli_started(&mut self, _start: &CliStart) {}
+
+    /// Called with each reply that a `send`, `expect` or `wait until` step receives from a node.
+    /// These replies are not printed, so they have no record.
+    #[doc(hidden)]
+    fn step_reply(&mut self, _node: &str, _reply: &Reply) {}
 
     /// Called before and after each step, with a function that returns a node's current ID.
     #[doc(hidden)]

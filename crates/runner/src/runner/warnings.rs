@@ -13,6 +13,7 @@ use sim_scenario::diagnostic::{Diagnostic, render_warning};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::units::plural;
 use sim_store::id::NodeId;
+use sim_store::resp::Reply;
 use sim_store::rng::Seed;
 use sim_store::time::Time;
 
@@ -169,6 +170,10 @@ impl Sink for Collector<'_> {
 
     fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
         self.sink.step_progress(at, step, progress);
+    }
+
+    fn step_reply(&mut self, node: &str, reply: &Reply) {
+        self.sink.step_reply(node, reply);
     }
 
     fn cli_started(&mut self, start: &CliStart) {

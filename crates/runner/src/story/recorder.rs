@@ -22,6 +22,7 @@ use sim_node::effect::notice::{FailEvidence, PromotionBasis};
 use sim_node::effect::{Exit, LinkId, Notice};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_store::id::{GroupIx, Ids, NodeId, NodeIx};
+use sim_store::resp::Reply;
 use sim_store::time::{EventId, Span, Time};
 
 /// The polling interval for a watched query. It is the same interval that `wait until` uses.
@@ -292,6 +293,10 @@ impl Sink for ScriptRecorder<'_> {
 
     fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
         self.sink.step_progress(at, step, progress);
+    }
+
+    fn step_reply(&mut self, node: &str, reply: &Reply) {
+        self.sink.step_reply(node, reply);
     }
 
     fn cli_started(&mut self, start: &CliStart) {

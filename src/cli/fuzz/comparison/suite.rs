@@ -41,8 +41,9 @@ pub(super) fn load(args: &SearchArgs, builds: &BuildPair) -> CliResult<Suite> {
     } else {
         discover::scenarios(&options.suite)?
     };
+    let compares_replies = builds.are_of_one_series() && !options.failures_only;
     for path in discover::filter(&found, &options.filter)? {
-        add(&mut suite, path, builds)?;
+        add(&mut suite, path, builds, compares_replies)?;
     }
     Ok(suite)
 }
@@ -61,7 +62,12 @@ fn conformance_suite() -> Discovered {
     Discovered { files, ..Discovered::default() }
 }
 
-fn add(suite: &mut Suite, path: &Path, builds: &BuildPair) -> CliResult<()> {
+fn add(
+    suite: &mut Suite,
+    path: &Path,
+    builds: &BuildPair,
+    compares_replies: bool,
+) -> CliResult<()> {
     let id = CaseId::Suite(discover::display_name(path));
     let text = load::text(path)?;
     if let Some(reason) = declared_skip(&text, builds) {
@@ -74,6 +80,9 @@ fn add(suite: &mut Suite, path: &Path, builds: &BuildPair) -> CliResult<()> {
     let baseline = load::load_quietly(path, &text, &[version_key(builds.baseline.version())])?;
     match refusal(&new, &builds.new).or_else(|| refusal(&baseline, &builds.baseline)) {
         Some(reason) => suite.skipped.push((id, reason)),
+        None if compares_replies => {
+            suite.cases.push((id, ComparedCase::with_replies(new, baseline)))
+        }
         None => suite.cases.push((id, ComparedCase::written(new, baseline))),
     }
     Ok(())

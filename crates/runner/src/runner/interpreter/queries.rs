@@ -232,6 +232,12 @@ impl dyn Backend<'_> + '_ {
                     _ => None,
                 };
                 let name = self.plan().name(source.unwrap_or(node));
+                if patience == Patience::Client
+                    && let Ok(reply) = &reply
+                    && let Some(sink) = self.reading_sink()
+                {
+                    sink.step_reply(&name, reply);
+                }
                 replies.push((name, reply.map_err(NoReply::description)));
             }
 
