@@ -85,6 +85,9 @@ impl Node {
 
         let mut dump = self.dump(ctx);
         dump.keys.format = Some(format);
+
+        // A new replica first asks to continue its own history, which the master refuses.
+        self.server.stats.sync_refused += 1;
         self.server.stats.sync_full += 1;
 
         if let Some(replica) = self.replication.replicas.last_mut() {

@@ -16,7 +16,7 @@ use sim_store::keys::dump::{self, Dump, DumpOffset};
 use sim_store::rules::{ByRelease, Since};
 use sim_store::time::Span;
 
-const ACK_SENDER: ByRelease<&str> = ByRelease("slave", &[(Since::VALKEY, "replica")]);
+const ACK_SENDER: ByRelease<&str> = ByRelease("slave", &[(Since::redis(7, 2), "replica")]);
 
 /// The progress of a diskless sync.
 #[derive(Debug, Clone)]

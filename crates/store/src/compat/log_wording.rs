@@ -36,7 +36,8 @@ rewordings! {
         => "RDB: 0 MB of memory used by copy-on-write",
            "Fork CoW for RDB: current 0 MB, peak 0 MB, average 0 MB";
     Valkey(..) => "target: replicas sockets", "target: replicas sockets using: normal sync";
-    Valkey(..) => "REPLCONF ACK from slave", "REPLCONF ACK from replica";
+    Redis(7, 2.., _) | Redis(8.., ..) | Valkey(..)
+        => "REPLCONF ACK from slave", "REPLCONF ACK from replica";
     Valkey(..) => "Loading RDB produced by version", "Loading RDB produced by Valkey version";
     Valkey(9.., ..) => "keys expired: 0.", "keys expired: 0, all fields expired hashes: 0.";
     Valkey(..) => "MASTER", "PRIMARY";

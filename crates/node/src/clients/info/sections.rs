@@ -104,7 +104,7 @@ fn key_sizes_of(out: &mut String, database: u32, keys: &Keyspace) -> fmt::Result
     for (name, counts) in KINDS.iter().zip(counts) {
         let used = counts.iter().enumerate().filter(|(_, count)| **count > 0);
         let texts: Vec<String> =
-            used.map(|(bucket, count)| format!("{}={count}", lower_bound(bucket))).collect();
+            used.map(|(bucket, count)| format!("{}={count}", bucket_label(bucket))).collect();
         if !texts.is_empty() {
             write!(out, "db{database}_distrib_{name}:{}\r\n", texts.join(","))?;
         }
@@ -112,7 +112,10 @@ fn key_sizes_of(out: &mut String, database: u32, keys: &Keyspace) -> fmt::Result
     Ok(())
 }
 
-/// Returns the lower bound of a bucket.
-const fn lower_bound(bucket: usize) -> u64 {
-    if bucket == 0 { 0 } else { 1 << (bucket - 1) }
+/// Returns the lower bound of a bucket in binary units, such as `512` or `2K`.
+fn bucket_label(bucket: usize) -> String {
+    const UNITS: [&str; 7] = ["", "K", "M", "G", "T", "P", "E"];
+
+    let Some(power) = bucket.checked_sub(1) else { return "0".to_owned() };
+    format!("{}{}", 1 << (power % 10), UNITS[power / 10])
 }
