@@ -14,4 +14,5 @@ mod streams;
 mod transcripts;
 pub mod upgrades;
 pub mod upstream;
+mod value_check;
 mod versions;

@@ -91,6 +91,11 @@ pub trait Host {
         1
     }
 
+    /// Returns false if the server's configuration refuses DEBUG, although the server executes it.
+    async fn allows_debug(&mut self, _server: &Address) -> bool {
+        true
+    }
+
     /// Opens a connection with no client-side timeout (cli §3.1). Errors are OS messages such as
     /// `Connection refused`.
     async fn connect(&mut self, to: &Address) -> Result<Connection, String>;

@@ -12,6 +12,7 @@
 //! floats, and IEEE 754 arithmetic is deterministic.
 
 mod cluster;
+mod debug_access;
 pub mod executor;
 pub mod format;
 mod host;
@@ -23,6 +24,7 @@ pub mod tools;
 mod uri;
 
 pub use crate::codec::split_args;
+pub use debug_access::DebugAccess;
 pub use host::{Address, Channel, Connection, ConnectionLoss, Echo, Host, Lost};
 pub use session::is_simulated;
 

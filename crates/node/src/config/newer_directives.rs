@@ -144,7 +144,7 @@ const LISTED: &[LaterDirective] = later! {
         "cluster-link-sendbuf-limit" = "0" => BUFFERS,
         "cluster-port" = "0" => BUS_PORT,
         "cluster-preferred-endpoint-type" = "ip" => Modelled,
-        "enable-debug-command" = "no" => Irrelevant,
+        "enable-debug-command" = "no" => Modelled,
         "enable-module-command" = "no" => Irrelevant,
         "enable-protected-configs" = "no" => Irrelevant,
         "hash-max-listpack-entries" = "512" => Irrelevant,

@@ -2,14 +2,16 @@
 
 use super::load::text_of;
 use super::{Host, Manager, MemberIx, Stop, ToolRelease};
+use crate::admin::debug_access::DEBUG_REFUSED;
 use crate::admin::release::MOVES_SLOT_RANGES;
 use sim_store::keys::keyspace::CLUSTER_HAS_DATABASES;
-use sim_store::resp::{Reply, args};
+use sim_store::resp::{Args, Reply, args};
 use sim_store::rules::Since;
 use sim_store::slot::Slot;
 
 const REPORTS_MOVE_ERRORS: Since = Since::redis(7, 0);
 const ASSIGNS_TARGET_FIRST: Since = Since::redis(7, 0);
+const EXPLAINS_FAILED_CHECK: Since = Since::valkey(8, 0);
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SlotMove {
@@ -341,9 +343,16 @@ impl<H: Host> Manager<'_, H> {
     /// Fails if any key exists on both nodes with different values.
     async fn compare_values(&mut self, step: SlotMove, keys: &KeysReply) -> Result<(), Stop> {
         self.warn("*** Checking key values on both nodes...\n");
-        let Ok(different) = self.different_keys(step, keys).await else {
-            return Err(self.fail("*** Value check failed!\n"));
+        let Some(replies) = self.request_digests(step, keys).await else {
+            return Err(self.fail_value_check(&[]));
         };
+        let [Reply::Array(on_source), Reply::Array(on_target)] = &replies else {
+            return Err(
+                self.fail_value_check(&[(step.source, &replies[0]), (step.target, &replies[1])])
+            );
+        };
+
+        let different = different_keys(keys, on_source, on_target);
         if different.is_empty() {
             return Ok(());
         }
@@ -365,32 +374,51 @@ impl<H: Host> Manager<'_, H> {
         ))
     }
 
-    /// Returns the keys that exist on both nodes with different values.
-    async fn different_keys<'k>(
-        &mut self,
-        step: SlotMove,
-        keys: &'k KeysReply,
-    ) -> Result<Vec<&'k Vec<u8>>, Stop> {
+    /// Returns the replies of the source and the target to DEBUG DIGEST-VALUE, or `None` if a
+    /// connection is lost.
+    async fn request_digests(&mut self, step: SlotMove, keys: &KeysReply) -> Option<[Reply; 2]> {
         let mut command = args(["DEBUG", "DIGEST-VALUE"]);
         command.extend(keys.iter().cloned());
 
-        // redis-cli queries both nodes before checking either reply, and prints both errors.
-        let source_reply = self.send(step.source, command.clone()).await.ok_or(Stop::Failed)?;
-        let target_reply = self.send(step.target, command).await.ok_or(Stop::Failed)?;
-        let source_reply = self.check_reply(step.source, Some(source_reply));
-        let target_reply = self.check_reply(step.target, Some(target_reply));
-        let Reply::Array(source_digests) = source_reply? else { return Err(Stop::Failed) };
-        let Reply::Array(target_digests) = target_reply? else { return Err(Stop::Failed) };
+        let source_reply = self.send_debug(step.source, command.clone()).await?;
+        let target_reply = self.send_debug(step.target, command).await?;
+        Some([source_reply, target_reply])
+    }
 
-        let mut different = Vec::new();
-        let digests = source_digests.iter().map(text_of).zip(target_digests.iter().map(text_of));
-        for (key, (on_source, on_target)) in keys.iter().zip(digests) {
-            let exists_on_both = on_source != MISSING_KEY_DIGEST && on_target != MISSING_KEY_DIGEST;
-            if exists_on_both && on_source != on_target {
-                different.push(key);
+    /// Sends a read-only DEBUG command, and returns the reply that the node's configuration implies.
+    async fn send_debug(&mut self, node: MemberIx, command: Args) -> Option<Reply> {
+        let reply = self.send(node, command).await?;
+        let address = self[node].address.clone();
+        if !self.host.allows_debug(&address).await {
+            return Some(Reply::Error(DEBUG_REFUSED.to_owned()));
+        }
+        Some(reply)
+    }
+
+    /// Prints the errors among the replies to DEBUG DIGEST-VALUE, and valkey-cli's advice.
+    fn fail_value_check(&mut self, replies: &[(MemberIx, &Reply)]) -> Stop {
+        let mut errors = Vec::new();
+        for &(node, reply) in replies {
+            if let Some(error) = reply.error() {
+                self.print_reply_error(node, error);
+                errors.push(error);
             }
         }
-        Ok(different)
+
+        let stop = self.fail("*** Value check failed!\n");
+        if errors.is_empty() || !self.release.has(EXPLAINS_FAILED_CHECK) {
+            return stop;
+        }
+        let advice = if errors.contains(&DEBUG_REFUSED) {
+            "DEBUG command is not allowed.\nYou can turn on the enable-debug-command option.\nOr you"
+        } else {
+            "DEBUG DIGEST-VALUE command is not supported.\nYou"
+        };
+        self.error(format_args!(
+            "{advice} can relaunch the command with --cluster-replace option to force key \
+             overriding.\n"
+        ));
+        stop
     }
 
     /// Returns true if `node` reports that one of the loaded nodes owns the slot. An error reply is
@@ -408,6 +436,23 @@ impl<H: Host> Manager<'_, H> {
             _ => false,
         }
     }
+}
+
+/// Returns the keys that exist on both nodes with different digests.
+fn different_keys<'k>(
+    keys: &'k KeysReply,
+    source_digests: &[Reply],
+    target_digests: &[Reply],
+) -> Vec<&'k Vec<u8>> {
+    let mut different = Vec::new();
+    let digests = source_digests.iter().map(text_of).zip(target_digests.iter().map(text_of));
+    for (key, (on_source, on_target)) in keys.iter().zip(digests) {
+        let exists_on_both = on_source != MISSING_KEY_DIGEST && on_target != MISSING_KEY_DIGEST;
+        if exists_on_both && on_source != on_target {
+            different.push(key);
+        }
+    }
+    different
 }
 
 fn key(reply: Reply) -> Option<Vec<u8>> {

@@ -25,6 +25,7 @@ use sim_store::time::{Span, Time, Wall};
 pub(super) enum Request {
     Connect(Address),
     Call(Connection, Args),
+    AllowsDebug(Address),
     Sleep(Span),
     Read { limit: usize, echo: Echo },
 }
@@ -36,6 +37,7 @@ pub(super) enum ToolResponse {
     Replied(Result<Reply, Lost>),
     /// A reply on a RESP3 connection.
     RepliedTyped(resp3::Reply),
+    AllowsDebug(bool),
     Woken,
     Read(InputPiece),
 }
@@ -156,6 +158,13 @@ impl Host for MailboxHost {
 
     fn cluster_databases(&self) -> u32 {
         self.0.borrow().cluster_databases
+    }
+
+    async fn allows_debug(&mut self, server: &Address) -> bool {
+        match self.submit(Request::AllowsDebug(server.clone())).await {
+            ToolResponse::AllowsDebug(is_allowed) => is_allowed,
+            other => unreachable!("expected the access to DEBUG, got {other:?}"),
+        }
     }
 
     async fn connect(&mut self, to: &Address) -> Result<Connection, String> {

@@ -316,7 +316,7 @@ impl Tool {
         None
     }
 
-    /// Starts a request. Returns a response only if the request fails immediately.
+    /// Starts a request. Returns a response only if the request completes immediately.
     fn begin(&mut self, net: &mut dyn ToolTransport, request: Request) -> Option<ToolResponse> {
         match request {
             Request::Connect(to) => {
@@ -331,6 +331,10 @@ impl Tool {
                 if let Err(lost) = self.send_command(net, connection, command) {
                     return Some(ToolResponse::Replied(Err(lost)));
                 }
+            }
+            Request::AllowsDebug(server) => {
+                let is_refused = resolve(&server).is_ok_and(|to| !net.allows_debug(to.into()));
+                return Some(ToolResponse::AllowsDebug(!is_refused));
             }
             Request::Sleep(span) => self.waiting = Suspension::Sleep(net.now() + span),
             Request::Read { limit, echo } => self.waiting = Suspension::Input(limit, echo),

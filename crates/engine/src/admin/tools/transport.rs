@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use crate::admin::DebugAccess;
 use crate::network::{ClientNo, NodeNo, Probe, Site};
 use crate::world::{ClientOwner, Program, ToolNo, World};
 use sim_store::resp::Args;
@@ -19,6 +20,10 @@ pub trait ToolTransport {
     /// Returns the highest number of databases that a node has in cluster mode.
     fn cluster_databases(&self) -> u32 {
         1
+    }
+    /// Returns false if the configuration of the server at an address refuses DEBUG.
+    fn allows_debug(&self, _address: SocketAddr) -> bool {
+        true
     }
 
     fn connect(&mut self, tool: ToolNo, from: Site, to: SocketAddr) -> ClientNo;
@@ -56,6 +61,13 @@ impl<P: Program> ToolTransport for World<P> {
         let setups = (0..self.node_count() as u32).filter_map(|node| self.node_setup(NodeNo(node)));
         let counts = setups.filter_map(|setup| setup.config.kept.get("cluster-databases"));
         counts.filter_map(|count| count.parse().ok()).max().unwrap_or(1)
+    }
+
+    fn allows_debug(&self, address: SocketAddr) -> bool {
+        let mut nodes = (0..self.node_count() as u32).map(NodeNo);
+        let node = nodes.find(|node| address == self.address(*node));
+        let Some(setup) = node.and_then(|node| self.node_setup(node)) else { return true };
+        DebugAccess::of(&setup.config).allows(setup.config.version.release(), address)
     }
 
     fn connect(&mut self, tool: ToolNo, from: Site, to: SocketAddr) -> ClientNo {

@@ -330,6 +330,11 @@ impl ToolTransport for Connections {
         self.nodes.with(|cluster| release(cluster.program(node)))
     }
 
+    fn allows_debug(&self, address: SocketAddr) -> bool {
+        let Some(node) = self.nodes.node_at(address) else { return true };
+        self.nodes.states[node.index()].debug_access.allows(self.release_at(Some(address)), address)
+    }
+
     fn connect(&mut self, tool: ToolNo, from: Site, to: SocketAddr) -> ClientNo {
         self.dial(Some(ClientOwner::Tool(tool)), from, to)
     }

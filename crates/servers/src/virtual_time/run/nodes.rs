@@ -15,6 +15,7 @@ use crate::virtual_time::run::polling::Polling;
 use crate::virtual_time::run::service::ServiceWatch;
 use crate::virtual_time::view::{NodeSource, cluster_node_timeout, own_id};
 use crate::virtual_time::{NodeSnapshot, Trace, TraceEvent};
+use sim_engine::admin::DebugAccess;
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
 use sim_engine::service::PauseReason;
@@ -53,6 +54,8 @@ pub(super) struct RealNodes {
 pub(super) struct NodeState {
     files: InitialFiles,
     pub(super) node_timeout: Option<Span>,
+    /// The scenario's setting. The server itself always runs with DEBUG enabled.
+    pub(super) debug_access: DebugAccess,
     /// The status of the process, if there is one and it is not paused.
     pub(super) phase: ProcessStatus,
     pub(super) snapshot: Option<Arc<NodeSnapshot>>,
@@ -77,6 +80,7 @@ impl NodeState {
         NodeState {
             files,
             node_timeout: cluster_node_timeout(config),
+            debug_access: DebugAccess::of(config),
             phase: ProcessStatus::Down,
             snapshot: None,
             service: ServiceWatch::new(config),

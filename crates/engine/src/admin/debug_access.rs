@@ -1,0 +1,50 @@
+//! The setting `enable-debug-command`, as it applies to the value check of `redis-cli --cluster`.
+//!
+//! Nodes always execute DEBUG, and real servers are started with it enabled, because scenarios use
+//! it to inject faults. The refusal that an operator would meet is therefore applied by the tool.
+
+use std::net::SocketAddr;
+
+use sim_node::config::Config;
+use sim_store::rules::Since;
+use sim_store::rules::version::Release;
+
+const PROTECTS_DEBUG: Since = Since::redis(7, 0);
+
+/// The error of a server that refuses DEBUG.
+pub(super) const DEBUG_REFUSED: &str = "ERR DEBUG command not allowed. If the enable-debug-command \
+    option is set to \"local\", you can run it from a local connection, otherwise you need to set \
+    this option in the configuration file, and then restart the server.";
+
+/// The clients from which a node's configuration accepts DEBUG.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DebugAccess {
+    Nobody,
+    Local,
+    Everybody,
+}
+
+impl DebugAccess {
+    #[must_use]
+    pub fn of(config: &Config) -> DebugAccess {
+        match config.get("enable-debug-command").as_deref() {
+            Some("yes") => DebugAccess::Everybody,
+            Some("local") => DebugAccess::Local,
+            _ => DebugAccess::Nobody,
+        }
+    }
+
+    /// Returns true if a server of `release` accepts DEBUG from a client that connects to `address`.
+    #[must_use]
+    pub fn allows(self, release: Release, address: SocketAddr) -> bool {
+        if !PROTECTS_DEBUG.is_in(release) {
+            return true;
+        }
+        match self {
+            DebugAccess::Nobody => false,
+            DebugAccess::Local => address.ip().is_loopback(),
+            DebugAccess::Everybody => true,
+        }
+    }
+}
