@@ -9,6 +9,7 @@ mod random_commands;
 mod real_redis;
 mod replies;
 mod resp3;
+mod saves;
 mod slot_migration;
 mod streams;
 mod transcripts;

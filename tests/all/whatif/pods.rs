@@ -42,3 +42,10 @@ fn a_probe_stalls_a_rollout_without_volumes() {
 fn pods_that_all_move_at_once_do_not_find_each_other() {
     assert_report("delete pod all for 1s", &["does NOT recover", "move to new addresses before"]);
 }
+
+#[test]
+fn the_assumptions_include_the_final_save() {
+    assert_report("kubectl delete pod cache-5", &["no loading time, no time for the final save"]);
+    assert_report("restart cache-5", &["data loads and saves instantly"]);
+    assert_report("stop cache-5", &["data saves instantly"]);
+}

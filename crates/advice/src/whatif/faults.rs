@@ -76,6 +76,11 @@ pub(super) fn restarts_at_once(plan: &Plan) -> bool {
     })
 }
 
+/// Returns true if a fault shuts a server down, which includes its final save.
+pub(crate) fn stops_gracefully(plan: &Plan) -> bool {
+    steps(plan).any(|step| matches!(step.step, Step::Process(ProcessAction::Stop, _)))
+}
+
 /// Returns true if a fault ends a process.
 pub(super) fn stops_processes(plan: &Plan) -> bool {
     steps(plan).any(|step| match step.step {

@@ -11,7 +11,7 @@
 pub mod advice;
 pub mod answer;
 mod each;
-mod faults;
+pub(crate) mod faults;
 mod hints;
 pub mod names;
 mod outages;

@@ -15,7 +15,7 @@ use crate::persistence::append_only::{self, AofSyncState};
 use crate::persistence::child::{Child, ChildTask, LOGS_DUMP_SUMMARY};
 use crate::persistence::files::ClosedAof;
 use crate::persistence::loading::key_delay;
-use sim_store::keys::dump::Dump;
+use sim_store::keys::dump::{self, Dump};
 use sim_store::keys::keyspace::Keyspace;
 use sim_store::keys::rdb::{LoadError, RdbFormat};
 use sim_store::resp::args;
@@ -32,6 +32,8 @@ const FATAL_LOAD_ERROR: ByRelease<&str> = ByRelease(
     &[(Since::redis(7, 2), "Fatal error loading the DB, check server logs. Exiting.")],
 );
 pub(crate) const LUA_IS_A_MODULE: Since = Since::valkey(9, 1);
+/// A foreground save is charged for the size of its file only from this many bytes, or 10 ms.
+const MIN_TIMED_SAVE_BYTES: u64 = 1_000_000;
 
 /// A node's persistence state.
 #[derive(Debug, Clone, Default)]
@@ -290,12 +292,11 @@ impl Node {
     /// Writes the RDB file synchronously (`SAVE`).
     pub(crate) fn save(&mut self, ctx: &mut Ctx<'_>) {
         self.note_rdb_fsync(ctx);
-        let takes = key_delay(self.keys.total_len(), self.config.rdb_key_save_delay);
-        if takes > Span::ZERO {
-            ctx.out.effects.push(Effect::Sleep(takes));
-        }
-        self.write_file(ctx);
+        let dump = self.dump(ctx);
+        self.block_for_save(ctx, &dump);
+
         let storage = &mut self.server.storage;
+        storage.file = Some(Arc::new(dump));
         storage.dirty = 0;
         storage.last_save = ctx.now.secs();
         notice!(self, ctx, "DB saved on disk");
@@ -308,8 +309,15 @@ impl Node {
         }
     }
 
-    fn write_file(&mut self, ctx: &Ctx<'_>) {
-        self.server.storage.file = Some(Arc::new(self.dump(ctx)));
+    /// Blocks the process for the time that it takes to write `dump` in the foreground.
+    fn block_for_save(&self, ctx: &mut Ctx<'_>, dump: &Dump) {
+        let mut takes = key_delay(dump.keys.total_len(), self.config.rdb_key_save_delay);
+        if dump.bytes() >= MIN_TIMED_SAVE_BYTES {
+            takes = takes + dump::handling_time(dump.bytes());
+        }
+        if takes > Span::ZERO {
+            ctx.out.effects.push(Effect::Sleep(takes));
+        }
     }
 
     /// Deletes all keys and returns how many there were. Watched and tracked keys are invalidated.
@@ -470,16 +478,19 @@ impl Node {
     /// Writes the RDB file just before the process exits (Appendix B.1).
     pub(crate) fn save_final_snapshot(&mut self, ctx: &mut Ctx<'_>) {
         notice!(self, ctx, "Saving the final RDB snapshot before exiting.");
-        if LOGS_DUMP_SUMMARY.is_in(self.config.version.release()) {
-            let text = dump_summary(&self.dump(ctx));
-            notice!(self, ctx, "{text}");
-        }
-        notice!(self, ctx, "DB saved on disk");
-        self.server.storage.save_at_exit = true;
+
         // The keys no longer change, so they serve as the file without being copied.
         let mut keys = std::mem::take(&mut self.keys);
         self.label_snapshot(ctx, &mut keys);
-        self.keys = keys;
+        let dump = Dump::new(keys);
+        self.block_for_save(ctx, &dump);
+
+        if LOGS_DUMP_SUMMARY.is_in(self.config.version.release()) {
+            notice!(self, ctx, "{}", dump_summary(&dump));
+        }
+        notice!(self, ctx, "DB saved on disk");
+        self.server.storage.save_at_exit = true;
+        self.keys = dump.keys;
     }
 
     /// Deletes the RDB file of a full resync if `rdb-del-sync-files` applies. `purpose` is the part

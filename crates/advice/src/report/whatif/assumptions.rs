@@ -75,7 +75,9 @@ fn of_faults(answer: &Answer) -> Vec<String> {
         assumed.push(format!("a reboot takes {}", approx_duration(reboot)));
     }
     if answer.has_restarts() {
-        assumed.push("data loads instantly".to_owned());
+        assumed.push("data loads and saves instantly".to_owned());
+    } else if whatif::faults::stops_gracefully(&answer.plan) {
+        assumed.push("data saves instantly".to_owned());
     }
     if sides::is_partitioned(answer) && !answer.trial.results().iter().any(|run| run.cuts_clients) {
         assumed.push("clients reach both sides".to_owned());

@@ -262,6 +262,7 @@ fn lifecycle(options: &PodOptions) -> Vec<String> {
     if options.loading == Span::ZERO {
         assumed.push("no loading time".to_owned());
     }
+    assumed.push("no time for the final save".to_owned());
     assumed
 }
 
