@@ -310,7 +310,7 @@ mod tests {
     #[test]
     fn replies_are_recorded_unless_they_depend_on_the_build_or_on_timing() {
         let recorded = replies(
-            "'send 2 times on 7000 incr a', 'expect on 7000 get a >= 1',
+            "'send 2 times on 7000 incr a', 'expect on 7000 incr a >= 1',
              'redis-cli -p 7000', '> echo one', '> echo two',
              'in background: redis-cli -p 7000 blpop b 0', 'wait 1s',
              'redis-cli -p 7000 info server', 'wait until on 7000 dbsize = 1',
@@ -319,7 +319,7 @@ mod tests {
         );
         let texts: Vec<&str> = recorded.0.values().map(|reply| reply.text.as_str()).collect();
         let popped = "1) \"b\"\n2) \"x\"";
-        assert_eq!(texts, ["1", "2", "2", "", "\"one\"", "\"two\"", popped, "1", "<*>", "<*>-0"]);
+        assert_eq!(texts, ["1", "2", "3", "", "\"one\"", "\"two\"", popped, "1", "<*>", "<*>-0"]);
     }
 
     #[test]
