@@ -43,12 +43,7 @@ pub(super) fn warn_of_options(args: &SearchArgs) {
         ];
         warn(&given, "without `--baseline`");
     } else if comparison.only == Some(ComparisonStage::Suite) {
-        let given =
-            [("--failures-only", comparison.failures_only), ("--profile", has_profile(args))];
-        warn(&given, "with `--only suite`");
-    } else if args.scenario.is_some() || has_profile(args) {
-        let reason = "with a scenario or `--profile`, for which outcomes are never compared";
-        warn(&[("--failures-only", comparison.failures_only)], reason);
+        warn(&[("--profile", has_profile(args))], "with `--only suite`");
     }
 
     #[cfg(unix)]

@@ -38,6 +38,14 @@ pub(super) fn run(
     let suite = suite::load(args, &builds)?;
     show::note_unsaved_input(args);
 
+    let compares_behaviour =
+        builds.are_of_one_series() && (!suite.cases.is_empty() || !is_customised(args));
+    if args.comparison.failures_only && !compares_behaviour {
+        input::warn(
+            "`--failures-only` has no effect, because this run compares only failures anyway",
+        );
+    }
+
     let signals = Signals::watch();
     let mut run = ComparisonRun::start(&builds, jobs::pool(&args.jobs)?, limit, signals.token());
     let mut output = ComparisonOutput::open(args, &builds, [new_path, baseline_path], out)?;
@@ -80,11 +88,8 @@ fn search_stages<'a>(
     campaign: &'a Campaign,
 ) -> CliResult<SearchStages<'a>> {
     // Random scenarios have their own clusters and faults.
-    let is_customised = args.scenario.is_some() || args.profile != "default";
-    let outcomes = builds.are_of_one_series() && !is_customised && !args.comparison.failures_only;
-    if args.comparison.failures_only && !builds.are_of_one_series() {
-        input::warn("`--failures-only` has no effect unless both builds are of one release series");
-    }
+    let outcomes =
+        builds.are_of_one_series() && !is_customised(args) && !args.comparison.failures_only;
     if args.comparison.only != Some(ComparisonStage::Outcomes) {
         return Ok(SearchStages { faults: Some(campaign), outcomes });
     }
@@ -101,6 +106,10 @@ fn search_stages<'a>(
         return Err(CliError::usage(message, "remove one of the options"));
     }
     Ok(SearchStages { faults: None, outcomes })
+}
+
+fn is_customised(args: &SearchArgs) -> bool {
+    args.scenario.is_some() || args.profile != "default"
 }
 
 fn seeds(args: &SearchArgs) -> RangeInclusive<u64> {
