@@ -1,14 +1,17 @@
 //! Differences between releases of redis-cli and valkey-cli. The baseline is redis-cli 6.2.3.
 
 use sim_node::help;
-use sim_store::rules::Since;
 use sim_store::rules::version::Release;
+use sim_store::rules::{ByRelease, Since};
 
 /// valkey-cli prints "primary" and "replica" instead of "master" and "slave". Its options accept
 /// both the old and the new terms.
-pub(super) const USES_PRIMARY: Since = Since::VALKEY;
-/// `del-node` also removes unreachable nodes.
-pub(super) const REMOVES_UNREACHABLE: Since = Since::valkey(8, 1);
+pub(super) const USES_PRIMARY: Since = Since::valkey(8, 0);
+const REMOVES_UNREACHABLE: ByRelease<bool> = ByRelease(
+    false,
+    // The change was backported to Valkey 8.1.8, but is not in 9.0.3.
+    &[(Since::valkey(8, 1), true), (Since::valkey(9, 0), false), (Since::valkey(9, 1), true)],
+);
 /// `reshard` and `rebalance` plan slot ranges, and can migrate them atomically.
 pub(super) const MOVES_SLOT_RANGES: Since = Since::valkey(9, 1);
 
@@ -38,6 +41,8 @@ static REDIS: CliTerms = CliTerms {
     replicas: "slaves",
 };
 
+static EARLY_VALKEY: CliTerms = CliTerms { tool: VALKEY.tool, server: VALKEY.server, ..REDIS };
+
 static VALKEY: CliTerms = CliTerms {
     tool: "valkey-cli",
     server: "Valkey",
@@ -54,7 +59,18 @@ impl ToolRelease {
     }
 
     pub(super) fn terms(self) -> &'static CliTerms {
-        if self.has(USES_PRIMARY) { &VALKEY } else { &REDIS }
+        if self.has(USES_PRIMARY) {
+            &VALKEY
+        } else if self.has(Since::VALKEY) {
+            &EARLY_VALKEY
+        } else {
+            &REDIS
+        }
+    }
+
+    /// Returns true if `del-node` also removes unreachable nodes.
+    pub(super) fn removes_unreachable(self) -> bool {
+        REMOVES_UNREACHABLE.get(self.0)
     }
 
     /// The release that accepts the most options. It is used to parse the arguments before the

@@ -6,12 +6,12 @@ use super::model::slot_number;
 use super::{ClusterMember, ENTRY_NODE, Host, Manager, MemberIx, Stop, split_address};
 use crate::admin::cluster::check::{NodeList, succeeded};
 use crate::admin::host::Address;
-use crate::admin::release::USES_PRIMARY;
+use crate::admin::release::CliTerms;
 use sim_store::resp::args;
 use sim_store::rules::Since;
 use sim_store::slot::split_evenly;
 
-const ALLOWS_FEW_MASTERS: Since = Since::VALKEY;
+const ALLOWS_FEW_MASTERS: Since = Since::valkey(8, 1);
 
 const MASTERS_MIN: i64 = 3;
 
@@ -24,7 +24,7 @@ impl<H: Host> Manager<'_, H> {
         let replicas_per_master = self.options.replicas;
         let master_count = self.count_masters(replicas_per_master).await?;
 
-        let noun = if self.release.has(USES_PRIMARY) { "node(s)" } else { "nodes" };
+        let noun = if self.release.has(ALLOWS_FEW_MASTERS) { "node(s)" } else { "nodes" };
         self.info(format_args!(
             ">>> Performing hash slots allocation on {} {noun}...\n",
             self.nodes.len()
@@ -55,7 +55,7 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Returns the number of masters to create. If there would be fewer than three, redis-cli
-    /// fails, while valkey-cli asks for confirmation (cli §5.2).
+    /// fails, while valkey-cli 8.1 asks for confirmation (cli §5.2).
     async fn count_masters(&mut self, replicas: i32) -> Result<usize, Stop> {
         let total = self.nodes.len();
         let shard_size = i64::from(replicas) + 1;
@@ -76,9 +76,10 @@ impl<H: Host> Manager<'_, H> {
         }
 
         let required = MASTERS_MIN * shard_size;
+        let CliTerms { server, master, .. } = self.terms;
         self.error(format_args!(
             "*** ERROR: Invalid configuration for cluster creation.\n\
-             *** Redis Cluster requires at least 3 master nodes.\n\
+             *** {server} Cluster requires at least 3 {master} nodes.\n\
              *** This is not possible with {total} nodes and {replicas} replicas per node."
         ));
         Err(self.fail(format_args!("\n*** At least {required} nodes are required.\n")))

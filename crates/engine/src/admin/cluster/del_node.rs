@@ -2,7 +2,6 @@
 //! resets it (cli §7).
 
 use super::{Host, Manager, MemberIx, Stop};
-use crate::admin::release::REMOVES_UNREACHABLE;
 use sim_store::resp::args;
 
 impl<H: Host> Manager<'_, H> {
@@ -25,7 +24,7 @@ impl<H: Host> Manager<'_, H> {
 
         self.forget_everywhere(removed, id).await?;
         self.reset_removed(removed).await?;
-        if self.release.has(REMOVES_UNREACHABLE) {
+        if self.release.removes_unreachable() {
             self.success(format_args!("[OK] Node {id} removed from the cluster.\n"));
         }
         Ok(())

@@ -39,7 +39,7 @@ pub(super) use join::JOINING;
 use super::host::{Address, Channel, Host};
 use super::numbers::atoi;
 use super::options::{ClusterCommand, ClusterOptions, Credentials, ToolOptions};
-use super::release::{CliTerms, REMOVES_UNREACHABLE, ToolRelease};
+use super::release::{CliTerms, ToolRelease};
 use super::{Shell, Stop};
 use model::{ClusterMember, NodeName};
 use sim_store::resp::{Args, Reply};
@@ -65,7 +65,7 @@ pub(super) async fn run<H: Host>(
         verbose: options.verbose,
         fixing: command.name == "fix",
         last_error: None,
-        keep_unreachable: release.has(REMOVES_UNREACHABLE) && command.name == "del-node",
+        keep_unreachable: release.removes_unreachable() && command.name == "del-node",
         nodes: Vec::new(),
         unreachable_masters: 0,
         errors: 0,

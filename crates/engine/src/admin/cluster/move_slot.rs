@@ -3,7 +3,6 @@
 use super::load::text_of;
 use super::{Host, Manager, MemberIx, Stop, ToolRelease};
 use crate::admin::debug_access::DEBUG_REFUSED;
-use crate::admin::release::MOVES_SLOT_RANGES;
 use sim_store::keys::keyspace::CLUSTER_HAS_DATABASES;
 use sim_store::resp::{Args, Reply, args};
 use sim_store::rules::Since;
@@ -12,6 +11,7 @@ use sim_store::slot::Slot;
 const REPORTS_MOVE_ERRORS: Since = Since::redis(7, 0);
 const ASSIGNS_TARGET_FIRST: Since = Since::redis(7, 0);
 const EXPLAINS_FAILED_CHECK: Since = Since::valkey(8, 0);
+const OMITS_COLON: Since = Since::valkey(9, 0);
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SlotMove {
@@ -72,7 +72,7 @@ impl<H: Host> Manager<'_, H> {
         if !mode.is_quiet() {
             let from = &self[source].address;
             let to = &self[target].address;
-            let colon = if self.release.has(MOVES_SLOT_RANGES) { "" } else { ": " };
+            let colon = if self.release.has(OMITS_COLON) { "" } else { ": " };
             let text = format!("Moving slot {slot} from {from} to {to}{colon}");
             self.print(text);
         }
