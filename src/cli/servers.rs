@@ -114,6 +114,7 @@ impl RealServers {
         virtual_time::preflight(&plan, &self.servers)
             .map_err(|refusals| run_error(&plan, RunError::Refused(refusals)))?;
         print_warnings(&plan, &ScenarioWarnings::on_servers(&plan));
+        print_notes(&self.servers.substitutions(&plan));
         for label in self.servers.unused_labels(&plan) {
             note(&format!(
                 "no node or `upgrade` step in {} selects `--server {label}=…`",
@@ -145,7 +146,13 @@ impl RealServers {
         }
         let plan = load_quietly(path, text, &overrides)?;
 
-        print_notes(&plan.notes);
+        // The notes on which model stands in for a version do not apply to real servers.
+        let mut notes = plan.notes.clone();
+        for version in plan.server_versions().chain([self.servers.version()]) {
+            let model_note = Version::resolve(version).ok().and_then(|resolved| resolved.note);
+            notes.retain(|note| Some(note) != model_note.as_ref());
+        }
+        print_notes(&notes);
         if let Some(version) = cluster.version {
             self.note_version_mismatch(path, &version.value);
         }

@@ -33,8 +33,16 @@ pub(super) fn run(args: &VersionsArgs, out: &mut dyn io::Write) -> CliResult {
 }
 
 fn write_overview(out: &mut dyn io::Write) -> io::Result<()> {
-    let rows = Version::ALL.map(|(name, version)| [name.to_owned(), version.title()]);
-    write!(out, "{}", table(&[Column::left(0); 2], &rows))?;
+    let mut rows = Vec::new();
+    for (name, version) in Version::of_each_series() {
+        let evidence = if version.release().is_compared() {
+            "compared with a real server"
+        } else {
+            "not compared: inferred from its neighbours"
+        };
+        rows.push([name.to_owned(), version.title(), evidence.to_owned()]);
+    }
+    write!(out, "{}", table(&[Column::left(0); 3], &rows))?;
 
     writeln!(out, "\nA patch release of Redis 6.2, 7.2 or 7.4, such as 7.2.5, selects its fixes.")?;
     writeln!(out, "\nRules added since Redis 6.2.3:")?;

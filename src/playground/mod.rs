@@ -179,8 +179,9 @@ fn viewer() -> String {
 fn library() -> serde_json::Value {
     let entry = |shipped: BuiltIn| json!({ "name": shipped.name(), "title": shipped.title() });
     let words: toml::Table = GLOSSARY.parse().unwrap_or_default();
-    let versions =
-        Version::ALL.map(|(name, version)| json!({ "name": name, "title": version.title() }));
+    let versions: Vec<_> = Version::of_each_series()
+        .map(|(name, version)| json!({ "name": name, "title": version.title() }))
+        .collect();
     json!({
         "scenarios": BuiltIn::all().map(entry).collect::<Vec<_>>(),
         "lessons": BuiltIn::lessons().map(entry).collect::<Vec<_>>(),

@@ -13,6 +13,7 @@ mod saves;
 mod slot_migration;
 mod streams;
 mod transcripts;
+mod typed_release;
 pub mod upgrades;
 pub mod upstream;
 mod value_check;

@@ -4,16 +4,28 @@
 use crate::repository::generated_docs::table;
 use crate::support::project::Project;
 
-/// Each consecutive pair of versions, and each Redis series with Valkey 9.1.
-pub(crate) const PATHS: [(&str, &str); 14] = [
+/// Each consecutive pair of series that have real servers, and some common longer paths.
+pub(crate) const PATHS: [(&str, &str); 26] = [
     ("6.2.14", "redis-7.0"),
     ("redis-7.0", "redis-7.2"),
     ("redis-7.2", "redis-7.4"),
+    ("redis-7.4", "redis-8.0"),
     ("redis-7.4", "redis-8.2"),
+    ("redis-8.0", "redis-8.2"),
+    ("redis-8.2", "redis-8.6"),
     ("redis-8.2", "redis-8.10"),
+    ("redis-8.6", "redis-8.8"),
+    ("redis-8.6", "redis-8.10"),
+    ("redis-8.8", "redis-8.10"),
+    ("redis-7.2", "valkey-7.2"),
+    ("redis-7.2", "valkey-8.0"),
     ("redis-7.2", "valkey-8.1"),
     ("redis-8.10", "valkey-8.1"),
+    ("valkey-7.2", "valkey-8.0"),
+    ("valkey-8.0", "valkey-8.1"),
+    ("valkey-8.1", "valkey-9.0"),
     ("valkey-8.1", "valkey-9.1"),
+    ("valkey-9.0", "valkey-9.1"),
     ("6.2.14", "valkey-9.1"),
     ("redis-7.0", "valkey-9.1"),
     ("redis-7.2", "valkey-9.1"),

@@ -69,6 +69,42 @@ fn unsupported_steps_and_keys_are_refused_with_their_lines() {
 }
 
 #[test]
+fn an_upgrade_selects_the_label_with_its_text() {
+    let project = with_fake_server("");
+    for (version, label, other) in [
+        ("redis-8.6", "redis-8.6", "redis-8.10"),
+        ("8.12", "8.12", "redis-8.10"),
+        ("7.0.12", "7.0.12", "redis-7.0"),
+        ("8", "8", "redis-8.10"),
+        ("9.1-after", "9.1-after", "9.1-before"),
+        // Without such a label, the release and then the series decide.
+        ("9.1.0", "valkey-9.1.0", "valkey-9.1"),
+        ("8.6.0", "redis-8.6", "redis-8.8"),
+    ] {
+        project.write("a.toml", &scenario(FORMED, &[&format!("upgrade 7000 to {version}")]));
+        for [first, second] in [[label, other], [other, label]] {
+            let servers =
+                format!("--server ./fake --server {first}=./fake --server {second}=./fake");
+            project
+                .sim(&format!("run a.toml {servers}"))
+                .assert(2, &[&format!("selects `--server {other}=…`")])
+                .assert(2, &[&format!("version `{version}` runs on Redis 7.0.15")])
+                .assert_lacks(&format!("selects `--server {label}=…`"))
+                .assert_lacks("runs as");
+        }
+    }
+}
+
+#[test]
+fn an_upgrade_never_selects_the_label_of_another_series() {
+    for version in ["redis-8.6", "8.12"] {
+        with_fake_server(&scenario(FORMED, &[&format!("upgrade 7000 to {version}")]))
+            .sim("run a.toml --server ./fake --server redis-8.10=./fake")
+            .assert(2, &[&format!("add `--server {version}=PATH`")]);
+    }
+}
+
+#[test]
 fn a_scenario_names_labels_and_never_paths() {
     let project = with_fake_server("");
     let node = |key: &str| scenario(&format!("[[node]]\nport = 7000\n{key}\n"), &["start 7000"]);

@@ -118,8 +118,11 @@ fn measures() -> String {
 }
 
 fn versions() -> String {
-    let rows = Version::ALL.map(|(name, version)| format!("`{name}` | {}", version.title()));
-    table("version | server", rows)
+    let rows = Version::of_each_series().map(|(name, version)| {
+        let compared = if version.release().is_compared() { "yes" } else { "no" };
+        format!("`{name}` | {} | {compared}", version.title())
+    });
+    table("version | server | compared with a real server", rows)
 }
 
 fn version_rules() -> String {

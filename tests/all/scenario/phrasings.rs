@@ -354,12 +354,13 @@ fn questions_and_control_port_accept_synonyms() {
 #[test]
 fn any_real_version_is_accepted_with_a_note() {
     for (written, model) in
-        [("8.10", "8.10.2"), ("8.1", "8.1.8"), ("7", "7.4.7"), ("'redis-7.2.4'", "7.2.4")]
+        [("8.10", "8.10.2"), ("8.1", "8.1.8"), ("7", "7.4.7"), ("'redis-8.6.1'", "8.6.2")]
     {
         let plan = load(&text(&format!("{CLUSTER}version = {written}\n"), &["wait 1s"]));
         assert_eq!(plan.version().to_string(), model);
         assert!(matches!(&plan.notes[..], [note] if note.contains(model)), "{:?}", plan.notes);
     }
+    assert_eq!(plan(&["upgrade all to redis-7.4.7"]).notes, [""; 0]);
     assert!(plan(&["upgrade all to 7.4"]).notes[0].contains("`redis-7.4`"));
     for args in [&["versions", "6.2"][..], &["run", "@start", "--as", "6.2"]] {
         let output = sim_command().args(args).output().unwrap();

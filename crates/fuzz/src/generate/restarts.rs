@@ -22,15 +22,12 @@ impl Upgrade {
     /// Returns the possible upgrades from `version`. For the newest version, returns the upgrades
     /// from older versions instead.
     pub(super) fn of(version: &str) -> Vec<Upgrade> {
-        // A patch release takes the place of its series.
-        let release = Version::named(version).unwrap_or_default();
-        let names = Version::ALL
-            .map(|(name, _)| if name == release.series_name() { release.name() } else { name });
-        let Some(version) = names.into_iter().find(|&name| name == version) else {
+        let Some((version, _)) = Version::with_patches().find(|(name, _)| *name == version) else {
             return Vec::new();
         };
 
         // A stored campaign identifies a test case by its seed, so this list must not grow.
+        let names = Version::ALL.map(|(name, _)| name);
         let others = names.into_iter().filter(|&name| name != "redis-7.4");
         let mut upgrades = Vec::from_iter(others.clone().map(|to| Upgrade { from: version, to }));
         upgrades.retain(Upgrade::is_possible);
@@ -45,15 +42,11 @@ impl Upgrade {
         let Some(from) = Version::named(self.from) else { return false };
         let Some(to) = Version::named(self.to) else { return false };
 
-        let is_newer = series_position(from) < series_position(to);
+        let is_newer = from.release().series() < to.release().series();
         let can_load_files =
             from.product() == to.product() || !FILES_DIVERGE_FROM_VALKEY.is_in(from.release());
         is_newer && can_load_files
     }
-}
-
-fn series_position(version: Version) -> Option<usize> {
-    Version::ALL.iter().position(|(name, _)| *name == version.series_name())
 }
 
 impl ScheduleBuilder<'_> {

@@ -94,7 +94,7 @@ impl Bus {
     /// Completes a pending `CLUSTER MEET` once its target sends a packet under its real ID.
     pub(super) fn complete_meet(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx) {
         self.meet_targets.retain(|&met| met != sender);
-        if later::repeats_meet(self) && self.table.flags(sender).any(Flags::MEET) {
+        if later::keeps_meet_flag(self) && self.table.flags(sender).any(Flags::MEET) {
             self.table.clear_flags(sender, Flags::MEET);
             let node = self.id_of(ctx.ids, sender);
             self.log(ctx, BusLine::MeetingEnds { node });

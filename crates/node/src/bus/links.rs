@@ -79,7 +79,7 @@ impl Bus {
         }
 
         // Valkey keeps the flag until the peer has answered, so a lost MEET is repeated.
-        if !later::repeats_meet(self) {
+        if !later::keeps_meet_flag(self) {
             self.table.clear_flags(peer, Flags::MEET);
         } else if meet {
             self.introductions.note_meet(peer, ctx.now.millis());

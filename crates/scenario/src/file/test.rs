@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::located::Located;
+use sim_store::rules::version::Release;
 use sim_store::rules::{ResolvedVersion, Version};
 
 /// Settings for `sim test`. Other commands ignore them.
@@ -66,9 +67,17 @@ impl TestTable {
 
 fn includes(name: &str, selected: &ResolvedVersion) -> bool {
     let Ok(listed) = Version::resolve(name) else { return true };
-    let names_patch_release = name.matches('.').count() >= 2;
-    if names_patch_release {
+    if Release::has_patch_number(name) {
         return listed.name == selected.name;
     }
-    listed.version.series_name() == selected.version.series_name()
+    if name.contains('.') {
+        return listed.version.release().is_in_series_of(selected.version.release());
+    }
+
+    // A major version also includes those of its intermediate series that lead up to its model.
+    let release = selected.version.release();
+    let next_model = Version::ALL.iter().find(|(_, it)| it.release().series() >= release.series());
+    let leads_up_to_listed = next_model.is_some_and(|(name, _)| *name == listed.name);
+    let has_same_major = release.number().0 == listed.version.release().number().0;
+    listed.name == selected.name || leads_up_to_listed && has_same_major
 }

@@ -18,13 +18,15 @@ pub enum Origin {
 }
 
 /// The strings that precede the version number in INFO, in logs and in `--version` output.
-const VERSION_PREFIXES: [(&str, Product); 6] = [
+const VERSION_PREFIXES: [(&str, Product); 7] = [
     ("redis_version:", Product::Redis),
     ("valkey_version:", Product::Valkey),
     ("Redis version=", Product::Redis),
     ("Valkey version=", Product::Valkey),
     ("Redis server v=", Product::Redis),
     ("Valkey server v=", Product::Valkey),
+    // Valkey 7.2 does not print its name.
+    ("Server v=", Product::Valkey),
 ];
 
 /// Log prefixes that are followed by the version that wrote an RDB file. This may differ from the

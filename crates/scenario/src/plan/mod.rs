@@ -3,6 +3,7 @@
 //! A [`Plan`] is plain data. It is built before the simulation starts and does not depend on the
 //! runner.
 
+mod approximations;
 mod builder;
 pub mod continuation;
 pub mod defects;
@@ -330,6 +331,7 @@ fn assemble(
 
     errors.extend(newer_commands::check_support(&plan).errors);
     plan.test.warnings = warnings;
+    plan.test.approximations = approximations::warnings(&plan, file);
     plan.test.inserted_steps = value_or(&file.script.value.inserted, 0) as usize;
     replication::check(&mut plan, file);
     plan.allow_ignored_settings();

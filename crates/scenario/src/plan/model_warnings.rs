@@ -19,11 +19,12 @@ struct Setting<'a> {
 }
 
 impl Plan {
-    /// Returns the warnings that apply only to a run on the model: directives that it ignores, and
-    /// retired version rules.
+    /// Returns the warnings that apply only to a run on the model: directives that it ignores,
+    /// retired version rules, and releases that it only approximates.
     #[must_use]
     pub fn model_warnings(&self) -> Vec<Diagnostic> {
-        in_source_order([self.directive_warnings(), self.rule_warnings()].concat())
+        let approximations = self.test.approximations.clone();
+        in_source_order([self.directive_warnings(), self.rule_warnings(), approximations].concat())
     }
 
     /// Returns a warning for each place that sets a directive which the model ignores, although it

@@ -22,6 +22,8 @@ pub struct TestSettings {
     /// The warnings from parsing, which cannot be derived from the steps. They are kept here because
     /// `Plan` cannot gain a field.
     pub warnings: Vec<Diagnostic>,
+    /// The warnings about approximated releases, which depend on how the file spells its versions.
+    pub approximations: Vec<Diagnostic>,
     /// The ignored directives and the known differences that cause no warning.
     pub unmodelled: Vec<Located<String>>,
     /// The expected exit code of the run.
@@ -65,6 +67,7 @@ pub(super) fn read(table: Option<&TestTable>, reader: &mut ValueReader<'_>) -> T
         inserted_steps: 0,
         unmodelled: table.unmodelled.as_ref().map_or_else(Vec::new, |names| names.value.clone()),
         warnings: Vec::new(),
+        approximations: Vec::new(),
         exit_code,
         ignore: table.ignore.as_ref().map(|reason| reason.value.clone()),
         model_only: table.model_only.as_ref().map(|reason| reason.value.clone()),

@@ -2,11 +2,50 @@
 
 use crate::diagnostic::Diagnostic;
 use crate::located::Located;
-use crate::plan::ValueReader;
+use crate::plan::{NodePlan, Plan, PlannedStep, ServerChoice, ValueReader};
 use crate::source::Source;
+use crate::step::Step;
 use crate::suggest;
 use crate::words::unknown_version;
 use sim_store::rules::{ResolvedVersion, Rule, Version};
+
+impl Plan {
+    /// Returns the version that selects a node's program, as the scenario spells it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn server_version(&self, node: &NodePlan) -> Option<&str> {
+        let Located { value: ServerChoice::Version(version), span } = node.server.as_ref()? else {
+            return None;
+        };
+        Some(spelling(self.source.text(span), *version))
+    }
+
+    /// Returns the versions of the nodes and `upgrade` steps that select a program.
+    #[doc(hidden)]
+    pub fn server_versions(&self) -> impl Iterator<Item = &str> {
+        let of_nodes = self.nodes.iter().filter_map(|node| self.server_version(node));
+        of_nodes.chain(self.steps.iter().filter_map(PlannedStep::upgrade_version))
+    }
+}
+
+impl PlannedStep {
+    /// Returns the version of an `upgrade` step, as the scenario spells it.
+    #[must_use]
+    pub fn upgrade_version(&self) -> Option<&str> {
+        let Step::Upgrade(_, version) = self.step else { return None };
+        Some(spelling(self.text.split_whitespace().next_back()?, version))
+    }
+}
+
+/// Returns `word` without quotes if it selects `version`. Otherwise, as in a plan that a program
+/// has edited, returns the canonical name.
+fn spelling(word: &str, version: Version) -> &str {
+    let word = word.trim_matches(['"', '\'']);
+    match Version::resolve(word) {
+        Ok(resolved) if resolved.version.release() == version.release() => word,
+        _ => version.name(),
+    }
+}
 
 /// Returns the canonical name of the version that a key selects.
 pub fn named(
@@ -114,6 +153,11 @@ impl<'a> RuleOverride<'a> {
             let message = format!("`{}` has no effect", self.entry.value);
             let verb = if self.enables { "already has" } else { "does not have" };
             let label = format!("{} {verb} this rule", version.title());
+            // These series once ran as other models, which scenarios corrected with overrides.
+            if Version::INTERMEDIATE.iter().any(|(name, _)| *name == version.name()) {
+                reader.note(Some(format!("{message}: {label}")));
+                return version;
+            }
             reader.report(Diagnostic::new(message, reader.inside_quotes(&self.entry.span), label));
             return version;
         }

@@ -51,6 +51,9 @@ impl ServerProgram {
             Some(Brand::Redis)
         } else if first_line.starts_with("Valkey server") {
             Some(Brand::Valkey)
+        } else if first_line.starts_with("Server v=7.2.") {
+            // Valkey 7.2 does not print its name.
+            Some(Brand::Valkey)
         } else {
             None
         };
@@ -100,6 +103,13 @@ fn version_text(path: &Path) -> Result<String, RealError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn valkey_7_2_is_identified_without_its_name() {
+        let output = "Server v=7.2.7 sha=00000000:0 malloc=libc bits=64 build=e0c8f8ec26e54a3";
+        let program = ServerProgram::from_version_text(Path::new("server"), output).unwrap();
+        assert_eq!(program.to_string(), "Valkey 7.2.7");
+    }
 
     #[test]
     fn other_programs_are_rejected() {

@@ -14,7 +14,6 @@ use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{NodePlan, Plan, PlannedStep, ServerChoice};
 use sim_scenario::source::ByteSpan;
 use sim_scenario::step::Step;
-use sim_store::rules::Version;
 
 /// Checks that a plan can run on these servers.
 ///
@@ -27,7 +26,7 @@ pub fn preflight(plan: &Plan, servers: &Servers) -> Result<(), Vec<Diagnostic>> 
     } else {
         errors.extend(not_allowed(plan, &Allowlist::new(addresses(plan)), &Untranslated));
         for node in &plan.nodes {
-            errors.extend(missing_program(node, servers));
+            errors.extend(missing_program(plan, node, servers));
             errors.extend(unsupported_address(plan, node));
             errors.extend(foreign_announcements(plan, node));
         }
@@ -54,14 +53,14 @@ pub(super) fn addresses(plan: &Plan) -> impl Iterator<Item = SocketAddr> {
 }
 
 /// Returns an error if a node selects a program that is not on the command line.
-fn missing_program(node: &NodePlan, servers: &Servers) -> Option<Diagnostic> {
+fn missing_program(plan: &Plan, node: &NodePlan, servers: &Servers) -> Option<Diagnostic> {
     let choice = node.server.as_ref()?;
-    if servers.chosen(&choice.value).is_some() {
+    if servers.chosen(plan, node).is_some() {
         return None;
     }
 
     Some(match &choice.value {
-        ServerChoice::Version(version) => no_program_of(*version, &choice.span),
+        ServerChoice::Version(_) => no_program_of(plan.server_version(node)?, &choice.span),
         ServerChoice::Label(label) => {
             let message = format!("no program has the label `{label}`");
             Diagnostic::new(message, choice.span.clone(), "not on the command line")
@@ -112,8 +111,7 @@ fn directive_span(plan: &Plan, name: &str) -> Option<ByteSpan> {
     Some(directive.name.span.clone())
 }
 
-fn no_program_of(version: Version, span: &ByteSpan) -> Diagnostic {
-    let name = version.name();
+fn no_program_of(name: &str, span: &ByteSpan) -> Diagnostic {
     let message = format!("no program matches the version `{name}`");
     Diagnostic::new(message, span.clone(), "no `--server` has this version")
         .hint(format!("add `--server {name}=PATH`"))
@@ -125,9 +123,9 @@ fn unsupported_step(planned: &PlannedStep, servers: &Servers) -> Option<Diagnost
     let span = planned.span.clone();
 
     match &planned.step {
-        Step::Upgrade(_, version) => match servers.of_version(*version) {
+        Step::Upgrade(..) => match servers.of_upgrade(planned) {
             Some(_) => None,
-            None => Some(no_program_of(*version, &span)),
+            None => Some(no_program_of(planned.upgrade_version()?, &span)),
         },
         Step::Pods(pods) if pods.options.loading.0 > 0 => {
             Some(refused("loading", span, "a real server's loading time depends on its data"))

@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::process::lockstep::{ProbedProgram, has_random_addresses};
 use crate::process::program::{Brand, ServerProgram};
 use crate::virtual_time::RunError;
-use sim_scenario::plan::{NodePlan, Plan, ServerChoice};
-use sim_scenario::step::Step;
+use sim_scenario::plan::{NodePlan, Plan, PlannedStep, ServerChoice};
 use sim_store::rules::Version;
 use sim_store::rules::version::Release;
 
@@ -74,7 +73,7 @@ impl Servers {
     #[must_use]
     pub fn title(&self, plan: &Plan) -> String {
         let mut titles: Vec<String> = Vec::new();
-        for title in plan.nodes.iter().map(|node| self.of_node(node).server().to_string()) {
+        for title in plan.nodes.iter().map(|node| self.of_node(plan, node).server().to_string()) {
             if !titles.contains(&title) {
                 titles.push(title);
             }
@@ -109,51 +108,83 @@ impl Servers {
         unused.map(|(label, _)| label.as_str()).collect()
     }
 
+    /// Returns a note for each version in a plan that selects a program of another release, such as
+    /// another patch release.
+    #[must_use]
+    pub fn substitutions(&self, plan: &Plan) -> Vec<String> {
+        let mut notes = Vec::new();
+        for name in plan.server_versions() {
+            let Some(program) = self.of_version(name) else { continue };
+            let note = format!("version `{name}` runs on {}", program.server());
+            if !denotes(name, release(program)) && !notes.contains(&note) {
+                notes.push(note);
+            }
+        }
+        notes
+    }
+
     /// Returns the program of each node and of each `upgrade` step.
     fn used(&self, plan: &Plan) -> Vec<&ProbedProgram> {
-        let upgrades = plan.steps.iter().filter_map(|planned| match planned.step {
-            Step::Upgrade(_, version) => self.of_version(version),
-            _ => None,
-        });
-        plan.nodes.iter().map(|node| self.of_node(node)).chain(upgrades).collect()
+        let upgrades = plan.steps.iter().filter_map(|planned| self.of_upgrade(planned));
+        plan.nodes.iter().map(|node| self.of_node(plan, node)).chain(upgrades).collect()
     }
 
     /// Returns a node's initial program. Preflight has rejected choices that match no program.
-    pub(super) fn of_node(&self, node: &NodePlan) -> &ProbedProgram {
-        node.server.as_ref().and_then(|choice| self.chosen(&choice.value)).unwrap_or(&self.default)
+    pub(super) fn of_node(&self, plan: &Plan, node: &NodePlan) -> &ProbedProgram {
+        self.chosen(plan, node).unwrap_or(&self.default)
     }
 
-    pub(super) fn chosen(&self, choice: &ServerChoice) -> Option<&ProbedProgram> {
-        match choice {
+    /// Returns the program that a node selects with its `server` or `version` key.
+    pub(super) fn chosen(&self, plan: &Plan, node: &NodePlan) -> Option<&ProbedProgram> {
+        match &node.server.as_ref()?.value {
             ServerChoice::Label(label) => self.with_label(label),
-            ServerChoice::Version(version) => self.of_version(*version),
+            ServerChoice::Version(_) => self.of_version(plan.server_version(node)?),
         }
     }
 
-    /// Returns the program whose label names a version, or else the first that is nearest to it.
-    /// Another patch release of the series is used only if none matches exactly.
-    pub(super) fn of_version(&self, version: Version) -> Option<&ProbedProgram> {
-        self.with_version(|other| other.release() == version.release())
-            .or_else(|| self.with_version(|other| other.series_name() == version.series_name()))
+    /// Returns the program that a step selects, if it is an `upgrade`.
+    pub(super) fn of_upgrade(&self, step: &PlannedStep) -> Option<&ProbedProgram> {
+        self.of_version(step.upgrade_version()?)
     }
 
-    fn with_version(&self, is_wanted: impl Fn(Version) -> bool) -> Option<&ProbedProgram> {
+    /// Returns the program for a version, as a scenario spells it. A label with the same text
+    /// comes first, then the same release, and then the same series.
+    fn of_version(&self, name: &str) -> Option<&ProbedProgram> {
+        if let Some(program) = self.with_label(name) {
+            return Some(program);
+        }
+
+        let wanted: Release = name.parse().ok()?;
+        self.with_release(|other| other == wanted)
+            .or_else(|| self.with_release(|other| other.is_in_series_of(wanted)))
+            .or_else(|| {
+                // A development build has no series of its own, so it counts as its nearest model.
+                let (_, model) = nearest_model(&self.default);
+                model.release().is_in_series_of(wanted).then_some(&self.default)
+            })
+    }
+
+    /// Returns the first program whose label is a wanted release, or else the first that is one.
+    fn with_release(&self, is_wanted: impl Fn(Release) -> bool) -> Option<&ProbedProgram> {
         for (label, program) in &self.labelled {
-            if Version::resolve(label).is_ok_and(|resolved| is_wanted(resolved.version)) {
+            if label.parse().is_ok_and(&is_wanted) {
                 return Some(program);
             }
         }
 
         let labelled = self.labelled.iter().map(|(_, program)| program);
-        std::iter::once(&self.default).chain(labelled).find(|program| {
-            let (_name, version) = nearest_model(program);
-            is_wanted(version)
-        })
+        std::iter::once(&self.default).chain(labelled).find(|program| is_wanted(release(program)))
     }
 
     fn with_label(&self, wanted: &str) -> Option<&ProbedProgram> {
         self.labelled.iter().find(|(label, _)| label == wanted).map(|(_, program)| program)
     }
+}
+
+/// Returns true if `name` is this release, or its series without a patch number.
+fn denotes(name: &str, release: Release) -> bool {
+    let Ok(named) = name.parse::<Release>() else { return false };
+    if Release::has_patch_number(name) { named == release } else { named.is_in_series_of(release) }
 }
 
 /// Returns a program's release. Unstable builds call themselves 255.255.255, so a number that

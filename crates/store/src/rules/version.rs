@@ -10,6 +10,7 @@
 use std::fmt;
 
 use crate::rules::Since;
+use crate::shared_sort::SharedSort;
 use Release::{Redis, Valkey};
 
 /// A server product with its major, minor and patch version.
@@ -37,6 +38,34 @@ impl Release {
     pub const fn number(self) -> (u8, u8, u8) {
         let (Redis(major, minor, patch) | Valkey(major, minor, patch)) = self;
         (major, minor, patch)
+    }
+
+    /// Returns a key that identifies the product and the major and minor version. It sorts the
+    /// series of Redis before those of Valkey, each from oldest to newest.
+    #[must_use]
+    pub const fn series(self) -> impl Copy + Ord {
+        let (major, minor, _) = self.number();
+        (matches!(self, Valkey(..)), major, minor)
+    }
+
+    /// Returns true if both releases have the same product and major and minor version.
+    #[must_use]
+    pub fn is_in_series_of(self, other: Release) -> bool {
+        self.series() == other.series()
+    }
+
+    /// Returns the product and the major and minor version, such as `Redis 8.4`.
+    #[must_use]
+    pub fn series_title(self) -> String {
+        let (major, minor, _) = self.number();
+        format!("{} {major}.{minor}", self.product())
+    }
+
+    const fn product(self) -> &'static str {
+        match self {
+            Redis(..) => "Redis",
+            Valkey(..) => "Valkey",
+        }
     }
 
     /// Returns true if logs use the Redis 7.2 format, which includes node names and demotes many
@@ -110,9 +139,10 @@ rules! {
     SoleMasterDecides = "single-master-marks-fail" | "sole-master-decides",
         Redis(7, 2, 5..) | Redis(7, 3.., _) | Redis(8.., ..) | Valkey(..),
         "the only master in a cluster marks an unreachable replica as FAIL on its own";
-    SlotOwnersReport = "quorum-of-slot-owners" | "slot-owners-report", Valkey(8.., ..),
+    SlotOwnersReport = "quorum-of-slot-owners" | "slot-owners-report", Valkey(..),
         "only masters that own slots send failure reports and count towards the quorum";
-    SuspicionDecides = "check-quorum-on-pfail" | "suspicion-decides", Valkey(8.., ..),
+    SuspicionDecides = "check-quorum-on-pfail" | "suspicion-decides",
+        Valkey(8, 1.., _) | Valkey(9.., ..),
         "a master with slots checks for a quorum as soon as it flags a node as PFAIL, not only \
             when gossip arrives";
     ReportsInSeconds = "round-failure-report-times" | "reports-in-seconds", Valkey(9.., ..),
@@ -152,7 +182,7 @@ rules! {
     ShardsTakeTurns = "stagger-elections-by-shard" | "shards-take-turns",
         Valkey(8, 1.., _) | Valkey(9.., ..),
         "when several masters fail at once, their elections are staggered in order of shard ID";
-    TiesGoById = "break-rank-ties-by-id" | "ties-go-by-id", Valkey(8, 1.., _) | Valkey(9.., ..),
+    TiesGoById = "break-rank-ties-by-id" | "ties-go-by-id", Valkey(8.., ..),
         "of two replicas with the same replication offset, the one with the lower node ID ranks first";
     BestReplicaAsksAtOnce = "best-replica-skips-delay" | "best-replica-asks-at-once",
         Valkey(9, 1.., _),
@@ -271,7 +301,8 @@ rules! {
     ReplacedHeirsGetNothing = "no-transfer-to-replaced-master" | "replaced-heirs-get-nothing",
         NO_RELEASE,
         "slots are not handed over to a node that has itself been replaced in the meantime";
-    OldRolesAreDropped = "ignore-stale-demotion" | "old-roles-are-dropped", Valkey(8.., ..),
+    OldRolesAreDropped = "ignore-stale-demotion" | "old-roles-are-dropped",
+        Valkey(8, 1.., _) | Valkey(9.., ..),
         "a master's announcement that it is now a replica is ignored if its config epoch is stale";
     OldConnectionsEnd = "close-previous-inbound-link" | "old-connections-end",
         Redis(7.., ..) | Valkey(..),
@@ -367,8 +398,7 @@ rules! {
         "a node ignores its own messages when another node's address leads back to itself";
     ReplicasKnowTheirMaster = "verify-master-id-on-sync" | "replicas-know-their-master", NO_RELEASE,
         "a replica sends its master's node ID when it syncs, and a different node at that address refuses";
-    MovedMastersAreFollowed = "follow-gossiped-address" | "moved-masters-are-followed",
-        Valkey(8, 1.., _) | Valkey(9.., ..),
+    MovedMastersAreFollowed = "follow-gossiped-address" | "moved-masters-are-followed", Valkey(..),
         "a replica follows its master to a new address learned through gossip";
     ForgetTravels = "gossip-forgotten-nodes" | "forget-travels",
         Redis(7, 2.., _) | Redis(8.., ..) | Valkey(..),
@@ -391,7 +421,7 @@ rules! {
         NO_RELEASE,
         "a node that starts with no known peers does not claim slots just because it has keys in them";
     ForeignKeysAreDeleted = "delete-unowned-keys-on-load" | "foreign-keys-are-deleted",
-        Redis(8, 4.., _) | Valkey(8, 1.., _) | Valkey(9.., ..),
+        Redis(8, 4.., _) | Valkey(8.., ..),
         "at startup, a master deletes keys in slots that another node owns";
     PromotionVerifiesKeys = "promotion-verifies-keys", Valkey(9.., ..),
         "a promoted replica checks its keys as it would at startup: it deletes those in slots \
@@ -514,6 +544,18 @@ impl Version {
         ("valkey-9.1", Version::new(Valkey(9, 1, 2))),
     ];
 
+    /// The series between those of [`Version::ALL`]. They are simulated in the same way, but
+    /// commands that try every version leave them out.
+    pub const INTERMEDIATE: [(&str, Version); 7] = [
+        ("redis-8.0", Version::new(Redis(8, 0, 6))),
+        ("redis-8.4", Version::new(Redis(8, 4, 0))),
+        ("redis-8.6", Version::new(Redis(8, 6, 2))),
+        ("redis-8.8", Version::new(Redis(8, 8, 0))),
+        ("valkey-7.2", Version::new(Valkey(7, 2, 7))),
+        ("valkey-8.0", Version::new(Valkey(8, 0, 1))),
+        ("valkey-9.0", Version::new(Valkey(9, 0, 3))),
+    ];
+
     /// The other patch releases of Redis 6.2, 7.2 and 7.4, oldest first. Each has the fixes that
     /// were backported to it.
     pub const PATCHES: [(&str, Version); 29] = [
@@ -566,14 +608,16 @@ impl Version {
         Version::with_patches().find(|(known, _)| *known == name).map(|(_, version)| version)
     }
 
-    /// Returns the entries of [`Version::ALL`], followed by those of [`Version::PATCHES`].
-    pub fn with_patches() -> impl Iterator<Item = (&'static str, Version)> {
-        Version::ALL.into_iter().chain(Version::PATCHES)
+    /// Returns one version for each series: those of Redis, then those of Valkey, oldest first.
+    pub fn of_each_series() -> impl Iterator<Item = (&'static str, Version)> {
+        let mut versions = [&Version::ALL[..], &Version::INTERMEDIATE].concat();
+        versions.shared_sort_by_key(|(_, version)| version.release.series());
+        versions.into_iter()
     }
 
-    /// Returns true if this version has exactly the same rules as `release`.
-    pub(super) const fn has_rules_of(self, release: Release) -> bool {
-        self.rules == Version::new(release).rules
+    /// Returns the entries of [`Version::ALL`], [`Version::INTERMEDIATE`] and [`Version::PATCHES`].
+    pub fn with_patches() -> impl Iterator<Item = (&'static str, Version)> {
+        Version::ALL.into_iter().chain(Version::INTERMEDIATE).chain(Version::PATCHES)
     }
 
     /// Returns true if a demoted master keeps its slots until its successor claims them.
@@ -674,10 +718,7 @@ impl Version {
 
     #[must_use]
     pub const fn product(self) -> &'static str {
-        match self.release {
-            Redis(..) => "Redis",
-            Valkey(..) => "Valkey",
-        }
+        self.release.product()
     }
 
     /// Returns the product, version and any rule overrides, such as
@@ -724,16 +765,16 @@ mod tests {
     }
 
     #[test]
-    fn nearest_prefers_model_with_same_rules() {
+    fn a_detected_release_keeps_its_series() {
         let name = |release| Version::nearest(release).0;
-        for (known, version) in Version::ALL {
+        for (known, version) in Version::with_patches() {
             assert_eq!(version.contradiction(), None, "{known}");
             assert_eq!(name(version.release()), known);
         }
         assert_eq!(name(Redis(5, 0, 14)), "6.2.3");
-        assert_eq!(name(Redis(8, 4, 1)), "redis-8.10");
-        assert_eq!(name(Redis(8, 6, 0)), "redis-8.10");
-        assert_eq!(name(Valkey(7, 2, 8)), "7.2.7");
+        assert_eq!(name(Redis(8, 4, 1)), "redis-8.4");
+        assert_eq!(name(Redis(8, 6, 0)), "redis-8.6");
+        assert_eq!(name(Valkey(7, 2, 8)), "valkey-7.2");
         assert_eq!(name(Valkey(10, 0, 0)), "valkey-9.1");
     }
 

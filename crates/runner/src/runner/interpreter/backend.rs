@@ -141,6 +141,10 @@ pub trait Backend<'p> {
     fn change_machine(&mut self, _step: &Step, _stays_down: bool) -> RunResult {
         self.script().impossible("unsupported step", "this step only works in the simulator")
     }
+    /// Executes an `upgrade` step. Real servers need its text, which selects a program.
+    fn upgrade(&mut self, step: &PlannedStep) -> RunResult {
+        self.change_machine(&step.step, false)
+    }
     /// Returns true while a `reboot`, `restart … at` or `upgrade` step is still shutting the node
     /// down.
     fn is_shutting_down(&self, _node: NodeNo) -> bool {

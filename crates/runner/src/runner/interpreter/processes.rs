@@ -97,7 +97,7 @@ impl dyn Backend<'_> + '_ {
                 });
                 for_each_node(&[Task::AwaitExit], &exiting)
             }
-            upgrade => return self.change_machine(upgrade, stays_down),
+            _ => return self.upgrade(step),
         };
 
         if tasks.iter().any(|&(task, _)| task == Task::AwaitPorts) {

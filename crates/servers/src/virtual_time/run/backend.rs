@@ -14,7 +14,7 @@ use sim_runner::runner::interpreter::{
 use sim_runner::runner::record::{RecordEvent, Sink};
 use sim_runner::runner::{Halt, RunResult};
 use sim_scenario::files::NodeFile;
-use sim_scenario::plan::Plan;
+use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{RedisCli, Step};
 use sim_store::time::Time;
 
@@ -169,6 +169,15 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
 
     fn change_machine(&mut self, step: &Step, stays_down: bool) -> RunResult {
         self.begin_machine_step(step, stays_down)
+    }
+
+    fn upgrade(&mut self, step: &PlannedStep) -> RunResult {
+        let Step::Upgrade(targets, _) = &step.step else { return Ok(()) };
+        let program = self.servers.of_upgrade(step).expect("preflight has found a program");
+        for &node in targets {
+            self.net.nodes.cluster().set_program(node, program.clone());
+        }
+        Ok(())
     }
 
     fn is_shutting_down(&self, node: NodeNo) -> bool {

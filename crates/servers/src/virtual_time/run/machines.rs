@@ -59,7 +59,7 @@ impl VirtualRun<'_> {
         }
     }
 
-    /// Begins a `reboot`, `restart … at` or `upgrade` step.
+    /// Begins a `reboot` or `restart … at` step.
     pub(super) fn begin_machine_step(&mut self, step: &Step, stays_down: bool) -> RunResult {
         let steps = MachineSteps {
             plan: self.plan,
@@ -70,14 +70,6 @@ impl VirtualRun<'_> {
         match step {
             Step::Process(_, targets) => steps.begin_reboot(targets),
             Step::RestartAt(node, to) => steps.begin_restart_at(*node, *to, stays_down),
-            Step::Upgrade(targets, version) => {
-                let program =
-                    self.servers.of_version(*version).expect("preflight has found a program");
-                for &node in targets {
-                    self.net.nodes.cluster().set_program(node, program.clone());
-                }
-                Ok(())
-            }
             _ => Ok(()),
         }
     }

@@ -41,7 +41,7 @@ pub(super) fn prepare(
     // follow each node's program, whatever the plan says.
     let mut model = setup::of(plan, seed);
     for (node, planned) in model.nodes.iter_mut().zip(&plan.nodes) {
-        let (_name, version) = nearest_model(servers.of_node(planned));
+        let (_name, version) = nearest_model(servers.of_node(plan, planned));
         node.config.upgrade(version);
     }
 
@@ -54,7 +54,7 @@ pub(super) fn prepare(
     let mut nodes = Vec::new();
     for (node, files) in plan.nodes.iter().zip(&files) {
         nodes.push(LockstepNodeSetup {
-            program: servers.of_node(node).clone(),
+            program: servers.of_node(plan, node).clone(),
             address: node.address,
             config: files.config.clone(),
             nodes_conf: files.nodes_conf.clone(),

@@ -16,6 +16,8 @@ const VERSION: ByRelease<u16> = ByRelease(
         (Since::redis(7, 0), 10),
         (Since::redis(7, 2), LAST_SHARED),
         (Since::redis(7, 4), 12),
+        (Since::redis(8, 6), 13),
+        (Since::redis(8, 8), 14),
         (Since::redis(8, 10), 15),
         (Since::valkey(9, 0), FIRST_OF_VALKEY),
     ],
@@ -171,25 +173,33 @@ mod tests {
         Version::named(name).unwrap().release()
     }
 
-    /// The rows were measured by starting each real server on the file of each other server, except
-    /// for Redis 7.2, which follows its source.
+    /// The rows were measured by starting each real server on the file of each other server. The
+    /// columns are in the order of the rows.
     #[test]
     fn each_release_loads_the_same_files_as_the_real_server() {
         for (name, is_relaxed, expected) in [
-            ("6.2.3", false, "x-------"),
-            ("redis-7.0", false, "xx------"),
-            ("redis-7.2", false, "xxx---x-"),
-            ("redis-7.4", false, "xxxxx-x-"),
-            ("redis-8.2", false, "xxxxx-x-"),
-            ("redis-8.10", false, "xxxxxxx-"),
-            ("valkey-8.1", false, "xxx---x-"),
-            ("valkey-8.1", true, "xxx---xx"),
-            ("valkey-9.1", false, "xxx---xx"),
-            ("valkey-9.1", true, "xxxxxxxx"),
+            ("6.2.3", false, "x-------------"),
+            ("redis-7.0", false, "xx------------"),
+            ("redis-7.2", false, "xxx------xxx--"),
+            ("redis-7.4", false, "xxxxxx---xxx--"),
+            ("redis-8.0", false, "xxxxxx---xxx--"),
+            ("redis-8.2", false, "xxxxxx---xxx--"),
+            ("redis-8.6", false, "xxxxxxx--xxx--"),
+            ("redis-8.8", false, "xxxxxxxx-xxx--"),
+            ("redis-8.10", false, "xxxxxxxxxxxx--"),
+            ("valkey-7.2", false, "xxx------xxx--"),
+            ("valkey-8.0", false, "xxx------xxx--"),
+            ("valkey-8.1", false, "xxx------xxx--"),
+            ("valkey-8.1", true, "xxx------xxxxx"),
+            ("valkey-9.0", false, "xxx------xxxxx"),
+            ("valkey-9.0", true, "xxxxxxxxxxxxxx"),
+            ("valkey-9.1", false, "xxx------xxxxx"),
+            ("valkey-9.1", true, "xxxxxxxxxxxxxx"),
         ] {
             let loader = RdbLoader { release: release(name), is_relaxed };
-            let loads = Version::ALL.map(|(_, writer)| {
-                let format = RdbFormat::of(writer.release());
+            let writers = Version::of_each_series().map(|(_, version)| version.release());
+            let loads = writers.filter(|writer| writer.is_compared()).map(|writer| {
+                let format = RdbFormat::of(writer);
                 let loads = loader.check_file(format, &Keyspace::default()).is_ok();
                 assert_eq!(loader.accepts(format.version), loads, "{name}: payloads match files");
                 if loads { 'x' } else { '-' }

@@ -1,5 +1,6 @@
 //! Later changes to failure detection (§6).
 
+use super::is_valkey_before;
 use crate::bus::{Bus, BusCtx, Todo};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
@@ -8,14 +9,21 @@ use sim_store::time::Millis;
 
 /// Valkey 8.1 adds FAIL without clearing PFAIL, and lists the node as `fail?,fail,noaddr`.
 const NOADDR_CLEARS_PFAIL: Since = Since::valkey(9, 0);
+/// A report is removed even if its sender no longer owns slots.
+const REVOKES_REPORTS: Since = Since::valkey(8, 1);
 
 const LOGS_SUSPICIONS: Since = Since::valkey(8, 0);
 
 questions! {
-    /// The failure flags in a replica's gossip are processed, although they add no report.
-    reads_reports_from_replicas = Rule::SlotOwnersReport;
     /// A node without an address is marked as FAIL without a quorum.
     treats_noaddr_as_fail = Rule::OtherIdMeansFail;
+}
+
+/// Returns true if the failure flags in a replica's gossip are processed, although they add no
+/// report.
+#[inline]
+pub(crate) fn reads_reports_from_replicas(bus: &Bus) -> bool {
+    bus.rules.version.has(Rule::SlotOwnersReport) && !is_valkey_before(bus, REVOKES_REPORTS)
 }
 
 /// Returns true if this node logs PFAIL at the `notice` level.
@@ -58,11 +66,10 @@ pub(crate) fn rounded_report_time(bus: &Bus, now: Millis) -> Option<Millis> {
     Some(Millis((now.secs() + 1) * 1_000))
 }
 
-/// Removes the failure reports of nodes that have lost their slots since. Only Valkey 8 does this.
+/// Removes the failure reports of nodes that have lost their slots since. Only Valkey 8.1 does this.
 #[inline(always)]
 pub(crate) fn drop_reports_of_former_owners(bus: &mut Bus, ctx: &mut BusCtx<'_>, suspect: PeerIx) {
-    let version = bus.rules.version;
-    if !version.has(Rule::SlotOwnersReport) || version.has(Rule::ReportsInSeconds) {
+    if !reads_reports_from_replicas(bus) || bus.rules.version.has(Rule::ReportsInSeconds) {
         return;
     }
 

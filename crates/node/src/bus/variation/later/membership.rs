@@ -1,11 +1,13 @@
 //! Later changes to handshakes, links and `nodes.conf` (§3, §12).
 
+use super::is_valkey_before;
 use crate::bus::{Bus, BusCtx};
 use crate::table::PeerIx;
-use sim_store::rules::{Rule, Version};
+use sim_store::rules::{Rule, Since, Version};
 use sim_store::time::Millis;
 
 const RETRIES_PER_HALF_TIMEOUT: i64 = 10;
+const RESENDS_MEET: Since = Since::valkey(8, 1);
 
 questions! {
     /// MEET is repeated until it is answered, and resent to a peer that has no inbound link.
@@ -20,6 +22,13 @@ questions! {
     ignores_saved_replica_epoch = Rule::ReplicasLoadNoEpoch;
     /// At startup, keys in slots that another node owns are deleted.
     deletes_foreign_keys = Rule::ForeignKeysAreDeleted;
+}
+
+/// Returns true if a new link starts with MEET until the peer has answered. Valkey did this before
+/// it had the rest of `retry-meet`.
+#[inline]
+pub(crate) fn keeps_meet_flag(bus: &Bus) -> bool {
+    repeats_meet(bus) || is_valkey_before(bus, RESENDS_MEET)
 }
 
 /// Returns true if inbound links are bound to the peers that opened them.

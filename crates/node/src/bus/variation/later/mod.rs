@@ -15,3 +15,13 @@ pub(crate) use failure::*;
 pub(crate) use gossip::*;
 pub(crate) use membership::*;
 pub(crate) use roles::*;
+
+use crate::bus::Bus;
+use sim_store::rules::Since;
+
+/// Returns true for the releases of Valkey that do not have a behaviour yet.
+#[inline]
+fn is_valkey_before(bus: &Bus, behaviour: Since) -> bool {
+    let release = bus.rules.version.release();
+    Since::VALKEY.is_in(release) && !behaviour.is_in(release)
+}

@@ -1,9 +1,14 @@
 //! Later changes to demotions and to switching masters (§5.6.4, §5.12).
 
+use super::is_valkey_before;
 use crate::bus::Bus;
 use crate::effect::notice::SwitchCause;
 use crate::table::PeerIx;
 use sim_store::rules::{Rule, Since};
+
+/// Valkey 9.0.5 also has this, but the modelled 9.0.3 does not.
+const CHECKS_EPOCH_OF_DEMOTED_MASTER: Since = Since::valkey(9, 1);
+const BROADCASTS_EVERY_SWITCH: Since = Since::valkey(9, 0);
 
 questions! {
     /// A packet that announces a demotion with a stale config epoch is dropped.
@@ -24,20 +29,16 @@ questions! {
     discards_unrelated_history = Rule::OtherShardsStartEmpty;
 }
 
-/// Returns true if only the successor's config epoch can make a demotion stale, as in Valkey 8.
+/// Returns true if only the successor's config epoch can make a demotion stale.
 pub(crate) fn ignores_epoch_of_demoted_master(bus: &Bus) -> bool {
-    drops_stale_demotions(bus) && is_valkey_8(bus)
+    drops_stale_demotions(bus) && is_valkey_before(bus, CHECKS_EPOCH_OF_DEMOTED_MASTER)
 }
 
 /// Returns true if a switch of master is broadcast. Valkey 8 does so only after a claim, and in
 /// CLUSTER REPLICATE.
 pub(crate) fn broadcasts_switch(bus: &Bus, cause: SwitchCause) -> bool {
-    broadcasts_role_changes(bus) && (cause == SwitchCause::Claim || !is_valkey_8(bus))
-}
-
-fn is_valkey_8(bus: &Bus) -> bool {
-    let release = bus.rules.version.release();
-    Since::VALKEY.is_in(release) && !Since::valkey(9, 0).is_in(release)
+    broadcasts_role_changes(bus)
+        && (cause == SwitchCause::Claim || !is_valkey_before(bus, BROADCASTS_EVERY_SWITCH))
 }
 
 /// Returns true if nodes track shard IDs.

@@ -1,0 +1,114 @@
+//! Nodes run the series that a scenario names, or the scenario gets a warning.
+
+use sim_runner::runner::warnings::ScenarioWarnings;
+use sim_scenario::listing::Origin;
+use sim_scenario::plan::Plan;
+use sim_store::rules::Version;
+
+use crate::support::project::Project;
+
+const RESHARD: &str = "redis-cli --cluster rebalance 127.0.0.1:7000";
+
+fn text(version: &str, step: &str, tables: &str) -> String {
+    format!(
+        "cluster = {{ masters = 3, formed = true, version = '{version}' }}
+         script.steps = ['{step}']
+         {tables}"
+    )
+}
+
+fn plan(version: &str, step: &str, tables: &str) -> Plan {
+    sim_scenario::load("a.toml", text(version, step, tables).as_bytes(), &[]).unwrap()
+}
+
+fn warnings(version: &str, step: &str, tables: &str) -> Vec<String> {
+    let warnings = plan(version, step, tables).model_warnings();
+    warnings.into_iter().map(|warning| warning.message).collect()
+}
+
+#[test]
+fn a_node_reports_the_series_that_was_typed() {
+    for (name, version) in Version::INTERMEDIATE {
+        let project = Project::with(&[("a.toml", &text(name, "info server", ""))]);
+        let run = project.sim("run a.toml");
+        let field = format!("{}_version:{version}", version.product().to_lowercase());
+        run.assert(0, &[&field]);
+        assert_eq!(Origin::of(&field).unwrap().version(), name);
+        assert_eq!(run.stderr.is_empty(), name != "redis-8.4", "{}", run.stderr);
+    }
+}
+
+#[test]
+fn upgrading_mixing_or_resharding_an_approximated_series_gives_a_warning() {
+    let member =
+        |version| format!("node = [{{ port = 7001, member = true, version = '{version}' }}]");
+    let setslot = "on 7000 cluster setslot 0 stable";
+    for (version, step, tables, operation, series) in [
+        ("8.4", "upgrade 7000 to 8.6", "", "an upgrade", "Redis 8.4"),
+        ("8.2", "upgrade 7000 to 8.4.1", "", "an upgrade", "Redis 8.4"),
+        ("8.10", "upgrade 7000 to 8.12", "", "an upgrade", "Redis 8.12"),
+        ("6.0", "upgrade 7000 to 6.2", "", "an upgrade", "Redis 6.0"),
+        ("8.4", "ping", &member("8.6"), "a mixed cluster", "Redis 8.4"),
+        ("9.1", "ping", &member("9.2"), "a mixed cluster", "Valkey 9.2"),
+        ("8.4", RESHARD, "", "a slot migration", "Redis 8.4"),
+        ("8.4", setslot, "", "a slot migration", "Redis 8.4"),
+    ] {
+        let expected = format!("{operation} may have the opposite result on real {series} servers");
+        assert_eq!(warnings(version, step, tables), [expected]);
+    }
+
+    for (version, step, tables) in [
+        ("8.4", "kill 7000", ""),
+        ("8.4", "ping", &*member("8.4.1")),
+        ("8.4", RESHARD, "test.unmodelled = ['version']"),
+        ("8.6", RESHARD, ""),
+        ("valkey-8.0.2", "upgrade 7000 to 9.0", ""),
+    ] {
+        assert_eq!(warnings(version, step, tables), [""; 0], "{version}: {step}");
+    }
+}
+
+#[test]
+fn the_warning_spares_real_servers_and_older_snapshots() {
+    let plan = plan("8.12", RESHARD, "");
+    assert_eq!(ScenarioWarnings::on_servers(&plan).count(), 0);
+    let on_model = ScenarioWarnings::on_model(&plan);
+    assert!(on_model.any_existed_at(Some(5)) && !on_model.any_existed_at(Some(4)));
+}
+
+#[test]
+fn an_override_that_an_intermediate_series_no_longer_needs_is_accepted() {
+    let text = text("valkey-8.0", "ping", "");
+    let project = Project::with(&[("a.toml", &text.replace(" }", ", rules = ['-retry-meet'] }"))]);
+    project.sim("run a.toml").assert(0, &["note: `-retry-meet` has no effect"]);
+}
+
+#[test]
+fn a_test_applies_to_the_series_that_it_lists() {
+    for (listed, expected) in [
+        ("redis-8.10", "redis-8.10"),
+        ("8.6", "redis-8.6"),
+        ("8", "redis-8.4 redis-8.6 redis-8.8 redis-8.10"),
+        ("7", "redis-7.4"),
+        ("valkey-7", "valkey-7.2"),
+        ("valkey-8", "valkey-8.0 valkey-8.1"),
+        ("valkey-9", "valkey-9.0 valkey-9.1"),
+    ] {
+        let text = format!("test.versions = ['{listed}']\nscript.steps = ['ping']");
+        let test = sim_scenario::parse("a.toml", text.as_bytes(), &[]).unwrap().test.unwrap();
+        let names = Version::of_each_series().map(|(name, _)| name);
+        let included: Vec<_> = names.filter(|name| test.applies_to(name)).collect();
+        assert_eq!(included.join(" "), expected);
+    }
+}
+
+#[test]
+fn the_list_of_versions_names_the_series_without_a_comparison() {
+    let listed = Project::with(&[]).sim("versions").stdout;
+    let names = |evidence: &str| -> Vec<&str> {
+        let rows = listed.lines().filter(|line| line.contains(evidence));
+        rows.filter_map(|row| row.split(' ').next()).collect()
+    };
+    assert_eq!(names("not compared"), ["redis-8.4"]);
+    assert_eq!(names("compared with a real server").len(), 14);
+}
