@@ -202,7 +202,13 @@ fn two_builds_share_a_cluster_and_a_node_is_upgraded() {
     let (project, servers) = with_real_servers(&scenario(&tables, &steps));
     symlink(servers.last().unwrap(), project.path("new")).unwrap();
     let args = "run a.toml --server ./s0 --server other=./new --server valkey-8.1=./new";
-    project.sim(args).assert(0, &[]).assert_lacks("note:");
+    let finished = project.sim(args);
+    finished.assert(0, &[]);
+
+    // The last server need not be Valkey 8.1, but no label is unused.
+    for note in finished.stderr.lines().filter(|line| line.starts_with("note:")) {
+        assert!(note.starts_with("note: version `valkey-8.1` runs on "), "{note}");
+    }
 }
 
 #[test]
