@@ -61,20 +61,20 @@ impl ComparedCase {
     /// Pairs the plans of a scenario that runs exactly as written.
     #[must_use]
     pub fn written(new: Plan, baseline: Plan) -> ComparedCase {
-        ComparedCase {
-            file: None,
-            new: SeedRuns::new(Some(new), RunMode::AsWritten),
-            baseline: SeedRuns::new(Some(baseline), RunMode::AsWritten),
-        }
+        ComparedCase::of_plans(new, baseline, RunMode::AsWritten)
     }
 
     /// Like [`ComparedCase::written`], but a changed reply also counts against the new build.
     #[must_use]
     pub fn with_replies(new: Plan, baseline: Plan) -> ComparedCase {
+        ComparedCase::of_plans(new, baseline, RunMode::Replies)
+    }
+
+    fn of_plans(new: Plan, baseline: Plan, mode: RunMode) -> ComparedCase {
         ComparedCase {
             file: None,
-            new: SeedRuns::new(Some(new), RunMode::Replies),
-            baseline: SeedRuns::new(Some(baseline), RunMode::Replies),
+            new: SeedRuns::new(Some(new), mode),
+            baseline: SeedRuns::new(Some(baseline), mode),
         }
     }
 

@@ -8,8 +8,8 @@ use crate::shrink::renumber::renumber_entry;
 use sim_engine::network::NodeNo;
 use sim_scenario::step::{Entry, Pattern, Renaming, Step};
 
-/// The most parts into which the nodes of one fault are divided. In a large cluster, a candidate
-/// therefore removes several nodes at once.
+/// The maximum number of groups that a fault's nodes are split into. In a large cluster, each
+/// candidate therefore removes several nodes at once.
 const PARTS_MAX: usize = 12;
 
 /// Returns the groups of nodes that a candidate may remove from the fault at `index`.

@@ -10,8 +10,8 @@ use crate::workload::transport::Transport;
 use sim_store::resp::Reply;
 use sim_store::time::Time;
 
-/// A client that reuses its connections still picks any member once in this many times, because all
-/// of its connections may lead to nodes with an outdated slot map.
+/// A client that reuses its connections sends one in this many lookups to a random member, because
+/// all of its connections may lead to nodes with an outdated slot map.
 const ANY_MEMBER_ONCE_IN: u32 = 16;
 
 impl VirtualClient {
