@@ -348,11 +348,18 @@ mod tests {
 
     #[test]
     fn version_text_names_oldest_and_newest_releases() {
-        for (name, version) in Version::ALL {
-            let (major, minor, _) = version.release().number();
-            let is_outer = !matches!(name, "redis-7.0" | "redis-7.2" | "redis-7.4" | "redis-8.2");
-            let number = format!(" {major}.{minor}");
-            assert_eq!(super::LONG_VERSION.contains(&number), is_outer, "{name}");
-        }
+        let range = |is_valkey: bool| {
+            let versions = Version::ALL.into_iter().chain(Version::INTERMEDIATE);
+            let mut numbers: Vec<_> = versions
+                .filter(|(name, _)| name.starts_with("valkey") == is_valkey)
+                .map(|(_, version)| version.release().number())
+                .collect();
+            numbers.sort_unstable();
+            let oldest = numbers[0];
+            let newest = numbers[numbers.len() - 1];
+            format!("{}.{} to {}.{}", oldest.0, oldest.1, newest.0, newest.1)
+        };
+        let expected = format!("Redis {} and Valkey {}", range(false), range(true));
+        assert!(super::LONG_VERSION.ends_with(&expected), "{}", *super::LONG_VERSION);
     }
 }
