@@ -106,41 +106,64 @@ use sim_store::time::{Span, Time, Wall};
 /// The complete state of a simulation.
 #[derive(Debug, Clone)]
 pub struct World<P: Program = Node> {
+    //
+    // Settings
+    //
     seed: Seed,
     start: Wall,
     crash_report: Span,
     input_cost: Span,
     event_budget: u64,
     overrun: OverrunPolicy,
+    disk_config: DiskConfig,
+
+    //
+    // Virtual time and events
+    //
     now: Time,
     last_id: EventId,
     /// The ID of the event being processed.
     current: EventId,
     cause: EventId,
+    /// The index of the current event loop iteration. A process can run several iterations at the
+    /// same instant.
+    pass: u8,
     queue: Queue<QueuedEvent>,
     ticks: Lane<NextTick>,
     refusals: Refusals,
-    network: Network,
+
+    //
+    // Machines and the network
+    //
     machines: Vec<Machine<P>>,
-    clients: OpenClients,
-    remote: RemoteServers,
+    ids: Ids,
+    network: Network,
     /// The inbound bus links that have a keepalive timer.
     keepalive_links: BTreeSet<LinkId>,
-    ids: Ids,
-    out: Outbox,
-    spare_messages: BoxPool<ReplMessage>,
-    spare_replies: BoxPool<Reply>,
+    clients: OpenClients,
+    remote: RemoteServers,
+
+    //
+    // Injected faults
+    //
     interceptors: Interceptors,
     held_messages: HeldMessages,
     /// The crash point armed on each node.
     armed: BTreeMap<NodeNo, Armed>,
-    disk_config: DiskConfig,
     slow_disks: BTreeMap<NodeNo, SlowDisk>,
-    /// The index of the current event loop iteration. A process can run several iterations at the
-    /// same instant.
-    pass: u8,
     /// The saved disk snapshot of each node.
     snapshots: BTreeMap<NodeNo, Snapshot>,
+
+    //
+    // Buffers that are reused between events
+    //
+    out: Outbox,
+    spare_messages: BoxPool<ReplMessage>,
+    spare_replies: BoxPool<Reply>,
+
+    //
+    // Observation
+    //
     observers: Observers,
     stats: Stats,
     fingerprint: Fingerprint,

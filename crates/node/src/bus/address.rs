@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 
-use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo};
+use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo, later};
 use crate::config::Config;
 use crate::effect::LinkEnd;
 use crate::table::PeerIx;
@@ -90,14 +90,14 @@ impl Bus {
     /// Applies the changes that CONFIG SET has made to this node's announced address and names.
     pub(crate) fn sync_announcements(&mut self, ctx: &mut BusCtx<'_>, old: &Config) {
         self.sync_announced_ip(ctx);
-        self.sync_names(ctx.config);
+        later::sync_announced_names(self, ctx.config);
         if announced_endpoint(old) != announced_endpoint(ctx.config) {
             self.take_configured_ports(ctx);
         }
     }
 
     /// Updates a known sender's address if it has changed, like `nodeUpdateAddressIfNeeded` (§5.4).
-    #[inline(always)]
+    #[inline]
     pub(super) fn update_address(
         &mut self,
         ctx: &mut BusCtx<'_>,

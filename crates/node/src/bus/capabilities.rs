@@ -64,7 +64,7 @@ impl Bus {
 
     /// Returns true if this node cannot parse a packet because of its extensions.
     #[inline]
-    pub(super) fn discards(&self, packet: &Packet) -> bool {
+    pub(super) fn cannot_parse_extensions(&self, packet: &Packet) -> bool {
         packet.gossip.sender_capabilities.contains(Capabilities::EXTENSIONS)
             && !PARSES_EXTENSIONS.is_in(self.rules.version.release())
             && !packet.gossip.extensions.is_empty()

@@ -106,7 +106,7 @@ impl Bus {
 
     /// Returns true if the claimed slots differ from the slots recorded for the sender or its
     /// master (§5.6.5).
-    #[inline(always)]
+    #[inline]
     fn claim_differs(&mut self, sender: PeerIx, claimed: &Arc<SlotSet>) -> bool {
         let Some(master) = self.master_of(sender) else { return false };
         let recorded = &self.table.peer(master).slots;

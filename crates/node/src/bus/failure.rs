@@ -119,7 +119,7 @@ impl Bus {
 
     /// Marks a node as FAIL if it is flagged as PFAIL locally and a majority of masters report it
     /// as failing (`markNodeAsFailingIfNeeded`, §6.3).
-    #[inline(always)]
+    #[inline]
     fn mark_failing_if_needed(&mut self, ctx: &mut BusCtx<'_>, suspect: PeerIx) {
         let flags = self.table.flags(suspect);
         if !flags.any(Flags::PFAIL) || flags.any(Flags::FAIL) {
@@ -244,14 +244,14 @@ impl Bus {
 
     /// Returns the number of valid failure reports about a node, after removing expired ones
     /// (§6.4).
-    #[inline(always)]
+    #[inline]
     pub(crate) fn failure_report_count(&mut self, ctx: &mut BusCtx<'_>, suspect: PeerIx) -> u32 {
         self.purge_reports(ctx, suspect);
         self.table.report_count(suspect)
     }
 
     /// Removes the failure reports about a node that no longer count (§6.4).
-    #[inline(always)]
+    #[inline]
     pub(super) fn purge_reports(&mut self, ctx: &mut BusCtx<'_>, suspect: PeerIx) {
         if self.table.is_reported(suspect) {
             self.expire_reports(ctx, suspect);
@@ -260,7 +260,7 @@ impl Bus {
     }
 
     /// Removes the failure reports that are older than twice the node timeout (§6.4).
-    #[inline(always)]
+    #[inline]
     fn expire_reports(&mut self, ctx: &mut BusCtx<'_>, suspect: PeerIx) {
         if defect::keeps_expired_reports(self) {
             return;

@@ -1,32 +1,66 @@
-//! The gossip section of heartbeats: choosing entries to send and merging received ones (§4.4,
+//! Gossip: which nodes a heartbeat describes, and what the receiver does with each entry (§4.4,
 //! §5.9).
 //!
-//! This is the hot path in a large cluster, since every packet in a 1,000-node cluster carries 100
-//! entries. Sampling and merging touch only the compact arrays of the [table](crate::table).
+//! Every PING, PONG and MEET has a gossip section. An entry holds a node's ID, address, flags, and
+//! last ping and pong times, all as the sender sees them.
+//!
+//! 1. **The sender samples its table.** It wants a tenth of the known nodes, but at least three. It
+//!    draws nodes at random, at most three times as often, so the sample can come out short. Only
+//!    nodes that pass `suitability` are included, each of them once. A FAIL node is sampled like any
+//!    other (`select_gossip`, §4.4).
+//! 2. **PFAIL nodes are added to every heartbeat**, on top of the sample, so that failure reports
+//!    reach a quorum quickly (§4.4).
+//! 3. **An entry about an unknown node adds that node**, without a handshake, if the receiver knows
+//!    the sender. This is how one `CLUSTER MEET` introduces a node to a whole cluster
+//!    (`merge_entry`, §5.9.3).
+//! 4. **An entry from a master is a failure report** if it has the PFAIL or FAIL flag. Otherwise it
+//!    withdraws that master's report. The receiver never copies the flags of a known node; the
+//!    `failure` module counts the reports instead (§5.9.2).
+//! 5. **An entry without those flags advances the node's pong time**, which postpones the
+//!    receiver's own ping. This requires that the receiver has no pending ping to the node and no
+//!    failure report about it (§5.9.2).
+//! 6. **Such an entry also corrects the address** of a node that the receiver has flagged as PFAIL
+//!    or FAIL (§5.9.2).
+//!
+//! The submodules only make this fast: `sampling` makes the random draws, and `bulk` merges the
+//! entries for which step 5 is all there is to do.
 //!
 //! This file follows Redis 6.2.3. In that release, every call into `later` (newer releases),
 //! `defect` (injected bugs) or `proposed` (unreleased fixes) returns `false` or `None`, or has no
 //! effect on the protocol.
 
+mod bulk;
+mod sampling;
+
 use crate::bus::{Bus, BusCtx, BusLine, later, proposed};
-use crate::table::{GossipScratch, PeerIx, Quota, Table};
+use crate::table::{GossipScratch, PeerIx, Quota};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Packet;
 use crate::wire::section::{Gossip, GossipSection};
 use sim_store::text::log::Level;
 use sim_store::time::Millis;
 
+/// The number of random draws that are allowed for each wanted gossip entry (§4.4).
+const DRAWS_PER_ENTRY: usize = 3;
+
 /// How far a gossiped pong time may be ahead of the cached clock (§5.9.2).
 const PONG_TOLERANCE: Millis = Millis(500);
 
-/// The number of sampling attempts that are allowed for each wanted gossip entry (§4.4).
-const DRAWS_PER_ENTRY: usize = 3;
-
-/// With this many gossip entries or more, it is faster to sample in a single pass over all nodes.
-const BULK_SAMPLE_THRESHOLD: usize = 20;
+/// The outcome of drawing a node for the sample. Each outcome uses up one draw (§4.4).
+#[derive(Debug, PartialEq, Eq)]
+enum Suitability {
+    /// The node is included, unless it has been drawn before.
+    Usable,
+    /// The node is left out.
+    Skipped,
+    /// The node is left out, and the sample may now have one entry fewer at most. Redis tracks this
+    /// limit in `freshnodes`.
+    Useless,
+}
 
 impl Bus {
-    /// Fills the gossip section with a random sample of nodes, followed by the PFAIL nodes (§4.4).
+    /// Fills the gossip section with a random sample of nodes, followed by the PFAIL nodes
+    /// (`clusterSendPing`, §4.4).
     pub(super) fn select_gossip(
         &mut self,
         scratch: &mut GossipScratch,
@@ -37,11 +71,13 @@ impl Bus {
         if later::gossips_about_neighbours(self) {
             later::sample_neighbours(self, skipped, section);
         } else {
-            self.draw_gossip(scratch, skipped, section);
+            let wanted = self.gossip_sample_size();
+            let quota = Quota { wanted, draws: DRAWS_PER_ENTRY * wanted };
+            self.draw_sample(scratch, quota, skipped, section);
         }
 
-        // PFAIL nodes are always included, so that failure reports reach a quorum quickly.
-        // Their number is capped at the count of the last cron run.
+        // The number of PFAIL entries is limited to the count of the last cron run. Nodes in
+        // handshake or without an address are left out here too.
         if self.pfail_nodes > 0 {
             self.table.add_suspects(self.pfail_nodes as usize, section);
         }
@@ -49,100 +85,35 @@ impl Bus {
     }
 
     /// Returns the size of a gossip sample: a tenth of the known nodes, but at least three (§4.4).
-    pub(super) fn max_gossip_entries(&self) -> usize {
-        let known = self.table.len();
-        (known / 10).max(3).min(known.saturating_sub(2))
+    pub(super) fn gossip_sample_size(&self) -> usize {
+        (self.table.len() / 10).max(3).min(self.fresh_nodes())
     }
 
-    /// Samples nodes with independent random picks, like `clusterSendPing` (§4.4).
-    /// The `skipped` node is left out, except by the fast path for large clusters, where one entry
-    /// makes no difference.
-    fn draw_gossip(
-        &mut self,
-        scratch: &mut GossipScratch,
-        skipped: Option<PeerIx>,
-        section: &mut GossipSection,
-    ) {
-        // Redis's `freshnodes`: the possible entries, which exclude the sender and the receiver.
-        let mut fresh_nodes = self.table.len().saturating_sub(2);
-        let max_entries = self.max_gossip_entries();
-        let mut quota = Quota { draws: DRAWS_PER_ENTRY * max_entries, wanted: max_entries };
-        section.reserve(max_entries);
-        let is_compact = self.table.open_section(section, max_entries);
-
-        // A small table is sampled in one call.
-        let small_sample =
-            self.table.sample_small(&mut self.gossip_draws, quota, fresh_nodes, skipped);
-        if let Some(sample) = small_sample {
-            for &peer in sample.drawn() {
-                self.table.add_to_gossip(peer, section);
-            }
-            return;
-        }
-
-        // In a large table, a single pass over all nodes fills most of the quota.
-        scratch.seen.reset(self.table.capacity());
-        scratch.slow.clear();
-        let mut sampler = self.table.sampler(&mut self.gossip_draws);
-        if is_compact && max_entries >= BULK_SAMPLE_THRESHOLD {
-            sampler.sample_bulk(&mut section.compact, &mut quota, &mut scratch.slow);
-        }
-
-        // Draw until the quota is used up. The sampler adds compact entries itself, and returns
-        // only the peers that need a full entry.
-        loop {
-            let drawn = match scratch.slow.pop() {
-                Some(peer) => Some(peer),
-                None if is_compact => sampler.sample_fast_path(&mut section.compact, &mut quota),
-                None => sampler.draw_any(&mut quota),
-            };
-            let Some(peer) = drawn else { return };
-
-            match self.table.suitability(peer) {
-                Suitability::Usable if Some(peer) != skipped => {
-                    let is_new = scratch.seen.insert(peer);
-                    if is_new {
-                        section.push(self.table.gossip_entry(peer));
-                        quota.wanted = quota.wanted.saturating_sub(1);
-                    }
-                }
-                // This node cannot be gossiped about, so fewer entries may be possible.
-                Suitability::Useless => {
-                    fresh_nodes = fresh_nodes.saturating_sub(1);
-                    quota.wanted = max_entries.min(fresh_nodes).saturating_sub(section.len());
-                }
-                Suitability::Usable | Suitability::Skipped => {}
-            }
-        }
+    /// Returns the limit on the sample size. It discounts the sender and the receiver, although the
+    /// receiver can be drawn (§4.4).
+    fn fresh_nodes(&self) -> usize {
+        self.table.len().saturating_sub(2)
     }
-}
 
-/// The outcome of sampling one node for the gossip section (§4.4).
-enum Suitability {
-    /// The node is skipped, but still counts as a sampling attempt.
-    Skipped,
-    /// Like `Skipped`, but also decrements Redis's `freshnodes` counter.
-    Useless,
-    /// The node can be included.
-    Usable,
-}
-
-impl Table {
-    /// Classifies a sampled node that the fast path could not handle (§4.4).
-    fn suitability(&self, ix: PeerIx) -> Suitability {
-        if self.is_eligible(ix) {
-            Suitability::Usable
-        } else if self.flags(ix).any(Flags::PASSED_OVER) {
-            Suitability::Skipped
-        } else {
-            Suitability::Useless
+    /// Decides whether a drawn node belongs in the sample (§4.4).
+    fn suitability(&self, peer: PeerIx) -> Suitability {
+        // The header describes this node, and PFAIL nodes follow the sample anyway.
+        let flags = self.table.flags(peer);
+        if flags.any(Flags::MYSELF | Flags::PFAIL) {
+            return Suitability::Skipped;
         }
-    }
-}
 
-impl Bus {
-    /// Merges a received gossip section (`clusterProcessGossipSection`, §5.9). Gossip from an
-    /// unknown sender cannot add nodes (§5.3.2).
+        if flags.any(Flags::HANDSHAKE | Flags::NOADDR) {
+            return Suitability::Useless;
+        }
+        if !self.table.has_slots(peer) && self.table.link(peer).is_none() {
+            return Suitability::Useless;
+        }
+        Suitability::Usable
+    }
+
+    /// Merges a received gossip section (`clusterProcessGossipSection`, §5.9). `sender` is `None`
+    /// for a MEET from an unknown node. The gossip in its other packets is not read (§5.3.2).
     pub(super) fn merge_gossip(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -150,74 +121,29 @@ impl Bus {
         packet: &Packet,
     ) {
         self.log_gossip(ctx, packet);
-
-        // Pong times from the future are ignored, because the sender's clock may be ahead.
-        let max_pong_secs = ((ctx.cached_time + PONG_TOLERANCE).0 as u64 / 1_000) as u32;
-
-        // Merge the compact entries in bulk. In a healthy cluster, that usually covers all entries.
-        let unmerged = &mut ctx.out.drawn.unmerged;
-        unmerged.reserve(packet.gossip.len());
-        self.table.merge_compact(&packet.gossip, max_pong_secs, unmerged);
-        if unmerged.is_empty() && packet.gossip.is_all_compact() {
-            return;
-        }
-
-        // Merge the others one by one, and return the buffer for reuse.
-        let mut unmerged = std::mem::take(unmerged);
-        self.merge_entries(ctx, sender, packet, &unmerged, max_pong_secs);
-        unmerged.clear();
-        ctx.out.drawn.unmerged = unmerged;
-
-        self.merge_entries(ctx, sender, packet, packet.gossip.own_entries(), max_pong_secs);
-        packet.gossip.prefetch_shared();
-        for block in packet.gossip.shared_blocks() {
-            self.merge_entries(ctx, sender, packet, block, max_pong_secs);
-        }
+        self.merge_each_entry(ctx, packet, move |bus, ctx, packet, gossip| {
+            bus.merge_entry(ctx, sender, packet, gossip)
+        });
     }
 
-    /// Merges gossip entries in order, ignoring pong times after `max_pong_secs`.
-    fn merge_entries(
+    /// Merges one gossip entry (§5.9.2, §5.9.3).
+    #[inline]
+    fn merge_entry(
         &mut self,
         ctx: &mut BusCtx<'_>,
         sender: Option<PeerIx>,
         packet: &Packet,
-        mut entries: &[Gossip],
-        max_pong_secs: u32,
-    ) {
-        while !entries.is_empty() {
-            // If an earlier entry led to a decision, continue after the node has applied it.
-            if ctx.is_waiting() {
-                let remaining = entries.to_vec();
-                self.then_with(ctx, packet, move |bus, ctx, packet| {
-                    bus.merge_entries(ctx, sender, packet, &remaining, max_pong_secs)
-                });
-                return;
-            }
-
-            // The table merges entries about healthy peers, and stops at any other entry.
-            let merged_count = self.table.merge(entries, max_pong_secs);
-            let Some((gossip, remaining)) = entries[merged_count..].split_first() else { return };
-            entries = remaining;
-
-            match self.table.find(gossip.node) {
-                Some(peer) => self.merge_suspect_entry(ctx, sender, peer, gossip, max_pong_secs),
-                None if sender.is_some() => self.add_gossiped(ctx, gossip, packet),
-                None => {}
-            }
-        }
-    }
-
-    /// Merges a gossip entry for a node that the sender or the receiver considers to be failing.
-    /// This is the slow path (§5.9.2).
-    #[inline]
-    fn merge_suspect_entry(
-        &mut self,
-        ctx: &mut BusCtx<'_>,
-        sender: Option<PeerIx>,
-        peer: PeerIx,
         gossip: &Gossip,
-        max_pong_secs: u32,
     ) {
+        // Only a member of the cluster can introduce a node.
+        let Some(peer) = self.table.find(gossip.node) else {
+            if sender.is_some() {
+                self.add_gossiped(ctx, gossip, packet);
+            }
+            return;
+        };
+
+        // This does nothing if the sender is a replica, or if the entry is about this node.
         if let Some(sender) = sender {
             self.update_failure_report(ctx, sender, peer, gossip.flags.is_failing());
         }
@@ -225,10 +151,10 @@ impl Bus {
             return;
         }
 
-        // Adopt the sender's pong time, which saves a ping, unless there is doubt about the peer.
+        // Adopt the sender's pong time if it is newer, unless there is doubt about the peer.
         if !self.table.is_ping_pending(peer) && !later::freezes_pong_time(self, peer) {
             self.purge_reports(ctx, peer);
-            if !self.table.is_reported(peer) && gossip.pong_received <= max_pong_secs {
+            if !self.table.is_reported(peer) && gossip.pong_received <= max_pong_secs(ctx) {
                 self.table.advance_pong(peer, gossip.pong_received);
             }
         }
@@ -254,18 +180,18 @@ impl Bus {
         later::follow_moved_master(self, ctx, peer, gossiped);
     }
 
-    /// Adds a node discovered through gossip (§5.9.3).
+    /// Adds a node discovered through gossip, with the flags and address in its entry (§5.9.3).
     #[cold]
     fn add_gossiped(&mut self, ctx: &mut BusCtx<'_>, gossip: &Gossip, packet: &Packet) {
         let cached_seconds = ctx.cached_time.0 / 1_000;
         if gossip.flags.any(Flags::NOADDR) || self.blacklisted(gossip.node, cached_seconds) {
             return;
         }
+
         let now = ctx.now.millis();
-        let ix = self.table.insert(ctx.ids, gossip.node, gossip.flags, gossip.endpoint, now);
-        self.learn_capabilities(ix, packet.gossip.peer_capabilities.get(gossip.node));
-        self.list_in_shard(ix);
-        self.announce(ctx, ix);
+        let peer = self.table.insert(ctx.ids, gossip.node, gossip.flags, gossip.endpoint, now);
+        later::note_new_peer(self, peer, packet.gossip.peer_capabilities.get(gossip.node));
+        self.announce(ctx, peer);
     }
 
     fn log_gossip(&self, ctx: &mut BusCtx<'_>, packet: &Packet) {
@@ -280,286 +206,11 @@ impl Bus {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::lab::{Lab, endpoint, id};
-    use crate::wire::packet::MessageType;
-    use sim_store::time::Wall;
-    use std::collections::BTreeSet;
-
-    fn chosen(lab: &mut Lab, at: usize) -> Vec<PeerIx> {
-        let mut gossip = GossipSection::default();
-        lab.act(at, |node, ctx| node.bus.select_gossip(&mut ctx.out.drawn, None, &mut gossip));
-        let table = &lab.node(at).bus.table;
-        gossip.iter().filter_map(|entry| table.find(entry.node)).collect()
-    }
-
-    #[test]
-    fn later_versions_do_not_gossip_about_the_receiver() {
-        for (version, includes) in [("6.2.3", true), ("redis-8.2", false), ("valkey-9.1", false)] {
-            let mut lab = Lab::formed(6, 0, 15_000);
-            lab.set_version(sim_store::rules::Version::named(version).unwrap());
-            lab.run(300);
-            let receiver = Some(lab.peer(0, 1));
-            let mut seen = BTreeSet::new();
-            for _ in 0..100 {
-                let mut gossip = GossipSection::default();
-                lab.act(0, |node, ctx| {
-                    node.bus.select_gossip(&mut ctx.out.drawn, receiver, &mut gossip)
-                });
-                seen.extend(gossip.iter().map(|entry| lab.node(0).bus.table.find(entry.node)));
-            }
-            assert_eq!(seen.contains(&receiver), includes, "{version}");
-            assert_eq!(seen.len(), 4 + usize::from(includes), "{version}");
-        }
-    }
-
-    #[test]
-    fn valkey_9_1_gossips_about_neighbours_in_the_table() {
-        let mut lab = Lab::formed(20, 0, 15_000);
-        lab.set_version(sim_store::rules::Version::named("valkey-9.1").unwrap());
-        lab.run(300);
-        let bus = &lab.node(0).bus;
-        let others: Vec<PeerIx> =
-            bus.table.order().iter().copied().filter(|&ix| ix != bus.myself).collect();
-        for _ in 0..50 {
-            let sample = BTreeSet::from_iter(chosen(&mut lab, 0));
-            let is_window =
-                |first| others.iter().cycle().skip(first).take(3).all(|ix| sample.contains(ix));
-            assert!(sample.len() == 3 && (0..others.len()).any(is_window), "{sample:?}");
-        }
-    }
-
-    #[test]
-    fn two_nodes_send_no_gossip_4_4() {
-        let mut lab = Lab::formed(2, 0, 15_000);
-        lab.run(300);
-        assert!((0..50).all(|_| chosen(&mut lab, 0).is_empty()));
-    }
-
-    #[test]
-    fn three_nodes_gossip_at_most_one_entry_4_4() {
-        let mut lab = Lab::formed(3, 0, 15_000);
-        lab.run(300);
-        let me = lab.node(0).bus.myself;
-        let counts: Vec<usize> = (0..200).map(|_| chosen(&mut lab, 0).len()).collect();
-        assert_eq!(counts.iter().max(), Some(&1));
-        assert!(counts.contains(&0), "all three samples can hit the sender itself");
-        assert!((0..50).all(|_| !chosen(&mut lab, 0).contains(&me)));
-    }
-
-    #[test]
-    fn gossip_covers_a_tenth_but_at_least_three_4_4() {
-        for (nodes, wanted) in [(6, 3), (29, 3), (40, 4)] {
-            let mut lab = Lab::formed(nodes, 0, 15_000);
-            lab.run(300);
-            let mut most = 0;
-            for _ in 0..50 {
-                let chosen = chosen(&mut lab, 0);
-                let distinct: BTreeSet<PeerIx> = chosen.iter().copied().collect();
-                assert_eq!(distinct.len(), chosen.len(), "entries should be distinct");
-                most = most.max(chosen.len());
-            }
-            assert_eq!(most, wanted);
-        }
-    }
-
-    #[test]
-    fn there_are_three_draws_for_each_wanted_entry_4_4() {
-        let mut lab = Lab::formed(3, 0, 15_000);
-        lab.run(300);
-        let me = lab.node(0).bus.myself;
-        let misses = (0..4_000).filter(|_| chosen(&mut lab, 0).is_empty()).count();
-        let table = &lab.node(0).bus.table;
-        let mut stream = sim_store::rng::Seed(1).stream(sim_store::rng::Purpose::Gossip, 9, 9);
-        let mut lottery = table.sampler(&mut stream);
-        let draws = 40_000_u64;
-        let self_hits = (0..draws).filter(|_| lottery.draw() == me).count() as u64;
-        let expected = (4_000 * self_hits.pow(3) / draws.pow(3)) as usize;
-        assert!(misses.abs_diff(expected) < 60, "{misses} of {expected}");
-    }
-
-    #[test]
-    fn disconnected_node_without_slots_is_not_gossiped_4_4() {
-        let mut lab = Lab::formed(4, 0, 15_000);
-        lab.run(300);
-        let (dead, lost, isolated) = (lab.peer(0, 1), lab.peer(0, 2), lab.peer(0, 3));
-        lab.act(0, |node, ctx| {
-            node.bus.table.set_flags(dead, Flags::NOADDR);
-            node.bus.close_link(ctx, isolated);
-        });
-        let gossiped: BTreeSet<PeerIx> = (0..100).flat_map(|_| chosen(&mut lab, 0)).collect();
-        assert_eq!(
-            gossiped,
-            [lost, isolated].into(),
-            "a slot owner should be gossiped even without a link"
-        );
-        lab.node(0).bus.del_node_slots(isolated);
-        let gossiped: BTreeSet<PeerIx> = (0..100).flat_map(|_| chosen(&mut lab, 0)).collect();
-        assert_eq!(gossiped, [lost].into());
-    }
-
-    #[test]
-    fn fail_is_sampled_and_pfail_always_gossiped_4_4() {
-        let mut lab = Lab::formed(8, 0, 15_000);
-        lab.run(300);
-        let (failing, suspected) = (lab.peer(0, 1), lab.peer(0, 2));
-        lab.node(0).bus.table.set_flags(failing, Flags::FAIL);
-        lab.node(0).bus.table.set_flags(suspected, Flags::PFAIL);
-        let before: Vec<Vec<PeerIx>> = (0..50).map(|_| chosen(&mut lab, 0)).collect();
-        assert!(
-            before.iter().all(|all| !all.contains(&suspected)),
-            "PFAIL should not be gossiped before the next cron run"
-        );
-        assert!(before.iter().any(|all| all.contains(&failing)));
-        assert!(before.iter().any(|all| !all.contains(&failing)));
-        lab.node(0).bus.pfail_nodes = 1;
-        let after: Vec<Vec<PeerIx>> = (0..50).map(|_| chosen(&mut lab, 0)).collect();
-        assert!(after.iter().all(|all| all.last() == Some(&suspected)));
-    }
-
-    #[test]
-    fn gossip_times_are_whole_seconds_0_3_3() {
-        let mut lab = Lab::formed(3, 0, 15_000);
-        lab.run(300);
-        let peer = lab.peer(0, 1);
-        let table = &mut lab.node(0).bus.table;
-        table.set_ping_sent(peer, Millis(7_999));
-        table.set_pong_received(peer, Millis(5_001));
-        let gossip = table.gossip_entry(peer);
-        assert_eq!((gossip.ping_sent, gossip.pong_received), (7, 5));
-        assert_eq!(gossip.flags, Flags::MASTER);
-    }
-
-    /// Has node 1 gossip to node 0 about node 2. Returns node 0's resulting pong time for node 2.
-    fn gossip_pong(lab: &mut Lab, flags: Flags, second: i64) -> Millis {
-        let mut ping = lab.message(1, MessageType::Ping);
-        let entry = lab.gossip(2, flags);
-        ping.gossip.push(Gossip { pong_received: second as u32, ..entry });
-        lab.deliver(0, 1, &ping);
-        let peer = lab.peer(0, 2);
-        lab.node(0).bus.table.pong_received(peer)
-    }
-
-    /// Sets up three idle nodes. Returns the lab, node 2's index in node 0's table, and the current
-    /// Unix time.
-    fn quiet() -> (Lab, PeerIx, i64) {
-        let mut lab = Lab::formed(3, 0, 15_000);
-        lab.run(400);
-        lab.isolate(2);
-        let second = lab.now.secs() + 60;
-        lab.now = Wall(second as u64 * 1_000_000);
-        lab.node(0).process.cached_time = lab.now.millis();
-        let peer = lab.peer(0, 2);
-        (lab, peer, second)
-    }
-
-    #[test]
-    fn gossip_advances_pong_time_5_9_2() {
-        let (mut lab, _, now) = quiet();
-        assert_eq!(gossip_pong(&mut lab, Flags::MASTER, now - 5), Millis((now - 5) * 1_000));
-        assert_eq!(
-            gossip_pong(&mut lab, Flags::MASTER, now - 9),
-            Millis((now - 5) * 1_000),
-            "the pong time should not go backwards"
-        );
-        assert_eq!(gossip_pong(&mut lab, Flags::MASTER, now), Millis(now * 1_000));
-    }
-
-    #[test]
-    fn a_pong_from_the_future_does_not_count_5_9_2() {
-        let (mut lab, _, now) = quiet();
-        let before = gossip_pong(&mut lab, Flags::MASTER, 0);
-        assert_eq!(gossip_pong(&mut lab, Flags::MASTER, now + 1), before);
-        lab.node(0).process.cached_time = Millis(now * 1_000 + 500);
-        assert_eq!(gossip_pong(&mut lab, Flags::MASTER, now + 1), Millis((now + 1) * 1_000));
-    }
-
-    #[test]
-    fn pending_ping_or_report_blocks_gossiped_pong_5_9_2() {
-        let (mut lab, peer, now) = quiet();
-        let before = gossip_pong(&mut lab, Flags::MASTER, 0);
-        assert_eq!(gossip_pong(&mut lab, Flags::MASTER | Flags::FAIL, now), before);
-        let third = lab.node(0).bus.myself;
-        lab.on_bus(0, |bus, ctx| bus.update_failure_report(ctx, third, peer, true));
-        assert_eq!(gossip_pong(&mut lab, Flags::MASTER, now), before);
-        lab.on_bus(0, |bus, ctx| bus.update_failure_report(ctx, third, peer, false));
-        lab.node(0).bus.table.set_ping_sent(peer, Millis(1));
-        assert_eq!(gossip_pong(&mut lab, Flags::MASTER, now), before);
-    }
-
-    #[test]
-    fn gossip_sets_own_pong_time_5_9_2() {
-        let mut lab = Lab::formed(4, 0, 3_000);
-        lab.run(6_000);
-        let me = lab.node(0).bus.myself;
-        let pong = lab.node(0).bus.table.pong_received(me);
-        assert!(pong.0 > 0 && pong.0 % 1_000 == 0, "{pong}");
-    }
-
-    #[test]
-    fn an_unknown_node_is_added_as_it_is_described_5_9_3() {
-        let mut lab = Lab::formed(3, 0, 15_000);
-        lab.run(400);
-        lab.clear_records();
-        let mut ping = lab.message(1, MessageType::Ping);
-        let entry = lab.gossip(9, Flags::REPLICA | Flags::FAIL);
-        ping.gossip.push(entry);
-        lab.deliver(0, 1, &ping);
-        assert_eq!(lab.find(0, 9).map(|ix| lab.node(0).bus.table.flags(ix)), Some(entry.flags));
-        assert!(lab.line(0, 9).contains(" 10.0.0.10:7000@17000 slave,fail - 0 0 0 disconnected"));
-        assert!(lab.saves.is_empty(), "adding a gossiped node should not trigger a save");
-    }
-
-    #[test]
-    fn untrusted_noaddr_and_blacklisted_nodes_are_not_added_5_9_3() {
-        let mut lab = Lab::formed(3, 0, 15_000);
-        lab.run(400);
-        let mut ping = lab.message(1, MessageType::Ping);
-        let entry = lab.gossip(9, Flags::MASTER | Flags::NOADDR);
-        ping.gossip.push(entry);
-        lab.deliver(0, 1, &ping);
-        assert_eq!(lab.find(0, 9), None);
-        ping.gossip = [Gossip { flags: Flags::MASTER, ..entry }].into_iter().collect();
-        ping.sender = lab.ids.intern(id(8));
-        lab.deliver(0, 1, &ping);
-        assert_eq!(lab.find(0, 9), None);
-        ping.sender = lab.ids.intern(id(1));
-        lab.deliver(0, 1, &ping);
-        let added = lab.peer(0, 9);
-        lab.on_bus(0, |bus, ctx| bus.forget(ctx, added, ""));
-        lab.deliver(0, 1, &ping);
-        assert_eq!(lab.find(0, 9), None);
-    }
-
-    #[test]
-    fn failing_node_takes_gossiped_address_5_9_2() {
-        let mut lab = Lab::formed(3, 0, 15_000);
-        lab.run(400);
-        let peer = lab.peer(0, 2);
-        for (flags, moves) in [(Flags::NONE, false), (Flags::PFAIL, true)] {
-            lab.node(0).bus.table.set_flags(peer, flags);
-            let mut ping = lab.message(1, MessageType::Ping);
-            let mut entry = lab.gossip(2, Flags::MASTER);
-            entry.endpoint =
-                lab.ids.intern_endpoint(sim_store::id::Endpoint { port: 9_000, ..endpoint(2) });
-            ping.gossip.push(entry);
-            lab.deliver(0, 1, &ping);
-            assert_eq!(lab.line(0, 2).contains(":9000@17000 "), moves);
-            assert_eq!(lab.node(0).bus.table.link(peer).is_none(), moves);
-        }
-    }
-
-    #[test]
-    fn gossip_is_logged_at_debug_level_5_9_1() {
-        let mut lab = Lab::formed(3, 0, 15_000);
-        lab.record_debug_lines();
-        lab.run(400);
-        let mut ping = lab.message(1, MessageType::Ping);
-        let entry = lab.gossip(2, Flags::MASTER);
-        ping.gossip.push(entry);
-        lab.deliver(0, 1, &ping);
-        assert!(lab.logged(0, &format!("GOSSIP {} 10.0.0.3:7000@17000 master", id(2))));
-    }
+/// Returns the latest gossiped pong time that is believed, in seconds. A later one shows that the
+/// sender's clock is ahead (§5.9.2).
+fn max_pong_secs(ctx: &BusCtx<'_>) -> u32 {
+    ((ctx.cached_time + PONG_TOLERANCE).0 as u64 / 1_000) as u32
 }
+
+#[cfg(test)]
+mod tests;

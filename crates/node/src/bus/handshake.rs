@@ -163,10 +163,9 @@ impl Bus {
         let node = ctx.ids.id(packet.sender);
         self.log(ctx, BusLine::Renamed { from: self.id_of(ctx.ids, peer), to: node });
         ctx.out.notice(Notice::Forgotten(self.table.node(peer)));
-        let capabilities = self.capabilities_after_handshake(peer, packet);
+        let capabilities = later::capabilities_after_handshake(self, peer, packet);
         self.table.rename(ctx.ids, peer, packet.sender);
-        self.learn_capabilities(peer, capabilities);
-        self.list_in_shard(peer);
+        later::note_new_peer(self, peer, capabilities);
         self.log(ctx, BusLine::HandshakeCompleted { node });
         let role = packet.flags.intersection(Flags::MASTER | Flags::REPLICA);
         self.table.clear_flags(peer, Flags::HANDSHAKE);

@@ -55,7 +55,7 @@ impl Bus {
         debug_assert!(self.table.link(ix).is_none(), "the peer already has a link");
         let link = ctx.out.new_link();
         self.table.set_link(ix, Some(link));
-        self.table.unlisted_mut(ix).link_ctime = now;
+        self.table.set_link_ctime(ix, now);
         ctx.out.effects.push(Effect::Connect { link, peer: ix, to });
     }
 
@@ -105,7 +105,7 @@ impl Bus {
                 debug_assert_eq!(self.table.link(peer), Some(end.id), "a closed link was lost");
                 self.table.set_link(peer, None);
             }
-            None => self.introductions.lost(end.id, ctx.now.millis()),
+            None => later::note_lost_inbound_link(self, end.id, ctx.now.millis()),
         }
     }
 

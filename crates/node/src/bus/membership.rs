@@ -1,10 +1,9 @@
 //! Node removal and the blacklist, which prevents forgotten nodes from being re-added (§2.5, §2.9).
 
-use crate::bus::{Bus, BusCtx, BusLine, Todo, defect, proposed};
+use crate::bus::{Bus, BusCtx, BusLine, Todo, defect, later, proposed};
 use crate::effect::notice::{FailEvidence, Suspicion};
 use crate::effect::{Ctx, Notice};
 use crate::table::PeerIx;
-use crate::wire::capabilities::Capabilities;
 use crate::wire::flags::Flags;
 use crate::wire::packet::Packet;
 use sim_store::id::NodeIx;
@@ -32,15 +31,12 @@ impl Bus {
         }
 
         // The index may be reused for another node, so no other reference may remain.
-        self.shards.remove(ix);
-        self.peer_capabilities.set(self.table.node(ix), Capabilities::empty());
         self.meet_targets.retain(|target| *target != ix);
-        self.siblings.forget(ix);
         if self.manual_failover.replica == Some(ix) {
             self.manual_failover.replica = None;
         }
+        later::note_removed_peer(self, ctx, ix);
 
-        self.forget_inbound_link(ctx, ix);
         self.close_link(ctx, ix);
         ctx.out.notice(Notice::Forgotten(self.table.node(ix)));
         self.table.remove(ix);

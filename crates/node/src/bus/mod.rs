@@ -31,8 +31,8 @@
 //! To read Redis 6.2.3, take each such question as `false` or `None`, and skip each such step. Also
 //! skip `observe::…` and notices, which only inform observers.
 //!
-//! Some differences between releases are data. Timeouts and delays come from `Timing`, log lines
-//! from `log_lines`, and minor details outside the main path from local `Since` constants.
+//! Some differences between releases are data. Timeouts and delays come from `Timing`, and log lines
+//! from `log_lines`. Only the modules for output and for later features have `Since` constants.
 //!
 //! # Other modules
 //!
@@ -128,6 +128,7 @@ pub(crate) use slot_commands::SlotAction;
 pub use slots::SlotMap;
 pub use state::MasterCountCache;
 pub use todo::Todo;
+use variation::proposed::ProposedState;
 use variation::{defect, later, proposed};
 pub use view_notices::PublishedView;
 
@@ -136,13 +137,36 @@ pub use view_notices::PublishedView;
 pub struct Bus {
     /// The version rules and injected defects that this node was started with.
     pub rules: Rules,
+
+    //
+    // Membership
+    //
     /// All known nodes, including `myself`.
     pub table: Table,
     pub myself: PeerIx,
+    /// Forgotten node IDs and the Unix time, in seconds, at which each ban expires (§2.9).
+    pub blacklist: BTreeMap<NodeIx, i64>,
+    /// Targets of `CLUSTER MEET` that have not yet sent a packet under their real ID.
+    meet_targets: Vec<PeerIx>,
+    /// The random stream for generating IDs (§0.5).
+    pub identity_draws: Stream,
+    /// The cached address for outgoing packet headers.
+    pub announced: Announced,
+    /// The value of `cluster-announce-ip` at the last cron run (§7.1).
+    pub announced_ip_seen: Option<IpAddr>,
+
+    //
+    // Slots and epochs
+    //
+    pub slots: SlotMap,
     /// The highest epoch this node has seen.
     pub current_epoch: Epoch,
     /// The epoch of the most recent vote this node granted.
     pub last_vote_epoch: Epoch,
+
+    //
+    // Cluster state
+    //
     /// True if `cluster_state` is `ok`.
     pub state_ok: bool,
     /// The reason why the last state update left `state_ok` false. Only observers use it.
@@ -150,58 +174,52 @@ pub struct Bus {
     /// The number of masters with at least one slot, as of the last state update (§6.6). Quorums
     /// are computed from this value.
     pub size: u32,
-    pub slots: SlotMap,
-    /// Work deferred until `clusterBeforeSleep` (§0.4).
-    pub todo: Todo,
-    /// The number of messages queued on links since startup, by type (§4.3).
-    pub sent: [u64; COUNTERS.len()],
-    /// The number of messages received since startup, by type (§4.3).
-    pub received: [u64; COUNTERS.len()],
-    /// The number of PFAIL nodes counted by the last cron run (§4.4).
-    pub pfail_nodes: u32,
-    /// Forgotten node IDs and the Unix time, in seconds, at which each ban expires (§2.9).
-    pub blacklist: BTreeMap<NodeIx, i64>,
+    /// Cached master counts, used to compute the cluster state (§6.6).
+    pub masters: MasterCountCache,
     /// The time of the first cluster state update (§6.6).
     pub first_state_check: Millis,
     /// The last time this node was in a minority partition (§6.6).
     pub among_minority: Millis,
-    /// The latest pong time that each sender has gossiped about each node
-    /// (`old-messages-are-dropped`).
-    newest_pongs: BTreeMap<(NodeIx, NodeIx), u32>,
-    /// The highest config epoch of each master, as reported by its replicas
-    /// (`old-messages-are-dropped`).
-    reported_epochs: BTreeMap<NodeIx, Epoch>,
-    /// The most recent vote request from one of this node's replicas: who sent it and when
-    /// (`elections-come-first`).
-    replica_vote_request: Option<(NodeIx, Millis)>,
-    /// The time at which this node last resumed after a stall (`minorities-decide-nothing`).
-    stalled: Millis,
+
+    //
+    // Cron and gossip
+    //
     /// The number of times `clusterCron` has run (§7.1).
     pub cron_iteration: u64,
+    /// The number of PFAIL nodes counted by the last cron run (§4.4).
+    pub pfail_nodes: u32,
     /// The random stream for choosing ping targets and gossip entries (§0.6.4).
     pub gossip_draws: Stream,
-    /// The random stream for generating IDs (§0.5).
-    pub identity_draws: Stream,
+    /// Work deferred until `clusterBeforeSleep` (§0.4).
+    pub todo: Todo,
+
+    //
+    // Failover and replica migration
+    //
     pub election: Election,
     /// Manual failover state (§8.5).
     pub manual_failover: ManualFailover,
+    /// Replica count cache: the counts of all masters, used for replica migration (§7.4.1).
+    pub survey: ReplicaCountCache,
+
+    //
+    // Message counters
+    //
+    /// The number of messages queued on links since startup, by type (§4.3).
+    pub sent: [u64; COUNTERS.len()],
+    /// The number of messages received since startup, by type (§4.3).
+    pub received: [u64; COUNTERS.len()],
     /// The number of messages queued since the last event loop iteration (§0.4).
     pub queued: u32,
-    /// The cached address for outgoing packet headers.
-    pub announced: Announced,
-    /// The value of `cluster-announce-ip` at the last cron run (§7.1).
-    pub announced_ip_seen: Option<IpAddr>,
-    /// Cached replica counts of all masters, used for replica migration (§7.4.1).
-    pub survey: ReplicaCountCache,
-    /// Cached master counts, used to compute the cluster state (§6.6).
-    pub masters: MasterCountCache,
+
+    //
+    // Later releases and proposed fixes
+    //
     pub shards: Shards,
     /// Tracks which sibling replicas have marked their master as FAIL.
     pub siblings: Siblings,
-    /// Each peer's inbound link, used to detect an incomplete handshake.
+    /// Inbound links: each peer's link to this node, used to detect an incomplete handshake.
     pub introductions: InboundLinks,
-    /// Targets of `CLUSTER MEET` that have not yet sent a packet under their real ID.
-    meet_targets: Vec<PeerIx>,
     /// Slots that their owner no longer claims (`owner_not_claiming_slot` in Redis).
     unclaimed: Option<Box<SlotSet>>,
     /// Slots that this node has granted to the target of an atomic migration, if there are any.
@@ -211,7 +229,13 @@ pub struct Bus {
     peer_capabilities: PeerCapabilities,
     /// Byte counters for `CLUSTER INFO`.
     bytes: BusBytes,
-    /// The view that was last published to observers, or `None` if there are no observers.
+    /// The state that only unreleased fixes use.
+    proposed: ProposedState,
+
+    //
+    // Observers and tests
+    //
+    /// Published view: the view that observers last received, or `None` if there are none.
     pub told: Option<Box<PublishedView>>,
     /// Disables the cron's optimisations, so that tests can compare the optimised cron with a full
     /// scan of all peers.
@@ -234,43 +258,40 @@ impl Bus {
             rules,
             table: Table::new(order_seed),
             myself: PeerIx(0),
+            blacklist: BTreeMap::new(),
+            meet_targets: Vec::new(),
+            identity_draws: id_rng,
+            announced: Announced::default(),
+            announced_ip_seen: None,
+            slots: SlotMap::default(),
             current_epoch: Epoch(0),
             last_vote_epoch: Epoch(0),
             state_ok: false,
             down_reason: DownReason::Delay,
             // CLUSTER INFO shows this initial value until the first state update.
-            size: if rules.version.release().logs_node_names() { 0 } else { 1 },
-            slots: SlotMap::default(),
-            todo: Todo::NOTHING,
-            sent: [0; COUNTERS.len()],
-            received: [0; COUNTERS.len()],
-            pfail_nodes: 0,
-            blacklist: BTreeMap::new(),
+            size: if later::starts_with_size_zero(rules.version) { 0 } else { 1 },
+            masters: MasterCountCache::default(),
             first_state_check: Millis::NEVER,
             among_minority: Millis::NEVER,
-            newest_pongs: BTreeMap::new(),
-            reported_epochs: BTreeMap::new(),
-            replica_vote_request: None,
-            stalled: Millis::NEVER,
             cron_iteration: 0,
+            pfail_nodes: 0,
             gossip_draws: gossip_rng,
-            identity_draws: id_rng,
+            todo: Todo::NOTHING,
             election: Election::new(election_rng),
             manual_failover: ManualFailover::default(),
-            queued: 0,
-            announced: Announced::default(),
-            announced_ip_seen: None,
             survey: ReplicaCountCache::default(),
-            masters: MasterCountCache::default(),
+            sent: [0; COUNTERS.len()],
+            received: [0; COUNTERS.len()],
+            queued: 0,
             shards: Shards::new(order_seed),
             siblings: Siblings::default(),
             introductions: InboundLinks::default(),
-            meet_targets: Vec::new(),
+            unclaimed: None,
+            granted: None,
             host_names: HostNames::default(),
             peer_capabilities: PeerCapabilities::default(),
             bytes: BusBytes::default(),
-            unclaimed: None,
-            granted: None,
+            proposed: ProposedState::default(),
             told: None,
             #[cfg(test)]
             naive: false,
@@ -281,6 +302,11 @@ impl Bus {
     pub(crate) fn reseed(&mut self, gossip: Stream, election: Stream) {
         self.gossip_draws = gossip;
         self.election.draws = election;
+    }
+
+    /// Records that the process has just resumed after a stall.
+    pub(crate) fn note_stall(&mut self, now: Millis) {
+        proposed::note_stall(self, now);
     }
 
     #[must_use]

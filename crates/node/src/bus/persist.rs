@@ -10,12 +10,9 @@ use crate::table::{PeerIx, TableSnapshot};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
 use sim_store::id::{Endpoint, Ids, NodeId};
-use sim_store::rules::Since;
 use sim_store::slot::Slot;
 use sim_store::text::written;
 use sim_store::time::Millis;
-
-const FIRST_CONFIG_HAS_PORTS: Since = Since::valkey(8, 0);
 
 impl Bus {
     /// Returns the current contents of `nodes.conf` (§12.1).
@@ -53,7 +50,7 @@ impl Bus {
         self.myself = self.table.insert(ctx.ids, node, flags, Ids::NOWHERE, ctx.now.millis());
         self.init_shards();
         self.log(ctx, BusLine::NoConfig { me });
-        if FIRST_CONFIG_HAS_PORTS.is_in(ctx.config.version.release()) {
+        if later::saves_ports_at_first_start(self) {
             self.take_configured_ports(ctx);
         }
         self.save_and_sync_config(ctx);

@@ -1,10 +1,22 @@
 //! Packet processing, in the same order as `clusterProcessPacket` (§5).
 //!
+//! 1. **The header is applied first**, whatever the type of the packet. If the sender is known, the
+//!    packet shows that it is alive, and may raise `currentEpoch` and the sender's config epoch
+//!    (`note_header`, §5.1).
+//! 2. **PING and MEET are answered with a PONG**, even if the sender is unknown. Only MEET makes the
+//!    receiver add an unknown sender (`receive_ping`, §5.3).
+//! 3. **On an outbound link, the sender's ID is checked.** That completes a handshake, or reveals
+//!    that another node has taken the address. A PONG there answers the pending ping
+//!    (`receive_heartbeat`, §5.5, §5.6.3).
+//! 4. **A heartbeat from a known node updates the receiver's view**: first the sender's role, then
+//!    its slots, and last its gossip (`merge_view`, §5.6).
+//! 5. **Other types have their own modules**: FAIL in `failure`, UPDATE in `claims`, votes in `vote`
+//!    and MFSTART in `manual_failover` (§5.10).
+//!
 //! This file follows Redis 6.2.3. In that release, every call into `later` (newer releases),
 //! `defect` (injected bugs) or `proposed` (unreleased fixes) returns `false` or `None`, or has no
 //! effect on the protocol.
 
-use crate::bus::bytes::COUNTS_BYTES;
 use crate::bus::{Bus, BusCtx, BusLine, Todo, defect, later, proposed};
 use crate::effect::LinkEnd;
 use crate::table::PeerIx;
@@ -27,11 +39,9 @@ impl Bus {
         packet: &'p Packet,
     ) -> Option<Publication<'p>> {
         self.received[packet.number()] += 1;
-        if COUNTS_BYTES.is_in(ctx.config.version.release()) {
-            self.bytes.received.add(packet);
-        }
+        later::count_received_bytes(self, packet);
         self.log(ctx, BusLine::Processing { packet });
-        if self.discards(packet) {
+        if self.cannot_parse_extensions(packet) {
             return None;
         }
 
@@ -77,10 +87,8 @@ impl Bus {
     /// Processes the common header of a packet from a known sender (§5.1.4, §5.1.5).
     fn note_header(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx, packet: &Packet) {
         // Any packet shows that the sender is alive.
-        self.table.unlisted_mut(sender).data_received = ctx.now.millis();
-        if matches!(packet.kind, MessageType::Ping | MessageType::Pong | MessageType::Meet) {
-            self.learn_capabilities(sender, packet.gossip.sender_capabilities);
-        }
+        self.table.set_data_received(sender, ctx.now.millis());
+        later::note_capabilities(self, sender, packet);
         if self.table.flags(sender).any(Flags::HANDSHAKE) {
             return;
         }
@@ -95,7 +103,7 @@ impl Bus {
         }
 
         later::note_master_failed_flag(self, sender, packet);
-        self.table.unlisted_mut(sender).repl_offset = packet.offset;
+        self.table.set_repl_offset(sender, packet.offset);
         self.note_paused_offset(ctx, sender, packet);
     }
 

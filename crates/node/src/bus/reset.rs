@@ -5,21 +5,13 @@ use crate::effect::Notice;
 use crate::table::PeerIx;
 use crate::wire::packet::Epoch;
 use sim_store::id::NodeId;
-use sim_store::rules::Since;
-
-const RESET_FLUSHES_THE_FILE: Since = Since::valkey(9, 0);
-const SOFT_RESET_MOVES_REPLICA: Since = Since::valkey(9, 0);
-const SOFT_RESET_MOVES_MASTER: Since = Since::valkey(9, 1);
 
 impl Bus {
     /// Forgets all other nodes and slot assignments (`clusterReset`, §9.21).
     pub(crate) fn reset_cluster(&mut self, ctx: &mut BusCtx<'_>, hard: bool, client: &str) {
         self.log(ctx, BusLine::Resets { client });
 
-        let soft_reset_moves =
-            if self.is_master() { SOFT_RESET_MOVES_MASTER } else { SOFT_RESET_MOVES_REPLICA };
-        let leaves_shard = hard || soft_reset_moves.is_in(self.rules.version.release());
-        if leaves_shard && later::tracks_shards(self) {
+        if later::leaves_shard_on_reset(self, hard) {
             self.move_to_new_shard(ctx);
         }
         if !self.is_master() {
@@ -49,7 +41,9 @@ impl Bus {
                 self.remove_node(ctx, node);
             }
         }
-        self.list_in_shard(self.myself);
+        if later::tracks_shards(self) {
+            self.list_in_shard(self.myself);
+        }
         if later::gossips_forgotten_nodes(self) {
             self.blacklist.clear();
         }
@@ -59,7 +53,7 @@ impl Bus {
         self.make_master(ctx, self.myself);
         ctx.decide(Decision::BecomeMaster);
         ctx.decide(Decision::FlushKeys);
-        if RESET_FLUSHES_THE_FILE.is_in(self.rules.version.release()) {
+        if later::flushes_file_on_reset(self) {
             ctx.decide(Decision::FlushFile);
         }
     }

@@ -17,9 +17,6 @@ use crate::bus::{Bus, BusCtx, BusLine, Todo, later, proposed};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Epoch, Packet};
-use sim_store::rules::Since;
-
-const LOGS_EMPTY_HANDOVERS: Since = Since::REDIS;
 
 impl Bus {
     /// Applies the role in the sender's header. Returns false if the packet is stale and must not
@@ -39,14 +36,13 @@ impl Bus {
         // The sender is now a replica. If it was a master, its slots must be dealt with first.
         if self.table.flags(sender).is_master() {
             if let Some(successor) = master
-                && self.same_shard(successor, sender)
+                && later::is_demoted_within_shard(self, sender, successor)
             {
                 let is_accepted = self.step_down(ctx, sender, successor, packet);
                 if !is_accepted {
                     return false;
                 }
             } else {
-                // Releases without shard IDs always take this branch.
                 self.leave_shard(ctx, sender, master);
             }
             self.demote(sender);
@@ -178,7 +174,7 @@ impl Bus {
         let epoch = packet.config_epoch;
 
         let count = slots.len();
-        if count > 0 || LOGS_EMPTY_HANDOVERS.is_in(self.rules.version.release()) {
+        if count > 0 || !later::omits_empty_handovers_from_log(self) {
             let (by, shard) = self.id_and_shard(ctx.ids, sender);
             let to = self.id_of(ctx.ids, successor);
             self.log(ctx, BusLine::SlotsHandedOver { by, to, shard, count, epoch });

@@ -6,7 +6,6 @@
 
 use std::sync::Arc;
 
-use crate::bus::bytes::COUNTS_BYTES;
 use crate::bus::{Bus, BusCtx, later, proposed};
 use crate::effect::{Effect, LinkId};
 use crate::table::PeerIx;
@@ -57,18 +56,16 @@ impl Bus {
     }
 
     /// Queues a message on a link (§4.3).
-    #[inline(always)]
+    #[inline]
     pub(super) fn queue(&mut self, ctx: &mut BusCtx<'_>, link: LinkId, packet: Box<Packet>) {
-        self.count_sent(ctx, &packet);
+        self.count_sent(&packet);
         ctx.out.effects.push(Effect::Send(link, packet));
     }
 
-    #[inline(always)]
-    fn count_sent(&mut self, ctx: &BusCtx<'_>, packet: &Packet) {
+    #[inline]
+    fn count_sent(&mut self, packet: &Packet) {
         self.sent[packet.number()] += 1;
-        if COUNTS_BYTES.is_in(ctx.config.version.release()) {
-            self.bytes.sent.add(packet);
-        }
+        later::count_sent_bytes(self, packet);
         self.queued += 1;
     }
 
@@ -89,9 +86,7 @@ impl Bus {
         }
 
         let mut packet = self.heartbeat(ctx, to, kind);
-        if self.sends_extensions(to) {
-            later::append_extensions(self, ctx, &mut packet);
-        }
+        later::extend_heartbeat(self, ctx, to, &mut packet);
         self.queue(ctx, link, packet);
     }
 
@@ -104,12 +99,9 @@ impl Bus {
         ping: &Packet,
     ) {
         let mut packet = self.heartbeat(ctx, sender, MessageType::Pong);
-        let has_extensions = match sender {
-            Some(_) => self.sends_extensions(sender),
-            None => self.sends_extensions_to_stranger(link, ping),
-        };
-        if has_extensions {
-            later::append_extensions(self, ctx, &mut packet);
+        match sender {
+            Some(_) => later::extend_heartbeat(self, ctx, sender, &mut packet),
+            None => later::extend_pong_to_stranger(self, ctx, link, ping, &mut packet),
         }
         self.queue(ctx, link, packet);
     }
@@ -174,7 +166,7 @@ impl Bus {
         let mut packet = self.message(ctx, MessageType::Fail);
         packet.body = Body::Fail(self.table.node(failed));
         for _ in &links {
-            self.count_sent(ctx, &packet);
+            self.count_sent(&packet);
         }
         ctx.out.effects.push(Effect::Broadcast(links, Arc::new(Packet::clone(&packet))));
         ctx.out.packets.give(packet);

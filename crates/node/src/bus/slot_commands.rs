@@ -3,14 +3,7 @@
 
 use crate::bus::{Bus, BusCtx, BusLine, PongTo, Todo, defect, later, proposed};
 use crate::table::PeerIx;
-use sim_store::rules::Since;
 use sim_store::slot::{Slot, SlotSet};
-
-/// The releases that save `nodes.conf` before announcing an imported slot.
-///
-/// A paused command runs after the regular save, so Valkey saves the file again before
-/// broadcasting.
-const SAVES_BEFORE_ANNOUNCING_IMPORT: Since = Since::valkey(8, 1);
 
 /// The actions of CLUSTER SETSLOT.
 #[derive(Clone, Copy)]
@@ -121,7 +114,7 @@ impl Bus {
         }
         self.slots.importing.remove(&slot);
 
-        if SAVES_BEFORE_ANNOUNCING_IMPORT.is_in(ctx.config.version.release()) {
+        if later::saves_before_announcing_import(self) {
             self.todo.add(Todo::TELL_ALL);
         } else {
             self.broadcast_pong(ctx, PongTo::All);

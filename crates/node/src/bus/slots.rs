@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use crate::bus::Bus;
+use crate::bus::{Bus, later};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use sim_store::slot::owners::Owners;
@@ -116,7 +116,7 @@ impl Bus {
             self.table.set_flags(to, Flags::MIGRATE_TO);
         }
         self.slots.assign(slot, Some(to));
-        self.remove_from_unclaimed(|unclaimed| unclaimed.remove(slot));
+        later::remove_from_unclaimed(self, |unclaimed| unclaimed.remove(slot));
         true
     }
 
@@ -129,7 +129,7 @@ impl Bus {
         let count = peer.slot_count - 1;
         self.table.set_slot_count(owner, count);
         self.slots.assign(slot, None);
-        self.remove_from_unclaimed(|unclaimed| unclaimed.remove(slot));
+        later::remove_from_unclaimed(self, |unclaimed| unclaimed.remove(slot));
         true
     }
 
@@ -139,7 +139,7 @@ impl Bus {
         // slow path, because adding its first slot can set MIGRATE_TO.
         if self.slots.owner(slot) == Some(to) && self.table.peer(to).slot_count > 1 {
             self.slots.changes += 1;
-            self.remove_from_unclaimed(|unclaimed| unclaimed.remove(slot));
+            later::remove_from_unclaimed(self, |unclaimed| unclaimed.remove(slot));
             return;
         }
         self.del_slot(slot);
@@ -149,7 +149,7 @@ impl Bus {
     /// Reassigns many slots at once. This is equivalent to calling `del_slot` and `add_slot` for
     /// each of them (§2.7).
     pub(crate) fn take_slots(&mut self, taken: &SlotSet, to: PeerIx) {
-        self.remove_from_unclaimed(|unclaimed| unclaimed.subtract(taken));
+        later::remove_from_unclaimed(self, |unclaimed| unclaimed.subtract(taken));
 
         // Update the owner map, and count the slots that each node loses.
         let mut losses: SmallVec<[(PeerIx, u16); 4]> = SmallVec::new();
@@ -213,7 +213,7 @@ impl Bus {
             for run in slots.runs() {
                 self.slots.assign_run(run, None);
             }
-            self.remove_from_unclaimed(|unclaimed| unclaimed.subtract(&slots));
+            later::remove_from_unclaimed(self, |unclaimed| unclaimed.subtract(&slots));
         }
         count
     }

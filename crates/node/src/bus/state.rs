@@ -5,17 +5,15 @@
 //! delays the switch to `ok` after a restart and after being in a minority, so that it can learn of
 //! a failover before it accepts writes.
 
-use crate::bus::{Bus, BusCtx, BusLine, Todo, defect, observe};
+use crate::bus::{Bus, BusCtx, BusLine, Todo, defect, later, observe};
 use crate::config::Config;
 use crate::effect::admission::DownReason;
 use crate::effect::notice::Coverage;
 use crate::table::OwnerCounts;
 use crate::wire::flags::Flags;
-use sim_store::rules::{Since, majority};
+use sim_store::rules::majority;
 use sim_store::slot::SLOTS;
 use sim_store::time::Millis;
-
-const LOGS_WHY_DOWN: Since = Since::valkey(8, 1);
 
 /// The counts of slot owners at the last state update, if there has been one.
 #[derive(Debug, Clone, Default)]
@@ -136,7 +134,7 @@ impl Bus {
         }
 
         self.log(ctx, BusLine::ClusterDown);
-        if LOGS_WHY_DOWN.is_in(ctx.config.version.release()) {
+        if later::logs_why_cluster_is_down(self) {
             let reason = match self.coverage() {
                 Coverage::Minority { .. } => BusLine::DownMinority,
                 _ => BusLine::DownUncovered,

@@ -110,6 +110,13 @@ impl Bus {
     /// Records a vote for `candidate` to replace `master`, and sends FAILOVER_AUTH_ACK (§8.4.7).
     fn grant_vote(&mut self, ctx: &mut BusCtx<'_>, candidate: PeerIx, master: PeerIx) {
         let epoch = self.current_epoch;
+        assert!(self.owns_slots(self.myself), "only a master with slots votes");
+        assert!(
+            self.last_vote_epoch != epoch || defect::votes_repeatedly(self),
+            "one vote per epoch"
+        );
+        assert_eq!(self.table.peer(candidate).replica_of(), Some(master));
+
         self.last_vote_epoch = epoch;
         self.table.history_mut(master).voted_time = ctx.now.millis();
 

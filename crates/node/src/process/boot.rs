@@ -165,9 +165,9 @@ impl Node {
         node
     }
 
-    /// Returns true since Redis 7.2, which logs its warnings and its port earlier during startup.
+    /// Returns true if the warnings and the port are logged earlier during startup.
     fn has_newer_startup_log(&self) -> bool {
-        self.config.version.release().logs_node_names()
+        Since::redis(7, 2).is_in(self.config.version.release())
     }
 
     fn log_banner(&self, ctx: &mut Ctx<'_>) {

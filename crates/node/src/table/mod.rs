@@ -182,10 +182,22 @@ impl Table {
         &mut self.peers[ix.index()]
     }
 
-    /// A faster [`peer_mut`](Self::peer_mut), only for the fields that `nodes.conf` does not show.
+    // `nodes.conf` does not show the next three fields, so setting them keeps the record in the
+    // baseline of the snapshots.
+
     #[inline]
-    pub(crate) fn unlisted_mut(&mut self, ix: PeerIx) -> &mut Peer {
-        &mut self.peers[ix.index()]
+    pub(crate) fn set_data_received(&mut self, ix: PeerIx, time: Millis) {
+        self.peers[ix.index()].data_received = time;
+    }
+
+    #[inline]
+    pub(crate) fn set_repl_offset(&mut self, ix: PeerIx, offset: u64) {
+        self.peers[ix.index()].repl_offset = offset;
+    }
+
+    #[inline]
+    pub(crate) fn set_link_ctime(&mut self, ix: PeerIx, time: Millis) {
+        self.peers[ix.index()].link_ctime = time;
     }
 
     /// Returns a node's rarely used fields.

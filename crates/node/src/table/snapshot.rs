@@ -161,7 +161,7 @@ mod tests {
         assert_eq!(table.next_snapshot().modified.len(), 1);
 
         lab.assert_audit_detects(0, "stale baseline", |node| {
-            node.bus.table.unlisted_mut(PeerIx(4)).config_epoch = Epoch(78);
+            node.bus.table.peers[4].config_epoch = Epoch(78);
         });
     }
 }

@@ -99,11 +99,11 @@ pub enum SlotSignal {
     StreamEnds,
     /// A keepalive from either side of a Valkey migration.
     Alive,
-    /// A Valkey target has the snapshot and asks the source to pause writes.
+    /// A request to pause writes, from a Valkey target that has the snapshot.
     PausePlease,
     /// A Valkey source has paused writes and flushed its write stream.
     Paused,
-    /// A Valkey target asks to take over the slots.
+    /// A request to take over the slots, from a Valkey target.
     MayITake,
     /// A Valkey source allows the target to take over the slots.
     Granted,

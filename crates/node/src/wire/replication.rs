@@ -34,7 +34,7 @@ pub enum ReplMessage {
     /// The replica's `REPLCONF capa eof capa psync2`.
     Capabilities,
     /// Like `Capabilities`, but also names the master that the replica expects
-    /// (`replicas-know-their-master`).
+    /// (`verify-master-id-on-sync`).
     CapabilitiesFor(NodeIx),
     /// Like `Capabilities` or `CapabilitiesFor`, from a replica that also sends `REPLCONF version`.
     /// Both commands are in the same pipeline, so they are modelled as one message.

@@ -22,6 +22,8 @@ const LOG_PERIOD: ByRelease<i64> =
 const LOG_DELAY: Millis = Millis(5_000);
 const LOGS_WITHOUT_DELAY: Since = Since::valkey(8, 0);
 
+const LOGS_VOTE_COUNT: Since = Since::redis(7, 2);
+
 impl Bus {
     /// Records why the failover cannot proceed and logs the reason, subject to rate limiting
     /// (`clusterLogCantFailover`, §8.3b).
@@ -44,10 +46,9 @@ impl Bus {
         self.election.obstacle_logged = ctx.now.secs();
         self.log(ctx, BusLine::NoFailover { why: reason });
 
-        // The releases that log node names also log the vote count.
         let lacks_votes =
             matches!(reason, CantFailoverReason::Expired | CantFailoverReason::WaitingVotes);
-        if lacks_votes && ctx.config.version.release().logs_node_names() {
+        if lacks_votes && LOGS_VOTE_COUNT.is_in(ctx.config.version.release()) {
             let votes = self.election.vote_count();
             self.log(ctx, BusLine::VotesSoFar { needed: self.quorum(), votes });
         }

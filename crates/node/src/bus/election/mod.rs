@@ -206,6 +206,8 @@ impl Bus {
 
     /// Schedules a new election and discards the votes of the previous one (§8.2.4).
     pub(super) fn schedule_election(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
+        assert_eq!(self.my_master(), Some(master), "a replica can only replace its own master");
+
         let now = ctx.now.millis();
         let timing = ctx.config.timing();
         let jitter = Millis(self.election.draws.below(timing.election_jitter().0 as u32).into());
@@ -284,6 +286,9 @@ impl Bus {
 
     /// Increments `currentEpoch` and broadcasts the vote request (§8.2.8, §4.6).
     pub(super) fn request_votes(&mut self, ctx: &mut BusCtx<'_>) {
+        assert!(!self.is_master(), "only a replica requests votes");
+        assert!(!self.election.asked, "an election has one epoch");
+
         proposed::skip_missed_epochs(self, ctx);
         if !defect::reuses_epoch_for_election(self) {
             self.set_current_epoch(ctx, self.current_epoch.next());
@@ -320,6 +325,10 @@ impl Bus {
 
     /// Adopts the election's epoch as the config epoch and replaces the master (§8.2.9).
     fn election_won(&mut self, ctx: &mut BusCtx<'_>) {
+        assert!(!self.is_master(), "only a replica wins an election");
+        assert!(self.election.asked, "the election has not started");
+        assert!(self.election.vote_count() >= self.quorum(), "the winner needs a majority");
+
         self.log(ctx, BusLine::ElectionWon);
         let epoch = self.election.epoch;
         if self.table.peer(self.myself).config_epoch < epoch {

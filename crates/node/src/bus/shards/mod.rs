@@ -18,7 +18,6 @@ use std::sync::Arc;
 use crate::bus::{Bus, ShardId, later};
 use crate::table::PeerIx;
 use sim_store::id::{Ids, NodeId, NodeIx};
-use sim_store::slot::SlotSet;
 
 /// The shard membership of the known nodes.
 #[derive(Debug, Clone, Default)]
@@ -173,7 +172,7 @@ impl Bus {
     /// Adds a node to the list of its shard (`clusterAddNodeToShard`).
     pub(super) fn list_in_shard(&mut self, ix: PeerIx) {
         let Member { founder, arrival } = self.shards.member(ix);
-        if arrival.is_none() && later::tracks_shards(self) {
+        if arrival.is_none() {
             self.shards.join(ix, founder);
         }
     }
@@ -203,15 +202,6 @@ impl Bus {
             lists.sort_by_key(|(shard, _)| shard.hash64(self.shards.seed));
         }
         lists.into_iter().map(|(_, list)| list.into_values().collect()).collect()
-    }
-
-    /// Lets `remove` take slots out of the unclaimed set, which is `None` whenever it is empty.
-    pub(super) fn remove_from_unclaimed(&mut self, remove: impl FnOnce(&mut SlotSet)) {
-        let Some(unclaimed) = &mut self.unclaimed else { return };
-        remove(unclaimed);
-        if unclaimed.is_empty() {
-            self.unclaimed = None;
-        }
     }
 
     /// Follows a chain of replicas to its end (`clusterNodeGetMaster`). Stale views can contain a

@@ -1,6 +1,7 @@
 //! Proposed fixes, which no release of Redis or Valkey has. All are off by default.
 
 use sim_store::rules::Rule;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::bus::{Bus, BusCtx, Siblings};
@@ -8,6 +9,7 @@ use crate::table::{PeerIx, Table};
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Body, Epoch, MessageType, Packet};
 use crate::wire::section::GossipSection;
+use sim_store::id::NodeIx;
 use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
 
@@ -17,7 +19,27 @@ const REQUEST_RETRY_INTERVAL: Millis = Millis(500);
 /// The number of epochs that a replica skips when it fails over.
 const SKIPPED_EPOCHS: u64 = 100;
 
+/// The part of the bus state that only these fixes use.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ProposedState {
+    /// The latest pong time that each sender has gossiped about each node (`ignore-stale-messages`).
+    newest_pongs: BTreeMap<(NodeIx, NodeIx), u32>,
+    /// The highest config epoch of each master, as reported by its replicas
+    /// (`ignore-stale-messages`).
+    reported_epochs: BTreeMap<NodeIx, Epoch>,
+    /// The most recent vote request from one of this node's replicas: who sent it and when
+    /// (`no-epoch-bump-during-election`).
+    replica_vote_request: Option<(NodeIx, Millis)>,
+    /// The time at which this node last resumed after a stall (`no-fail-reports-after-rejoin`).
+    stalled: Millis,
+}
+
 // Failure detection and gossip (§4.4, §6).
+
+/// Records the end of a stall, for [`was_recently_isolated`].
+pub(crate) fn note_stall(bus: &mut Bus, now: Millis) {
+    bus.proposed.stalled = now;
+}
 
 /// Returns true if a ping has been pending for so long that its link is reconnected, even if the
 /// peer's own packets still arrive.
@@ -49,7 +71,7 @@ fn was_recently_isolated(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
     if !bus.rules.version.has(Rule::MinoritiesDecideNothing) {
         return false;
     }
-    let last_isolated = bus.among_minority.max(bus.stalled);
+    let last_isolated = bus.among_minority.max(bus.proposed.stalled);
     let grace_period = Millis(ctx.config.node_timeout.0 / 2);
     ctx.now.millis() - last_isolated < grace_period
 }
@@ -168,7 +190,7 @@ pub(crate) fn resend_vote_request(bus: &mut Bus, ctx: &mut BusCtx<'_>) {
 /// Records a vote request from one of this node's replicas, for [`awaits_replica_election`].
 pub(crate) fn note_vote_request(bus: &mut Bus, ctx: &BusCtx<'_>, candidate: PeerIx) {
     if bus.table.peer(candidate).replica_of() == Some(bus.myself) {
-        bus.replica_vote_request = Some((bus.table.node(candidate), ctx.now.millis()));
+        bus.proposed.replica_vote_request = Some((bus.table.node(candidate), ctx.now.millis()));
     }
 }
 
@@ -178,7 +200,7 @@ pub(crate) fn awaits_replica_election(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
     if !bus.rules.version.has(Rule::ElectionsComeFirst) || !bus.is_master() {
         return false;
     }
-    let Some((replica, requested_at)) = bus.replica_vote_request else { return false };
+    let Some((replica, requested_at)) = bus.proposed.replica_vote_request else { return false };
 
     let expiry = requested_at + ctx.config.timing().election_timeout();
     if ctx.now.millis() < expiry {
@@ -206,16 +228,17 @@ pub(crate) fn track_packet_order(bus: &mut Bus, sender: PeerIx, packet: &Packet)
 
     // A replica's header carries its master's config epoch.
     if let Some(master) = packet.replica_of {
-        let reported = bus.reported_epochs.entry(master).or_default();
+        let reported = bus.proposed.reported_epochs.entry(master).or_default();
         *reported = packet.config_epoch.max(*reported);
     }
 
-    let reported_epoch = bus.reported_epochs.get(&packet.sender).copied().unwrap_or_default();
+    let reported_epoch =
+        bus.proposed.reported_epochs.get(&packet.sender).copied().unwrap_or_default();
     let known_epoch = bus.table.peer(sender).config_epoch.max(reported_epoch);
     let mut is_stale = packet.current_epoch < known_epoch;
 
     for entry in packet.gossip.iter().filter(|entry| entry.pong_received > 0) {
-        let newest_pong = bus.newest_pongs.entry((packet.sender, entry.node)).or_default();
+        let newest_pong = bus.proposed.newest_pongs.entry((packet.sender, entry.node)).or_default();
         if entry.pong_received < *newest_pong {
             is_stale = true;
         } else {

@@ -45,3 +45,24 @@ fn released_and_proposed_rules_are_named_only_in_their_modules() {
         }
     }
 }
+
+#[test]
+fn the_main_path_compares_no_releases() {
+    // These files produce output, or implement a feature of later releases.
+    let others = [
+        "variation",
+        "describe.rs",
+        "election/logging.rs",
+        "log_arguments.rs",
+        "log_lines.rs",
+        "bytes.rs",
+        "capabilities.rs",
+        "host_names.rs",
+        "shards",
+    ];
+    let bus = bus_directory();
+    for file in files_naming(&bus, ".release()") {
+        let is_allowed = others.iter().any(|other| file.starts_with(bus.join(other)));
+        assert!(is_allowed, "{}: name the difference in `later`", file.display());
+    }
+}

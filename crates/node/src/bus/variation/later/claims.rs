@@ -24,6 +24,9 @@ questions! {
     releases_granted_slots = Rule::GrantedSlotsIgnoreEpochs;
     /// A master that gives away its last slot with SETSLOT replicates the new owner.
     demotes_on_last_setslot = Rule::LastSlotMakesAReplica;
+    /// An imported slot is broadcast only once `nodes.conf` is saved. A paused command runs after
+    /// the regular save, so Valkey saves the file again.
+    saves_before_announcing_import = Since::valkey(8, 1);
     /// Slots that move between shards are logged.
     logs_moved_slots = Since::valkey(8, 0);
     /// Moved slots are logged as ranges instead of one by one.
@@ -41,11 +44,20 @@ pub(crate) fn broadcast_new_epoch(bus: &mut Bus) {
 pub(crate) fn note_unclaimed_slots(bus: &mut Bus, claim: Claim<'_>) {
     if bus.rules.version.has(Rule::UnclaimedSlotsAreFree) {
         let owned = Arc::clone(&bus.table.peer(claim.claimer).slots);
-        bus.remove_from_unclaimed(|unclaimed| unclaimed.subtract(&owned));
+        remove_from_unclaimed(bus, |unclaimed| unclaimed.subtract(&owned));
         let released = owned.without(claim.slots);
         if !released.is_empty() {
             bus.unclaimed.get_or_insert_default().union_with(&released);
         }
+    }
+}
+
+/// Lets `remove` take slots out of the unclaimed set, which is `None` whenever it is empty.
+pub(crate) fn remove_from_unclaimed(bus: &mut Bus, remove: impl FnOnce(&mut SlotSet)) {
+    let Some(unclaimed) = &mut bus.unclaimed else { return };
+    remove(unclaimed);
+    if unclaimed.is_empty() {
+        bus.unclaimed = None;
     }
 }
 

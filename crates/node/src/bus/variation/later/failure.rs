@@ -17,6 +17,8 @@ const LOGS_SUSPICIONS: Since = Since::valkey(8, 0);
 questions! {
     /// A node without an address is marked as FAIL without a quorum.
     treats_noaddr_as_fail = Rule::OtherIdMeansFail;
+    /// The log names the reason why the cluster state has changed to `fail`.
+    logs_why_cluster_is_down = Since::valkey(8, 1);
 }
 
 /// Returns true if the failure flags in a replica's gossip are processed, although they add no
@@ -67,7 +69,7 @@ pub(crate) fn rounded_report_time(bus: &Bus, now: Millis) -> Option<Millis> {
 }
 
 /// Removes the failure reports of nodes that have lost their slots since. Only Valkey 8.1 does this.
-#[inline(always)]
+#[inline]
 pub(crate) fn drop_reports_of_former_owners(bus: &mut Bus, ctx: &mut BusCtx<'_>, suspect: PeerIx) {
     if !reads_reports_from_replicas(bus) || bus.rules.version.has(Rule::ReportsInSeconds) {
         return;

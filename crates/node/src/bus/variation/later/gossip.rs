@@ -1,11 +1,12 @@
 //! Later changes to packet headers, gossip and ping extensions (§4, §5.1, §5.9).
 
+use crate::bus::bytes::COUNTS_BYTES;
 use crate::bus::{Bus, BusCtx, Decision, Todo};
 use crate::config::Config;
-use crate::effect::LinkEnd;
+use crate::effect::{LinkEnd, LinkId};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use crate::wire::packet::Packet;
+use crate::wire::packet::{MessageType, Packet};
 use crate::wire::section::GossipSection;
 use sim_store::id::Endpoint;
 use sim_store::rules::{Rule, Since};
@@ -33,7 +34,7 @@ pub(crate) fn sample_neighbours(
     skipped: Option<PeerIx>,
     section: &mut GossipSection,
 ) {
-    let wanted = bus.max_gossip_entries();
+    let wanted = bus.gossip_sample_size();
     section.reserve(wanted);
     bus.table.open_section(section, wanted);
 
@@ -110,9 +111,49 @@ pub(crate) fn announce_capabilities(bus: &Bus, packet: &mut Packet) {
     packet.gossip.peer_capabilities = bus.peer_capabilities.clone();
 }
 
+/// Records the capabilities in the header of a heartbeat.
+#[inline]
+pub(crate) fn note_capabilities(bus: &mut Bus, sender: PeerIx, packet: &Packet) {
+    if matches!(packet.kind, MessageType::Ping | MessageType::Pong | MessageType::Meet) {
+        bus.learn_capabilities(sender, packet.gossip.sender_capabilities);
+    }
+}
+
+/// Updates the hostname and the other names that this node announces.
+#[inline]
+pub(crate) fn sync_announced_names(bus: &mut Bus, config: &Config) {
+    bus.sync_names(config);
+}
+
+/// Adds the extensions to a heartbeat, unless the receiver may be unable to parse them.
+#[inline]
+pub(crate) fn extend_heartbeat(
+    bus: &Bus,
+    ctx: &BusCtx<'_>,
+    receiver: Option<PeerIx>,
+    packet: &mut Packet,
+) {
+    if bus.sends_extensions(receiver) {
+        append_extensions(bus, ctx, packet);
+    }
+}
+
+/// Like [`extend_heartbeat`], for the reply to a PING or MEET from an unknown node.
+pub(crate) fn extend_pong_to_stranger(
+    bus: &Bus,
+    ctx: &BusCtx<'_>,
+    link: LinkId,
+    ping: &Packet,
+    pong: &mut Packet,
+) {
+    if bus.sends_extensions_to_stranger(link, ping) {
+        append_extensions(bus, ctx, pong);
+    }
+}
+
 /// Adds this node's shard ID, names and unexpired blacklist entries to a heartbeat, if it has them.
-#[inline(always)]
-pub(crate) fn append_extensions(bus: &Bus, ctx: &BusCtx<'_>, packet: &mut Packet) {
+#[inline]
+fn append_extensions(bus: &Bus, ctx: &BusCtx<'_>, packet: &mut Packet) {
     packet.gossip.extensions.shard = bus.shard(bus.myself);
     packet.gossip.extensions.names = bus.names_of(bus.myself).cloned();
     if bus.blacklist.is_empty() || !gossips_forgotten_nodes(bus) {
@@ -140,4 +181,18 @@ pub(crate) fn apply_extensions(
     }
     bus.learn_shard(ctx, sender, packet);
     bus.learn_names(ctx, sender, packet);
+}
+
+#[inline]
+pub(crate) fn count_sent_bytes(bus: &mut Bus, packet: &Packet) {
+    if COUNTS_BYTES.is_in(bus.rules.version.release()) {
+        bus.bytes.sent.add(packet);
+    }
+}
+
+#[inline]
+pub(crate) fn count_received_bytes(bus: &mut Bus, packet: &Packet) {
+    if COUNTS_BYTES.is_in(bus.rules.version.release()) {
+        bus.bytes.received.add(packet);
+    }
 }

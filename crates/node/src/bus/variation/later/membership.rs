@@ -1,13 +1,19 @@
 //! Later changes to handshakes, links and `nodes.conf` (§3, §12).
 
-use super::is_valkey_before;
+use super::{is_valkey_before, tracks_shards};
 use crate::bus::{Bus, BusCtx};
+use crate::effect::{Ctx, LinkId};
 use crate::table::PeerIx;
+use crate::wire::capabilities::Capabilities;
+use crate::wire::packet::Packet;
 use sim_store::rules::{Rule, Since, Version};
 use sim_store::time::Millis;
 
 const RETRIES_PER_HALF_TIMEOUT: i64 = 10;
 const RESENDS_MEET: Since = Since::valkey(8, 1);
+const SIZE_STARTS_AT_ZERO: Since = Since::redis(7, 2);
+const SOFT_RESET_MOVES_REPLICA: Since = Since::valkey(9, 0);
+const SOFT_RESET_MOVES_MASTER: Since = Since::valkey(9, 1);
 
 questions! {
     /// MEET is repeated until it is answered, and resent to a peer that has no inbound link.
@@ -22,6 +28,10 @@ questions! {
     ignores_saved_replica_epoch = Rule::ReplicasLoadNoEpoch;
     /// At startup, keys in slots that another node owns are deleted.
     deletes_foreign_keys = Rule::ForeignKeysAreDeleted;
+    /// The first `nodes.conf` of a new node already lists its ports.
+    saves_ports_at_first_start = Since::valkey(8, 0);
+    /// A replica that is reset also overwrites its RDB file.
+    flushes_file_on_reset = Since::valkey(9, 0);
 }
 
 /// Returns true if a new link starts with MEET until the peer has answered. Valkey did this before
@@ -58,4 +68,43 @@ pub(crate) fn postpones_reconnection(bus: &Bus, ctx: &BusCtx<'_>, peer: PeerIx) 
 /// Returns true if `version` writes shard IDs to `nodes.conf`.
 pub(crate) fn saves_shard_ids(version: Version) -> bool {
     version.has(Rule::NodesHaveShards)
+}
+
+/// Returns true if `cluster_size` is 0 rather than 1 until the first state update.
+pub(crate) fn starts_with_size_zero(version: Version) -> bool {
+    SIZE_STARTS_AT_ZERO.is_in(version.release())
+}
+
+/// Returns true if `CLUSTER RESET` gives this node a new shard ID.
+pub(crate) fn leaves_shard_on_reset(bus: &Bus, hard: bool) -> bool {
+    let soft_reset_moves =
+        if bus.is_master() { SOFT_RESET_MOVES_MASTER } else { SOFT_RESET_MOVES_REPLICA };
+    tracks_shards(bus) && (hard || soft_reset_moves.is_in(bus.rules.version.release()))
+}
+
+/// Returns the capabilities that a peer keeps when `pong` completes its handshake.
+pub(crate) fn capabilities_after_handshake(bus: &Bus, peer: PeerIx, pong: &Packet) -> Capabilities {
+    bus.capabilities_after_handshake(peer, pong)
+}
+
+/// Records the capabilities of a peer whose ID has just become known, and lists it in a shard.
+pub(crate) fn note_new_peer(bus: &mut Bus, peer: PeerIx, capabilities: Capabilities) {
+    bus.learn_capabilities(peer, capabilities);
+    if tracks_shards(bus) {
+        bus.list_in_shard(peer);
+    }
+}
+
+/// Discards the shard, capabilities and inbound link of a peer that is being removed.
+pub(crate) fn note_removed_peer(bus: &mut Bus, ctx: &mut Ctx<'_>, peer: PeerIx) {
+    bus.shards.remove(peer);
+    bus.peer_capabilities.set(bus.table.node(peer), Capabilities::empty());
+    bus.siblings.forget(peer);
+    bus.forget_inbound_link(ctx, peer);
+}
+
+/// Records when the peer of an inbound link lost that link.
+#[inline]
+pub(crate) fn note_lost_inbound_link(bus: &mut Bus, link: LinkId, now: Millis) {
+    bus.introductions.lost(link, now);
 }

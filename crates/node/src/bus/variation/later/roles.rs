@@ -15,6 +15,8 @@ questions! {
     drops_stale_demotions = Rule::OldRolesAreDropped;
     /// The slots of a master that is demoted within its shard move to its successor.
     transfers_slots_on_demotion = Rule::SlotsAreHandedOver;
+    /// Such a transfer is logged only if there are slots to move.
+    omits_empty_handovers_from_log = Since::VALKEY;
     /// A master that is demoted within its shard keeps its slots until its successor claims them.
     keeps_slots_on_demotion = Rule::SlotsWaitForTheirOwner;
     /// A demotion only affects a successor that is still flagged as a replica.
@@ -45,6 +47,11 @@ pub(crate) fn broadcasts_switch(bus: &Bus, cause: SwitchCause) -> bool {
 #[inline]
 pub(crate) fn tracks_shards(bus: &Bus) -> bool {
     bus.rules.version.has_shards()
+}
+
+/// Returns true if shard IDs show that a master has become a replica within its own shard.
+pub(crate) fn is_demoted_within_shard(bus: &Bus, demoted: PeerIx, successor: PeerIx) -> bool {
+    bus.same_shard(successor, demoted)
 }
 
 /// Returns the master that a sub-replica switches to after a slot claim, which is when Redis checks
