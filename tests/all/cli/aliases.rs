@@ -71,7 +71,7 @@ fn a_transcript_has_the_released_name_unless_its_step_uses_the_other() {
         ("invariant clusters-come-back holds", "clusters-come-back"),
         ("invariant cluster-state-recovers holds", "cluster-state-recovers"),
     ] {
-        let scenario = text.replace("invariant clusters-come-back holds", check);
+        let scenario = text.replace("invariant cluster-state-recovers holds", check);
         let project = Project::with(&[("test.toml", &scenario)]);
         project.sim("run test.toml").assert(1, &[&format!("invariant `{name}` was violated")]);
         Finished::of(project.command("why test.toml").arg(format!("broken {name}")))

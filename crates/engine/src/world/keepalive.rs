@@ -1,4 +1,4 @@
-//! TCP keepalive on inbound bus links (`inbound-links-time-out`).
+//! TCP keepalive on inbound bus links (`inbound-link-keepalive`).
 //!
 //! Probes on an intact path are always answered and change nothing, so a link gets a timer only
 //! when a fault makes its peer unreachable.

@@ -25,7 +25,7 @@ impl RuleChange {
         rules.flat_map(|&rule| [true, false].map(|has| RuleChange { rule, has }))
     }
 
-    /// Parses a change such as `+votes-are-not-spaced`.
+    /// Parses a change such as `+no-vote-rate-limit`.
     #[must_use]
     pub fn named(text: &str) -> Option<RuleChange> {
         let name = text.strip_prefix(['+', '-'])?;

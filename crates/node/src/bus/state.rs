@@ -28,7 +28,7 @@ impl Bus {
     }
 
     /// Returns true if a majority of the masters with slots has responded recently
-    /// (`owners-are-not-forgotten`, `moves-need-a-majority`).
+    /// (`reject-forget-of-slot-owner`, `setslot-requires-quorum`).
     pub(crate) fn reaches_majority(&self, now: Millis, node_timeout: Millis) -> bool {
         let mut masters: usize = 0;
         let mut responsive = 0;

@@ -361,7 +361,7 @@ impl Node {
     }
 
     /// Finishes loading an existing cluster configuration, and returns the delay before the ports
-    /// are opened. With `restarted-masters-give-way`, a restarted master waits long enough for one
+    /// are opened. With `failover-on-master-restart`, a restarted master waits long enough for one
     /// of its replicas to take over.
     fn return_to_cluster(&mut self, ctx: &mut Ctx<'_>) -> (Span, Span) {
         if self.config.version.has(Rule::MovedSlotsAreSynced) {

@@ -31,7 +31,7 @@ pub(crate) const NO_MASTER_LINK: &str =
     "NOMASTERLINK Can't SYNC while not connected with my master";
 
 /// The error for a replica that expects a different node ID at this address
-/// (`replicas-know-their-master`).
+/// (`verify-master-id-on-sync`).
 pub(super) const ANOTHER_NODE: &str = "ERR I am another node";
 
 /// A replica connected to this node.

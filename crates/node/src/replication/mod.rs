@@ -66,7 +66,7 @@ pub struct Replication {
     pub master_client: Registration,
     /// True if the dataset was synced from this node's shard at some point.
     has_synced: bool,
-    /// True if the replication offset came from a previous master (`old-offsets-do-not-count`).
+    /// True if the replication offset came from a previous master (`zero-offset-until-synced`).
     has_old_offset: bool,
     /// The replication position when the master link was lost. It is kept for a partial resync.
     pub cached_master: Option<Position>,

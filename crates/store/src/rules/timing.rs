@@ -122,7 +122,7 @@ impl Timing {
     }
 
     /// Returns the extra election delay per failed shard ranked ahead of this one
-    /// (`shards-take-turns`).
+    /// (`stagger-elections-by-shard`).
     #[must_use]
     pub fn shard_delay(self) -> Millis {
         self.election_delay()

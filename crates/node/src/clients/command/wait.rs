@@ -48,7 +48,7 @@ pub(super) fn is_paused(node: &Node, client: LinkId, spec: &Spec, args: &[Vec<u8
 pub(crate) fn pause_flags(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> CommandFlags {
     let release = node.config.version.release();
     let writes = match spec.subcommand(args, release) {
-        // With `replicas-know-open-slots`, SETSLOT is replicated (§8.5.3).
+        // With `replicate-setslot`, SETSLOT is replicated (§8.5.3).
         Some("cluster|setslot") => Some(node.config.version.has(Rule::ReplicasKnowOpenSlots)),
         Some(_) => catalog::recorded(release, spec, args).map(|info| info.has_flag("write")),
         None => script::declared_flags(node, spec, args).map(|flags| !flags.no_writes),

@@ -248,7 +248,7 @@ impl Tracer<'_> {
                 self.node_with_id(by).map_or_else(Vec::new, |by| self.first_failure_flag(by, about))
             }
             Notice::Fail { about, by: FailEvidence::Majority { reporters, .. } } => {
-                // Valkey needs no reports if another ID replies (`other-id-means-fail`).
+                // Valkey needs no reports if another ID replies (`mark-noaddr-as-fail`).
                 let address_lost = facts.last(Fact::AddressLost(node, about));
                 if let Some(address_lost) =
                     address_lost.filter(|&index| self.story.turns[index].event == event.event)

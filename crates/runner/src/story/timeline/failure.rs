@@ -170,7 +170,7 @@ impl TimelineBuilder<'_> {
         };
 
         // The sender completed the quorum only if there was one. Valkey sets FAIL without it if a
-        // different node answers at the address (`other-id-means-fail`).
+        // different node answers at the address (`mark-noaddr-as-fail`).
         let last_reporter = event.heard_from.filter(|&sender| {
             let has_reported = reporters.iter().any(|&id| self.story.node(id) == Some(sender));
             tally.count >= needed && sender != node && has_reported

@@ -90,7 +90,7 @@ impl Explainer<'_> {
             .any(|notice| matches!(notice, Notice::Migrated { .. }))
     }
 
-    /// Explains a FAIL flag that was set without a quorum (`other-id-means-fail`).
+    /// Explains a FAIL flag that was set without a quorum (`mark-noaddr-as-fail`).
     pub(super) fn other_id(&self, failed: NodeIx, chain: &Chain<'_, '_>) -> Option<String> {
         let lost_address = chain.events().iter().any(|&event| match self.story.turns[event].act {
             Act::Notice(_, Notice::AddressLost { about, .. }) => about == failed,

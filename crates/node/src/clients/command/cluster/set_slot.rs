@@ -1,6 +1,6 @@
 //! CLUSTER SETSLOT (§9.9).
 //!
-//! With `replicas-know-open-slots`, a master also replicates the command. With
+//! With `replicate-setslot`, a master also replicates the command. With
 //! `setslot-waits-for-replicas`, it replicates the command first and executes it once every replica
 //! has acknowledged it.
 
@@ -204,7 +204,7 @@ fn other_side(call: &CommandCall<'_, '_>) -> Result<PeerIx, CommandError> {
     must_be_master(call, other)
 }
 
-/// Returns an error if the target is a replica and `slots-go-to-masters` is enabled.
+/// Returns an error if the target is a replica and `reject-setslot-to-replica` is enabled.
 fn must_be_master(call: &CommandCall<'_, '_>, node: PeerIx) -> Result<PeerIx, CommandError> {
     let bus = &call.node.bus;
     if bus.table.flags(node).is_replica() && bus.rules.version.has(Rule::SlotsGoToMasters) {

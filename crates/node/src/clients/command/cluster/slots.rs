@@ -115,7 +115,7 @@ fn take(
     Ok(())
 }
 
-/// Rejects slot changes on a replica if the `replicas-change-no-slots` rule is enabled. All real
+/// Rejects slot changes on a replica if the `reject-addslots-on-replica` rule is enabled. All real
 /// releases allow such changes.
 fn may_change_slots(call: &CommandCall<'_, '_>) -> Result<(), CommandError> {
     let bus = &call.node.bus;
