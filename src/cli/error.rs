@@ -121,7 +121,23 @@ pub(super) fn print_error(err: &mut dyn io::Write, message: &str, hint: &str) ->
 /// Prints the diagnostic of a failed run. Write errors are ignored, since the exit code also
 /// reports the failure.
 pub(super) fn print_failure(err: &mut dyn io::Write, plan: &Plan, failure: &Diagnostic) {
-    let _ = writeln!(err, "{}", render(&plan.source, failure));
+    let _ = writeln!(err, "{}", render(&plan.source, &with_display_name(plan, failure)));
+}
+
+/// Replaces an invariant's alias in the headline of `failure`, unless the failed step uses it too.
+/// The headline of `expect invariants hold` has the alias, because snapshots and JSON store it.
+fn with_display_name(plan: &Plan, failure: &Diagnostic) -> Diagnostic {
+    let step = plan.source.text(&failure.span);
+    let mut shown = failure.clone();
+    for invariant in invariants::Invariant::ALL {
+        let prefix = format!("invariant `{}` ", invariant.name());
+        if let Some(problem) = failure.message.strip_prefix(&prefix)
+            && !step.contains(invariant.name())
+        {
+            shown.message = format!("invariant `{invariant}` {problem}");
+        }
+    }
+    shown
 }
 
 /// Returns the message of an I/O error without the "(os error N)" suffix.

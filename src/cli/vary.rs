@@ -39,7 +39,7 @@ pub(super) fn without_each(
     }
 
     if cases.is_empty() {
-        let message = format!("{} has no version rules to disable", version.title());
+        let message = format!("{} has no version rules to disable", version.display_title());
         return Err(CliError::usage(message, "select a later version with `--as`"));
     }
     Ok(cases)

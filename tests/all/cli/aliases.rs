@@ -6,6 +6,7 @@ use sim_engine::invariants::Invariant;
 use sim_fuzz::Signature;
 use sim_fuzz::causes::RuleChange;
 use sim_fuzz::report::finding_id;
+use sim_runner::report::snapshot;
 use sim_scenario::step::Step;
 use sim_store::rules::Rule;
 
@@ -61,19 +62,68 @@ fn signatures_and_finding_ids_keep_the_released_name() {
     assert_eq!(finding_id(Seed(1), &signature), "1-dbe6");
 }
 
+/// Returns a scenario that violates `fail-requires-quorum`, and ends with `expect {check}`.
+fn without_quorum(check: &str) -> String {
+    format!(
+        "config.cluster-node-timeout = 1000\n\
+         cluster = {{ masters = 3, formed = true, defects = ['pfail-is-fail'] }}\n\
+         script.steps = ['isolate 7000', 'wait 3s', 'expect {check}']"
+    )
+}
+
+#[test]
+fn an_error_has_one_name_for_an_invariant() {
+    let name = "fail-requires-quorum";
+    let alias = "fail-needs-a-majority";
+    for (check, printed, absent) in [
+        ("invariants hold", name, alias),
+        ("invariant fail-requires-quorum holds", name, alias),
+        ("invariant fail-needs-a-majority holds", alias, name),
+    ] {
+        Project::with(&[("test.toml", &without_quorum(check))])
+            .sim("run test.toml")
+            .assert(1, &[&format!("invariant `{printed}` was violated")])
+            .assert_lacks(absent);
+    }
+}
+
+#[test]
+fn a_snapshot_has_the_released_name_unless_its_step_uses_the_other() {
+    for (check, name) in [
+        ("invariants hold", "fail-needs-a-majority"),
+        ("invariant fail-needs-a-majority holds", "fail-needs-a-majority"),
+        ("invariant fail-requires-quorum holds", "fail-requires-quorum"),
+    ] {
+        let plan = load("test", without_quorum(check).as_bytes(), &[]).unwrap();
+        let text = snapshot::run(&plan).text;
+        assert!(text.contains(&format!("error: invariant `{name}` was violated")), "{text}");
+    }
+}
+
+#[test]
+fn an_error_has_one_name_for_a_rule() {
+    let name = "no-vote-rate-limit";
+    let alias = "votes-are-not-spaced";
+    for (written, absent) in [(name, alias), (alias, name)] {
+        let scenario = format!(
+            "cluster = {{ masters = 3, formed = true, rules = ['+{written}'] }}\n\
+             node = [{{ port = 7000, rules = ['+{written}'] }}]\n\
+             script.steps = ['wait 1s']"
+        );
+        Project::with(&[("test.toml", &scenario)])
+            .sim("run test.toml")
+            .assert(2, &[&format!("6.2.3 +{written} already has this rule")])
+            .assert_lacks(absent);
+    }
+}
+
 #[test]
 #[ignore = "slow"]
-fn a_transcript_has_the_released_name_unless_its_step_uses_the_other() {
+fn why_accepts_both_names() {
     let text =
         std::fs::read_to_string(common::path("scenarios/found/clock_ahead_at_start.toml")).unwrap();
-    for (check, name) in [
-        ("invariants hold", "clusters-come-back"),
-        ("invariant clusters-come-back holds", "clusters-come-back"),
-        ("invariant cluster-state-recovers holds", "cluster-state-recovers"),
-    ] {
-        let scenario = text.replace("invariant cluster-state-recovers holds", check);
-        let project = Project::with(&[("test.toml", &scenario)]);
-        project.sim("run test.toml").assert(1, &[&format!("invariant `{name}` was violated")]);
+    let project = Project::with(&[("test.toml", &text)]);
+    for name in ["clusters-come-back", "cluster-state-recovers"] {
         Finished::of(project.command("why test.toml").arg(format!("broken {name}")))
             .assert(0, &["cluster-state-recovers"]);
     }

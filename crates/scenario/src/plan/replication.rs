@@ -61,9 +61,9 @@ fn incompatible_rdb(
     let message = format!(
         "{} ({}) cannot load the RDB of its master {} ({}), so it will not sync",
         plan.name(replica),
-        replica_config.version.title(),
+        replica_config.version.display_title(),
         plan.name(master),
-        master_config.version.title(),
+        master_config.version.display_title(),
     );
     let span =
         version_span(plan, replica).or(version_span(plan, master)).or(span_of(&file.cluster));

@@ -99,9 +99,12 @@ pub(super) fn read(
     }
 
     if let Some((first, second)) = version.contradiction() {
-        // A rule has a display name and an alias. Use the kind that the scenario uses.
-        let has_alias = overrides.iter().any(RuleOverride::uses_alias);
-        let name_of = if has_alias { Rule::name } else { Rule::display_name };
+        // The error quotes the list, so it spells each rule as the list does.
+        let name_of = |rule: Rule| {
+            let has_alias =
+                overrides.iter().any(|change| change.rule == rule && change.uses_alias());
+            if has_alias { rule.name() } else { rule.display_name() }
+        };
         let message =
             format!("`{}` and `{}` are mutually exclusive", name_of(first), name_of(second));
         let label = format!("{} would have both rules", version.product());
@@ -152,7 +155,9 @@ impl<'a> RuleOverride<'a> {
         if version.has(self.rule) == self.enables {
             let message = format!("`{}` has no effect", self.entry.value);
             let verb = if self.enables { "already has" } else { "does not have" };
-            let label = format!("{} {verb} this rule", version.title());
+            // The title may list this rule, and must then spell it as the entry does.
+            let title = if self.uses_alias() { version.title() } else { version.display_title() };
+            let label = format!("{title} {verb} this rule");
             // These series once ran as other models, which scenarios corrected with overrides.
             if Version::INTERMEDIATE.iter().any(|(name, _)| *name == version.name()) {
                 reader.note(Some(format!("{message}: {label}")));

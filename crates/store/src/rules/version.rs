@@ -722,12 +722,22 @@ impl Version {
     }
 
     /// Returns the product, version and any rule overrides, such as
-    /// `Valkey 9.1.2 -delays-are-short`.
+    /// `Valkey 9.1.2 -delays-are-short`. Rules have their stable names, as in transcripts and JSON.
     #[must_use]
     pub fn title(self) -> String {
+        self.title_with(Rule::name)
+    }
+
+    /// Returns the [title](Version::title) with the rule names that reports use.
+    #[must_use]
+    pub fn display_title(self) -> String {
+        self.title_with(Rule::display_name)
+    }
+
+    fn title_with(self, name_of: fn(Rule) -> &'static str) -> String {
         let changes = self.changes().map(|(rule, has)| {
             let sign = if has { '+' } else { '-' };
-            format!(" {sign}{}", rule.name())
+            format!(" {sign}{}", name_of(rule))
         });
         format!("{} {self}{}", self.product(), changes.collect::<String>())
     }

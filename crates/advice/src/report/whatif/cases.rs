@@ -183,7 +183,7 @@ impl Answer {
 
 /// Returns the simulated product and version, such as `Redis 8.10.2`.
 pub(super) fn servers(tried: &[WhatifCaseResult]) -> String {
-    tried.first().map_or_else(String::new, |tried| tried.answer.plan.version().title())
+    tried.first().map_or_else(String::new, |tried| tried.answer.plan.version().display_title())
 }
 
 impl Cases<'_> {

@@ -86,7 +86,7 @@ impl WhatifReport<'_> {
 
         let runs = plural(self.answer.trial.runs(), "run");
         let observed = start::observed_sentence(&answers);
-        let mut assumed = vec![self.answer.plan.version().title()];
+        let mut assumed = vec![self.answer.plan.version().display_title()];
         assumed.extend(assumptions::of(self.answer));
         paragraph(
             out,

@@ -107,10 +107,7 @@ fn invariant_error(
     let uses_display_name = plan.source.text(&span).contains(invariant.display_name());
     let name = if uses_display_name { invariant.display_name() } else { invariant.name() };
 
-    let mut hint = format!("invariant: {}", invariant.description());
-    if name != invariant.display_name() {
-        hint += &format!(" (`{invariant}`)");
-    }
+    let hint = format!("invariant: {}", invariant.description());
     Diagnostic::new(format!("invariant `{name}` was {problem}"), span, detail).hint(hint)
 }
 
