@@ -2,7 +2,7 @@
 
 use sim_engine::admin::tools::{Invocation, Status};
 use sim_engine::network::NodeNo;
-use sim_store::resp::args;
+use sim_store::resp::{Reply, args};
 use sim_store::time::Span;
 
 use super::compare_texts;
@@ -263,4 +263,24 @@ fn repeated_commands_18_3() {
             "cli-info-cluster-raw",
         ],
     );
+}
+
+#[test]
+fn scripts_are_redirected_18_3() {
+    let node = |port: u16| ToyNode::new(&format!("{port:0<40}"), &format!("127.0.0.1:{port}"));
+    let mut toy = ToyCluster::new([21722, 21723].map(node).to_vec());
+    toy.at(21722).slots = ranges("0-10922");
+    toy.at(21723).slots = ranges("10923-16383");
+    toy.introduce_all();
+    let mut cluster = start(&toy);
+    assert_replays(&mut cluster, &["cli-c-eval-redirect"]);
+    assert_eq!(cluster.call(1, &[args(["GET", "foo"])]), [Reply::bulk("z")]);
+}
+
+#[test]
+fn commands_need_the_right_password() {
+    let mut toy = layout(EVEN);
+    toy.add_lone_node(21781);
+    toy.at(21781).password = Some("secret".to_owned());
+    assert_replays(&mut start(&toy), &["cli-noauth", "cli-wrong-auth"]);
 }
