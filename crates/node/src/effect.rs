@@ -44,8 +44,8 @@ pub enum Input<'a> {
     BootStep,
     /// `serverCron` is due (§0.1.4).
     Tick,
-    /// There is no more input in this event loop iteration, so any postponed `beforeSleep` work
-    /// must run now.
+    /// The end of the event loop iteration. There is no more input, so any postponed `beforeSleep`
+    /// work must run now.
     PassEnds,
     /// An outbound bus link has been established (§3.2).
     LinkUp(LinkEnd),
@@ -248,29 +248,31 @@ pub struct Outbox {
     pub free_connections: Vec<u32>,
     /// The lowest connection number that has never been used.
     pub next_connection: u32,
-    /// Scratch space for gossip selection. It holds no state between calls, so all nodes share it.
+    /// The gossip scratch space, used to select entries. It holds no state between calls, so all
+    /// nodes share it.
     pub drawn: GossipScratch,
-    /// Scratch space for the peers that the cron has to check.
+    /// The peers to check: scratch space for the cron.
     pub silent: Vec<PeerIx>,
     /// The lowest log level requested by any observer. Lines below this level are never formatted.
     pub log_level: Option<Level>,
     /// True if an observer wants event notices.
     pub notices: bool,
-    /// True if an observer wants view notices.
+    /// The view subscription: true if an observer wants view notices.
     pub beliefs: bool,
     /// True if an observer wants [`Effect::Wrote`].
     pub writes: bool,
     /// The commands for which an observer wants [`Effect::Rehearsed`].
     pub rehearsals: rehearsal::RehearsalRequests,
-    /// The number of view observers attached so far. Every node republishes its full view when this
-    /// changes.
+    /// The view observer count, which includes every one attached so far. Every node republishes
+    /// its full view when this changes.
     pub audience: u32,
-    /// True if the current node has emitted a notice since this flag was last cleared.
+    /// The notice flag: true if the current node has emitted a notice since this flag was last
+    /// cleared.
     pub has_told: bool,
-    /// True if more input is pending in this event loop iteration, so that the `beforeSleep` work
-    /// can be postponed (§0.1.1).
+    /// The pending-input flag: true if this event loop iteration has more input, so that the
+    /// `beforeSleep` work can be postponed (§0.1.1).
     pub reads_on: bool,
-    /// True if the node has postponed its `beforeSleep` work.
+    /// The postponed-`beforeSleep` flag: true if the node still has to do that work.
     pub owes_rest: bool,
     /// The memory budget that all nodes share.
     pub memory: memory::MemoryLedger,

@@ -9,6 +9,7 @@ use sim_store::slot::SlotSet;
 /// order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
+    /// The problem.
     pub trouble: Problem,
     /// The remedy, or `None` if the problem needs none of its own or no tested remedy resolved it.
     pub remedy: Option<Remedy>,
@@ -67,6 +68,7 @@ impl Remedy {
 /// One alternative of a step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AdviceBranch {
+    /// The kind of remedy.
     pub way: RemedyKind,
     /// The situation that this branch is for.
     pub case: Option<BranchCase>,

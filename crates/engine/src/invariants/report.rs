@@ -23,7 +23,8 @@ pub struct Violation {
     pub at: Time,
     /// The event that caused the violation, or [`EventId::OUTSIDE`] if no single event did.
     pub event: EventId,
-    /// A message that describes the violation. The wording may change; match on [`Violation::id`].
+    /// The message that describes the violation. The wording may change; match on
+    /// [`Violation::id`].
     pub way: &'static str,
     /// The nodes involved.
     pub nodes: Vec<NodeNo>,

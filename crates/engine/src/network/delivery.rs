@@ -27,7 +27,7 @@ pub enum Receiver {
     There,
     /// The socket is closed, and its FIN is already on the way to the sender.
     Gone,
-    /// The machine lost power and has no record of the connection.
+    /// Connection state lost: the machine lost power and has no record of the connection.
     Forgetful,
 }
 

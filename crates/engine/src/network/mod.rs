@@ -61,7 +61,7 @@ pub enum Site {
     Node(NodeNo),
     /// The default location of clients.
     Clients,
-    /// Clients colocated with a node, which are affected by the same partitions as the node.
+    /// Colocated clients, which are affected by the same partitions as the given node.
     Beside(NodeNo),
 }
 
@@ -206,7 +206,7 @@ pub enum TcpReach {
 pub enum Attempt {
     /// A process is listening, and the SYN arrives at the given time.
     Arrives(Time),
-    /// No process is currently listening, and the refusal arrives at the given time.
+    /// Connection refused: no process is listening, and the refusal arrives at the given time.
     Unheard(Time),
     /// The SYN was lost and is retried at the given time.
     RetryAt(Time),

@@ -35,6 +35,7 @@ pub struct Stage {
     /// The nodes, the network and the virtual clock.
     pub world: World,
     pub tools: Tools,
+    /// The client groups of the workloads.
     pub crew: ClientGroups,
     pub external: ExternalClients,
     #[doc(hidden)]

@@ -47,7 +47,7 @@ pub struct WorkloadClient {
     pub workload: u32,
     /// The client's index within the workload.
     pub client: u32,
-    /// The index of the server in the workload's endpoint table.
+    /// The endpoint index: the server's position in the workload's endpoint table.
     pub place: u32,
 }
 

@@ -85,9 +85,9 @@ pub struct Wants {
     pub faults: bool,
     /// [Notices](Notice) of protocol events, excluding view changes.
     pub notices: bool,
-    /// Changes to each node's view of roles, slots, epochs and failures. These are very frequent in
-    /// a large cluster. An observer added mid-run receives each node's full view the next time that
-    /// node runs.
+    /// View changes: those to each node's view of roles, slots, epochs and failures. These are very
+    /// frequent in a large cluster. An observer added mid-run receives each node's full view the
+    /// next time that node runs.
     pub beliefs: bool,
     /// Client commands and replies, on both the client and the server side.
     pub commands: bool,
@@ -276,8 +276,8 @@ pub enum RecordPayload<'a> {
     ClientDials { client: ClientNo, to: SocketAddr },
     /// A client sent a command. The record's cause is the event that the client was reacting to.
     ClientSends { client: ClientNo, args: &'a Args },
-    /// A client received a reply, or the state of its connection changed. The record's cause is the
-    /// event that sent the message.
+    /// A client event: a client received a reply, or the state of its connection changed. The
+    /// record's cause is the event that sent the message.
     ClientHears { client: ClientNo, event: &'a ClientEvent },
     /// A detail that the audit of client traffic needs.
     Traffic(TrafficRecord<'a>),

@@ -45,7 +45,7 @@ pub enum DeathKind {
 pub struct Armed {
     /// The point at which the node dies.
     pub point: Point,
-    /// The way in which it dies.
+    /// The kind of death.
     pub blow: DeathKind,
 }
 

@@ -32,7 +32,7 @@ pub enum RemoteAction {
     Connect(SocketAddr, SocketAddr),
     /// The server accepts a connection.
     Accept,
-    /// The server sends one complete bus packet or reply.
+    /// Sends one complete bus packet or reply from the server.
     Say(Vec<u8>),
     /// The server closes or refuses a connection.
     Close,
@@ -43,7 +43,7 @@ pub enum RemoteAction {
 pub enum RemoteEvent {
     /// A node or client is connecting to this address.
     Dialled(SocketAddr),
-    /// One complete bus packet or command.
+    /// Received data: one complete bus packet or command.
     Said(Vec<u8>),
     /// The connection was closed.
     Closed,

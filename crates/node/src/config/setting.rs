@@ -74,10 +74,10 @@ pub enum AppendFsync {
 /// The reason why a value is invalid. `Display` prints it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Mismatch {
-    /// A reason that Redis includes in its error reply.
+    /// A reported reason, which Redis includes in its error reply.
     #[doc(hidden)]
     Said(String),
-    /// The simulator's own explanation, for cases in which Redis gives no reason.
+    /// An unreported reason: the simulator's own explanation, where Redis gives none.
     #[doc(hidden)]
     Unsaid(&'static str),
 }

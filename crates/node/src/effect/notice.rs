@@ -111,7 +111,7 @@ pub enum Notice {
         /// The ID that replied.
         occupant: NodeIx,
     },
-    /// This master paused writes because the given replica requested a manual failover (§8.5.4).
+    /// Writes paused: the given replica requested a manual failover from this master (§8.5.4).
     Yields(NodeIx),
     /// This replica migrated to an orphaned master (§8.7).
     Migrated {
@@ -152,7 +152,7 @@ pub enum Notice {
     SlotsDiscarded { first: Slot, last: Slot },
     /// This node's own ID, emitted at startup and after a hard reset (§9.21.5).
     Myself(NodeIx),
-    /// A node was added under this temporary ID at the start of a handshake (§3.8).
+    /// Handshake started: a node was added under this temporary ID (§3.8).
     Stranger(NodeIx),
     /// A node was added to the table under its real ID.
     Known(NodeIx),
@@ -193,12 +193,11 @@ pub enum Notice {
     Stalled(Millis),
     /// The process is about to block for this long because of `DEBUG SLEEP`.
     Asleep(Span),
-    /// The node received an administrative command. The notices that follow describe the effects of
-    /// the command.
+    /// Admin command received. The notices that follow describe its effects.
     Ordered(AdminCommand),
-    /// The administrative command succeeded.
+    /// Admin command succeeded.
     Obeyed(AdminCommand),
-    /// Ends a batch of notices. The published view may be inconsistent before this point.
+    /// The end of a batch of notices. The published view may be inconsistent before this point.
     AllTold,
 }
 
@@ -408,7 +407,7 @@ pub enum PromotionBasis {
         /// The quorum.
         needed: u32,
     },
-    /// `CLUSTER FAILOVER TAKEOVER`, which needs no votes (§9.15).
+    /// Takeover: `CLUSTER FAILOVER TAKEOVER` needs no votes (§9.15).
     Nobody,
 }
 

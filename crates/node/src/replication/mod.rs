@@ -72,7 +72,7 @@ pub struct Replication {
     pub cached_master: Option<Position>,
     /// The replication IDs, offset and backlog.
     pub history: History,
-    /// Connections from replicas that have not sent PSYNC yet.
+    /// The pending replicas: connections that have not sent PSYNC yet.
     pub callers: BTreeMap<LinkId, PendingReplica>,
     /// The connected replicas, in the order in which they requested a sync.
     pub replicas: Vec<Replica>,

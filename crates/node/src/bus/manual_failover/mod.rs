@@ -33,7 +33,8 @@ pub struct ManualFailover {
 /// The variants of `CLUSTER FAILOVER` (§9.15).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FailoverMode {
-    /// The default, which coordinates with the master so that no writes are lost.
+    /// A coordinated failover, which is the default. The master takes part, so that no writes are
+    /// lost.
     Agreed,
     /// `FORCE`: holds an election without contacting the master.
     Force,
