@@ -34,6 +34,7 @@ const GENERATORS: &[(&str, Generator)] = &[
     ("property-parts", property_parts),
     ("safety-invariants", protocol_rules),
     ("defects", defects),
+    ("headline-figures", |_| [accuracy_headline(), speed_headline()].concat()),
     ("finding-headline", |_| catalogue::docs::headline()),
     ("finding-counts", |_| catalogue::docs::counts()),
     ("findings", |_| catalogue::docs::tables()),
@@ -182,4 +183,63 @@ fn defects(current: &str) -> String {
     let row = |defect: &Defect| annotated_row(current, defect.name(), defect.description());
     let header = "defect | behaviour | upstream | violates | cases | steps";
     table(header, Defect::ALL.iter().map(row))
+}
+
+/// Returns the README's bullet on accuracy, from the totals of the table of random scenarios.
+fn accuracy_headline() -> String {
+    let methods = include_str!("../../../docs/internals/methods.md");
+    let lines = methods.lines().skip_while(|line| !line.starts_with("| server | first seed |"));
+    let rows: Vec<&str> = lines.skip(2).take_while(|line| line.starts_with('|')).collect();
+    assert!(!rows.is_empty(), "methods.md has no table of random scenarios");
+
+    let mut scenarios = 0;
+    let mut disagreeing = 0;
+    let mut undecided = 0;
+    for row in &rows {
+        let [_server, _first_seed, row_scenarios, disagreeing_seeds, row_undecided] =
+            cells::<5>(row);
+        scenarios += row_scenarios.parse::<usize>().unwrap();
+        undecided += row_undecided.parse::<usize>().unwrap();
+        if disagreeing_seeds != "none" {
+            disagreeing += disagreeing_seeds.split(',').count();
+        }
+    }
+
+    let servers = rows.len();
+    format!(
+        "- Of {scenarios} random scenarios on {servers} real Redis and Valkey releases, \
+         [{disagreeing} disagree with the model](docs/accuracy.md) and {undecided} are\n  \
+         undecided.\n"
+    )
+}
+
+/// Returns the README's bullet on speed, from the tables of benchmarks.
+fn speed_headline() -> String {
+    let [_task, idle, _benchmark] =
+        cells::<3>(speed_row("| Idle cluster of 3, 6, 100 or 1,000 masters"));
+    let ratios = idle.trim_end_matches(" times real time").replace(" or ", ", ");
+    let ratios: Vec<&str> = ratios.split(", ").collect();
+    let [_three, six, _hundred, thousand] = ratios[..] else {
+        panic!("expected the speeds of four idle clusters: {idle}");
+    };
+
+    let [_task, _nodes, time, memory] = cells::<4>(speed_row("| Kill a zone | 1,000 |"));
+    format!(
+        "- An idle cluster [runs](docs/tables/speed.md) {six} times faster than real time with six \
+         masters, and {thousand} times\n  \
+         faster with 1,000. Failing over a third of 1,000 nodes takes {time} and {memory}.\n"
+    )
+}
+
+/// Returns the row of `speed.md` that starts with `prefix`.
+fn speed_row(prefix: &str) -> &'static str {
+    let speed = include_str!("../../../docs/tables/speed.md");
+    let row = speed.lines().find(|line| line.starts_with(prefix));
+    row.unwrap_or_else(|| panic!("speed.md has no row that starts with `{prefix}`"))
+}
+
+/// Splits a table row into its `N` cells.
+fn cells<const N: usize>(row: &str) -> [&str; N] {
+    let cells: Vec<&str> = row.trim_matches('|').split('|').map(str::trim).collect();
+    cells.try_into().unwrap_or_else(|_| panic!("expected {N} cells: {row}"))
 }
