@@ -90,8 +90,8 @@
 //!   and no paths are added to them. Their paths and members keep their names, but **a hidden type
 //!   may gain fields, variants and methods**, because it grows with the scenario format. An
 //!   exhaustive `match` or a struct literal for such a type can therefore stop compiling.
-//! - Members that were added to a hidden type after commit `b4e34fd6` are internal. They may be
-//!   renamed or removed.
+//! - Members that were added to a hidden type after the release of model revision 3 are internal.
+//!   They may be renamed or removed.
 //! - The `sim-*` crates that implement this one have no stable interface.
 //! - Error messages may be reworded, and a correction to the model may change a seed's results.
 //!   `sim help upgrading` lists the corrections, and the edits that older programs need.

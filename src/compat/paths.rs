@@ -1,4 +1,5 @@
-//! The internal paths that were public in release eec5e3af, including older names.
+//! The internal paths that were public in the last release of model revision 1, including older
+//! names.
 //!
 //! These lists are frozen. If an item moves or is renamed, change its source here and keep its path.
 //! A glob or a re-exported internal module would publish every item that is added to it later.
