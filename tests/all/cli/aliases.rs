@@ -107,7 +107,7 @@ fn an_error_has_one_name_for_a_rule() {
     for (written, absent) in [(name, alias), (alias, name)] {
         let scenario = format!(
             "cluster = {{ masters = 3, formed = true, rules = ['+{written}'] }}\n\
-             node = [{{ port = 7000, rules = ['+{written}'] }}]\n\
+             node = [{{ port = 7100, rules = ['+{written}'] }}]\n\
              script.steps = ['wait 1s']"
         );
         Project::with(&[("test.toml", &scenario)])

@@ -85,9 +85,9 @@ pub struct Wants {
     pub faults: bool,
     /// [Notices](Notice) of protocol events, excluding view changes.
     pub notices: bool,
-    /// View changes: those to each node's view of roles, slots, epochs and failures. These are very
-    /// frequent in a large cluster. An observer added mid-run receives each node's full view the
-    /// next time that node runs.
+    /// The view subscription: changes to each node's view of roles, slots, epochs and failures.
+    /// These are very frequent in a large cluster. An observer added mid-run receives each node's
+    /// full view the next time that node runs.
     pub beliefs: bool,
     /// Client commands and replies, on both the client and the server side.
     pub commands: bool,
