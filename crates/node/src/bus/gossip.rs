@@ -4,23 +4,23 @@
 //! Every PING, PONG and MEET has a gossip section. An entry holds a node's ID, address, flags, and
 //! last ping and pong times, all as the sender sees them.
 //!
-//! 1. **The sender samples its table.** It wants a tenth of the known nodes, but at least three. It
-//!    draws nodes at random, at most three times as often, so the sample can come out short. Only
-//!    nodes that pass `suitability` are included, each of them once. A FAIL node is sampled like any
-//!    other (`select_gossip`, §4.4).
-//! 2. **PFAIL nodes are added to every heartbeat**, on top of the sample, so that failure reports
-//!    reach a quorum quickly (§4.4).
+//! 1. **The sender samples its table.** It wants a tenth of the known nodes, at least three, but no
+//!    more than all but two. It makes up to three random draws per wanted entry, so the sample can
+//!    come out short. Only nodes that pass `suitability` are included, each of them once. A FAIL
+//!    node is sampled like any other (`select_gossip`, §4.4).
+//! 2. **PFAIL nodes are appended** once the cron has counted them. They do not depend on the sample,
+//!    so failure reports reach a quorum quickly (§4.4).
 //! 3. **An entry about an unknown node adds that node**, without a handshake, if the receiver knows
 //!    the sender. This is how one `CLUSTER MEET` introduces a node to a whole cluster
 //!    (`merge_entry`, §5.9.3).
-//! 4. **An entry from a master is a failure report** if it has the PFAIL or FAIL flag. Otherwise it
-//!    withdraws that master's report. The receiver never copies the flags of a known node; the
-//!    `failure` module counts the reports instead (§5.9.2).
-//! 5. **An entry without those flags advances the node's pong time**, which postpones the
-//!    receiver's own ping. This requires that the receiver has no pending ping to the node and no
-//!    failure report about it (§5.9.2).
-//! 6. **Such an entry also corrects the address** of a node that the receiver has flagged as PFAIL
-//!    or FAIL (§5.9.2).
+//! 4. **A known master's entry about another node is a failure report** if it has the PFAIL or FAIL
+//!    flag. Otherwise it withdraws that master's report. The receiver never copies the flags of a
+//!    known node; the `failure` module counts the reports instead (§5.9.2).
+//! 5. **An entry without those flags passes on its pong time**, which postpones the receiver's own
+//!    ping. The time must be newer than the receiver's, and not in the future. The receiver must
+//!    have no pending ping to the node and no failure report about it (§5.9.2).
+//! 6. **An entry without those flags also corrects the address** of a node that the receiver has
+//!    flagged as PFAIL or FAIL (§5.9.2).
 //!
 //! The submodules only make this fast: `sampling` makes the random draws, and `bulk` merges the
 //! entries for which step 5 is all there is to do.
@@ -53,8 +53,7 @@ enum Suitability {
     Usable,
     /// The node is left out.
     Skipped,
-    /// The node is left out, and the sample may now have one entry fewer at most. Redis tracks this
-    /// limit in `freshnodes`.
+    /// The node is left out, and the limit from `fresh_nodes` drops by one.
     Useless,
 }
 
@@ -84,13 +83,13 @@ impl Bus {
         proposed::gossip_failed_owners(self, section);
     }
 
-    /// Returns the size of a gossip sample: a tenth of the known nodes, but at least three (§4.4).
+    /// Returns the number of entries that the sample should have (§4.4).
     pub(super) fn gossip_sample_size(&self) -> usize {
         (self.table.len() / 10).max(3).min(self.fresh_nodes())
     }
 
-    /// Returns the limit on the sample size. It discounts the sender and the receiver, although the
-    /// receiver can be drawn (§4.4).
+    /// Returns the limit on the sample size, `freshnodes` in Redis. It is meant to exclude the
+    /// sender and the receiver, but nothing prevents the receiver from being drawn (§4.4).
     fn fresh_nodes(&self) -> usize {
         self.table.len().saturating_sub(2)
     }
@@ -135,7 +134,7 @@ impl Bus {
         packet: &Packet,
         gossip: &Gossip,
     ) {
-        // Only a member of the cluster can introduce a node.
+        // Only a known sender can introduce a node.
         let Some(peer) = self.table.find(gossip.node) else {
             if sender.is_some() {
                 self.add_gossiped(ctx, gossip, packet);
@@ -143,7 +142,7 @@ impl Bus {
             return;
         };
 
-        // This does nothing if the sender is a replica, or if the entry is about this node.
+        // A replica makes no failure reports, and the receiver stores none about itself.
         if let Some(sender) = sender {
             self.update_failure_report(ctx, sender, peer, gossip.flags.is_failing());
         }
@@ -159,14 +158,13 @@ impl Bus {
             }
         }
 
-        // If only the sender can reach the peer, the peer may have moved.
+        // A peer that is failing here but not at the sender may have moved.
         if self.table.flags(peer).is_failing() && !gossip.flags.any(Flags::NOADDR) {
             self.try_other_address(ctx, peer, gossip);
         }
     }
 
-    /// Switches a failing node to its gossiped address, since the sender can reach it there
-    /// (§5.9.2).
+    /// Switches a failing node to its gossiped address, if that differs (§5.9.2).
     fn try_other_address(&mut self, ctx: &mut BusCtx<'_>, peer: PeerIx, gossip: &Gossip) {
         let stored = ctx.ids.endpoint(self.table.endpoint(peer));
         let gossiped = ctx.ids.endpoint(gossip.endpoint);
