@@ -120,6 +120,12 @@ impl Bus {
             return false;
         }
 
+        // A dead peer that is already flagged has a new link in every run, and needs nothing else.
+        let is_link_old = now - self.table.peer(peer).link_ctime > timeout;
+        if flags.is_failing() && !is_link_old && !is_taking_over {
+            return false;
+        }
+
         // Any packet shows that the peer is alive, even if the PONG is still missing.
         let ping_age = now - ping_sent;
         let silence = ping_age.min(now - self.table.peer(peer).data_received);
@@ -127,7 +133,6 @@ impl Bus {
         // Only the link may be broken, so close it and let the next run reconnect (§7.4.2).
         let is_stuck =
             silence > timeout.half() || proposed::gives_up_on_ping(self, ping_age, timeout);
-        let is_link_old = now - self.table.peer(peer).link_ctime > timeout;
         if is_stuck && is_link_old {
             self.close_link(ctx, peer);
         }

@@ -7,7 +7,7 @@ use crate::effect::key_log::DropCause;
 use crate::effect::{Ctx, Effect, LinkEnd};
 use crate::effect::{KnownDifference, Notice};
 use crate::replication::upstream::OldHistory;
-use crate::wire::packet::Packet;
+use crate::wire::packet::{MessageType, Packet};
 use sim_store::rules::{ByRelease, Rule, Since};
 use sim_store::slot::{Slot, SlotSet};
 
@@ -40,6 +40,15 @@ impl Node {
     /// Handles a bus packet.
     #[inline(always)]
     pub(crate) fn receive(&mut self, ctx: &mut Ctx<'_>, end: &LinkEnd, packet: &Packet) {
+        // A PING is answered with a heartbeat.
+        let table = &self.bus.table;
+        if table.is_large()
+            && packet.kind == MessageType::Ping
+            && let Some(sender) = table.find(packet.sender)
+        {
+            table.prefetch_heartbeat(self.bus.myself, sender);
+        }
+
         match self.with_bus(ctx, |bus, ctx| bus.receive(ctx, end, packet)) {
             Some(Publication::Global { channel, message }) => self.deliver(ctx, channel, message),
             Some(Publication::Sharded { channel, message }) => {

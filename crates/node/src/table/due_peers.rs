@@ -5,7 +5,7 @@ use crate::table::{PeerIx, Table, whole_seconds};
 use sim_store::time::Millis;
 
 /// Up to this many nodes, an ordered scan is cheaper than sorting the results.
-const SMALL_TABLE: usize = 64;
+pub(super) const SMALL_TABLE: usize = 64;
 /// Up to this many peers, a plain filter is faster than a bitmask.
 const FEW_PEERS: usize = 16;
 
@@ -50,14 +50,6 @@ impl Table {
     pub(crate) fn collect_unlinked(&self, unlinked: &mut Vec<PeerIx>) {
         self.collect(unlinked, |ix| self.marks[ix.index()].has(NEEDS_LINK));
         self.prefetch(unlinked);
-    }
-
-    /// Loads records into the CPU cache. In a loop this short, the cache misses overlap.
-    #[inline]
-    fn prefetch(&self, peers: &[PeerIx]) {
-        if self.len() > SMALL_TABLE {
-            std::hint::black_box(peers.iter().fold(0, |sum, &ix| sum ^ self.peer(ix).slot_count));
-        }
     }
 
     /// Collects all slow-path peers and every peer that may not have replied since `moment`. The

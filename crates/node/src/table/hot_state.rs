@@ -409,6 +409,10 @@ impl HotState {
             return;
         }
 
+        if self.pong_offsets.len() > LANES && self.slow.len() <= FEW_SLOW_PEERS {
+            return self.merge_all_but_slow(compact, unmerged);
+        }
+
         // Merge the entries of healthy peers in one branch-free loop.
         let mut skipped = ABSENT;
         let peers = self.pong_offsets.iter_mut().zip(&self.peer_bits);
@@ -426,6 +430,27 @@ impl HotState {
             if compact.pong_offsets[ix.index()] != ABSENT
                 && !self.peer_bits[ix.index()].has(HEALTHY)
             {
+                unmerged.extend(compact.entry(ix));
+            }
+        }
+    }
+
+    /// Merges every compact entry, and then undoes the few that need the slow path. This avoids
+    /// reading the bits of each peer.
+    #[inline(never)]
+    fn merge_all_but_slow(&mut self, compact: &CompactGossip, unmerged: &mut Vec<Gossip>) {
+        let mut old_offsets = [0; FEW_SLOW_PEERS];
+        for (old, &ix) in old_offsets.iter_mut().zip(&self.slow) {
+            *old = self.pong_offsets[ix.index()];
+        }
+
+        for (stored, &received) in self.pong_offsets.iter_mut().zip(&compact.pong_offsets) {
+            *stored = received.max(*stored);
+        }
+
+        for (&old, &ix) in old_offsets.iter().zip(&self.slow) {
+            if compact.pong_offsets[ix.index()] != ABSENT && !self.is_healthy(ix) {
+                self.pong_offsets[ix.index()] = old;
                 unmerged.extend(compact.entry(ix));
             }
         }
@@ -452,6 +477,9 @@ impl HotState {
 
 /// The number of pong offsets that one SIMD instruction compares.
 const LANES: usize = 16;
+
+/// The length of the slow-path list in an idle cluster: `myself` and a few pending pings.
+const FEW_SLOW_PEERS: usize = 4;
 
 #[cfg(test)]
 mod tests;

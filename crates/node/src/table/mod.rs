@@ -38,6 +38,7 @@ mod peer;
 mod peer_bits;
 mod peer_map;
 mod peer_set;
+mod prefetch;
 mod probabilities;
 mod reports;
 mod sampler;

@@ -227,9 +227,10 @@ fn select_independently(
     for ((chances, offsets), out) in runs {
         let mut lane_counts = u8x16::ZERO;
         for ((chances, offsets), out) in chances.iter().zip(offsets).zip(out) {
-            let selected = select_lanes(rng.next_batch(), chances, offsets);
-            // An unselected lane is zero, so this adds one for each selected peer.
-            lane_counts += selected.min(u8x16::ONE);
+            let wins = select_lanes(rng.next_batch(), chances);
+            let selected = masked_offsets(offsets, wins);
+            // A winning lane is -1, so this adds one for each selected peer.
+            lane_counts -= wins;
             newest = newest.max(selected);
             *out = selected.to_array();
         }
@@ -241,7 +242,7 @@ fn select_independently(
     let mut padded_offsets = [0; 16];
     padded_chances[..tail_chances.len()].copy_from_slice(tail_chances);
     padded_offsets[..tail_offsets.len()].copy_from_slice(tail_offsets);
-    let selected = select_lanes(rng.next_batch(), &padded_chances, &padded_offsets);
+    let selected = masked_offsets(&padded_offsets, select_lanes(rng.next_batch(), &padded_chances));
     tail_out.copy_from_slice(&selected.to_array()[..tail_out.len()]);
     count += tail_out.iter().filter(|&&offset| offset != ABSENT).count();
     newest = newest.max(selected);
@@ -249,13 +250,18 @@ fn select_independently(
     (count, newest.to_array().into_iter().fold(0, u8::max))
 }
 
-/// Returns the pong offsets of 16 peers, with unselected peers masked to zero. A peer is selected
-/// if its random value is below its probability.
+/// Returns a mask of the selected peers among 16. A peer is selected if its random value is below
+/// its probability.
 #[inline]
-fn select_lanes(random: [i16x8; 2], chances: &[Probability; 16], pong_offsets: &[u8; 16]) -> u8x16 {
+fn select_lanes(random: [i16x8; 2], chances: &[Probability; 16]) -> u8x16 {
     let [low, high]: [i16x8; 2] = bytemuck::must_cast(*chances);
     let wins: i16x16 = bytemuck::must_cast([low.simd_gt(random[0]), high.simd_gt(random[1])]);
-    let wins: u8x16 = bytemuck::must_cast(i8x16::from_i16x16_saturate(wins));
+    bytemuck::must_cast(i8x16::from_i16x16_saturate(wins))
+}
+
+/// Returns the pong offsets of the selected peers, and [`ABSENT`] for the others.
+#[inline]
+fn masked_offsets(pong_offsets: &[u8; 16], wins: u8x16) -> u8x16 {
     u8x16::new(*pong_offsets).max(u8x16::splat(NEVER_SEEN)) & wins
 }
 

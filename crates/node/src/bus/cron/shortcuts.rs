@@ -7,6 +7,7 @@
 use super::RANDOM_PING_CRONS;
 use crate::bus::{Bus, BusCtx};
 use crate::config::Config;
+use crate::table::PeerIx;
 use sim_store::time::Millis;
 
 impl Bus {
@@ -41,6 +42,10 @@ impl Bus {
             self.table.insert_in_order(&mut due_peers, replica);
         }
 
+        if self.table.is_large() {
+            self.prefetch_first_ping(&due_peers);
+        }
+
         let mut new_pfail = false;
         for &peer in &due_peers {
             new_pfail |= self.check_peer(ctx, peer, now);
@@ -49,6 +54,15 @@ impl Bus {
         ctx.out.silent = due_peers;
         self.table.refresh_earliest_pong(pong_cutoff);
         new_pfail
+    }
+
+    /// Prefetches for the first healthy peer in `due_peers`, which is about to be pinged.
+    fn prefetch_first_ping(&self, due_peers: &[PeerIx]) {
+        // A long list consists of failing peers, and is not worth searching.
+        let mut first_peers = due_peers.iter().copied().take(4);
+        if let Some(peer) = first_peers.find(|&ix| ix != self.myself && self.table.is_healthy(ix)) {
+            self.table.prefetch_heartbeat(self.myself, peer);
+        }
     }
 
     /// Returns how long to wait after a peer's last pong before pinging it again (§7.4.3).
