@@ -209,7 +209,7 @@ pub struct ClusterTable {
     pub zones: Option<Located<Vec<Located<String>>>>,
     /// The server version of all nodes, for example `redis-8.10` or `valkey-9.1`. Default: `6.2.3`.
     pub version: Option<Located<String>>,
-    /// Version rules to enable (`+no-vote-rate-limit`) or disable (`-delays-are-short`) on all
+    /// Version rules to enable (`+no-vote-rate-limit`) or disable (`-scale-election-delay`) on all
     /// nodes.
     pub rules: Option<Located<Vec<Located<String>>>>,
     /// Defects to inject into all nodes, for example `half-is-a-majority`. Default: none.

@@ -71,7 +71,7 @@ fn resolve(
 }
 
 /// Resolves a version name, defaulting to `default`, and applies rule overrides such as
-/// `+no-vote-rate-limit` or `-delays-are-short`.
+/// `+no-vote-rate-limit` or `-scale-election-delay`.
 pub(super) fn read(
     default: Version,
     name: Option<&Located<String>>,

@@ -721,8 +721,8 @@ impl Version {
         self.release.product()
     }
 
-    /// Returns the product, version and any rule overrides, such as
-    /// `Valkey 9.1.2 -delays-are-short`. Rules have their stable names, as in transcripts and JSON.
+    /// Returns the product, version and any rule overrides, such as `Valkey 9.1.2 -RULE`. Rules
+    /// have their stable names, as in transcripts and JSON.
     #[must_use]
     pub fn title(self) -> String {
         self.title_with(Rule::name)
