@@ -5,9 +5,10 @@
 //! 2. **Every peer without an outbound link is dialled** (§7.2).
 //! 3. **Once a second, a random peer is pinged**: of five draws, the one with the oldest pong
 //!    (§7.3).
-//! 4. **Each peer is checked** (`check_peer`, §7.4). It is pinged if its last pong is older than half
-//!    the node timeout. If a ping is pending and the peer has been silent for half the node timeout,
-//!    its link is closed, and step 2 reopens it. After a whole node timeout, it is flagged as PFAIL.
+//! 4. **Each peer is checked** (`check_peer`, §7.4). It is pinged if its last pong is older than
+//!    half the node timeout. If the peer then stays silent for half the node timeout, its link is
+//!    closed, unless that is new, and step 2 reopens it. After a whole node timeout of silence, the
+//!    peer is flagged as PFAIL.
 //! 5. **A replica advances its failover**, and considers migrating to an orphaned master
 //!    (§7.5-§7.7).
 //! 6. **The cluster state is updated** after a new PFAIL, and for as long as it is `fail` (§7.8).

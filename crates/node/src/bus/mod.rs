@@ -31,8 +31,8 @@
 //! To read Redis 6.2.3, take each such question as `false` or `None`, and skip each such step. Also
 //! skip `observe::…` and notices, which only inform observers.
 //!
-//! Some differences between releases are data. Timeouts and delays come from `Timing`, and log lines
-//! from `log_lines`. Only the modules for output and for later features have `Since` constants.
+//! Some differences between releases are data. Timeouts and delays come from `Timing`, and log
+//! lines from `log_lines`. Only the modules for output and later features have `Since` constants.
 //!
 //! # Other modules
 //!
