@@ -69,6 +69,25 @@ fn each_fault_of_a_link() {
 }
 
 #[test]
+fn the_majority_leaves_a_slow_master_that_is_taken_over() {
+    // The master steps down before it is marked as FAIL with the first delay, and after it with
+    // the second.
+    for delay in ["2400ms", "20s"] {
+        let text = format!(
+            "cluster = {{ masters = 3, replicas-per-master = 1, formed = true }}\n\
+             config.cluster-node-timeout = 2000\n\
+             script.steps = ['delay 7002 <-> rest {delay}', 'failover 7005 takeover', 'wait 15s']"
+        );
+        let output = Project::with(&[("a.toml", &text)]).sim("timeline a.toml").stdout;
+        let (opening, grid) = output.split_once("Seconds since").unwrap();
+        let opening = Vec::from_iter(opening.split_whitespace()).join(" ");
+        assert!(opening.contains("7005 replaced"), "{opening}");
+        assert!(!opening.contains("had not returned"), "{opening}");
+        assert!(!grid.contains("67%"), "{grid}");
+    }
+}
+
+#[test]
 fn round_trips_that_exceed_the_timeout_cause_false_failovers() {
     let text = "cluster = { masters = 3, replicas-per-master = 1, formed = true }\n\
         config.cluster-node-timeout = 1000\nnetwork.latency = '100ms..700ms'\n\

@@ -124,9 +124,16 @@ impl<'a> Run<'a> {
             && let listings = &self.evidence.listings[&probe_before(promotion.at)]
             && let Some(old_master) = listings.master_of(promotion.node)
         {
-            let is_running = listings
+            let has_replied = listings
                 .entry(old_master.port, old_master.port)
                 .is_some_and(|own| own.id == old_master.id);
+            // Valkey can replace a node that restarts with a new ID within the lead of the query.
+            let has_restarted_since = self.logs.iter().any(|line| {
+                line.node == old_master.port
+                    && (probe_before(promotion.at)..promotion.at).contains(&line.at)
+                    && line.text.contains("Ready to accept")
+            });
+            let is_running = has_replied && !has_restarted_since;
             if self.opening.contains("was still running") != is_running {
                 errors.push(format!("whether the old master replies is {is_running}"));
             }
@@ -155,7 +162,17 @@ impl<'a> Run<'a> {
         let is_served = writable.iter().all(|nodes| nodes.iter().any(is_trusted));
         // Redis 6.2.3 holds a write that it received during a manual failover, but no later one.
         let holds_write = self.has_step(&["failover"]) && self.opening.contains("holds the writes");
-        (is_served && !has_refusing_master && !holds_write)
+        // A former master that reaches no majority replies CLUSTERDOWN instead of redirecting.
+        let masters = self.case.faults.masters as usize;
+        let keeps_clients = self.opening.contains("did not move to the majority side")
+            && last.0.iter().filter(|&(&node, _)| usize::from(node - 7000) < masters).any(
+                |(_, entries)| {
+                    let flagged =
+                        entries.iter().filter(|entry| entry.has_slots && entry.is_flagged);
+                    flagged.count() * 2 >= masters
+                },
+            );
+        (is_served && !has_refusing_master && !holds_write && !keeps_clients)
             .then(|| "every key is writable".to_owned())
     }
 

@@ -117,6 +117,8 @@ struct Survey<'s> {
     cut_off: BTreeSet<NodeNo>,
     /// For a replica that has marked its running master as FAIL, the start of the silence.
     silences: BTreeMap<NodeNo, Time>,
+    /// The last time at which each node gave up slots in its own view.
+    slots_given_up: BTreeMap<NodeNo, Time>,
 }
 
 impl Failures {
@@ -127,6 +129,7 @@ impl Failures {
             latest: BTreeMap::new(),
             cut_off: BTreeSet::new(),
             silences: BTreeMap::new(),
+            slots_given_up: BTreeMap::new(),
         };
         for (index, event) in story.turns.iter().enumerate() {
             let old_id = event.act.node().and_then(|node| survey.ledger.view.node(node).id());
@@ -199,6 +202,7 @@ impl Survey<'_> {
             Notice::Slots { from: Some(from), .. }
                 if self.ledger.view.named(from) == Some(node) =>
             {
+                self.slots_given_up.insert(node, self.ledger.now);
                 for master in &mut self.failures.silent_masters {
                     if master.node == node {
                         master.to.get_or_insert(self.ledger.now);
@@ -380,8 +384,19 @@ impl Survey<'_> {
 
     /// Handles a FAIL flag for a master that may have been replaced without one, by a command.
     fn abandon_replaced(&mut self, id: NodeIx) {
-        if let Some((_, promoted)) = self.ledger.successor(id) {
-            self.abandon(id, promoted);
+        let Some((_, promoted)) = self.ledger.successor(id) else { return };
+        self.abandon(id, promoted);
+
+        // A slow master can learn of its successor before the others have timed out on it.
+        let Some(node) = self.ledger.responsive(id) else { return };
+        let Some(&given_up) = self.slots_given_up.get(&node) else { return };
+        let was_silent = self.episode(id).is_some_and(|episode| episode.from < given_up);
+        let masters = &mut self.failures.silent_masters;
+        let is_known = masters
+            .iter()
+            .any(|master| master.node == node && master.to.is_none_or(|to| to >= promoted));
+        if was_silent && promoted < given_up && !is_known {
+            masters.push(SilentMaster { node, from: promoted, to: Some(given_up) });
         }
     }
 
