@@ -52,7 +52,8 @@ const FAULTS: &[&str] = &[
 /// Returns the ending and the fingerprint of a run, or `None` if the script is invalid.
 fn outcome(version: &str, earlier: &str, steps: [&str; 2]) -> Option<(Ending, u64)> {
     let earlier = format!("after 1ms {earlier}");
-    let steps = [&earlier, "after 2ms set b 1", steps[0], steps[1], "at +45s note end"];
+    // `delete pod` waits for 76 s if the pod never becomes ready.
+    let steps = [&earlier, "after 2ms set b 1", steps[0], steps[1], "at +90s note end"];
     let text = format!(
         "cluster = {{ masters = 3, replicas-per-master = 1, formed = true, version = '{version}' }}\n\
          config.cluster-node-timeout = 2000\n\
