@@ -217,6 +217,17 @@ fn check_everywhere(cases: Vec<Case>) {
     }
 }
 
+/// After the heal, a client that stays with the old master waits longer than one that switches.
+#[test]
+fn whatif_awaits_the_heal_if_a_successor_lacks_replicas() {
+    let layout = Layout::new(3, 1);
+    let project = Project::with(&[("nodes.txt", &layout.listing())]);
+    let command = "whatif nodes.txt partition 7001 | rest clients for 300s --runs 1 --rate 10 \
+                   --as 6.2.3 --set config.min-replicas-to-write=1";
+    let output = unwrapped(project.sim(command)).stdout;
+    assert!(output.contains("recovers only once the partition heals"), "{output}");
+}
+
 #[test]
 fn each_outcome_matches_the_specification() {
     for case in a_few_cases() {

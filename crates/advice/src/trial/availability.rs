@@ -51,8 +51,13 @@ impl<'a> TrialDowntime<'a> {
             }
         }
 
-        let outages = self.outages(&downtime);
-        ShardOutcome { outages, served: !downtime.lasts(), details, ..ShardOutcome::default() }
+        ShardOutcome {
+            outages: self.outages(&downtime),
+            switching_outages: self.outages(&served_nowhere),
+            served: !downtime.lasts(),
+            details,
+            ..ShardOutcome::default()
+        }
     }
 
     /// Returns how long doomed writes to `slots` were accepted after the fault.

@@ -12,8 +12,6 @@ use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 use sim_store::time::{Span, Time};
 
-/// The minimum time that a client must gain by switching masters for the difference to count.
-pub(crate) const MIN_SWITCHING_GAIN: Span = Span::millis(500);
 /// The packet loss from which TCP's retransmissions back off beyond any node timeout.
 const SEVERE_LOSS_PER_MILLE: u16 = 500;
 
@@ -125,13 +123,9 @@ impl Run {
 
 impl ShardOutcome {
     fn awaits(&self, heal: Span) -> bool {
-        let mut outages = self.outages.iter();
-        let Some(outage) = outages.find(|outage| outage.from < heal && heal <= outage.to) else {
-            return false;
-        };
-
         // A client that stays with a replaced master has an outage that the cluster does not have.
         let is_replaced = self.successors.iter().any(|&(since, _)| since < heal);
-        !is_replaced || self.details.if_switching + MIN_SWITCHING_GAIN >= outage.length()
+        let outages = if is_replaced { &self.switching_outages } else { &self.outages };
+        outages.iter().any(|outage| outage.from < heal && heal <= outage.to)
     }
 }

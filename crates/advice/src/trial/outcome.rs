@@ -45,6 +45,8 @@ pub struct ShardOutcome {
     /// The outages after the fault, in order. An outage that never ends lasts until the end of the
     /// run.
     pub outages: Vec<Outage>,
+    /// The outages of a client that switches to a serving master at once.
+    pub switching_outages: Vec<Outage>,
     /// Whether all of the slots accept writes at the end.
     pub served: bool,
     /// Whether two running masters claim one of the slots at the end.

@@ -1,9 +1,11 @@
 //! The figures of a what-if report that depend on where a client is and how it behaves.
 
-use crate::trial::healing::MIN_SWITCHING_GAIN;
 use crate::trial::{OutageDetails, Run};
 use crate::whatif::{Answer, SortedSample};
 use sim_store::time::Span;
+
+/// The minimum time that a client must gain by switching masters for the difference to count.
+const MIN_SWITCHING_GAIN: Span = Span::millis(500);
 
 /// Doomed writes are only reported if some run accepts them for at least this long.
 const MIN_DOOMED_TIME: Span = Span::millis(100);
