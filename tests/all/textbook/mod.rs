@@ -279,6 +279,25 @@ fn whatif_says_whether_service_returns_before_a_partition_heals() {
     }
 }
 
+/// A master that is cut off sends no redirect, so its clients stay with it after the failover.
+#[test]
+fn whatif_says_when_an_outage_is_only_that_of_clients_that_stay() {
+    let cases = [
+        (1, "isolate 7000 for 2m", true),
+        (1, "kill 7000", false),
+        (1, "cut rest -> 7000 for 2m", true),
+        (1, "delay 7000 <-> rest 40s for 2m", true),
+        (0, "isolate 7000 for 2m", false),
+    ];
+    for (replicas, fault, helps_to_switch) in sample(2, cases) {
+        let project = Project::with(&[("nodes.txt", &Layout::new(3, replicas).listing())]);
+        let mut command = project.command("whatif nodes.txt --runs 1 --rate 5");
+        let output = unwrapped(Finished::of(command.arg(fault))).stdout;
+        let is_qualified = output.contains("That is for clients that stay with the old master.");
+        assert_eq!(is_qualified, helps_to_switch, "{fault}, {replicas} replicas: {output}");
+    }
+}
+
 /// Each row has a fault that removes 7000 for two minutes or for good, and the headline for a cluster
 /// without replicas. With a replica, the cluster recovers on its own.
 #[test]

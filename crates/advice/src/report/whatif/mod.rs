@@ -165,7 +165,8 @@ impl WhatifReport<'_> {
         let server = plan.version().product();
         let losses = self.lost_writes_sentence();
         let all_shards: Vec<usize> = hit.iter().chain(others).copied().collect();
-        if trial.outage(&all_shards).worst() == Span::ZERO {
+        let longest_outage = trial.outage(&all_shards).worst();
+        if longest_outage == Span::ZERO {
             return format!("{server} keeps serving all slots.{losses}");
         }
 
@@ -183,7 +184,10 @@ impl WhatifReport<'_> {
         };
         let worst = approx_duration(trial.recovered_after(&all_shards).worst());
         let outage = self.temporary_outage();
-        format!("{server} recovers {how}, within {worst} of the fault. {outage}.{losses}")
+        let switching = sides::switching_sentence(self.answer, longest_outage);
+        format!(
+            "{server} recovers {how}, within {worst} of the fault. {outage}.{switching}{losses}"
+        )
     }
 
     /// Returns a sentence about lost writes, unless there are none or whole keys are lost.

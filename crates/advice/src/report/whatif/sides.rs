@@ -1,5 +1,6 @@
 //! The figures of a what-if report that depend on where a client is and how it behaves.
 
+use crate::report::whatif::words::approx_duration;
 use crate::trial::{OutageDetails, Run};
 use crate::whatif::{Answer, SortedSample};
 use sim_store::time::Span;
@@ -23,8 +24,7 @@ pub(super) struct ClientFigure {
 pub(super) fn figures(answer: &Answer) -> Vec<ClientFigure> {
     let mut figures = Vec::new();
 
-    let switching = longest_per_run(answer, |details| details.if_switching);
-    if switching.median() + MIN_SWITCHING_GAIN < answer.trial.outage(&answer.hit).median() {
+    if let Some(switching) = shorter_outage_if_switching(answer) {
         figures.push(ClientFigure {
             label: "  if clients switch master",
             field: "switching_outage_us",
@@ -54,6 +54,32 @@ pub(super) fn figures(answer: &Answer) -> Vec<ClientFigure> {
         });
     }
     figures
+}
+
+/// Returns a sentence on the outage of clients that switch master, if it is clearly shorter than
+/// `longest_outage`. It starts with a space.
+pub(super) fn switching_sentence(answer: &Answer, longest_outage: Span) -> String {
+    let shards = answer.trial.results().iter().flat_map(|run| &run.shards);
+    let longest = shards.map(|shard| shard.details.if_switching).max().unwrap_or_default();
+    if shorter_outage_if_switching(answer).is_none()
+        || longest + MIN_SWITCHING_GAIN >= longest_outage
+    {
+        return String::new();
+    }
+
+    let effect = if longest == Span::ZERO {
+        "they have no outage".to_owned()
+    } else {
+        format!("their longest outage is {}", approx_duration(longest))
+    };
+    format!(" That is for clients that stay with the old master. If they switch, {effect}.")
+}
+
+/// Returns the outage of the affected slots for clients that switch master, if that usually helps.
+fn shorter_outage_if_switching(answer: &Answer) -> Option<SortedSample<Span>> {
+    let switching = longest_per_run(answer, |details| details.if_switching);
+    let staying = answer.trial.outage(&answer.hit);
+    (switching.median() + MIN_SWITCHING_GAIN < staying.median()).then_some(switching)
 }
 
 /// Returns each run's longest `duration` among the affected shards.
