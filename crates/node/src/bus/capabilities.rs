@@ -12,7 +12,6 @@ use crate::wire::capabilities::Capabilities;
 use crate::wire::packet::Packet;
 use sim_store::rules::Since;
 
-const PARSES_EXTENSIONS: Since = Since::redis(7, 0);
 /// Redis 7.0 announces support only if it has a hostname to send.
 const ALWAYS_ANNOUNCES_EXTENSIONS: Since = Since::redis(7, 2);
 /// See redis#13465.
@@ -60,14 +59,6 @@ impl Bus {
             return pong.gossip.sender_capabilities & Capabilities::EXTENSIONS;
         }
         self.capabilities_of(peer) & Capabilities::EXTENSIONS
-    }
-
-    /// Returns true if this node cannot parse a packet because of its extensions.
-    #[inline]
-    pub(super) fn cannot_parse_extensions(&self, packet: &Packet) -> bool {
-        packet.gossip.sender_capabilities.contains(Capabilities::EXTENSIONS)
-            && !PARSES_EXTENSIONS.is_in(self.rules.version.release())
-            && !packet.gossip.extensions.is_empty()
     }
 
     /// Returns true if a heartbeat to `receiver` carries extensions. `None` is an unknown node.

@@ -41,7 +41,8 @@ impl Bus {
         self.received[packet.number()] += 1;
         later::count_received_bytes(self, packet);
         self.log(ctx, BusLine::Processing { packet });
-        if self.cannot_parse_extensions(packet) {
+        // Redis 6.2 discards a heartbeat with extensions, because its length is unexpected.
+        if packet.gossip.has_extensions() && !later::parses_extensions(self) {
             return None;
         }
 

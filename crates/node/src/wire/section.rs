@@ -209,6 +209,12 @@ impl GossipSection {
         }
     }
 
+    /// Returns true if the heartbeat carries ping extensions.
+    #[inline]
+    pub(crate) fn has_extensions(&self) -> bool {
+        self.sender_capabilities.contains(Capabilities::EXTENSIONS) && !self.extensions.is_empty()
+    }
+
     /// Removes the entries that are flagged as PFAIL.
     pub(crate) fn remove_pfail_entries(&mut self) {
         self.own = self.full_entries().filter(|gossip| !gossip.flags.any(Flags::PFAIL)).collect();

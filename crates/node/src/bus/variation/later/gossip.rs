@@ -25,6 +25,8 @@ questions! {
     gossips_about_neighbours = Rule::GossipIsOneSample;
     /// Heartbeats carry the blacklist.
     gossips_forgotten_nodes = Rule::ForgetTravels;
+    /// Heartbeats with ping extensions are accepted.
+    parses_extensions = Since::redis(7, 0);
 }
 
 /// Samples consecutive entries of the node table from a random bucket onwards, like
