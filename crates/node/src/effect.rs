@@ -263,16 +263,15 @@ pub struct Outbox {
     pub writes: bool,
     /// The commands for which an observer wants [`Effect::Rehearsed`].
     pub rehearsals: rehearsal::RehearsalRequests,
-    /// The view observer count, which includes every one attached so far. Every node republishes
-    /// its full view when this changes.
+    /// The number of view observers attached so far. Every node republishes its full view when this
+    /// changes.
     pub audience: u32,
-    /// The notice flag: true if the current node has emitted a notice since this flag was last
-    /// cleared.
+    /// Notice emitted: true if the current node has emitted one since this was last cleared.
     pub has_told: bool,
-    /// The pending-input flag: true if this event loop iteration has more input, so that the
-    /// `beforeSleep` work can be postponed (§0.1.1).
+    /// Input pending: true if this event loop iteration has more input, so that the `beforeSleep`
+    /// work can be postponed (§0.1.1).
     pub reads_on: bool,
-    /// The postponed-`beforeSleep` flag: true if the node still has to do that work.
+    /// Postponed work: true if the node still has to run `beforeSleep`.
     pub owes_rest: bool,
     /// The memory budget that all nodes share.
     pub memory: memory::MemoryLedger,

@@ -125,8 +125,8 @@ pub struct World<P: Program = Node> {
     /// The ID of the event being processed.
     current: EventId,
     cause: EventId,
-    /// The index of the current event loop iteration. A process can run several iterations at the
-    /// same instant.
+    /// The index of the event loop iteration within the current batch of effects. A process can run
+    /// several iterations at the same instant.
     pass: u8,
     queue: Queue<QueuedEvent>,
     ticks: Lane<NextTick>,

@@ -7,8 +7,8 @@
 //!    (§7.3).
 //! 4. **Each peer is checked** (`check_peer`, §7.4). It is pinged if its last pong is older than
 //!    half the node timeout. If the peer then stays silent for half the node timeout, its link is
-//!    closed, unless that is new, and step 2 reopens it. After a whole node timeout of silence, the
-//!    peer is flagged as PFAIL.
+//!    closed, provided that the link is older than the node timeout. Step 2 of the next run reopens
+//!    it. After a whole node timeout of silence, the peer is flagged as PFAIL.
 //! 5. **A replica advances its failover**, and considers migrating to an orphaned master
 //!    (§7.5-§7.7).
 //! 6. **The cluster state is updated** after a new PFAIL, and for as long as it is `fail` (§7.8).
@@ -52,7 +52,7 @@ impl Bus {
     /// Returns true if any peer was newly flagged as PFAIL.
     #[inline]
     fn probe_peers(&mut self, ctx: &mut BusCtx<'_>) -> bool {
-        // This comes first, so that a connection attempt to a dead peer is not taken for a link.
+        // Resend MEETs first, because an attempt to connect to a dead peer would look like a link.
         if later::repeats_meet(self) {
             self.resend_meets(ctx);
         }
@@ -121,7 +121,7 @@ impl Bus {
             return false;
         }
 
-        // A dead peer that is already flagged has a new link in every run, and needs nothing else.
+        // A peer that is already flagged needs nothing until its link is old enough to be closed.
         let is_link_old = now - self.table.peer(peer).link_ctime > timeout;
         if flags.is_failing() && !is_link_old && !is_taking_over {
             return false;

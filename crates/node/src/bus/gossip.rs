@@ -17,8 +17,8 @@
 //!    flag. Otherwise it withdraws that master's report. The receiver never copies the flags of a
 //!    known node; the `failure` module counts the reports instead (§5.9.2).
 //! 5. **An entry without those flags passes on its pong time**, which postpones the receiver's own
-//!    ping. The time must be newer than the receiver's, and not in the future. The receiver must
-//!    have no pending ping to the node and no failure report about it (§5.9.2).
+//!    ping. The time must be newer than the receiver's, and at most 500 ms in the future. The
+//!    receiver must have no pending ping to the node and no failure report about it (§5.9.2).
 //! 6. **An entry without those flags also corrects the address** of a node that the receiver has
 //!    flagged as PFAIL or FAIL (§5.9.2).
 //!
@@ -112,7 +112,8 @@ impl Bus {
     }
 
     /// Merges a received gossip section (`clusterProcessGossipSection`, §5.9). `sender` is `None`
-    /// for a MEET from an unknown node. The gossip in its other packets is not read (§5.3.2).
+    /// for a MEET from an unknown node. The gossip in such a node's PING or PONG is ignored
+    /// (§5.3.2).
     pub(super) fn merge_gossip(
         &mut self,
         ctx: &mut BusCtx<'_>,

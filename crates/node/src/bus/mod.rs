@@ -199,7 +199,7 @@ pub struct Bus {
     pub election: Election,
     /// Manual failover state (§8.5).
     pub manual_failover: ManualFailover,
-    /// Replica count cache: the counts of all masters, used for replica migration (§7.4.1).
+    /// The cached replica counts of all masters, used for replica migration (§7.4.1).
     pub survey: ReplicaCountCache,
 
     //
@@ -235,7 +235,7 @@ pub struct Bus {
     //
     // Observers and tests
     //
-    /// Published view: the view that observers last received, or `None` if there are none.
+    /// The published view, as observers last received it. `None` if there are no observers.
     pub told: Option<Box<PublishedView>>,
     /// Disables the cron's optimisations, so that tests can compare the optimised cron with a full
     /// scan of all peers.

@@ -115,7 +115,11 @@ impl Bus {
             self.last_vote_epoch != epoch || defect::votes_repeatedly(self),
             "one vote per epoch"
         );
-        assert_eq!(self.table.peer(candidate).replica_of(), Some(master));
+        assert_eq!(
+            self.table.peer(candidate).replica_of(),
+            Some(master),
+            "a candidate can only replace its own master"
+        );
 
         self.last_vote_epoch = epoch;
         self.table.history_mut(master).voted_time = ctx.now.millis();

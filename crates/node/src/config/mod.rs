@@ -104,7 +104,7 @@ pub struct Config {
     pub loglevel: Level,
     /// `notify-keyspace-events`.
     pub keyspace_events: EventClass,
-    /// The untyped directives: the values of those that have no field, stored as text.
+    /// The untyped directives, which have no field of their own. Their values are stored as text.
     pub kept: BTreeMap<&'static str, String>,
     /// The ignored directives that CONFIG SET accepts (see [`Config::allow_ignored`]).
     pub warned_about: Vec<String>,

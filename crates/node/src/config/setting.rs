@@ -74,10 +74,10 @@ pub enum AppendFsync {
 /// The reason why a value is invalid. `Display` prints it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Mismatch {
-    /// A reported reason, which Redis includes in its error reply.
+    /// A reason that Redis reports in its error reply.
     #[doc(hidden)]
     Said(String),
-    /// An unreported reason: the simulator's own explanation, where Redis gives none.
+    /// A reason that Redis does not report, in the simulator's own words.
     #[doc(hidden)]
     Unsaid(&'static str),
 }

@@ -37,7 +37,7 @@ pub struct Boot {
     /// pre-formed cluster, the ID determines which member this node is.
     pub id: Option<NodeId>,
     pub seed: Seed,
-    /// The node index in the run, from which the node's random streams are derived.
+    /// The node index, from which the node's random streams are derived.
     pub subject: u64,
     /// The number of times this node has been started before.
     pub incarnation: u64,

@@ -183,8 +183,8 @@ impl Table {
         &mut self.peers[ix.index()]
     }
 
-    // `nodes.conf` does not show the next three fields, so setting them keeps the record in the
-    // baseline of the snapshots.
+    // `nodes.conf` does not contain the next three fields, so their setters need not mark the
+    // record as modified for the next snapshot.
 
     #[inline]
     pub(crate) fn set_data_received(&mut self, ix: PeerIx, time: Millis) {

@@ -1,8 +1,9 @@
 //! Loads parts of a large table into the CPU cache before they are needed. This has no effect on
 //! the results.
 //!
-//! The tables of 1,000 nodes take far more memory than the cache, so a node finds its own evicted
-//! whenever it runs. Requesting several cache lines at once lets the misses overlap.
+//! The tables of 1,000 nodes take far more memory than the cache, so a node's table has been
+//! evicted by the time the node runs again. Requesting several cache lines at once lets the misses
+//! overlap.
 
 use std::sync::Arc;
 
@@ -58,8 +59,8 @@ fn prefetch_slice<T: Copy>(values: &[T]) {
     }
 }
 
-/// Starts loading a value into the cache. Other targets have no safe instruction for that, and
-/// read the value instead.
+/// Starts loading a value into the cache. Targets other than x86-64 have no safe prefetch
+/// instruction, so they read the value instead.
 #[inline]
 fn prefetch<T: Copy>(value: &T) {
     #[cfg(all(target_arch = "x86_64", target_feature = "sse"))]

@@ -326,7 +326,7 @@ impl Bus {
     /// Adopts the election's epoch as the config epoch and replaces the master (§8.2.9).
     fn election_won(&mut self, ctx: &mut BusCtx<'_>) {
         assert!(!self.is_master(), "only a replica wins an election");
-        assert!(self.election.asked, "the election has not started");
+        assert!(self.election.asked, "the winner must have requested votes");
         assert!(self.election.vote_count() >= self.quorum(), "the winner needs a majority");
 
         self.log(ctx, BusLine::ElectionWon);

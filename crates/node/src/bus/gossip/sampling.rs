@@ -18,7 +18,7 @@ const BULK_SAMPLE_THRESHOLD: usize = 20;
 
 impl Bus {
     /// Draws nodes until the quota of entries or of draws is used up. The `skipped` node is left
-    /// out, except by the fast path for large clusters, where one entry makes no difference.
+    /// out, except that the samplers for large tables may add it as a compact entry.
     pub(super) fn draw_sample(
         &mut self,
         scratch: &mut GossipScratch,

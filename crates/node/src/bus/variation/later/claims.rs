@@ -52,7 +52,7 @@ pub(crate) fn note_unclaimed_slots(bus: &mut Bus, claim: Claim<'_>) {
     }
 }
 
-/// Lets `remove` take slots out of the unclaimed set, which is `None` whenever it is empty.
+/// Applies `remove` to the set of unclaimed slots, and drops the set if it becomes empty.
 pub(crate) fn remove_from_unclaimed(bus: &mut Bus, remove: impl FnOnce(&mut SlotSet)) {
     let Some(unclaimed) = &mut bus.unclaimed else { return };
     remove(unclaimed);

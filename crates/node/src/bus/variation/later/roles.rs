@@ -15,7 +15,7 @@ questions! {
     drops_stale_demotions = Rule::OldRolesAreDropped;
     /// The slots of a master that is demoted within its shard move to its successor.
     transfers_slots_on_demotion = Rule::SlotsAreHandedOver;
-    /// Such a transfer is logged only if there are slots to move.
+    /// A slot transfer on demotion is logged only if there are slots to move.
     omits_empty_handovers_from_log = Since::VALKEY;
     /// A master that is demoted within its shard keeps its slots until its successor claims them.
     keeps_slots_on_demotion = Rule::SlotsWaitForTheirOwner;
