@@ -53,6 +53,10 @@ impl Servers {
     pub fn unused_labels(&self, _: &Plan) -> Vec<&str> {
         match *self {}
     }
+
+    pub fn substitutions(&self, _: &Plan) -> Vec<String> {
+        match *self {}
+    }
 }
 
 pub fn preflight(_: &Plan, servers: &Servers) -> Result<(), Vec<Diagnostic>> {
