@@ -114,7 +114,7 @@ fn record_of<'a>(domain: &Domain, summary: &'a Value) -> &'a Value {
 
 fn ports(names: &Value) -> Vec<u16> {
     let names = names.as_array().unwrap().iter().map(|name| name.as_str().unwrap());
-    names.map(|name| name.rsplit(':').next().unwrap().parse().unwrap()).collect()
+    names.map(|name| name.rsplit(':').next().unwrap().parse::<u16>().unwrap()).collect()
 }
 
 /// Returns a search at Redis's defaults for each of the ordinary clusters.

@@ -125,7 +125,7 @@ fn matches<'t>(pattern: &str, text: &'t str) -> Vec<Vec<&'t str>> {
 
 fn ports(list: &str) -> Vec<u16> {
     list.split([' ', ','])
-        .filter_map(|word| word.parse().ok())
+        .filter_map(|word| word.parse::<u16>().ok())
         .filter(|&port| port >= 7000)
         .collect()
 }
