@@ -32,10 +32,12 @@ impl NodeSnapshot {
             return None;
         }
 
-        let info = info.text()?.to_owned();
-        let nodes = nodes.text()?.to_owned();
+        Some(NodeSnapshot::parse(info.text()?, nodes.text()?))
+    }
+
+    pub(super) fn parse(info: &str, nodes: &str) -> NodeSnapshot {
         let lines = nodes.lines().filter_map(NodeLine::parse).collect();
-        Some(NodeSnapshot { info, nodes, lines })
+        NodeSnapshot { info: info.to_owned(), nodes: nodes.to_owned(), lines }
     }
 
     #[must_use]

@@ -28,6 +28,9 @@ pub enum TraceEvent {
     Fault(Fault),
     /// A node's cluster state changed, or the node replied for the first time since it started.
     Snapshot(NodeNo, Arc<NodeSnapshot>),
+    /// The same as the replies to CLUSTER INFO and CLUSTER NODES. A run on virtual time sees a dozen
+    /// changes for each slot that moves, and a parsed table is ten times as large as its text.
+    SnapshotText { node: NodeNo, info: Box<str>, nodes: Box<str> },
     /// A node wrote this line to its log.
     Log(NodeNo, String),
     /// A process ended by itself or through a signal that it handles. [`Fault::Kill`] and
@@ -87,6 +90,7 @@ impl TraceEvent {
     pub fn node(&self) -> Option<NodeNo> {
         match *self {
             TraceEvent::Snapshot(node, _)
+            | TraceEvent::SnapshotText { node, .. }
             | TraceEvent::Log(node, _)
             | TraceEvent::Exit(node, _)
             | TraceEvent::Command(node, _)

@@ -15,7 +15,7 @@ mod snapshot;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::virtual_time::events::service::TracedService;
-use crate::virtual_time::{Trace, TraceEvent};
+use crate::virtual_time::{NodeSnapshot, Trace, TraceEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::observe::ServiceUpdate;
 use sim_engine::world::{Fault, View};
@@ -118,6 +118,9 @@ impl<'p, S: EventSink> TraceReader<'p, S> {
         match event {
             TraceEvent::Fault(fault) => self.fault(fault),
             TraceEvent::Snapshot(node, snapshot) => self.snapshot(at, *node, snapshot),
+            TraceEvent::SnapshotText { node, info, nodes } => {
+                self.snapshot(at, *node, &NodeSnapshot::parse(info, nodes));
+            }
             TraceEvent::Log(node, line) => {
                 let Some(process) = self.processes.get_mut(node) else { return };
                 process.log.push(line.clone());

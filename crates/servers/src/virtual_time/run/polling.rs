@@ -327,7 +327,11 @@ impl RealNodes {
         }
 
         self.note_snapshot(node, &snapshot);
-        self.record(TraceEvent::Snapshot(node, snapshot));
+        self.record(TraceEvent::SnapshotText {
+            node,
+            info: info_text.into(),
+            nodes: nodes_text.into(),
+        });
         self.note_activity();
     }
 
