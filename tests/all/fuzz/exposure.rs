@@ -226,6 +226,22 @@ fn a_redis_cli_that_hangs_is_a_result() {
     assert!(finished.stdout.contains("waiting"), "{finished:?}");
 }
 
+/// redis-cli asks each node for its version, and moves single slots if one does not reply.
+#[test]
+#[ignore = "slow"]
+fn a_kill_before_an_atomic_migration_can_leave_a_slot_open() {
+    for masters in [3, 7] {
+        let project = project("reshard", "redis-8.10");
+        let text = project.read("a.toml").replace("masters = 3", &format!("masters = {masters}"));
+        project.write("a.toml", &text.replace("node = [{ port = 7006 }, { port = 7007 }]", ""));
+
+        let windows = windows(&project);
+        assert_eq!(Vec::from_iter(windows.iter().flat_map(domains)), ["7000"], "{windows:#?}");
+        save_replay(&project, &windows[0]);
+        project.sim("run b.toml").assert(1, &["7002 is importing slot 0"]);
+    }
+}
+
 #[test]
 #[ignore = "slow"]
 fn a_counterexample_shows_its_fault_and_names_its_zone() {

@@ -81,12 +81,8 @@ impl Layout {
         self.members().any(|(_, member)| member.migrates_atomically)
     }
 
-    /// Returns the nodes of the shards that differ from `earlier`. Returns `None` if the number of
-    /// masters does, which matters to every shard.
-    pub(super) fn changed_shards(&self, earlier: &Layout) -> Option<Vec<NodeNo>> {
-        if self.owners().count() != earlier.owners().count() {
-            return None;
-        }
+    /// Returns the nodes of the shards that differ from `earlier`.
+    pub(super) fn changed_shards(&self, earlier: &Layout) -> Vec<NodeNo> {
         let shard = |member: &Member| member.master.unwrap_or(member.id);
         let mut shards = BTreeSet::new();
         for (now, before) in self.members.iter().zip(&earlier.members) {
@@ -95,6 +91,6 @@ impl Layout {
             }
         }
         let changed = self.members().filter(|(_, member)| shards.contains(&shard(member)));
-        Some(changed.map(|(node, _)| node).collect())
+        changed.map(|(node, _)| node).collect()
     }
 }

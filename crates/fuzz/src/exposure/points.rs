@@ -1,5 +1,6 @@
 //! Runs a script without faults, and notes the points at which they are to be injected.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use crate::exhaustive::survival::SMALL_CLUSTER;
@@ -214,16 +215,32 @@ impl Surveyor<'_> {
         self.survey.stops.push(stop);
         self.recheck = watcher.recheck;
         let mut chosen = requests::choose(&watcher.requests);
+        let changing = self.changing_shards(&watcher.sightings);
         for sighting in watcher.sightings {
             let targets = match sighting.cause {
                 Cause::Change => Some(Targets::All),
                 Cause::Recheck => Some(Targets::Exposed),
                 Cause::Request(index) => chosen.remove(&index),
             };
-            let Some(targets) = targets else { continue };
+            let Some(mut targets) = targets else { continue };
+            // A request comes before its effects, so in a large cluster no shard has changed yet.
+            let is_request = matches!(sighting.cause, Cause::Request(_));
+            if is_request && targets == Targets::All && sighting.layout.size() > SMALL_CLUSTER {
+                targets = Targets::Nodes(changing.clone());
+            }
             let remaining = if is_busy { end.since(sighting.at) } else { Span::ZERO };
             self.add_point(step, start, remaining, sighting, targets);
         }
+    }
+
+    /// Returns the nodes of the shards that differ from the last point at any of the sightings.
+    fn changing_shards(&self, sightings: &[Sighting]) -> Vec<NodeNo> {
+        let mut nodes = BTreeSet::new();
+        for sighting in sightings.iter().filter(|sighting| matches!(sighting.cause, Cause::Change))
+        {
+            nodes.extend(sighting.layout.changed_shards(&self.layout));
+        }
+        nodes.into_iter().collect()
     }
 
     /// Adds a point to the last stop, which is at `start`.
@@ -236,7 +253,11 @@ impl Surveyor<'_> {
         mut targets: Targets,
     ) {
         if targets == Targets::All && layout.size() > SMALL_CLUSTER {
-            targets = layout.changed_shards(&self.layout).map_or(Targets::All, Targets::Nodes);
+            // The number of masters matters to every shard.
+            let has_same_masters = layout.owners().count() == self.layout.owners().count();
+            if has_same_masters {
+                targets = Targets::Nodes(layout.changed_shards(&self.layout));
+            }
         }
         self.layout = layout.clone();
         if layout.size() == 0 {
@@ -316,7 +337,8 @@ struct Watcher<'a> {
 }
 
 impl Watcher<'_> {
-    /// Returns the request that redis-cli has sent since the last call, if it changes the cluster.
+    /// Returns the request that redis-cli has sent since the last call. Queries count only until the
+    /// first change.
     fn take_request(&mut self, stage: &Stage) -> Option<Request> {
         let &tool = stage.tools.running().last()?;
         let latest = Some((tool, stage.tools.requests(tool)));
@@ -324,7 +346,12 @@ impl Watcher<'_> {
             return None;
         }
         self.last_request = latest;
-        Request::of(stage.tools.last_sent(tool)?, &stage.world, self.roster)
+        let request = Request::of(stage.tools.last_sent(tool)?, &stage.world, self.roster);
+        let has_made_a_change = self.requests.last().is_some_and(|last| !last.is_query());
+        if request.is_query() && has_made_a_change {
+            return None;
+        }
+        Some(request)
     }
 
     fn note(&mut self, world: &World, cause: Cause) {

@@ -10,7 +10,7 @@ use sim_engine::world::World;
 use sim_scenario::roster::Roster;
 use sim_scenario::step::StepKind;
 
-/// A request that changes the cluster.
+/// A request of redis-cli.
 pub(super) struct Request {
     node: Option<NodeNo>,
     action: Action,
@@ -22,28 +22,32 @@ enum Action {
     SetMigrating,
     MoveKeys,
     CloseSlot,
-    /// The first two words of any other command.
+    /// The first two words of any other command that changes the cluster.
     Other(Vec<String>),
+    /// The first two words of a command that changes nothing.
+    Query(Vec<String>),
 }
 
 impl Request {
-    pub(super) fn of(sent: &SentRequest, world: &World, roster: &Roster) -> Option<Request> {
+    pub(super) fn of(sent: &SentRequest, world: &World, roster: &Roster) -> Request {
         let words = sent.command.iter().take(4);
         let words = Vec::from_iter(words.map(|word| String::from_utf8_lossy(word).to_lowercase()));
-        if !StepKind::of_command(&words).changes_cluster() {
-            return None;
-        }
-
+        let name = || words.iter().take(2).cloned().collect();
         let action = match Vec::from_iter(words.iter().map(String::as_str))[..] {
+            _ if !StepKind::of_command(&words).changes_cluster() => Action::Query(name()),
             ["cluster", "setslot", _, "importing"] => Action::SetImporting,
             ["cluster", "setslot", _, "migrating"] => Action::SetMigrating,
             ["cluster", "setslot", ..] => Action::CloseSlot,
             ["migrate", ..] => Action::MoveKeys,
-            _ => Action::Other(words.iter().take(2).cloned().collect()),
+            _ => Action::Other(name()),
         };
         let address = resolve(&sent.to).ok().map(SocketAddr::from);
         let node = roster.all().find(|&node| address == Some(world.address(node)));
-        Some(Request { node, action })
+        Request { node, action }
+    }
+
+    pub(super) fn is_query(&self) -> bool {
+        matches!(self.action, Action::Query(_))
     }
 }
 
@@ -53,12 +57,14 @@ type SlotMove<'a> = Vec<(usize, &'a Request)>;
 /// Returns the selected requests by their index.
 ///
 /// Of the slots that move, it takes the first, the last, and one with keys for each source. Of any
-/// other command, it takes the first and the last request.
+/// other change, it takes the first and the last request. Of the queries before the first change, it
+/// takes the start of the last round.
 pub(super) fn choose(requests: &[Request]) -> BTreeMap<usize, Targets> {
     let mut moves: Vec<SlotMove<'_>> = Vec::new();
     let mut others: BTreeMap<&[String], Vec<usize>> = BTreeMap::new();
     for (index, request) in requests.iter().enumerate() {
         match (&request.action, moves.last_mut()) {
+            (Action::Query(_), _) => {}
             (Action::Other(name), _) => others.entry(name).or_default().push(index),
             (Action::SetImporting, _) | (_, None) => moves.push(vec![(index, request)]),
             (_, Some(slot)) => slot.push((index, request)),
@@ -82,7 +88,24 @@ pub(super) fn choose(requests: &[Request]) -> BTreeMap<usize, Targets> {
     if let Some(last) = moves.last() {
         chosen.insert(last[last.len() / 2].0, Targets::All);
     }
+
+    // A node that misses the last round can change what redis-cli does. For example, it gives up
+    // atomic migration. If it moves single slots anyway, only their two ends can matter.
+    if let Some(index) = start_of_last_round(requests) {
+        chosen.insert(
+            index,
+            moves.first().map_or(Targets::All, |slot| Targets::Nodes(ends_of(slot))),
+        );
+    }
     chosen
+}
+
+/// Returns the index at which redis-cli starts to repeat the query that precedes its first change.
+fn start_of_last_round(requests: &[Request]) -> Option<usize> {
+    let first_change = requests.iter().position(|request| !request.is_query())?;
+    let queries = &requests[..first_change];
+    let last_round = queries.chunk_by(|one, other| one.action == other.action).next_back()?;
+    Some(first_change - last_round.len())
 }
 
 fn find<'a>(slot: &SlotMove<'a>, action: &Action) -> Option<&'a Request> {
@@ -93,9 +116,14 @@ fn source_of(slot: &SlotMove<'_>) -> Option<NodeNo> {
     find(slot, &Action::SetMigrating)?.node
 }
 
+/// Returns the source and the target.
+fn ends_of(slot: &SlotMove<'_>) -> Vec<NodeNo> {
+    source_of(slot).into_iter().chain(slot[0].1.node).collect()
+}
+
 /// Selects each request that follows one to the source or the target, but only the first MIGRATE.
 fn choose_in_move(slot: &SlotMove<'_>, chosen: &mut BTreeMap<usize, Targets>) {
-    let ends = Vec::from_iter(source_of(slot).into_iter().chain(slot[0].1.node));
+    let ends = ends_of(slot);
     for pair in slot.windows(2) {
         let ((_, previous), (index, request)) = (pair[0], pair[1]);
         let has_changed_an_end = previous.node.is_some_and(|node| ends.contains(&node));

@@ -168,7 +168,7 @@ pub(super) fn window_text(window: &Window) -> String {
             format!(": {master} has no synced replica")
         }
         Some(Reason::NoMajority) => ": the masters have no vote to spare".to_owned(),
-        Some(Reason::MovingSlots) => ": slots are moving".to_owned(),
+        Some(Reason::MovingSlots) => ": a slot migration is starting or running".to_owned(),
         None => String::new(),
     };
 
