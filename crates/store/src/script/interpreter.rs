@@ -13,8 +13,8 @@ use super::compile::{self, CompiledScript, OperandMeters, SandboxChunk};
 use super::error::ScriptError;
 use super::state::ScriptRun;
 use super::{
-    ScriptCall, ScriptEnding, ScriptMode, ScriptRandom, bits, json, library, msgpack, numbers,
-    packed, pattern, server, values,
+    ScriptCall, ScriptEnding, ScriptMode, ScriptRandom, bits, format, json, library, msgpack,
+    numbers, packed, pattern, server, values,
 };
 use crate::keys::library::LibraryFunction;
 use crate::resp3::Reply;
@@ -216,6 +216,9 @@ pub(super) fn bind<A: FromLuaMulti, R: IntoLuaMulti>(
 
 /// Defines the native functions with which the sandbox replaces parts of the standard library.
 fn install_replacements(run: &Rc<ScriptRun>, lua: &Lua, native: &Table) -> mlua::Result<()> {
+    if cfg!(windows) {
+        native.raw_set("expand_integers", lua.create_function(format::expand_integers)?)?;
+    }
     native.raw_set("locate", bind(run, lua, ScriptRun::locate)?)?;
     native.raw_set("random", bind(run, lua, |run, lua, args| run.random(lua, &args))?)?;
     native.raw_set("randomseed", bind(run, lua, ScriptRun::seed_random)?)?;

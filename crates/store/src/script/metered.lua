@@ -73,6 +73,18 @@ wrap(string, "lower", per_byte)
 wrap(string, "upper", per_byte)
 wrap(string, "reverse", per_byte)
 
+-- Only Windows needs this replacement (see format.rs).
+if native.expand_integers then
+    local format, expand_integers = string.format, native.expand_integers
+    function string.format(...)
+        local ok, text = pcall(format, expand_integers(...))
+        if not ok then
+            error(text, 0)
+        end
+        return text
+    end
+end
+
 wrap(string, "format", function(...)
     local values, units = { ... }, 0
     for i = 1, select("#", ...) do

@@ -11,6 +11,7 @@ mod budget;
 mod bytecode;
 mod compile;
 mod error;
+mod format;
 mod interpreter;
 mod json;
 mod library;
