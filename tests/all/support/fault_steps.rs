@@ -147,7 +147,7 @@ fn pick<T: Copy>(random: &mut SmallStream, choices: &[T]) -> T {
     choices[random.below(choices.len() as u32) as usize]
 }
 
-/// Names the kind of a fault step. A new kind fails to compile here, and then needs a place in [`FAULTS`].
+/// Names the kind of a fault step. Each kind needs a place in [`FAULTS`].
 fn kind_of(step: &Step) -> Option<&'static str> {
     Some(match step {
         Step::Process(action, _) => match action {

@@ -10,16 +10,17 @@
 //!    Alternative phrasings go in `phrases/steps.rs`. Give the step its kind in `step/kind.rs`.
 //! 2. **Writer.** In `step/text/mod.rs`, write the step as a line that parses back to the same step.
 //!    Tools use the writer to save generated scenarios.
-//! 3. **Validation.** In `ScriptCheck::now` (`plan/validate.rs`), reject uses of the step that are
-//!    certain to fail.
+//! 3. **Validation.** In `ScriptCheck::check_immediate` (`plan/validate.rs`), reject uses of the step
+//!    that are certain to fail.
 //! 4. **Interpreter.** Execute the step in `crates/runner/src/runner/interpreter`.
 //! 5. **Tools.** If the step names nodes, renumber them in `crates/fuzz/src/shrink/renumber.rs`.
-//!    If real servers cannot run it, refuse it in `crates/servers/src/wall_clock/unsupported.rs`.
+//!    If real servers cannot run it, refuse it in `virtual_time/preflight.rs` and
+//!    `wall_clock/unsupported.rs` in `crates/servers/src`.
 //! 6. **Tests and manual.** Add the step to the round-trip test in `step/text/tests`, and document
 //!    it in `docs/steps.md`.
 //!
 //! The compiler will flag missing match arms in the kinds, the writer, the validator, the interpreter
-//! and the shrinker. Check `unsupported.rs` and predicates such as `Step::is_assertion` by hand, because
+//! and the shrinker. Check those two files and predicates such as `Step::is_assertion` by hand, because
 //! they use wildcard arms.
 //!
 //! A step that only combines existing faults needs no variant: parse it to `Step::Disturb`. A new
