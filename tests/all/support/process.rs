@@ -4,6 +4,8 @@ use std::env;
 use std::ffi::OsStr;
 use std::process::{Command, Stdio};
 
+use crate::support::size::IS_FULL;
+
 /// The variables that a program needs in order to run, or that help to debug it.
 const INHERITED: &[&str] = &[
     "PATH",
@@ -19,7 +21,13 @@ const INHERITED: &[&str] = &[
 
 /// Returns a [`clean_command`] for the `sim` program.
 pub fn sim_command() -> Command {
-    clean_command(env!("CARGO_BIN_EXE_sim"))
+    let mut command = clean_command(env!("CARGO_BIN_EXE_sim"));
+    // The quick tests start thousands of short runs, for which clearing huge pages costs more than
+    // it saves. An optimised build is tested with the allocator's defaults.
+    if !IS_FULL {
+        command.env("MIMALLOC_ALLOW_THP", "0");
+    }
+    command
 }
 
 /// Returns a command with a minimal environment, empty input and default signal handling. Spawn it
