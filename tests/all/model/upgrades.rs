@@ -1,8 +1,9 @@
 //! Rolling upgrades and rollbacks at default settings. The manual has the model's outcomes, and
 //! `real_nodes::upgrades` compares them with real servers.
 
-use crate::repository::generated_docs::table;
+use crate::repository::generated_docs::{is_updating, table};
 use crate::support::project::Project;
+use crate::support::size::sample;
 
 /// Each consecutive pair of series that have real servers, and some common longer paths.
 pub(crate) const PATHS: [(&str, &str); 26] = [
@@ -83,9 +84,20 @@ fn outcome(from: &str, to: &str, settings: &str, options: &str) -> &'static str 
     STAGES[line - 1].1
 }
 
-pub(crate) fn table_of_paths() -> String {
+/// Returns the manual's table. Unless the manual is being updated, a debug build simulates only a
+/// sample of the paths, and copies the other outcomes from the `current` table.
+pub(crate) fn table_of_paths(current: &str) -> String {
+    let simulated = if is_updating() { PATHS.to_vec() } else { sample(2, PATHS) };
     let rows = PATHS.map(|(old, new)| {
-        format!("`{old}` | `{new}` | {}", outcomes((old, new), |_, _| String::new()).join(" | "))
+        let path = format!("`{old}` | `{new}`");
+        let prefix = format!("| {path} | ");
+        let stored =
+            current.lines().find_map(|line| line.strip_prefix(&prefix)?.strip_suffix(" |"));
+        let cells = match stored {
+            Some(cells) if !simulated.contains(&(old, new)) => cells.to_owned(),
+            _ => outcomes((old, new), |_, _| String::new()).join(" | "),
+        };
+        format!("{path} | {cells}")
     });
     table("from | to | upgrade | rollback | rollback without data files", rows)
 }

@@ -24,7 +24,7 @@ const GENERATORS: &[(&str, Generator)] = &[
     ("fault-kinds", |_| fault_kinds()),
     ("measures", |_| measures()),
     ("versions", |_| versions()),
-    ("upgrade-paths", |_| upgrades::table_of_paths()),
+    ("upgrade-paths", upgrades::table_of_paths),
     ("version-rules", |_| version_rules()),
     ("experimental-rules", |_| experimental_rules()),
     ("rule-aliases", |_| rule_aliases()),
@@ -40,9 +40,14 @@ const GENERATORS: &[(&str, Generator)] = &[
     ("findings", |_| catalogue::docs::tables()),
 ];
 
+/// Returns true if outdated blocks are to be rewritten.
+pub(crate) fn is_updating() -> bool {
+    std::env::var_os("UPDATE_DOCS").is_some_and(|value| value == "1")
+}
+
 #[test]
 fn generated_blocks_are_current() {
-    let update = std::env::var_os("UPDATE_DOCS").is_some_and(|value| value == "1");
+    let update = is_updating();
     let mut unused: BTreeSet<&str> = GENERATORS.iter().map(|(name, _)| *name).collect();
     let mut stale = Vec::new();
     let readme = common::path("README.md");
