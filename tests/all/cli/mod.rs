@@ -12,6 +12,7 @@ use std::process::{Output, Stdio};
 
 use crate::common;
 use crate::support::process::sim_command;
+use crate::support::size::sample;
 
 /// A valid scenario that inspects an already formed cluster.
 const VALID: &str = r#"
@@ -373,25 +374,31 @@ fn man_pages_are_generated_for_commands() {
 fn invalid_scenario_or_option_exits_with_2() {
     let fine = file("fine_too.toml", VALID);
     let wrong = file("wrong.toml", "[script]\nsteps = [\"explode\"]\n");
-    for (args, message) in [
-        (vec!["check", &wrong], "unknown step `explode`"),
-        (vec!["run", &wrong], "unknown step `explode`"),
-        #[cfg(unix)]
-        (vec!["run", "no/such/file.toml"], "error: cannot read no/such/file.toml: No such file"),
-        #[cfg(unix)]
-        (vec!["run", env!("CARGO_TARGET_TMPDIR")], "Is a directory"),
-        (vec!["run", &fine, "--seed", "x"], "invalid value 'x'"),
-        (vec!["run", &fine, "--set", "sed=1"], "did you mean `seed`?"),
-        (vec!["run", &fine, "--set", "seed"], "expected `KEY=VALUE`"),
-        (vec!["run", &fine, "--until", "soon"], "`--until soon`: invalid time"),
-        (vec!["run", &fine, "--log", "7009"], "`--log 7009`: no such node"),
-        (vec!["lesson", "99"], "lessons are numbered from 1 to 13"),
-        (vec!["lesson", &fine], "is not a lesson"),
-        (vec!["lesson", "3", "--check", &fine], "has no goal"),
-        (vec!["run"], "SCENARIO"),
-        (vec!["runn", &fine], "run"),
-        (vec![], "Usage: sim"),
-    ] {
+    for (args, message) in sample(
+        3,
+        [
+            (vec!["check", &wrong], "unknown step `explode`"),
+            (vec!["run", &wrong], "unknown step `explode`"),
+            #[cfg(unix)]
+            (
+                vec!["run", "no/such/file.toml"],
+                "error: cannot read no/such/file.toml: No such file",
+            ),
+            #[cfg(unix)]
+            (vec!["run", env!("CARGO_TARGET_TMPDIR")], "Is a directory"),
+            (vec!["run", &fine, "--seed", "x"], "invalid value 'x'"),
+            (vec!["run", &fine, "--set", "sed=1"], "did you mean `seed`?"),
+            (vec!["run", &fine, "--set", "seed"], "expected `KEY=VALUE`"),
+            (vec!["run", &fine, "--until", "soon"], "`--until soon`: invalid time"),
+            (vec!["run", &fine, "--log", "7009"], "`--log 7009`: no such node"),
+            (vec!["lesson", "99"], "lessons are numbered from 1 to 13"),
+            (vec!["lesson", &fine], "is not a lesson"),
+            (vec!["lesson", "3", "--check", &fine], "has no goal"),
+            (vec!["run"], "SCENARIO"),
+            (vec!["runn", &fine], "run"),
+            (vec![], "Usage: sim"),
+        ],
+    ) {
         assert_exits(&sim(&args), 2, message);
     }
 }
@@ -503,15 +510,18 @@ fn broken_pipe_is_not_an_error() {
 #[test]
 fn a_closed_pipe_keeps_the_failure_exit_code() {
     let path = with_steps("piped_failure.toml", r#"["kill 7000", "expect 7001 cluster_size 4"]"#);
-    for words in [
-        "run",
-        "run --format json",
-        "sweep --seeds 1..2",
-        "timeline",
-        "watch --at 0s",
-        "graph",
-        "test",
-    ] {
+    for words in sample(
+        2,
+        [
+            "run",
+            "run --format json",
+            "sweep --seeds 1..2",
+            "timeline",
+            "watch --at 0s",
+            "graph",
+            "test",
+        ],
+    ) {
         let (reader, writer) = std::io::pipe().unwrap();
         drop(reader);
         let mut sim = sim_command();

@@ -92,7 +92,7 @@ fn assert_saved_and_gone(dir: &TempDir) {
 #[test]
 fn a_signal_ends_a_step_of_serve_and_the_saved_session_runs() {
     for (step, replayed) in
-        [("wait until cluster fail within 1000h", 0), ("redis-cli -p PORT blpop b 0", 3)]
+        sample(1, [("wait until cluster fail within 1000h", 0), ("redis-cli -p PORT blpop b 0", 3)])
     {
         let dir = tempfile::tempdir().unwrap();
         let words = ["serve", "--port", "0", "--speed", "step", "--save", "session.toml"];
@@ -108,7 +108,9 @@ fn a_signal_ends_a_step_of_serve_and_the_saved_session_runs() {
 
 #[test]
 fn the_command_gets_the_signal_and_is_served_while_it_cleans_up() {
-    for (signal, name) in [(Signal::TERM, "TERM"), (Signal::INT, "INT"), (Signal::HUP, "HUP")] {
+    for (signal, name) in
+        sample(1, [(Signal::TERM, "TERM"), (Signal::INT, "INT"), (Signal::HUP, "HUP")])
+    {
         let dir = tempfile::tempdir().unwrap();
         let script = format!(
             "trap 'echo {name} >>got; until [ -e done ]; do sleep 0.05; done; exit 0' {name}

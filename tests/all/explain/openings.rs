@@ -6,6 +6,7 @@ use rayon::prelude::*;
 
 use crate::support::procedures;
 use crate::support::project::{Finished, Project, unwrapped};
+use crate::support::size::sample;
 
 const CLUSTER: &str = "cluster = { masters = 3, replicas-per-master = 1, formed = true }\n\
                        config.cluster-node-timeout = 3000";
@@ -212,15 +213,18 @@ fn why_explains_flags_epochs_delays_and_demotions() {
         ["kill 7000", "wait until cluster settles", "start 7000", "wait until cluster settles"];
     let failover = project(CLUSTER, &steps);
     let calm = project(CLUSTER, &["wait 1s"]);
-    for (question, answer) in [
-        ("why is 7000 pfail?", "got no reply from 7000 within the node timeout of 3 s"),
-        ("why did the epoch change?", "because it won the election of epoch 7"),
-        ("why did the failover take so long?", "of that went to the phase `node timeout`"),
-        (
-            "why did 7000 not become master again?",
-            "7003 owns the slots with a higher config epoch (7 against 1)",
-        ),
-    ] {
+    for (question, answer) in sample(
+        2,
+        [
+            ("why is 7000 pfail?", "got no reply from 7000 within the node timeout of 3 s"),
+            ("why did the epoch change?", "because it won the election of epoch 7"),
+            ("why did the failover take so long?", "of that went to the phase `node timeout`"),
+            (
+                "why did 7000 not become master again?",
+                "7003 owns the slots with a higher config epoch (7 against 1)",
+            ),
+        ],
+    ) {
         let ask = |project: &Project| {
             unwrapped(Finished::of(project.command("why a.toml").arg(question)))
         };

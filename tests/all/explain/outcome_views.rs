@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use serde_json::{Value, json};
 
 use crate::support::process::sim_command;
+use crate::support::size::sample;
 
 /// A scenario file with three masters and their replicas.
 struct Scenario(String);
@@ -198,13 +199,16 @@ fn an_earlier_outage_is_not_counted_as_ongoing() {
 #[test]
 fn a_caption_claims_no_more_than_the_run_shows() {
     let mixed = "on 7000 config set cluster-node-timeout 9000, kill 7001";
-    for (steps, options, present, absent) in [
-        ("kill 7001", &["--nodes", "7000"][..], "7001 is down. All", "No running node has"),
-        ("pause 7003, wait 100ms, kill 7003", &[], "7003 is killed.", "7003 is paused."),
-        ("isolate 7000, wait 5s, isolate 7004", &[], "7004 | ", "7005. No node has noticed"),
-        ("kill 7000, wait 100ms, restart 7004", &[], "each wait 2 s", "each wait 0"),
-        (mixed, &[], "unanswered for its node timeout", "unanswered for 9 s"),
-    ] {
+    for (steps, options, present, absent) in sample(
+        1,
+        [
+            ("kill 7001", &["--nodes", "7000"][..], "7001 is down. All", "No running node has"),
+            ("pause 7003, wait 100ms, kill 7003", &[], "7003 is killed.", "7003 is paused."),
+            ("isolate 7000, wait 5s, isolate 7004", &[], "7004 | ", "7005. No node has noticed"),
+            ("kill 7000, wait 100ms, restart 7004", &[], "each wait 2 s", "each wait 0"),
+            (mixed, &[], "unanswered for its node timeout", "unanswered for 9 s"),
+        ],
+    ) {
         let steps: Vec<_> = steps.split(", ").chain(["wait 6s"]).collect();
         let page = Scenario::new("claims", "cluster-node-timeout = 2000", &steps).page(options);
         let narration = page["narration"].to_string();

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use crate::common;
 use crate::support::process::sim_command;
+use crate::support::size::sample;
 
 fn page(scenario: &str, output: &str, more: &[&str]) -> Output {
     let mut command = sim_command();
@@ -172,7 +173,7 @@ fn writes_are_lost_only_once_the_replaced_master_drops_them() {
     ];
     let scenario = file("page-losses.toml");
     let output = file("page-losses.html");
-    for (steps, expected) in cases {
+    for (steps, expected) in sample(1, cases) {
         let text = format!(
             "config.cluster-node-timeout = 2000
             cluster = {{ masters = 3, replicas-per-master = 1, formed = true }}

@@ -11,6 +11,7 @@ use sim_scenario::plan::Plan;
 
 use crate::common;
 use crate::support::project::Project;
+use crate::support::size::sample;
 
 fn plan(timeout: u64, config: &str, steps: &[&str]) -> Plan {
     let text = format!("{}[script]\nsteps = {steps:?}", common::three_masters(timeout, config));
@@ -40,11 +41,14 @@ fn millis(phases: &[Phase], name: &str) -> u64 {
 
 #[test]
 fn the_introductory_outages_have_the_expected_phases() {
-    for (scenario, expected) in [
-        ("node_down", "no replica, FAIL hold, next PONG"),
-        ("master_dies", "node timeout, quorum, election delay, votes, announcement"),
-        ("partition", "no replica, next PONG, rejoin delay"),
-    ] {
+    for (scenario, expected) in sample(
+        1,
+        [
+            ("node_down", "no replica, FAIL hold, next PONG"),
+            ("master_dies", "node timeout, quorum, election delay, votes, announcement"),
+            ("partition", "no replica, next PONG, rejoin delay"),
+        ],
+    ) {
         let phases = phases(&common::load(&format!("scenarios/{scenario}.toml"), &[]));
         let mut names: Vec<_> = phases
             .iter()
@@ -62,7 +66,7 @@ fn a_timer_lasts_as_long_as_the_node_timeout_predicts() {
     let rejoin = ["partition 7000 7003 | rest", "wait until 7000 state fail", "heal", "wait 40s"];
     let no_failover = "cluster-require-full-coverage = false\ncluster-replica-no-failover = true";
 
-    for timeout in [2_000, 4_000, 15_000] {
+    for timeout in sample(1, [2_000, 4_000, 15_000]) {
         let held = millis(&phases(&plan(timeout, "", &hold)), "FAIL hold");
         assert!(held.abs_diff(2 * timeout) < 200, "{timeout}: {held}");
 
@@ -121,7 +125,9 @@ fn a_timer_that_a_clock_prolongs_is_not_blamed_on_its_setting() {
 
 #[test]
 fn a_slow_or_lossy_master_is_replaced_after_a_node_timeout() {
-    for fault in ["delay 7000 <-> rest 4s", "drop 90% 7000 <-> rest", "drop 100% 7000 <-> rest"] {
+    for fault in
+        sample(1, ["delay 7000 <-> rest 4s", "drop 90% 7000 <-> rest", "drop 100% 7000 <-> rest"])
+    {
         let phases = phases(&plan(3_000, "", &[fault, "wait 30s"]));
         assert_eq!((phases[0].from.0, phases[0].wait.name()), (0, "node timeout"), "{fault}");
         assert!(phases[0].length().as_millis() >= 3_000, "{phases:?}");
@@ -156,22 +162,33 @@ fn a_winner_that_is_restored_as_a_replica_has_to_stand_again() {
 
 #[test]
 fn the_opening_says_why_no_failover_happened() {
-    for (masters, steps, expected) in [
-        (
-            4,
-            "partition 7000 7001 7006 7007 | rest",
-            "reaches only 2 of 4 masters, and the quorum is 3",
-        ),
-        (4, "cut 7000 <-> 7002 7003", "7000 was flagged as PFAIL, but never by more than 2 of 4"),
-        (3, "kill 7000 7003", "7000 and 7003 were killed"),
-        (3, "kill 7003", "FAIL after"),
-        (3, "kill 7003", "marks 7003 as FAIL"),
-        (3, "cut 7003 <-> 7004, wait 20s, kill 7003", "7003 was marked as FAIL after 2."),
-        (3, "delay 7003 <-> rest 4s", "7003 was marked as FAIL after 3."),
-        (3, "cut 7003 <-> 7001, kill 7000", "Faults: the link between 7001 and 7003 was cut; 7000"),
-        (3, "partition 7003 | 7004 | rest", "The network was partitioned"),
-        (3, "pause 7000 for 500ms", "no master flags 7000 as PFAIL, which takes 2 s"),
-    ] {
+    for (masters, steps, expected) in sample(
+        1,
+        [
+            (
+                4,
+                "partition 7000 7001 7006 7007 | rest",
+                "reaches only 2 of 4 masters, and the quorum is 3",
+            ),
+            (
+                4,
+                "cut 7000 <-> 7002 7003",
+                "7000 was flagged as PFAIL, but never by more than 2 of 4",
+            ),
+            (3, "kill 7000 7003", "7000 and 7003 were killed"),
+            (3, "kill 7003", "FAIL after"),
+            (3, "kill 7003", "marks 7003 as FAIL"),
+            (3, "cut 7003 <-> 7004, wait 20s, kill 7003", "7003 was marked as FAIL after 2."),
+            (3, "delay 7003 <-> rest 4s", "7003 was marked as FAIL after 3."),
+            (
+                3,
+                "cut 7003 <-> 7001, kill 7000",
+                "Faults: the link between 7001 and 7003 was cut; 7000",
+            ),
+            (3, "partition 7003 | 7004 | rest", "The network was partitioned"),
+            (3, "pause 7000 for 500ms", "no master flags 7000 as PFAIL, which takes 2 s"),
+        ],
+    ) {
         let text = format!(
             "cluster = {{ masters = {masters}, replicas-per-master = 1, formed = true }}\n\
              config.cluster-node-timeout = 2000\nscript.steps = ['{steps}', 'wait 8s']"
@@ -209,7 +226,7 @@ fn only_a_mass_failure_is_summarised() {
 #[test]
 fn a_retry_waits_for_four_node_timeouts() {
     let steps = ["drop 1 AUTH-REQ 7003 -> 7001", "kill 7000", "wait 90s"];
-    for timeout in [500, 2_000, 15_000] {
+    for timeout in sample(1, [500, 2_000, 15_000]) {
         let phases = phases(&plan(timeout, "", &steps));
         let retry = phases.iter().find(|phase| phase.wait.name() == "election retry").unwrap();
         assert!(retry.length().as_millis().abs_diff((4 * timeout).max(4_000)) < 200, "{retry:?}");
@@ -225,7 +242,7 @@ fn changing_the_named_setting_removes_the_phase() {
         ("data too old", "", &stale, "0"),
         ("failover disabled", "cluster-replica-no-failover = true", &killed, "false"),
     ];
-    for (name, config, steps, value) in cases {
+    for (name, config, steps, value) in sample(1, cases) {
         let before = phases(&plan(1_000, config, steps));
         let wait = before.last().unwrap().wait;
         assert_eq!(wait.name(), name);
@@ -270,17 +287,20 @@ fn the_node_timeout_ends_when_a_majority_of_masters_has_timed_out() {
 
 #[test]
 fn the_account_holds_for_compound_faults() {
-    for (steps, expected) in [
-        ("kill 7000, wait until 7003 is master, kill 7003", "no replica: "),
-        ("kill 7000, wait 1s, kill 7001", "7000 was killed, then 7001 went down"),
-        ("kill 7000, wait 1s, kill 7003", "0.000 dead"),
-        ("cut 7000 <-> 7001 and 7000 <-> 7002", "service on the majority side returned"),
-        ("isolate 7000, wait 1s, isolate 7003", "ended 11.00 s later"),
-        ("isolate 7000 for 1s, on 7001 client pause 10", "No slot was unavailable for more"),
-        ("isolate 7000 7003", "no replica: 7003 cannot replace 7000"),
-        ("partition 7003 clients | rest", "were cut off from the clients"),
-        ("partition 7000 7001 | rest clients", "on the majority side"),
-    ] {
+    for (steps, expected) in sample(
+        1,
+        [
+            ("kill 7000, wait until 7003 is master, kill 7003", "no replica: "),
+            ("kill 7000, wait 1s, kill 7001", "7000 was killed, then 7001 went down"),
+            ("kill 7000, wait 1s, kill 7003", "0.000 dead"),
+            ("cut 7000 <-> 7001 and 7000 <-> 7002", "service on the majority side returned"),
+            ("isolate 7000, wait 1s, isolate 7003", "ended 11.00 s later"),
+            ("isolate 7000 for 1s, on 7001 client pause 10", "No slot was unavailable for more"),
+            ("isolate 7000 7003", "no replica: 7003 cannot replace 7000"),
+            ("partition 7003 clients | rest", "were cut off from the clients"),
+            ("partition 7000 7001 | rest clients", "on the majority side"),
+        ],
+    ) {
         let text = format!(
             "cluster = {{ masters = 3, replicas-per-master = 1, formed = true }}\n\
              config.cluster-node-timeout = 2000\nscript.steps = ['{steps}', 'wait 10s']"

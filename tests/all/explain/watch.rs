@@ -58,7 +58,9 @@ fn large_cluster_shows_active_shards_first() {
 #[test]
 fn lanes_are_drawn_to_the_stated_scale() {
     // Slots 0-5460 are down for the first 3.71 s.
-    for (at, scale, columns) in [("5s", "200ms", 19), ("15s", "500ms", 8), ("end", "1.5s", 3)] {
+    for (at, scale, columns) in
+        sample(1, [("5s", "200ms", 19), ("15s", "500ms", 8), ("end", "1.5s", 3)])
+    {
         let picture = frames(&["@master_dies", "--at", at]);
         assert!(picture.contains(&format!("one column = {scale}  |0s ")), "{picture}");
         let lane = picture.lines().find(|line| line.starts_with("slots 0-5460")).unwrap();

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::support::process::sim_command;
+use crate::support::size::sample;
 
 /// A search of three schedules, which are too short to cause a failover.
 const BRIEF: &str =
@@ -110,18 +111,21 @@ fn promise_about_the_nodes_is_not_checked_after_permanent_partitions() {
 #[test]
 fn invalid_bounds_are_usage_errors() {
     let dir = scratch_dir("exhaustive-errors");
-    for (args, message) in [
-        ("--exhaustive 0", "1..=4"),
-        ("--exhaustive 4", "too many ways to partition 6 nodes"),
-        ("--exhaustive 1 --runs 4000000000", "more than a billion"),
-        ("--exhaustive 1 --durations 9s", "a multiple of the node timeout"),
-        ("--exhaustive 2 --durations forever", "no schedule of 2 partitions"),
-        ("--exhaustive 1 --shapes round", "`two-way`, `one-way` or `bridged`"),
-        ("--exhaustive 1 --between zones", "not assigned to any of the cluster's zones"),
-        ("--exhaustive 1 --seeds 0..9", "cannot be used with"),
-        ("--exhaustive 1 --show 945", "test cases 0 to 944"),
-        ("--durations 1T", "--exhaustive"),
-    ] {
+    for (args, message) in sample(
+        3,
+        [
+            ("--exhaustive 0", "1..=4"),
+            ("--exhaustive 4", "too many ways to partition 6 nodes"),
+            ("--exhaustive 1 --runs 4000000000", "more than a billion"),
+            ("--exhaustive 1 --durations 9s", "a multiple of the node timeout"),
+            ("--exhaustive 2 --durations forever", "no schedule of 2 partitions"),
+            ("--exhaustive 1 --shapes round", "`two-way`, `one-way` or `bridged`"),
+            ("--exhaustive 1 --between zones", "not assigned to any of the cluster's zones"),
+            ("--exhaustive 1 --seeds 0..9", "cannot be used with"),
+            ("--exhaustive 1 --show 945", "test cases 0 to 944"),
+            ("--durations 1T", "--exhaustive"),
+        ],
+    ) {
         let (_, stderr) = sim(&dir, &format!("fuzz {args}"), 2);
         assert!(stderr.contains(message), "{args}: {stderr}");
     }

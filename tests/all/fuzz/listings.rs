@@ -1,6 +1,7 @@
 //! A listing starts from the same state as in `sim whatif`.
 
 use crate::support::project::{Finished, Project};
+use crate::support::size::sample;
 use crate::textbook::oracle::Layout;
 
 const AOF_ON: &str = include_str!("../../data/listings/aof-on.txt");
@@ -61,7 +62,7 @@ fn a_restart_with_an_observed_aof_is_the_same_as_with_a_configured_one() {
 #[test]
 fn a_suspected_master_is_running() {
     let healthy = SUSPECTED.replace(",fail?", "");
-    for options in ["--survive --show 2", "--show 2"] {
+    for options in sample(1, ["--survive --show 2", "--show 2"]) {
         let shown = fuzz(SUSPECTED, options);
         assert_eq!(shown.assert(0, &["fail?"]).stdout, fuzz(&healthy, options).stdout);
     }
@@ -71,7 +72,7 @@ fn a_suspected_master_is_running() {
 fn a_cluster_that_is_already_down_is_not_searched() {
     let failed_master = SUSPECTED.replace("fail?", "fail");
     let unowned_slots = SUSPECTED.replace(",fail?", "").replace(" 10923-16383", "");
-    for search in ["--survive", "--seeds 0..9", "--exhaustive 1"] {
+    for search in sample(1, ["--survive", "--seeds 0..9", "--exhaustive 1"]) {
         fuzz(&failed_master, search).assert(2, &[DOWN, "10.0.0.3:6379", "sim diagnose nodes.txt"]);
         fuzz(&unowned_slots, search).assert(2, &[DOWN, "10923-16383"]);
     }
@@ -101,7 +102,7 @@ fn a_broken_link_gets_a_note() {
 
 #[test]
 fn a_damaged_listing_gets_the_error_of_whatif() {
-    for text in [TRUNCATED, &TRUNCATED[..70], "NOAUTH Authentication required.\n"] {
+    for text in sample(1, [TRUNCATED, &TRUNCATED[..70], "NOAUTH Authentication required.\n"]) {
         let project = Project::with(&[("nodes.txt", text)]);
         let expected = project.sim("whatif nodes.txt kill 10.0.0.1").stderr;
         assert_eq!(

@@ -1,6 +1,7 @@
 //! Every option of `sim fuzz` takes effect or gets a warning, and the plainest inputs are accepted.
 
 use crate::support::project::Project;
+use crate::support::size::sample;
 use crate::textbook::oracle::Layout;
 
 const CLUSTER: &str = "cluster = { masters = 3, replicas-per-master = 1 }";
@@ -13,20 +14,23 @@ fn project() -> Project {
 #[test]
 fn an_option_without_effect_gets_a_warning() {
     let project = project();
-    for (args, option) in [
-        ("--survive --durations 2T", "--durations"),
-        ("--survive --gaps 1T", "--gaps"),
-        ("--survive --between nodes", "--between"),
-        ("--survive --shapes two-way", "--shapes two-way"),
-        ("--survive --profile partitions", "--profile"),
-        ("--survive=zone --shapes bridged --set cluster.zones=['a','b']", "--shapes bridged"),
-        ("--exhaustive 1 --gaps 1T", "--gaps"),
-        ("--exhaustive 1 --profile partitions", "--profile"),
-        ("--with-each", "--with-each"),
-        ("--with-each --runs 2", "--runs"),
-        ("--set seed=5", "--set seed=5"),
-        ("--as 8 --set cluster.version=valkey-9.1", "--set cluster.version=valkey-9.1"),
-    ] {
+    for (args, option) in sample(
+        2,
+        [
+            ("--survive --durations 2T", "--durations"),
+            ("--survive --gaps 1T", "--gaps"),
+            ("--survive --between nodes", "--between"),
+            ("--survive --shapes two-way", "--shapes two-way"),
+            ("--survive --profile partitions", "--profile"),
+            ("--survive=zone --shapes bridged --set cluster.zones=['a','b']", "--shapes bridged"),
+            ("--exhaustive 1 --gaps 1T", "--gaps"),
+            ("--exhaustive 1 --profile partitions", "--profile"),
+            ("--with-each", "--with-each"),
+            ("--with-each --runs 2", "--runs"),
+            ("--set seed=5", "--set seed=5"),
+            ("--as 8 --set cluster.version=valkey-9.1", "--set cluster.version=valkey-9.1"),
+        ],
+    ) {
         let warning = format!("`{option}` has no effect");
         project.sim(&format!("fuzz a.toml {args} --show 0")).assert(0, &[&warning]);
     }
@@ -38,11 +42,14 @@ fn an_option_without_effect_gets_a_warning() {
 #[test]
 fn an_option_with_effect_gets_none() {
     let project = project();
-    for args in [
-        "--survive --runs 2 --shapes two-way,bridged",
-        "--exhaustive 2 --gaps 1T --durations 2T --shapes two-way --between nodes --runs 2",
-        "--profile partitions --set cluster.version=valkey-9.1",
-    ] {
+    for args in sample(
+        2,
+        [
+            "--survive --runs 2 --shapes two-way,bridged",
+            "--exhaustive 2 --gaps 1T --durations 2T --shapes two-way --between nodes --runs 2",
+            "--profile partitions --set cluster.version=valkey-9.1",
+        ],
+    ) {
         project
             .sim(&format!("fuzz a.toml {args} --show 0"))
             .assert(0, &[])
@@ -53,7 +60,7 @@ fn an_option_with_effect_gets_none() {
 #[test]
 fn runs_sets_the_number_of_seeds() {
     let project = project();
-    for (runs, last) in [("", 80), ("--runs 1", 26), ("--runs 10", 269)] {
+    for (runs, last) in sample(1, [("", 80), ("--runs 1", 26), ("--runs 10", 269)]) {
         let range = format!("the test cases 0 to {last}");
         project.sim(&format!("fuzz a.toml --survive {runs} --show 9999")).assert(2, &[&range]);
     }

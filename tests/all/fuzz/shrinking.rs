@@ -10,6 +10,7 @@ use sim_scenario::step::Step;
 use sim_store::time::Span;
 
 use super::causes::parse;
+use crate::support::size::sample;
 
 fn failing(name: &str, overrides: &[&str]) -> (ScenarioFile, Signature) {
     let file = parse(&format!("tests/data/shrink/{name}"), overrides);
@@ -98,12 +99,15 @@ fn waiting_longer_does_not_change_the_harm_of_a_finding() {
 
 #[test]
 fn harm_has_only_the_outage_of_the_affected_slots() {
-    for (name, id, seconds) in [
-        // The shard had recovered before it accepted the writes.
-        ("outage_of_another_shard", "new-master-lacks-writes", 0),
-        ("outage_ends_at_the_loss", "dropped-by-winner", 8),
-        ("outage_ends_before_the_loss", "winner-lacked-write", 2),
-    ] {
+    for (name, id, seconds) in sample(
+        1,
+        [
+            // The shard had recovered before it accepted the writes.
+            ("outage_of_another_shard", "new-master-lacks-writes", 0),
+            ("outage_ends_at_the_loss", "dropped-by-winner", 8),
+            ("outage_ends_before_the_loss", "winner-lacked-write", 2),
+        ],
+    ) {
         let plan = trial::load(&parse(&format!("tests/data/shrink/{name}"), &[])).unwrap();
         let report = trial::judge_to_the_end(&plan).report;
         let violation = report.violations().find(|violation| violation.id() == id).unwrap();

@@ -16,6 +16,7 @@ use serde_json::Value;
 
 use crate::common;
 use crate::support::process::sim_command;
+use crate::support::size::sample;
 
 const LABEL: &str = "stored results of an earlier version of sim";
 const SET_ASIDE: &str = "all test cases run again";
@@ -268,22 +269,25 @@ fn a_series_that_has_got_its_own_model_resumes() {
 
 #[test]
 fn only_the_former_model_of_a_series_stands_for_it() {
-    for (format, stored, requested, expected) in [
-        (9, "redis-8.2", "8.0", SET_ASIDE),
-        (9, "redis-8.10", "8.4", SET_ASIDE),
-        (9, "redis-8.10", "8.6", SET_ASIDE),
-        (9, "redis-8.10", "8.8", SET_ASIDE),
-        (9, "7.2.7", "valkey-7.2", SET_ASIDE),
-        (9, "valkey-8.1", "valkey-8.0", SET_ASIDE),
-        (8, "redis-8.2", "8.4", SET_ASIDE),
-        (8, "redis-7.2", "7.4", SET_ASIDE),
-        (9, "redis-8.10", "8.0", REFUSED),
-        (9, "redis-8.2", "8.4", REFUSED),
-        (9, "redis-7.2", "7.4", REFUSED),
-        (10, "valkey-9.1", "valkey-9.0", REFUSED),
-        (9, "valkey-9.1", "valkey-9.0 --profile partitions", REFUSED),
-        (9, "valkey-9.1", "valkey-9.0 --set config.appendonly=yes", REFUSED),
-    ] {
+    for (format, stored, requested, expected) in sample(
+        3,
+        [
+            (9, "redis-8.2", "8.0", SET_ASIDE),
+            (9, "redis-8.10", "8.4", SET_ASIDE),
+            (9, "redis-8.10", "8.6", SET_ASIDE),
+            (9, "redis-8.10", "8.8", SET_ASIDE),
+            (9, "7.2.7", "valkey-7.2", SET_ASIDE),
+            (9, "valkey-8.1", "valkey-8.0", SET_ASIDE),
+            (8, "redis-8.2", "8.4", SET_ASIDE),
+            (8, "redis-7.2", "7.4", SET_ASIDE),
+            (9, "redis-8.10", "8.0", REFUSED),
+            (9, "redis-8.2", "8.4", REFUSED),
+            (9, "redis-7.2", "7.4", REFUSED),
+            (10, "valkey-9.1", "valkey-9.0", REFUSED),
+            (9, "valkey-9.1", "valkey-9.0 --profile partitions", REFUSED),
+            (9, "valkey-9.1", "valkey-9.0 --set config.appendonly=yes", REFUSED),
+        ],
+    ) {
         let root = fixtures("former-models");
         let campaign = root.join("format9-valkey");
         set_format(&campaign, format);

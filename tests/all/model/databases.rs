@@ -5,6 +5,7 @@
 use sim_store::resp::Reply;
 
 use crate::support::served::{Client, Served, serve};
+use crate::support::size::sample;
 
 /// A key of slot 0, which the first master owns.
 const KEY: &str = "{06S}";
@@ -73,7 +74,9 @@ fn replicas_get_every_database_from_the_stream_and_from_a_snapshot() {
 
 #[test]
 fn every_database_is_loaded_after_a_restart() {
-    for (setting, stop) in [("config.appendonly=no", "stop"), ("config.appendonly=yes", "kill")] {
+    for (setting, stop) in
+        sample(1, [("config.appendonly=no", "stop"), ("config.appendonly=yes", "kill")])
+    {
         let mut served = cluster(&[setting]);
         let master = served.port;
         for text in [&format!("{stop} {master}"), "wait 1s", &format!("start {master}"), "wait 4s"]
@@ -86,7 +89,7 @@ fn every_database_is_loaded_after_a_restart() {
 
 #[test]
 fn a_slot_moves_with_all_its_databases() {
-    for option in ["", "--cluster-use-atomic-slot-migration"] {
+    for option in sample(1, ["", "--cluster-use-atomic-slot-migration"]) {
         let mut served = cluster(&[]);
         let (from, to) = (served.port, served.port + 1);
         step(

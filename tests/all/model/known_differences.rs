@@ -2,6 +2,7 @@
 
 use crate::model::observed::scenario;
 use crate::support::project::Project;
+use crate::support::size::sample;
 
 const WARNING: &str = "can differ from a real server";
 
@@ -19,14 +20,25 @@ fn assert_warns(name: &str, text: &str, [from, to]: [&str; 2]) {
 #[test]
 fn server_bugs_that_the_model_lacks() {
     let read = |path: &str| std::fs::read_to_string(path).unwrap();
-    for (name, file, change) in [
-        ("crash-during-import", "takeover_during_import", ["failover takeover", "failover force"]),
-        ("crash-in-paused-import", "import_fails_during_pause", ["pause 1000 write", "unpause"]),
-        ("crash-on-leftover-keys", "import_over_leftover_keys", ["3300 3300", "0 0"]),
-        ("migrated-database", "migration_forgets_database", ["-n 1", "-n 0"]),
-        ("early-waitaof", "waitaof_before_fsync", ["valkey-9.1", "redis-8.10"]),
-        ("resumed-database", "restarted_replica_forgets_database", ["select 1", "select 0"]),
-    ] {
+    for (name, file, change) in sample(
+        1,
+        [
+            (
+                "crash-during-import",
+                "takeover_during_import",
+                ["failover takeover", "failover force"],
+            ),
+            (
+                "crash-in-paused-import",
+                "import_fails_during_pause",
+                ["pause 1000 write", "unpause"],
+            ),
+            ("crash-on-leftover-keys", "import_over_leftover_keys", ["3300 3300", "0 0"]),
+            ("migrated-database", "migration_forgets_database", ["-n 1", "-n 0"]),
+            ("early-waitaof", "waitaof_before_fsync", ["valkey-9.1", "redis-8.10"]),
+            ("resumed-database", "restarted_replica_forgets_database", ["select 1", "select 0"]),
+        ],
+    ) {
         assert_warns(
             name,
             &read(&format!("tests/data/conformance/valkey_bugs/{file}.toml")),
@@ -47,16 +59,19 @@ fn disks_and_loads() {
     let slow_load =
         "on 7001 config set key-load-delay 1000; send 3 times on 7000 setrange {b}{n} 1500000 x;
         on 7000 debug change-repl-id; on 7001 client kill type master; wait 3s";
-    for (name, script, change) in [
-        ("slow-save", format!("{slow_disk}; on 7000 save"), ["7000 save", "7001 save"]),
-        ("slow-rewrite", format!("{slow_disk}; on 7000 bgrewriteaof"), ["redis-7.0", "6.2.3"]),
-        (
-            "reload-syncs-aof",
-            "set b 1; on 7000 debug reload; power-off 7000".into(),
-            ["power-off", "kill"],
-        ),
-        ("reads-during-load", slow_load.into(), ["swapdb", "disabled"]),
-    ] {
+    for (name, script, change) in sample(
+        1,
+        [
+            ("slow-save", format!("{slow_disk}; on 7000 save"), ["7000 save", "7001 save"]),
+            ("slow-rewrite", format!("{slow_disk}; on 7000 bgrewriteaof"), ["redis-7.0", "6.2.3"]),
+            (
+                "reload-syncs-aof",
+                "set b 1; on 7000 debug reload; power-off 7000".into(),
+                ["power-off", "kill"],
+            ),
+            ("reads-during-load", slow_load.into(), ["swapdb", "disabled"]),
+        ],
+    ) {
         let settings = "config.appendonly = true\nconfig.repl-diskless-load = 'swapdb'\nconfig.rdbcompression = false";
         let text =
             scenario(settings, [1, 1], &script).replace("formed", "version = 'redis-7.0', formed");
@@ -74,7 +89,9 @@ fn replica_cycles_and_mixed_versions() {
             'cut 7003 <-> 7004', 'on 7003 cluster replicate {7004.id}',
             'on 7004 cluster replicate {7003.id}', 'wait 5s', 'on 7000 cluster shards',
         ]";
-    for change in [["redis-8.10", "valkey-9.1"], ["shards", "nodes"], ["7003.id", "7000.id"]] {
+    for change in
+        sample(1, [["redis-8.10", "valkey-9.1"], ["shards", "nodes"], ["7003.id", "7000.id"]])
+    {
         assert_warns("hang-in-replica-cycle", cycle, change);
     }
 

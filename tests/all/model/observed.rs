@@ -147,7 +147,7 @@ fn a_restart_loads_the_same_data_as_a_real_server() {
 
 #[test]
 fn valkey_behaves_as_observed() {
-    for text in on_valkey() {
+    for text in sample(2, on_valkey()) {
         assert_exit_code(&text, "valkey-9.1", 0);
     }
 }

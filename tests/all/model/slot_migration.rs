@@ -1,6 +1,7 @@
 //! Tests for atomic slot migration under a write workload.
 
 use crate::common;
+use crate::support::size::sample;
 
 /// Runs the steps under a workload, asserts that no acknowledged write is lost, and returns the
 /// transcript.
@@ -157,10 +158,16 @@ fn older_versions_migrate_slot_by_slot() {
 
 #[test]
 fn no_write_is_lost_if_the_target_dies_before_handoff() {
-    for (version, command) in [
-        ("redis-8.10", "redis-cli -p 7001 cluster migration import 0 5460"),
-        ("valkey-9.1", "redis-cli -p 7000 cluster migrateslots slotsrange 0 5460 node {7001.id}"),
-    ] {
+    for (version, command) in sample(
+        1,
+        [
+            ("redis-8.10", "redis-cli -p 7001 cluster migration import 0 5460"),
+            (
+                "valkey-9.1",
+                "redis-cli -p 7000 cluster migrateslots slotsrange 0 5460 node {7001.id}",
+            ),
+        ],
+    ) {
         let text = printed(
             version,
             &[

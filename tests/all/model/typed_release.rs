@@ -5,6 +5,7 @@ use sim_scenario::plan::Plan;
 use sim_store::rules::Version;
 
 use crate::support::project::Project;
+use crate::support::size::sample;
 
 const RESHARD: &str = "redis-cli --cluster rebalance 127.0.0.1:7000";
 
@@ -26,7 +27,7 @@ fn notes(version: &str, step: &str, tables: &str) -> Vec<String> {
 
 #[test]
 fn a_node_reports_the_series_that_was_typed() {
-    for (name, version) in Version::INTERMEDIATE {
+    for (name, version) in sample(1, Version::INTERMEDIATE) {
         let project = Project::with(&[("a.toml", &text(name, "info server", ""))]);
         let run = project.sim("run a.toml");
         let field = format!("{}_version:{version}", version.product().to_lowercase());
@@ -71,7 +72,7 @@ fn upgrading_mixing_or_resharding_an_approximated_series_gives_a_note() {
 fn the_note_about_an_approximation_changes_no_exit_code() {
     let scenario = text("6.0", RESHARD, "test.deny-warnings = true");
     let project = Project::with(&[("a.toml", &scenario)]);
-    for command in ["run a.toml", "check a.toml", "test a.toml --update"] {
+    for command in sample(1, ["run a.toml", "check a.toml", "test a.toml --update"]) {
         project.sim(command).assert(0, &["note: a slot migration may have the opposite result"]);
     }
 }

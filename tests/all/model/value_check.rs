@@ -2,6 +2,7 @@
 //! expected output is that of Redis 7.0.15, 7.4.7 and 8.10.2, and of Valkey 8.1.8 and 9.1.0.
 
 use crate::support::project::{Finished, Project};
+use crate::support::size::sample;
 
 const REFUSAL: &str = "ERR DEBUG command not allowed. If the enable-debug-command option is set \
     to \"local\", you can run it from a local connection, otherwise you need to set this option in \
@@ -32,7 +33,8 @@ fn fix(version: &str, settings: &str, code: u8) -> Finished {
 
 #[test]
 fn fix_prints_the_refusals_and_fails() {
-    for (version, advice) in [("redis-7.0", ""), ("redis-8.10", ""), ("valkey-9.1", VALKEY_ADVICE)]
+    for (version, advice) in
+        sample(1, [("redis-7.0", ""), ("redis-8.10", ""), ("valkey-9.1", VALKEY_ADVICE)])
     {
         let expected = format!(
             "*** Target key exists\n*** Checking key values on both nodes...\n\
@@ -47,7 +49,7 @@ fn fix_prints_the_refusals_and_fails() {
 
 #[test]
 fn the_check_works_where_debug_is_enabled() {
-    for value in ["yes", "local"] {
+    for value in sample(1, ["yes", "local"]) {
         let setting = format!("config.enable-debug-command = '{value}'");
         fix("redis-7.4", &setting, 0).assert(0, &["Replacing target keys"]);
     }

@@ -478,7 +478,7 @@ fn replica_does_not_assign_a_slot_to_a_demoted_master() {
 
 #[test]
 fn replicas_start_in_sync() {
-    for (version, _) in Version::ALL {
+    for (version, _) in sample(2, Version::ALL) {
         for replica in [7003, 7006] {
             let text = format!(
                 "[cluster]\nmasters = 3\nreplicas-per-master = 2\nformed = true\nversion = \"{version}\"\n\

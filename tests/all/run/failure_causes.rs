@@ -49,7 +49,7 @@ fn a_failed_assertion_states_its_cause() {
             "7005 was promoted without it",
         ),
     ];
-    for (steps, cause) in sample(2, cases) {
+    for (steps, cause) in sample(1, cases) {
         let error = error_of("15s", steps);
         assert!(error.contains(cause) && !error.contains("raise"), "{error}");
     }

@@ -65,7 +65,7 @@ fn each_procedure_stores_its_final_state() {
     let on_model =
         |plan: &Plan, sink: &mut dyn Sink| runner::run(plan, &Options::default(), sink).summary;
     for version in sample(1, ["6.2.3", "redis-8.10", "valkey-9.1"]) {
-        for procedure in sample(3, procedures::all(version)) {
+        for procedure in sample(2, procedures::all(version)) {
             check_procedure(&procedure, version, scaled(2_000, 15_000), &on_model);
         }
     }

@@ -1,6 +1,7 @@
 //! Tests of scenarios pasted from word processors, web pages and runbooks, in various encodings.
 
 use crate::common;
+use crate::support::size::sample;
 
 /// Runs a scenario from `tests/data/pasted` and returns its transcript.
 fn printed(name: &str) -> String {
@@ -18,7 +19,7 @@ fn assert_matches_snapshot(name: &str) {
 #[test]
 fn encoding_and_line_endings_do_not_matter() {
     assert_matches_snapshot("word_processor");
-    for name in ["utf_16", "utf_16_big_endian", "old_mac", "code_block"] {
+    for name in sample(1, ["utf_16", "utf_16_big_endian", "old_mac", "code_block"]) {
         assert_eq!(printed(name), printed("word_processor"), "{name}");
     }
 }

@@ -247,9 +247,10 @@ fn ambiguous_step_gets_a_hint() {
 
 #[test]
 fn ordinary_and_quoted_keys_are_still_keys() {
-    for key in
-        ["status", "master", "is", "not", "joined", "7001", "role:x", "'role'", "'epoch'", "size"]
-    {
+    for key in sample(
+        2,
+        ["status", "master", "is", "not", "joined", "7001", "role:x", "'role'", "'epoch'", "size"],
+    ) {
         passes(&plan(&[
             &format!("set {key} master"),
             "wait 1s",
@@ -530,24 +531,30 @@ fn failed_condition_reports_the_actual_state() {
         "found: 7000, 7001, 7002 agree"
     );
     let head = "[cluster]\nmasters = 2\nformed = true\n";
-    for (conditions, found) in [
-        ("not cluster ok; cluster fail", "7000, 7001 report ok"),
-        ("not epochs differ", "7000, 7001 report that no two masters have the same config epoch"),
-        ("not slot 0 owner 7000; slot 0 owner 7001", "7000, 7001 report 7000"),
-        ("not all knows 2; not 7000,7001 knows 2", "7000 knows 2 nodes; 7001 knows 2 nodes"),
-        ("all knows 1; no node knows 2; not 7000 knows 2", "7000 knows 2 nodes"),
-        ("not 7000 running; 7000 stopped", "7000 is running"),
-        ("not 7000 state ok; 7000 state fail", "7000 reports ok"),
-        (
-            "7000 is not master; 7000 is replica of 7001",
-            "7000 sees itself as ok, connected, master",
-        ),
-        ("not 7000 sees 7001 ok; 7001 is fail", "7000 sees 7001 as ok, connected, master"),
-        ("not 7000 cluster_size 2; 7000 cluster_size 3", "7000 has cluster_size:2"),
-        ("not 7000 b = 1; 7000 b = 2", "7000 has `b` = \"1\""),
-        ("not output contains OK; output contains O.K.", ""),
-        ("not on 7000 get b = 1; on 7000 get b = 2", "7000: 1"),
-    ] {
+    for (conditions, found) in sample(
+        2,
+        [
+            ("not cluster ok; cluster fail", "7000, 7001 report ok"),
+            (
+                "not epochs differ",
+                "7000, 7001 report that no two masters have the same config epoch",
+            ),
+            ("not slot 0 owner 7000; slot 0 owner 7001", "7000, 7001 report 7000"),
+            ("not all knows 2; not 7000,7001 knows 2", "7000 knows 2 nodes; 7001 knows 2 nodes"),
+            ("all knows 1; no node knows 2; not 7000 knows 2", "7000 knows 2 nodes"),
+            ("not 7000 running; 7000 stopped", "7000 is running"),
+            ("not 7000 state ok; 7000 state fail", "7000 reports ok"),
+            (
+                "7000 is not master; 7000 is replica of 7001",
+                "7000 sees itself as ok, connected, master",
+            ),
+            ("not 7000 sees 7001 ok; 7001 is fail", "7000 sees 7001 as ok, connected, master"),
+            ("not 7000 cluster_size 2; 7000 cluster_size 3", "7000 has cluster_size:2"),
+            ("not 7000 b = 1; 7000 b = 2", "7000 has `b` = \"1\""),
+            ("not output contains OK; output contains O.K.", ""),
+            ("not on 7000 get b = 1; on 7000 get b = 2", "7000: 1"),
+        ],
+    ) {
         for condition in conditions.split("; ") {
             let label =
                 failure(&load(&text(head, &["set b 1", &format!("expect {condition}")]))).label;
@@ -717,7 +724,7 @@ fn newcomer_scenarios_pass() {
     let names: Vec<String> =
         files.map(|it| it.unwrap().file_name().into_string().unwrap()).collect();
     assert!(names.len() >= 12);
-    for name in names {
+    for name in sample(3, names) {
         passes(&common::load(&format!("tests/data/everyday_scenarios/{name}"), &["limit=2m"]));
     }
 }

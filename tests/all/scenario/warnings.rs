@@ -6,6 +6,7 @@ use sim_scenario::plan::Plan;
 use sim_scenario::roster::GroupKind;
 
 use crate::common;
+use crate::support::size::sample;
 
 const CLUSTER: &str = "cluster = { masters = 3, replicas-per-master = 1, formed = true }\n\
     config.cluster-node-timeout = 1000\n";
@@ -36,18 +37,21 @@ fn assert_warns(plan: &Plan, marked: &str, fix: &str) {
 
 #[test]
 fn a_step_among_the_arguments_of_a_command_gets_a_warning() {
-    for command in [
-        "set foo bar",
-        "on 7003 cluster failover",
-        "info replication",
-        "redis-cli -p 7000 ping",
-        "send rpush l a",
-        "listen on 7000 subscribe news",
-        "> rpush l a",
-        "127.0.0.1:7000> ping",
-        "cd 7000",
-        "note it's time",
-    ] {
+    for command in sample(
+        1,
+        [
+            "set foo bar",
+            "on 7003 cluster failover",
+            "info replication",
+            "redis-cli -p 7000 ping",
+            "send rpush l a",
+            "listen on 7000 subscribe news",
+            "> rpush l a",
+            "127.0.0.1:7000> ping",
+            "cd 7000",
+            "note it's time",
+        ],
+    ) {
         for (separator, marked) in [
             (", ", ","),
             (",", ","),

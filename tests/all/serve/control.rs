@@ -10,6 +10,7 @@ use sim_store::resp::Reply;
 
 use crate::support::process::sim_command;
 use crate::support::served::{Client, assert_error, assert_replays, pong, serve, wait_until};
+use crate::support::size::sample;
 
 #[test]
 fn a_blocked_client_that_hangs_up_consumes_nothing() {
@@ -51,13 +52,16 @@ fn unbounded_wait_times_out_and_replays() {
 fn clients_are_served_during_long_steps_and_reset_interrupts_them() {
     let mut served = serve(&["--speed", "step", "--set", "network.latency=1ms"]);
     let port = served.port;
-    for step in [
-        "wait 1000h".to_owned(),
-        "wait until cluster fail within 1000h".to_owned(),
-        format!("flap {} | rest every 1s for 1000h", port + 5),
-        format!("send 1000000 times via {port} incr n"),
-        format!("redis-cli -p {port} blpop b 0"),
-    ] {
+    for step in sample(
+        1,
+        [
+            "wait 1000h".to_owned(),
+            "wait until cluster fail within 1000h".to_owned(),
+            format!("flap {} | rest every 1s for 1000h", port + 5),
+            format!("send 1000000 times via {port} incr n"),
+            format!("redis-cli -p {port} blpop b 0"),
+        ],
+    ) {
         let mut requester = served.start_step(&step);
         assert_eq!(Client::connect(port).call(&["PING"]), pong(), "{step}");
         assert_eq!(served.control.call(&["PING"]), pong(), "{step}");
@@ -164,14 +168,17 @@ fn errors_point_at_the_text_that_the_user_wrote() {
     };
     file("typo.toml", "kill 7009");
     file("unmet.toml", "expect cluster fail");
-    for (words, part) in [
-        (&["typo.toml"][..], "typo.toml:4:23"),
-        (&["unmet.toml", "--port", "0"], "unmet.toml:4:18"),
-        (&["unmet.toml", "--set", "config.hz=fast"], "--> --set config.hz=fast"),
-        (&["--real", "127.0.0.1:7000"], "| --real 127.0.0.1:7000"),
-        (&["--port", "65000"], "| --port 65000"),
-        (&["--set", "cluster.first-port=55534"], "error: not enough ports for 6 nodes"),
-    ] {
+    for (words, part) in sample(
+        2,
+        [
+            (&["typo.toml"][..], "typo.toml:4:23"),
+            (&["unmet.toml", "--port", "0"], "unmet.toml:4:18"),
+            (&["unmet.toml", "--set", "config.hz=fast"], "--> --set config.hz=fast"),
+            (&["--real", "127.0.0.1:7000"], "| --real 127.0.0.1:7000"),
+            (&["--port", "65000"], "| --port 65000"),
+            (&["--set", "cluster.first-port=55534"], "error: not enough ports for 6 nodes"),
+        ],
+    ) {
         let errors = errors(dir.path(), words);
         assert!(errors.contains(part) && !errors.contains("default cluster"), "{part}: {errors}");
     }

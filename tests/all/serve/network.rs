@@ -12,6 +12,7 @@ use sim_store::resp::Reply;
 
 use crate::common;
 use crate::support::served::{Client, assert_error, assert_ok, assert_replays, pong, serve};
+use crate::support::size::sample;
 
 #[track_caller]
 fn assert_refuses(port: u16) {
@@ -105,16 +106,19 @@ fn clients_reach_only_their_side_of_a_partition() {
 
 #[test]
 fn network_faults_apply_to_workloads() {
-    for (fault, unanswered) in [
-        ("delay 7000 -> clients 5ms", "= 0"),
-        ("delay 7000 -> clients 600ms", "> 0"),
-        ("drop 90% clients -> all", "> 0"),
-        ("partition 7000 | rest clients", "> 0"),
-        ("isolate clients", "> 0"),
-        ("isolate 7000 from clients", "> 0"),
-        ("flap 7000 <-> clients every 1s for 2s", "> 0"),
-        ("flap clients | rest every 1s for 2s", "> 0"),
-    ] {
+    for (fault, unanswered) in sample(
+        2,
+        [
+            ("delay 7000 -> clients 5ms", "= 0"),
+            ("delay 7000 -> clients 600ms", "> 0"),
+            ("drop 90% clients -> all", "> 0"),
+            ("partition 7000 | rest clients", "> 0"),
+            ("isolate clients", "> 0"),
+            ("isolate 7000 from clients", "> 0"),
+            ("flap 7000 <-> clients every 1s for 2s", "> 0"),
+            ("flap clients | rest every 1s for 2s", "> 0"),
+        ],
+    ) {
         let text = format!(
             "cluster = {{ masters = 3, formed = true }}\n\
              workload = [{{ name = 'shop', clients = 3, rate = 20, retries = 0, started = true }}]\n\

@@ -9,6 +9,7 @@ use sim_store::resp::Reply;
 
 use crate::support::process::sim_command;
 use crate::support::served::{Client, Served, serve};
+use crate::support::size::sample;
 
 const LATER: [&str; 5] = ["redis-7.0", "redis-8.2", "redis-8.10", "valkey-8.1", "valkey-9.1"];
 
@@ -32,7 +33,7 @@ fn ask(client: &mut Client, command: &str) -> String {
 
 #[test]
 fn a_settled_cluster_lists_its_replicas_at_once() {
-    for version in LATER.into_iter().chain(["6.2.3", "redis-7.2"]) {
+    for version in sample(1, LATER.into_iter().chain(["6.2.3", "redis-7.2"])) {
         let served = cluster(version);
         for node in 0..6 {
             let mut client = Client::connect(served.port + node);
@@ -51,7 +52,7 @@ fn a_settled_cluster_lists_its_replicas_at_once() {
 
 #[test]
 fn shard_channel_commands_are_routed_as_in_each_version() {
-    for version in LATER {
+    for version in sample(1, LATER) {
         let served = cluster(version);
         let moved = |slot, node| format!("MOVED {slot} 127.0.0.1:{}", served.port + node);
         let mut replica = Client::connect(served.port + 3);
@@ -171,7 +172,7 @@ fn unmodelled_requests_are_listed_on_exit() {
 
 #[test]
 fn waitaof_counts_the_nodes_that_have_fsynced() {
-    for version in ["redis-7.2", "redis-8.10", "valkey-9.1"] {
+    for version in sample(1, ["redis-7.2", "redis-8.10", "valkey-9.1"]) {
         let served = cluster(version);
         let [mut master, mut replica] = [0, 3].map(|node| Client::connect(served.port + node));
         for (command, expected) in [

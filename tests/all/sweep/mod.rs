@@ -181,7 +181,7 @@ fn sweep_matches_sim_run() {
 
 #[test]
 fn known_measures_discovery_after_meet() {
-    for client in ["redis-cli -p", "send on"] {
+    for client in sample(1, ["redis-cli -p", "send on"]) {
         let text = format!(
             "[cluster]\nmasters = 4\n[script]\nsteps = [\"start all\", \
             \"{client} 7001 cluster meet 127.0.0.1 7000\", \
@@ -218,27 +218,30 @@ fn wrong_seeds_are_refused() {
 
 #[test]
 fn wrong_measures_are_refused() {
-    for (measure, expected) in [
-        ("pfial", "unknown measure `pfial`"),
-        ("pfial", "did you mean `pfail`? expected one of: pfail, fail-first, fail-last,"),
-        ("latency", "expected one of: pfail, fail-first,"),
-        ("", "unknown measure ``"),
-        ("->", "unknown event ``"),
-        ("crash ->", "unknown event ``"),
-        ("crash -> fial", "did you mean `fail`?"),
-        ("crash -> fail by 7009", "unknown node `7009`"),
-        ("crash -> fail twice", "`fail twice`: invalid node selector"),
-        ("crash -> fail by", "`fail by`: invalid node selector"),
-        ("crash -> fail self", "one of: `fail first`, `fail last`, `fail by NODE`"),
-        ("crash -> election last", "one of: `election first`, `election by NODE`"),
-        ("crash first -> ok", "`crash` takes no arguments"),
-        ("segfault -> ok", "nothing gets a SIGSEGV in this scenario"),
-        ("pause -> fail", "nothing is paused in this scenario"),
-        ("heal -> ok", "the network is never healed in this scenario"),
-        ("known", "no node meets another in this scenario"),
-        ("pfail,ok,pfail", "error: measure `pfail` is given twice\nhint: remove the duplicate"),
-        ("kill -> ok,kill  ->  ok", "`kill -> ok` is given twice"),
-    ] {
+    for (measure, expected) in sample(
+        4,
+        [
+            ("pfial", "unknown measure `pfial`"),
+            ("pfial", "did you mean `pfail`? expected one of: pfail, fail-first, fail-last,"),
+            ("latency", "expected one of: pfail, fail-first,"),
+            ("", "unknown measure ``"),
+            ("->", "unknown event ``"),
+            ("crash ->", "unknown event ``"),
+            ("crash -> fial", "did you mean `fail`?"),
+            ("crash -> fail by 7009", "unknown node `7009`"),
+            ("crash -> fail twice", "`fail twice`: invalid node selector"),
+            ("crash -> fail by", "`fail by`: invalid node selector"),
+            ("crash -> fail self", "one of: `fail first`, `fail last`, `fail by NODE`"),
+            ("crash -> election last", "one of: `election first`, `election by NODE`"),
+            ("crash first -> ok", "`crash` takes no arguments"),
+            ("segfault -> ok", "nothing gets a SIGSEGV in this scenario"),
+            ("pause -> fail", "nothing is paused in this scenario"),
+            ("heal -> ok", "the network is never healed in this scenario"),
+            ("known", "no node meets another in this scenario"),
+            ("pfail,ok,pfail", "error: measure `pfail` is given twice\nhint: remove the duplicate"),
+            ("kill -> ok,kill  ->  ok", "`kill -> ok` is given twice"),
+        ],
+    ) {
         let (out, err) =
             sweep(&[MASTER_DIES, "--seeds", "0..9", &format!("--measure={measure}")], 2);
         assert!(out.is_empty() && err.contains(expected), "{measure}: {err}");
@@ -276,7 +279,7 @@ fn other_wrong_arguments_are_refused() {
         (&[MASTER_DIES, "--seeds", "1", "--output", "src"], "cannot write src: is a directory"),
         (&["--seeds", "1"], "SCENARIO"),
     ];
-    for (args, expected) in cases {
+    for (args, expected) in sample(3, cases) {
         let (out, err) = sweep(args, 2);
         assert!(out.is_empty() && err.contains(expected), "{args:?}: {err}");
     }
@@ -384,18 +387,21 @@ fn title_is_escaped_in_svg() {
 
 #[test]
 fn every_way_of_ending_a_fault_is_measured() {
-    for (steps, measure) in [
-        ("'partition 7000 | rest for 1s'", "partition -> heal"),
-        ("'cut 7000 <-> 7001', 'wait 1s', 'heal 7000 <-> 7001'", "partition -> heal"),
-        ("'flap 7000 | rest every 1s for 2s'", "partition -> heal"),
-        ("'drop 100% 7000 <-> 7001 for 1s'", "partition -> heal"),
-        ("'drop 100% 7000 -> 7001', 'wait 1s', 'drop 0% 7000 -> 7001'", "partition -> heal"),
-        // A lossy path was never blocked, so its repair is no heal.
-        ("'drop 50% 7001 <-> 7002 for 900ms', 'isolate 7000 for 1s'", "partition -> heal"),
-        ("'kill 7005', 'hold PING 7000 -> 7001 for 1s'", "kill -> heal"),
-        ("'pause 7000 for 1s'", "pause -> resume"),
-        ("'kill 7000 for 1s'", "kill -> restart"),
-    ] {
+    for (steps, measure) in sample(
+        1,
+        [
+            ("'partition 7000 | rest for 1s'", "partition -> heal"),
+            ("'cut 7000 <-> 7001', 'wait 1s', 'heal 7000 <-> 7001'", "partition -> heal"),
+            ("'flap 7000 | rest every 1s for 2s'", "partition -> heal"),
+            ("'drop 100% 7000 <-> 7001 for 1s'", "partition -> heal"),
+            ("'drop 100% 7000 -> 7001', 'wait 1s', 'drop 0% 7000 -> 7001'", "partition -> heal"),
+            // A lossy path was never blocked, so its repair is no heal.
+            ("'drop 50% 7001 <-> 7002 for 900ms', 'isolate 7000 for 1s'", "partition -> heal"),
+            ("'kill 7005', 'hold PING 7000 -> 7001 for 1s'", "kill -> heal"),
+            ("'pause 7000 for 1s'", "pause -> resume"),
+            ("'kill 7000 for 1s'", "kill -> restart"),
+        ],
+    ) {
         let path = with_steps("ways_of_healing.toml", &format!("{steps}, 'wait 2s'"));
         let (out, _) =
             sweep(&[&path, "--seeds", "1..1", "--measure", measure, "--format", "csv"], 0);

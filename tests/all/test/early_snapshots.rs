@@ -5,7 +5,7 @@ use std::fs;
 
 use crate::common;
 use crate::support::project::{Finished, Project};
-use crate::support::size::scaled;
+use crate::support::size::{sample, scaled};
 
 const CURE: &str = "add `wait until cluster settles` before it";
 
@@ -47,7 +47,7 @@ fn a_listing_that_lags_gets_one_note_on_stderr() {
 fn a_note_appears_exactly_if_the_printed_listing_lacks_the_change() {
     // A manual failover spreads within the time that redis-cli takes to connect.
     let mut outcomes = BTreeSet::new();
-    for fault in ["kill 7002", "failover 7005"] {
+    for fault in sample(1, ["kill 7002", "failover 7005"]) {
         let project = project(1, &format!("{fault}; wait until 7005 is master; cluster nodes"));
         for seed in 0..scaled(6, 40) {
             let finished = sim(&project, &format!("run a.toml --seed {seed}"));
@@ -65,49 +65,55 @@ fn a_note_appears_exactly_if_the_printed_listing_lacks_the_change() {
 
 #[test]
 fn each_kind_of_wait_and_listing_is_reviewed() {
-    for (script, expected) in [
-        ("kill 7002; wait until 7005 is master; cluster info", "cluster_state becomes ok"),
-        (
-            "kill 7002; wait until 7005 is master; get a; cluster slots on 7001",
-            "`cluster slots` on 7001",
-        ),
-        ("kill 7002; wait until 7002 is fail; cluster nodes", CURE),
-        (
-            "pause 7001 for 20s; wait until cluster recovers; cluster nodes",
-            "That also waits until `pause 7001 for 20s`",
-        ),
-        (
-            "kill 7002 for 1m; wait until 7005 is master; cluster nodes; wait 2m",
-            "add a `wait DURATION`",
-        ),
-        ("kill 7005; wait 1s; cluster nodes", "7005 gets the flag"),
-        ("kill 7002; wait 9s; restart 7002; wait until nodes agree; cluster nodes", CURE),
-        (
-            "kill 7002 for 1m; wait until 7005 is master; cluster nodes",
-            "until `kill 7002 for 1m` is over",
-        ),
-    ] {
+    for (script, expected) in sample(
+        2,
+        [
+            ("kill 7002; wait until 7005 is master; cluster info", "cluster_state becomes ok"),
+            (
+                "kill 7002; wait until 7005 is master; get a; cluster slots on 7001",
+                "`cluster slots` on 7001",
+            ),
+            ("kill 7002; wait until 7002 is fail; cluster nodes", CURE),
+            (
+                "pause 7001 for 20s; wait until cluster recovers; cluster nodes",
+                "That also waits until `pause 7001 for 20s`",
+            ),
+            (
+                "kill 7002 for 1m; wait until 7005 is master; cluster nodes; wait 2m",
+                "add a `wait DURATION`",
+            ),
+            ("kill 7005; wait 1s; cluster nodes", "7005 gets the flag"),
+            ("kill 7002; wait 9s; restart 7002; wait until nodes agree; cluster nodes", CURE),
+            (
+                "kill 7002 for 1m; wait until 7005 is master; cluster nodes",
+                "until `kill 7002 for 1m` is over",
+            ),
+        ],
+    ) {
         sim(&project(1, script), "run a.toml").assert(0, &[expected]);
     }
 }
 
 #[test]
 fn a_final_or_deliberate_listing_gets_no_note() {
-    for script in [
-        "cluster nodes",
-        "wait 1s; cluster nodes",
-        "kill 7002; wait until cluster settles; cluster nodes",
-        "failover 7005; wait 0s; cluster nodes",
-        "on 7005 cluster replicate 7001; cluster nodes; wait 5s; cluster nodes",
-        "on 7000 config set maxclients 99; cluster nodes",
-        "kill 7002; wait until 7005 is master; wait 5s; cluster nodes",
-        "kill 7002; wait until 7000 sees 7002 pfail; cluster nodes on 7000",
-        "kill 7002; wait until 7000 sees 7002 fail; cluster nodes on 7000",
-        "kill 7002; wait until cluster is down; cluster info",
-        "kill 7002; wait until 7002 is fail; cluster nodes; wait until cluster settles",
-        "kill 7005; wait 1s; cluster nodes; wait 9s; cluster nodes",
-        "pause 7001 for 20s; wait until cluster recovers; cluster nodes; wait until cluster settles",
-    ] {
+    for script in sample(
+        2,
+        [
+            "cluster nodes",
+            "wait 1s; cluster nodes",
+            "kill 7002; wait until cluster settles; cluster nodes",
+            "failover 7005; wait 0s; cluster nodes",
+            "on 7005 cluster replicate 7001; cluster nodes; wait 5s; cluster nodes",
+            "on 7000 config set maxclients 99; cluster nodes",
+            "kill 7002; wait until 7005 is master; wait 5s; cluster nodes",
+            "kill 7002; wait until 7000 sees 7002 pfail; cluster nodes on 7000",
+            "kill 7002; wait until 7000 sees 7002 fail; cluster nodes on 7000",
+            "kill 7002; wait until cluster is down; cluster info",
+            "kill 7002; wait until 7002 is fail; cluster nodes; wait until cluster settles",
+            "kill 7005; wait 1s; cluster nodes; wait 9s; cluster nodes",
+            "pause 7001 for 20s; wait until cluster recovers; cluster nodes; wait until cluster settles",
+        ],
+    ) {
         let finished = sim(&project(1, script), "run a.toml");
         assert_eq!((finished.code, finished.stderr.as_str()), (Some(0), ""), "{script}");
     }
@@ -132,11 +138,20 @@ fn a_step_without_a_wait_gets_one_note_that_names_the_key() {
         "{ADD_NODE}; redis-cli --cluster rebalance 127.0.0.1:7000 --cluster-use-empty-masters \
          --cluster-simulate"
     );
-    for (script, expected) in [
-        (&*reshard, "a.toml:8: `redis-cli --cluster reshard` came too early: it failed"),
-        (&*rebalance, "`redis-cli --cluster rebalance` came too early: it includes other nodes"),
-        ("on 7005 cluster replicate 7001; cluster nodes", "7005 becomes a replica of 7001 there"),
-    ] {
+    for (script, expected) in sample(
+        1,
+        [
+            (&*reshard, "a.toml:8: `redis-cli --cluster reshard` came too early: it failed"),
+            (
+                &*rebalance,
+                "`redis-cli --cluster rebalance` came too early: it includes other nodes",
+            ),
+            (
+                "on 7005 cluster replicate 7001; cluster nodes",
+                "7005 becomes a replica of 7001 there",
+            ),
+        ],
+    ) {
         let project = with_spare(script);
         let finished = sim(&project, "test a.toml --update --deny-warnings");
         finished.assert(0, &[expected, KEY]);
@@ -149,11 +164,14 @@ fn a_step_without_a_wait_gets_one_note_that_names_the_key() {
 
 #[test]
 fn a_refusal_that_is_checked_or_permanent_gets_no_note() {
-    for script in [
-        "on 7000 cluster replicate {7010.id}; expect output contains Unknown",
-        "on 7000 cluster failover",
-        "redis-cli -p 7000 get foo",
-    ] {
+    for script in sample(
+        1,
+        [
+            "on 7000 cluster replicate {7010.id}; expect output contains Unknown",
+            "on 7000 cluster failover",
+            "redis-cli -p 7000 get foo",
+        ],
+    ) {
         let finished = sim(&with_spare(&format!("{ADD_NODE}; {script}")), "run a.toml");
         finished.assert(0, &["(error)"]).assert_lacks("auto-wait");
     }

@@ -4,6 +4,7 @@ use std::fs;
 
 use crate::common;
 use crate::support::project::{Finished, Project};
+use crate::support::size::sample;
 use sim_scenario::revision::MODEL_REVISION;
 
 const CRASH: &str = r#"
@@ -222,7 +223,7 @@ fn other_toml_files_are_skipped_but_broken_scenarios_are_not() {
         (".hidden/b.toml", "["),
     ]);
     project.sim("test . -u").assert(0, &["running 1 scenario\n"]);
-    for broken in ["[script", "[cluster]\nmasters = 3\n[scirpt]", ""] {
+    for broken in sample(1, ["[script", "[cluster]\nmasters = 3\n[scirpt]", ""]) {
         project.write("b.toml", broken);
         project.sim("test .").assert(2, &["test b.toml ... FAILED", "1 passed; 1 failed"]);
     }

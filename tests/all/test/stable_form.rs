@@ -66,7 +66,7 @@ fn the_template_passes_with_many_seeds() {
     project.sim("new a.toml").assert(0, &[]);
     project.sim("test a.toml --seeds 0..1").assert(1, &["does not exist"]);
     project.sim("test a.toml --update").assert(0, &[]);
-    let seeds = scaled(4, 50);
+    let seeds = scaled(2, 50);
     let finished = project.sim(&format!("test a.toml --seeds 0..{}", seeds - 1));
     finished.assert(0, &[&format!("with {seeds} seeds"), "1 passed"]);
 }

@@ -1,6 +1,7 @@
 //! Tests how commands print, count and deny warnings, and what `sim check` reports.
 
 use crate::support::project::Project;
+use crate::support::size::sample;
 
 const CLUSTER: &str = "cluster = { masters = 3, formed = true }\ntest.stable = true\n";
 const IGNORED_DIRECTIVE: &str = "config.tcp-keepalive = 60";
@@ -16,7 +17,8 @@ fn commands_print_the_same_warning_with_its_source_line() {
     let expected = project.sim("check a.toml").stderr;
     assert!(expected.starts_with("warning: ") && expected.contains(IGNORED_DIRECTIVE));
 
-    for command in ["run", "run -q", "test -u", "test --seeds 0..2", "timeline", "graph"] {
+    for command in sample(3, ["run", "run -q", "test -u", "test --seeds 0..2", "timeline", "graph"])
+    {
         let finished = project.sim(&format!("{command} a.toml"));
         assert_eq!(finished.assert(0, &[]).stderr, expected, "{command}");
     }
@@ -41,7 +43,7 @@ fn the_summary_and_junit_count_each_warning_once() {
 
 #[test]
 fn denied_warnings_fail_and_store_nothing() {
-    for (key, flag) in [("test.deny-warnings = true", ""), ("", "--deny-warnings")] {
+    for (key, flag) in sample(1, [("test.deny-warnings = true", ""), ("", "--deny-warnings")]) {
         let project = with_warning("ping", key);
         for command in ["check", "run", "test", "test -u", "test -u --seeds 0..1"] {
             let finished = project.sim(&format!("{command} a.toml {flag}"));
@@ -135,7 +137,7 @@ fn a_wait_that_ends_before_the_outage_is_reported_by_every_command() {
     let expected = project.sim("check a.toml").stderr;
     assert!(expected.contains("no node has marked 7002 as failed yet"), "{expected}");
 
-    for command in ["run", "run -q", "test -u", "test --seeds 1..3"] {
+    for command in sample(2, ["run", "run -q", "test -u", "test --seeds 1..3"]) {
         assert_eq!(project.sim(&format!("{command} a.toml")).assert(0, &[]).stderr, expected);
         project.sim(&format!("{command} a.toml --deny-warnings")).assert(1, &["has 1 warning"]);
     }

@@ -271,7 +271,7 @@ fn whatif_says_whether_service_returns_before_a_partition_heals() {
             &[NEEDS_HEAL, "heals after 5 s, before a failover"],
         ),
     ];
-    for (layout, fault, expected) in sample(2, cases) {
+    for (layout, fault, expected) in sample(1, cases) {
         let project = Project::with(&[("nodes.txt", &layout.listing())]);
         let output =
             unwrapped(project.sim(&format!("whatif nodes.txt {fault} --runs 1 --rate 10"))).stdout;
@@ -289,7 +289,7 @@ fn whatif_says_when_an_outage_is_only_that_of_clients_that_stay() {
         (1, "delay 7000 <-> rest 40s for 2m", true),
         (0, "isolate 7000 for 2m", false),
     ];
-    for (replicas, fault, helps_to_switch) in sample(2, cases) {
+    for (replicas, fault, helps_to_switch) in sample(1, cases) {
         let project = Project::with(&[("nodes.txt", &Layout::new(3, replicas).listing())]);
         let mut command = project.command("whatif nodes.txt --runs 1 --rate 5");
         let output = unwrapped(Finished::of(command.arg(fault))).stdout;
@@ -346,7 +346,7 @@ fn whatif_says_what_ends_the_outage_of_each_fault() {
     for fault in harmless {
         cases.extend([0, 1].map(|replicas| (replicas, fault, "No impact on clients")));
     }
-    for (replicas, fault, headline) in sample(2, cases) {
+    for (replicas, fault, headline) in sample(1, cases) {
         let project = Project::with(&[("nodes.txt", &Layout::new(3, replicas).listing())]);
         let mut command = project.command("whatif nodes.txt --runs 1 --rate 5");
         let output = unwrapped(Finished::of(command.arg(fault))).stdout;

@@ -1,6 +1,7 @@
 //! The opening of `sim timeline` for each ordinary case.
 
 use crate::support::project::Project;
+use crate::support::size::sample;
 use crate::textbook::oracle::{self, Layout};
 use crate::textbook::{FAULTS, VERSIONS, scenario};
 
@@ -72,7 +73,7 @@ fn each_fault_of_a_link() {
 fn the_majority_leaves_a_slow_master_that_is_taken_over() {
     // The master steps down before it is marked as FAIL with the first delay, and after it with
     // the second.
-    for delay in ["2400ms", "20s"] {
+    for delay in sample(1, ["2400ms", "20s"]) {
         let text = format!(
             "cluster = {{ masters = 3, replicas-per-master = 1, formed = true }}\n\
              config.cluster-node-timeout = 2000\n\
@@ -106,7 +107,7 @@ fn round_trips_that_exceed_the_timeout_cause_false_failovers() {
 
 #[test]
 fn a_run_that_ends_on_recovery_reports_the_recovery() {
-    for version in VERSIONS {
+    for version in sample(1, VERSIONS) {
         for (last_step, ending) in [
             ("wait until cluster recovers", "service returned after"),
             ("wait until slots are served", "service returned after"),

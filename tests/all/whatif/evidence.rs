@@ -13,6 +13,7 @@ use sim_store::rng::Seed;
 use super::pool;
 use super::state::{SHORT_TIMEOUT, SIX_HOSTS, ask, assert_contains, report};
 use crate::support::project::Project;
+use crate::support::size::sample;
 
 /// Redis 8.10.2 with `requirepass` and no `masterauth`. Two masters share a host.
 const UNSYNCED: &str = include_str!("../../data/whatif/unsynced.txt");
@@ -179,7 +180,7 @@ fn aof_is_advised_if_info_shows_that_it_is_off() {
 
 #[test]
 fn shards_in_different_states_do_not_share_their_runs() {
-    for reply in [(REPLICA, "master_link_status:down"), (MASTER, "aof_enabled:1")] {
+    for reply in sample(1, [(REPLICA, "master_link_status:down"), (MASTER, "aof_enabled:1")]) {
         let question = ask(&with_info(&[reply]), &["kill each master"], &[SHORT_TIMEOUT]);
         let cases = question.cases(Each::Master);
         let answers =

@@ -5,6 +5,7 @@ use sim_advice::diagnosis::{Diagnosis, Problem};
 use sim_advice::report::diagnosis::DiagnosisReport;
 
 use crate::support::project::Project;
+use crate::support::size::sample;
 
 pub(super) const HEALTHY: &str = "\
 1111111111111111111111111111111111111111 10.0.0.1:6379@16379 myself,master - 0 0 1 connected 0-5460
@@ -137,7 +138,7 @@ fn the_output_of_other_commands_is_skipped() {
     for prompt in PROMPTS {
         sessions.extend(exchanges.map(|exchange| format!("{prompt} {exchange}\n")));
     }
-    for session in sessions {
+    for session in sample(4, sessions) {
         assert_concerns(&[&format!("{session}{HEALTHY}{session}")], &[]);
     }
     assert_concerns(&[HEALTHY, "$ redis-cli dbsize\n100\n"], &[]);
@@ -161,7 +162,7 @@ fn errors_and_evidence_after_another_command_are_kept() {
         ("Killed", "not-understood"),
         ("1\nHalf of our keys are gone", "not-understood"),
     ];
-    for prompt in PROMPTS {
+    for prompt in sample(1, PROMPTS) {
         for (reply, kind) in cases {
             assert_concerns(&[&format!("{HEALTHY}{prompt} get a\n{reply}\n")], &[kind]);
         }

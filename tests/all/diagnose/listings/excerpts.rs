@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use super::concerns::HEALTHY;
 use crate::support::project::{Finished, Project};
+use crate::support::size::sample;
 
 fn diagnose(text: &str) -> Finished {
     Project::with(&[("input.txt", text)]).sim("diagnose input.txt --format json")
@@ -48,7 +49,7 @@ fn cluster_info_alone_is_interpreted_reply_by_reply() {
         ("known_nodes:1 stats_messages_sent:9 stats_messages_received:0", &["silent-bus", "alone"]),
         ("slots_assigned:0 known_nodes:2 slots_assigned:9 known_nodes:1", &["alone", "no-slots"]),
     ];
-    for (fields, kinds) in cases {
+    for (fields, kinds) in sample(3, cases) {
         let lines = Vec::from_iter(fields.split(' ').map(|field| format!("cluster_{field}")));
         assert_only(&lines.join("\r\n"), kinds);
         assert_only(&lines.join(" "), kinds);
@@ -60,17 +61,20 @@ fn cluster_info_alone_is_interpreted_reply_by_reply() {
 fn messages_are_explained_without_a_listing() {
     let redirect = "-> Redirected to slot [7] located at 10.0.0.1:7000\n\
                     Could not connect to Redis at 10.0.0.1:7000: Connection timed out";
-    for (text, kind) in [
-        (redirect, "unreachable-redirect"),
-        ("(error) ERR Target instance replied with error: BUSYKEY", "migration-failed"),
-        ("[WARNING] The following slots are open: 7.", "open-slots"),
-        ("Moving slot 7 from a:1 to b:1: ..\n[ERR] IOERR", "migration-failed"),
-        ("10.0.0.1:7000 (11111111...) -> 5 keys | 10 slots | 0 slaves.", "no-replica"),
-        ("<id> 10.0.0.1:7000 master,fail - 1 1 2 disconnected 0-99", "failed-master"),
-        ("node:port slave,fail? <id> 1 1 2 disconnected", "suspected"),
-        ("role:slave\nmaster_link_status:down", "not-in-sync"),
-        ("cache-0 0/1 CrashLoopBackOff 9 2d", "pod-not-ready"),
-    ] {
+    for (text, kind) in sample(
+        2,
+        [
+            (redirect, "unreachable-redirect"),
+            ("(error) ERR Target instance replied with error: BUSYKEY", "migration-failed"),
+            ("[WARNING] The following slots are open: 7.", "open-slots"),
+            ("Moving slot 7 from a:1 to b:1: ..\n[ERR] IOERR", "migration-failed"),
+            ("10.0.0.1:7000 (11111111...) -> 5 keys | 10 slots | 0 slaves.", "no-replica"),
+            ("<id> 10.0.0.1:7000 master,fail - 1 1 2 disconnected 0-99", "failed-master"),
+            ("node:port slave,fail? <id> 1 1 2 disconnected", "suspected"),
+            ("role:slave\nmaster_link_status:down", "not-in-sync"),
+            ("cache-0 0/1 CrashLoopBackOff 9 2d", "pod-not-ready"),
+        ],
+    ) {
         assert_only(text, &[kind]);
     }
 }
@@ -149,7 +153,7 @@ fn a_pasted_password_is_not_quoted() {
 
 #[test]
 fn a_node_may_lack_its_own_address() {
-    for address in [":0", ":6379@16379"] {
+    for address in sample(1, [":0", ":6379@16379"]) {
         assert_only(&HEALTHY.replace("10.0.0.1:6379@16379", address), &["no-own-address"]);
     }
     let unassigned = HEALTHY.replace("10.0.0.1:6379@16379", ":0").replace("0-5460", "0-6 8-5460");
@@ -201,7 +205,9 @@ fn a_master_without_slots_is_checked_before_a_shard_is_given_up() {
 #[test]
 fn an_importing_mark_does_not_prove_a_migration() {
     let listing = HEALTHY.replace("0-5460", &format!("0-5460 [6000-<-{}]", "2".repeat(40)));
-    for text in [&listing, "[WARNING] Node 10.0.0.1:6379 has slots in importing state 6000."] {
+    for text in
+        sample(1, [&listing, "[WARNING] Node 10.0.0.1:6379 has slots in importing state 6000."])
+    {
         diagnose(text).assert(1, &["keys of another master's slots"]);
     }
 }

@@ -11,6 +11,7 @@ use sim_scenario::listing::{ListedNode, ListedRole, ListingErrorKind, read};
 use sim_store::id::NodeId;
 
 use super::{cluster, first_error};
+use crate::support::size::sample;
 
 fn files(folder: &str) -> Vec<(PathBuf, String)> {
     let folder = Path::new("tests/data/listings").join(folder);
@@ -31,7 +32,7 @@ fn common_fields(text: &str) -> Vec<(NodeId, String, ListedRole, bool)> {
 
 #[test]
 fn every_format_yields_the_same_cluster() {
-    for folder in ["6.2.14", "8.2.3", "clients"] {
+    for folder in sample(1, ["6.2.14", "8.2.3", "clients"]) {
         let files = files(folder);
         let nodes = files.iter().find(|(name, _)| name.ends_with("nodes.txt")).unwrap();
         for (name, text) in &files {

@@ -4,6 +4,7 @@ use sim_scenario::file::{Directive, Directives};
 
 use super::safeguards::{assert_report, diagnosis, report};
 use crate::support::project::{Finished, Project};
+use crate::support::size::sample;
 
 const MOVED: &str = include_str!("../../../data/diagnose/moved-intact.txt");
 const EMPTY_MASTER: &str = include_str!("../../../data/diagnose/moved-empty-master.txt");
@@ -50,7 +51,7 @@ fn a_master_that_is_behind_is_not_reconnected() {
 
     let behind = reset.replacen("keys=1005", "keys=900", 1);
     // A restart from an AOF can reset both offsets.
-    for input in [behind.replace(":30795", ":0"), behind] {
+    for input in sample(1, [behind.replace(":30795", ":0"), behind]) {
         assert_report(
             &diagnosis(&input),
             &["Stop here", "1005 keys", "900 keys"],
@@ -130,7 +131,7 @@ fn no_failover_is_awaited_from_a_replica_that_has_never_connected() {
     let expected = ["10.0.26.4:23000 will not be elected", "(1005 keys; link never up)", "force"];
     let absent = ["Wait for the failover", "normally elected", "not understood"];
     // Redis 6.2 reports the Unix time instead of -1.
-    for age in ["-1", "1798846318"] {
+    for age in sample(1, ["-1", "1798846318"]) {
         let input =
             NEVER_CONNECTED.replace("down_since_seconds:-1", &format!("down_since_seconds:{age}"));
         assert_report(&diagnosis(&input), &expected, &absent);

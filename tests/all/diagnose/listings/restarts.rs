@@ -1,6 +1,7 @@
 //! Tests the advice for stopped nodes whose shard has a master, each danger beside a harmless twin.
 
 use super::safeguards::{assert_report, diagnosis};
+use crate::support::size::sample;
 
 const EMPTY_SUCCESSOR: &str = include_str!("../../../data/diagnose/empty-successor.txt");
 const EMPTY_MASTER: &str = include_str!("../../../data/diagnose/empty-master-stopped-replica.txt");
@@ -97,12 +98,12 @@ fn a_stopped_replica_is_backed_up_whatever_its_master_reports() {
     };
     // The replica was last seen 11 s ago.
     let unbroken = with_uptimes(3_600, 86_400);
-    for input in [&unbroken, &with_uptimes(60, 60)] {
+    for input in sample(1, [&unbroken, &with_uptimes(60, 60)]) {
         assert_report(&diagnosis(input), &[backup, restart], &["Stop"]);
     }
 
     let promoted = unbroken.replacen("second_repl_offset:-1", "second_repl_offset:4711", 1);
-    for input in [with_uptimes(13, 13), with_uptimes(60, 86_400), promoted] {
+    for input in sample(1, [with_uptimes(13, 13), with_uptimes(60, 86_400), promoted]) {
         let expected = [backup, "Stop if the data of 10.0.26.4:23000", "info keyspace", restart];
         assert_report(&diagnosis(&input), &expected, &["Do not restart"]);
     }

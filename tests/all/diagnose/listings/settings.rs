@@ -1,6 +1,7 @@
 //! Tests that `--config` accepts CONFIG GET output and Helm values.
 
 use crate::support::project::{Finished, Project};
+use crate::support::size::sample;
 
 const NODES: &str = include_str!("../../../data/listings/tls-nodes.conf");
 
@@ -13,12 +14,15 @@ fn diagnose(config: &str, options: &str) -> Finished {
 
 #[test]
 fn the_full_configuration_of_a_default_server_has_no_changes() {
-    for (config, options) in [
-        (include_str!("../../../data/listings/settings/valkey-9.1.2-raw.txt"), ""),
-        (include_str!("../../../data/listings/settings/redis-6.2.14-numbered.txt"), "--as 6.2"),
-        (include_str!("../../../data/listings/settings/redis-7.0.15-resp3.txt"), "--as 7.0"),
-        (include_str!("../../../data/listings/settings/redis-8.10.2-resp3-raw.txt"), ""),
-    ] {
+    for (config, options) in sample(
+        1,
+        [
+            (include_str!("../../../data/listings/settings/valkey-9.1.2-raw.txt"), ""),
+            (include_str!("../../../data/listings/settings/redis-6.2.14-numbered.txt"), "--as 6.2"),
+            (include_str!("../../../data/listings/settings/redis-7.0.15-resp3.txt"), "--as 7.0"),
+            (include_str!("../../../data/listings/settings/redis-8.10.2-resp3-raw.txt"), ""),
+        ],
+    ) {
         diagnose(config, options).assert(0, &["from CONFIG GET", "differ from the defaults: none"]);
     }
 }
@@ -59,59 +63,74 @@ fn helm_values_are_read() {
 #[test]
 fn invalid_settings_are_rejected() {
     let aliases = format!("a: &a 1\nb: [{}]\n", "*a,".repeat(30));
-    for (config, message) in [
-        ("1) \"appendonly\"\n2) \"yes\"\n3) \"save\"\n", "line 3: truncated"),
-        ("save\ncluster-node-timeout\n5000\n", "line 1: truncated"),
-        ("cluster-node-timeout\nsoon\n", "cluster-node-timeout"),
-        ("redis:\n  configmap: [\n", "invalid YAML"),
-        ("", "contains no settings"),
-        ("# only a comment\n\n", "contains no settings"),
-        ("(empty array)\n", "contains no settings"),
-        ("{}\n", "contains no settings"),
-        ("NOAUTH Authentication required.\n", "line 1: found an error message"),
-        ("replicaCount: 3\n", "no values of a supported Helm chart"),
-        (aliases.as_str(), "YAML aliases"),
-    ] {
+    for (config, message) in sample(
+        2,
+        [
+            ("1) \"appendonly\"\n2) \"yes\"\n3) \"save\"\n", "line 3: truncated"),
+            ("save\ncluster-node-timeout\n5000\n", "line 1: truncated"),
+            ("cluster-node-timeout\nsoon\n", "cluster-node-timeout"),
+            ("redis:\n  configmap: [\n", "invalid YAML"),
+            ("", "contains no settings"),
+            ("# only a comment\n\n", "contains no settings"),
+            ("(empty array)\n", "contains no settings"),
+            ("{}\n", "contains no settings"),
+            ("NOAUTH Authentication required.\n", "line 1: found an error message"),
+            ("replicaCount: 3\n", "no values of a supported Helm chart"),
+            (aliases.as_str(), "YAML aliases"),
+        ],
+    ) {
         diagnose(config, "").assert(2, &[message]);
     }
 }
 
 #[test]
 fn later_sources_of_a_setting_take_precedence() {
-    for (values, setting) in [
-        ("redis:\n  configmap: appendonly no\n", "appendonly yes"),
-        ("redis:\n  defaultConfigOverride: cluster-enabled yes\n", "defaults: none"),
-        (
-            "redis:\n  configmap: save 5 5\n  extraEnvVars: [{name: REDIS_RDB_POLICY_DISABLED, value: 'yes'}]",
-            "save \"\"",
-        ),
-        (
-            "redisCluster:\n  dynamicConfig: [cluster-node-timeout 9000]",
-            "cluster-node-timeout 9000",
-        ),
-        ("redisCluster:\n  dynamicConfig: [save 5 5]", "save \"5 5\""),
-    ] {
+    for (values, setting) in sample(
+        2,
+        [
+            ("redis:\n  configmap: appendonly no\n", "appendonly yes"),
+            ("redis:\n  defaultConfigOverride: cluster-enabled yes\n", "defaults: none"),
+            (
+                "redis:\n  configmap: save 5 5\n  extraEnvVars: [{name: REDIS_RDB_POLICY_DISABLED, value: 'yes'}]",
+                "save \"\"",
+            ),
+            (
+                "redisCluster:\n  dynamicConfig: [cluster-node-timeout 9000]",
+                "cluster-node-timeout 9000",
+            ),
+            ("redisCluster:\n  dynamicConfig: [save 5 5]", "save \"5 5\""),
+        ],
+    ) {
         diagnose(values, "").assert(0, &[setting]);
     }
 }
 
 #[test]
 fn a_setting_that_is_not_understood_is_named_in_the_report() {
-    for (config, name) in [
-        ("persistence:\n  enabeld: false\n", "persistence.enabeld"),
-        ("persistence:\n  enabled: secret\n", "persistence.enabled"),
-        ("redis:\n  updateStrategy: {type: OnDelete}\n", "redis.updateStrategy.type"),
-        (
-            "redis:\n  lifecycleHooks: {preStop: {exec: {command: [secret]}}}\n",
-            "lifecycleHooks.preStop",
-        ),
-        ("redis:\n  extraEnvVars: [{name: VALKEY_AOF_ENABLED, value: 'no'}]", "VALKEY_AOF_ENABLED"),
-        ("redis:\n  configmap: 'hz {{ .Values.secret }}'\n", "templates"),
-        ("cluster:\n  nodes: 60\n", "60 pods"),
-        ("redisCluster:\n  leader: {pdb: {enabled: true}}\n", "differ between leader and follower"),
-        ("appendonly\nyes\ncluster-new-feature\nsecret\n", "cluster-new-feature"),
-        ("rename-command CLUSTER secret\n", "rename-command"),
-    ] {
+    for (config, name) in sample(
+        1,
+        [
+            ("persistence:\n  enabeld: false\n", "persistence.enabeld"),
+            ("persistence:\n  enabled: secret\n", "persistence.enabled"),
+            ("redis:\n  updateStrategy: {type: OnDelete}\n", "redis.updateStrategy.type"),
+            (
+                "redis:\n  lifecycleHooks: {preStop: {exec: {command: [secret]}}}\n",
+                "lifecycleHooks.preStop",
+            ),
+            (
+                "redis:\n  extraEnvVars: [{name: VALKEY_AOF_ENABLED, value: 'no'}]",
+                "VALKEY_AOF_ENABLED",
+            ),
+            ("redis:\n  configmap: 'hz {{ .Values.secret }}'\n", "templates"),
+            ("cluster:\n  nodes: 60\n", "60 pods"),
+            (
+                "redisCluster:\n  leader: {pdb: {enabled: true}}\n",
+                "differ between leader and follower",
+            ),
+            ("appendonly\nyes\ncluster-new-feature\nsecret\n", "cluster-new-feature"),
+            ("rename-command CLUSTER secret\n", "rename-command"),
+        ],
+    ) {
         let finished = diagnose(config, "--format json");
         finished.assert(1, &["\"healthy\":false"]).assert_lacks("secret");
         assert!(finished.stdout.contains(name), "{name}: {}", finished.stdout);

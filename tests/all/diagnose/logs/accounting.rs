@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use crate::diagnose::logs::{read, samples, verdicts};
 use crate::support::project::Project;
+use crate::support::size::sample;
 
 pub(super) const ID: &str = "f161dda0e851a2535c89b615308e13c3fb2c8052";
 pub(super) const START: &str = "C * oO0OoO0OoO0Oo Redis is starting oO0OoO0OoO0Oo";
@@ -39,7 +40,7 @@ pub(super) fn problems(report: &Value) -> Vec<&str> {
 #[test]
 fn healthy_real_servers_get_an_all_clear() {
     let redis = ["redis-6.2.14", "redis-7.0.15", "redis-8.2.3", "redis-8.10.2"];
-    for server in redis.into_iter().chain(["valkey-8.1.8", "valkey-9.1.2"]) {
+    for server in sample(2, redis.into_iter().chain(["valkey-8.1.8", "valkey-9.1.2"])) {
         assert_eq!(report(&data(&format!("healthy/{server}")), 0)["logs_all_clear"], true);
     }
 }
@@ -121,7 +122,7 @@ fn routine_lines_can_add_up_to_a_problem() {
         (&[resync[1], START, READY], "unclean-restart"),
         (&[READY, "...", START, READY], "unclean-restart"),
     ];
-    for (lines, kind) in cases {
+    for (lines, kind) in sample(2, cases) {
         let found = report(&log(lines), 1);
         assert_eq!(problems(&found), [kind]);
         assert_eq!(found["incidents"], json!([]), "{kind}");
@@ -194,7 +195,7 @@ fn a_bug_report_is_accounted_for_behind_any_prefix() {
         "=== REDIS BUG REPORT END. Make sure to include from START to END. ===",
         "Segmentation fault",
     ]);
-    for prefix in ["", "cache-0  | ", "Mar  3 08:00:00 db1 redis-server[1]: "] {
+    for prefix in sample(1, ["", "cache-0  | ", "Mar  3 08:00:00 db1 redis-server[1]: "]) {
         let lines: Vec<String> = text.lines().map(|line| format!("{prefix}{line}\n")).collect();
         let found = report(&lines.concat(), 1);
         assert_eq!(problems(&found), ["crash", "bug-report"], "{prefix}");
@@ -217,7 +218,7 @@ fn excerpts_of_one_node_show_only_what_they_prove() {
         (&["M # Manual failover timed out."], &["manual/manual-timed-out"]),
         (&["M # User requested shutdown...", "M # Error trying to save the DB, can't exit."], &[]),
     ];
-    for (lines, expected) in cases {
+    for (lines, expected) in sample(2, cases) {
         assert_eq!(verdicts(&Project::with(&[("a", &log(lines))]), "a"), expected);
     }
 }

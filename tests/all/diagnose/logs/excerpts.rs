@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::diagnose::logs::accounting::{ID, READY, START, log, problems, report};
+use crate::support::size::sample;
 
 const OTHER: &str = "0b5c1d7e9a3f4c6d8e2b1a0f9e8d7c6b5a493827";
 const NEW_ID: &str = "M * No cluster configuration found, I'm <id>";
@@ -24,7 +25,7 @@ fn a_crash_is_only_a_masters_after_the_startup() {
         (&[loading, CRASH], Value::Null),
         (&[READY, OK, CRASH], json!("master")),
     ];
-    for (lines, role) in cases {
+    for (lines, role) in sample(2, cases) {
         let incident = &diagnose(lines)["incidents"][0];
         assert_eq!(incident["cause"], "crashed");
         assert_eq!(incident["role"], role, "{lines:?}");
@@ -59,7 +60,7 @@ fn a_vote_and_a_return_without_slots_show_a_promotion() {
         (vote, "is reach", "unknown"),
         ("", "replica is reachable again.", "unknown"),
     ];
-    for (vote, reason, outcome) in cases {
+    for (vote, reason, outcome) in sample(2, cases) {
         let clear = format!("M * Clear FAIL state for node <id>: {reason}");
         assert_eq!(diagnose(&[FAIL, vote, &clear])["incidents"][0]["outcome"], outcome, "{reason}");
     }
@@ -74,7 +75,7 @@ fn a_link_only_counts_as_open_without_reconnects_or_omitted_lines() {
         ("S * Connecting to MASTER 10.0.0.1:6379", Value::Null),
         ("...", Value::Null),
     ];
-    for (line, causes) in cases {
+    for (line, causes) in sample(2, cases) {
         let found =
             diagnose(&[saved, line, &flag, "S # Failover election won: I'm the new master."]);
         assert_eq!(found["incidents"][0]["possible_causes"], causes, "{line}");
@@ -112,7 +113,7 @@ fn the_reason_in_a_line_selects_the_advice() {
             "plain text",
         ),
     ];
-    for (line, expected) in cases {
+    for (line, expected) in sample(3, cases) {
         let text = diagnose(&[line])["log_messages"][0]["text"].to_string();
         for (_, advice) in cases {
             assert_eq!(text.contains(advice), advice == expected, "{text}");
@@ -151,7 +152,7 @@ fn excerpts_are_explained_without_leftovers() {
             &["master-link-lost", "history-restarted", "sync-unfinished"],
         ),
     ];
-    for (lines, kinds) in cases {
+    for (lines, kinds) in sample(2, cases) {
         let found = diagnose(lines);
         assert_eq!(problems(&found), kinds);
         assert_eq!(found["incidents"], json!([]), "{kinds:?}");
@@ -193,7 +194,7 @@ fn messages_with_a_common_start_keep_their_own_meanings() {
         ("S # Failed trying to load the MASTER synchronization DB from disk", &["sync-load"]),
         ("S # Failed trying to sync the temp DB to disk", &["sync-storage"]),
     ];
-    for (line, topics) in cases {
+    for (line, topics) in sample(3, cases) {
         let found = report(&log(&[line]), i32::from(!topics.is_empty()));
         assert_eq!(problems(&found), topics, "{line}");
     }

@@ -159,7 +159,7 @@ fn files_may_be_concatenated_interleaved_or_in_utf_16() {
     let windows = format!("\u{feff}{}", logs.concat().replace('\n', "\r\n"));
     let utf_16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
     std::fs::write(project.path("windows"), utf_16).unwrap();
-    for file in ["cat", "sorted", "pods", "windows"] {
+    for file in sample(1, ["cat", "sorted", "pods", "windows"]) {
         assert_eq!(verdicts(&project, file), ["stalled/promoted"], "{file}");
     }
 }

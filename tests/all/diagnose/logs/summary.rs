@@ -3,6 +3,7 @@
 use crate::diagnose::logs::accounting::{READY, data, log, problems, report};
 use crate::diagnose::logs::verdicts;
 use crate::support::project::Project;
+use crate::support::size::sample;
 
 #[test]
 fn an_incident_absorbs_the_symptoms_that_have_ended() {
@@ -70,14 +71,14 @@ fn the_level_of_a_module_is_trusted() {
         ("M # <search> The index is gone", 1),
         ("M * <Dual Channel> Something failed", 1),
     ];
-    for (line, count) in cases {
+    for (line, count) in sample(2, cases) {
         assert_eq!(report(&log(&[line, READY]), count)["log_lines_not_understood"]["count"], count);
     }
 }
 
 #[test]
 fn a_reply_beside_a_log_is_skipped_unless_it_is_an_error() {
-    for command in ["$ redis-cli dbsize", "10.0.0.1:6379> dbsize"] {
+    for command in sample(1, ["$ redis-cli dbsize", "10.0.0.1:6379> dbsize"]) {
         for (reply, last, count) in [("100", "", 0), ("ERR no", "", 1), ("100", "Killed", 1)] {
             let found = report(&log(&[command, reply, READY, last]), count);
             assert_eq!(found["logs_all_clear"], count == 0, "{command} {reply} {last}");

@@ -136,7 +136,7 @@ fn check_all(seeds: std::ops::Range<u64>, at_least: usize) {
 
 #[test]
 fn a_few_causes_hold() {
-    check_all(0..scaled(4, 12), 1);
+    check_all(0..scaled(1, 12), 1);
 }
 
 #[test]

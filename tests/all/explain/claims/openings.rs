@@ -6,7 +6,7 @@ use rayon::prelude::*;
 
 use super::evidence::{Evidence, LogLine, logs};
 use super::{Case, Phase, matches, on_one_line, phases, ports, seeds};
-use crate::support::size::{extended, scaled};
+use crate::support::size::{extended, sample, scaled};
 
 /// A list of nodes, such as `7000, 7001 and 7002`.
 const NODES: &str = r"((?:\d{4}(?:, | and ))*\d{4})";
@@ -305,7 +305,7 @@ fn check_all(seeds: std::ops::Range<u64>) {
 
 #[test]
 fn a_few_openings_are_true() {
-    check_all(0..scaled(5, 12));
+    check_all(0..scaled(1, 12));
 }
 
 #[test]
@@ -321,14 +321,17 @@ fn false_claims_are_found() {
     case.faults.masters = 3;
     case.faults.replicas_each = 1;
 
-    for (steps, truth, lie) in [
-        ("kill 7000", "7003 replaced it", "no failover happened"),
-        ("kill 7000", "7000 was killed", "7000 was cut off from the clients"),
-        ("isolate 7000", "was still running", "was dead"),
-        ("kill 7000 7003", "had not returned", "returned"),
-        ("kill 7000 7001", "only 1 of 3", "only 0 of 3"),
-        ("cut 7000 <-> 7001", "more than 1 of 3", "more than 2 of 3"),
-    ] {
+    for (steps, truth, lie) in sample(
+        1,
+        [
+            ("kill 7000", "7003 replaced it", "no failover happened"),
+            ("kill 7000", "7000 was killed", "7000 was cut off from the clients"),
+            ("isolate 7000", "was still running", "was dead"),
+            ("kill 7000 7003", "had not returned", "returned"),
+            ("kill 7000 7001", "only 1 of 3", "only 0 of 3"),
+            ("cut 7000 <-> 7001", "more than 1 of 3", "more than 2 of 3"),
+        ],
+    ) {
         case.faults.steps = vec![steps.to_owned(), "wait 2s".to_owned()];
         let mut run = Run::of(&case).unwrap();
         assert_eq!(run.false_claims(), [""; 0], "{}", run.opening);

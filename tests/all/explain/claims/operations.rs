@@ -318,7 +318,7 @@ fn check_all(seeds: std::ops::Range<u64>) {
 
 #[test]
 fn a_few_operations_and_writes_are_true() {
-    check_all(0..scaled(3, 12));
+    check_all(0..scaled(1, 12));
 }
 
 #[test]

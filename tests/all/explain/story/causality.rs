@@ -18,7 +18,7 @@ use sim_store::time::{Span, Time};
 
 use super::plain;
 use super::questions::{CLUSTER, read};
-use crate::support::size::extended;
+use crate::support::size::{extended, sample};
 
 const WORKLOAD: &str =
     "workload = [{ name = 'w', rate = 20, keys = 100, wait = 1, started = true }]\n";
@@ -151,7 +151,7 @@ fn explain_durability(plan: &Plan) -> (Time, String) {
 #[test]
 fn slots_taken_by_commands_lose_writes_after_the_commands() {
     // The old owner deletes the keys, or never learns of the claim.
-    for before in ["wait 1ms", "kill 7000 7003"] {
+    for before in sample(1, ["wait 1ms", "kill 7000 7003"]) {
         let steps = [
             "wait 5s",
             before,

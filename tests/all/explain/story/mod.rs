@@ -75,7 +75,9 @@ fn assert_snapshot(name: &str, text: &str) {
 
 #[test]
 fn timelines_match_snapshots() {
-    for name in ["master_dies", "partition", "two_masters_die", "manual_failover", "reshard"] {
+    for name in
+        sample(1, ["master_dies", "partition", "two_masters_die", "manual_failover", "reshard"])
+    {
         assert_snapshot(name, &timeline(name));
     }
 }
@@ -252,7 +254,7 @@ fn unanswerable_questions_get_a_hint() {
         (&["why", file, "lost foo"], "no write to `foo` was lost"),
         (&["why", file, "broken best-replica-wins"], "`best-replica-wins` was not violated"),
     ];
-    for (args, expected) in sample(3, cases) {
+    for (args, expected) in sample(1, cases) {
         let output = sim(args);
         let stderr = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(2), "{stderr}");

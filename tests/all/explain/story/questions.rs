@@ -56,14 +56,23 @@ fn explains(config: &str, steps: &[&str], question: &str, reason: &str) {
 #[test]
 fn short_outage_explains_missing_failover() {
     let question = "not 7003 info role = master";
-    for (step, reason) in [
-        ("kill 7000 for 1500ms", "7000 was back after 1.5 s, before any node flagged it as PFAIL"),
-        (
-            "pause 7000 for 1500ms",
-            "7000 replied again after 1.5 s, before any node flagged it as PFAIL",
-        ),
-        ("partition 7000 | rest for 1500ms", "7000 was reachable again after 1.5 s, before any"),
-    ] {
+    for (step, reason) in sample(
+        1,
+        [
+            (
+                "kill 7000 for 1500ms",
+                "7000 was back after 1.5 s, before any node flagged it as PFAIL",
+            ),
+            (
+                "pause 7000 for 1500ms",
+                "7000 replied again after 1.5 s, before any node flagged it as PFAIL",
+            ),
+            (
+                "partition 7000 | rest for 1500ms",
+                "7000 was reachable again after 1.5 s, before any",
+            ),
+        ],
+    ) {
         explains("", &["wait 5s", step, "wait 9s"], question, reason);
     }
 }
@@ -271,7 +280,9 @@ fn the_first_questions_of_newcomers_are_understood() {
 fn scenario_title_works_as_a_question() {
     let plan = shipped("replica_too_old");
     let title = &plan.header.title;
-    for question in [title.as_str(), "why did 7003 not take over?", "why was 7000 not replaced?"] {
+    for question in
+        sample(1, [title.as_str(), "why did 7003 not take over?", "why was 7000 not replaced?"])
+    {
         let answer = ask(&plan, question);
         let expected = "7003 does not take over until 44.510, because its data was 24 s old";
         assert!(answer.starts_with(expected), "{question}: {answer}");
@@ -464,13 +475,16 @@ fn suggested_command_survives_the_shell() {
 #[test]
 fn outages_have_the_figures_and_causes_of_the_timeline() {
     let held = ["hold REPLICATION 7000 -> 7003", "set b 1", "failover 7003"];
-    for (config, steps, cause) in [
-        ("min-replicas-to-write = 1", &["kill 7000"][..], "min-replicas-to-write"),
-        ("min-replicas-to-write = 1", &["kill 7003"], "min-replicas-to-write"),
-        ("", &["send on 7000 debug sleep 1"], "7000 was blocked"),
-        ("", &["send on 7000 client pause 1000 write"], "CLIENT PAUSE"),
-        ("", &held, "for a manual failover"),
-    ] {
+    for (config, steps, cause) in sample(
+        1,
+        [
+            ("min-replicas-to-write = 1", &["kill 7000"][..], "min-replicas-to-write"),
+            ("min-replicas-to-write = 1", &["kill 7003"], "min-replicas-to-write"),
+            ("", &["send on 7000 debug sleep 1"], "7000 was blocked"),
+            ("", &["send on 7000 client pause 1000 write"], "CLIENT PAUSE"),
+            ("", &held, "for a manual failover"),
+        ],
+    ) {
         let plan = plan(config, &[&["wait 2s"], steps, &["wait 6s"]].concat());
         let story = Story::of(&plan, &Options::default(), &mut Silence);
         let heading = sim_runner::story::service_text::summary(&story.service.clients);

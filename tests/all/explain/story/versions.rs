@@ -25,13 +25,22 @@ fn check(steps: &[&str], question: &str, reason: impl Fn(&str, Version) -> Optio
 fn promotion_names_its_trigger() {
     let automatic = "because 7000 was marked as FAIL, and 2 of 3 masters voted";
     let manual = "redis-cli -p 7003 cluster failover";
-    for (steps, reason) in [
-        (&["kill 7000"][..], automatic),
-        (&["cut 7000 <-> 7003", manual, "wait 6s", "kill 7000"], automatic),
-        (&[manual], "because it received CLUSTER FAILOVER, and"),
-        (&["kill 7000", "redis-cli -p 7003 cluster failover force"], "CLUSTER FAILOVER FORCE, and"),
-        (&["redis-cli -p 7003 cluster failover takeover"], "received CLUSTER FAILOVER TAKEOVER"),
-    ] {
+    for (steps, reason) in sample(
+        1,
+        [
+            (&["kill 7000"][..], automatic),
+            (&["cut 7000 <-> 7003", manual, "wait 6s", "kill 7000"], automatic),
+            (&[manual], "because it received CLUSTER FAILOVER, and"),
+            (
+                &["kill 7000", "redis-cli -p 7003 cluster failover force"],
+                "CLUSTER FAILOVER FORCE, and",
+            ),
+            (
+                &["redis-cli -p 7003 cluster failover takeover"],
+                "received CLUSTER FAILOVER TAKEOVER",
+            ),
+        ],
+    ) {
         check(steps, FAILOVER, |_, _| Some(reason));
     }
     check(&["redis-cli -p 7000 shutdown failover"], FAILOVER, |name, _| {
@@ -42,7 +51,7 @@ fn promotion_names_its_trigger() {
 #[test]
 fn master_with_a_new_id_has_not_come_back() {
     let lost_disk = ["kill 7000", "lose disk 7000", "wait 1s", "start 7000"];
-    for steps in [&lost_disk[..], &["redis-cli -p 7000 cluster reset hard"]] {
+    for steps in sample(1, [&lost_disk[..], &["redis-cli -p 7000 cluster reset hard"]]) {
         check(steps, "why did 7000 fail?", |_, version| {
             if version.has(Rule::OtherIdMeansFail) {
                 Some("because another node ID replied at its address")

@@ -29,7 +29,7 @@ use sim_store::rules::Version;
 use crate::support::project::Project;
 use crate::support::real::wait_for;
 use crate::support::served::{Served, serve};
-use crate::support::size::scaled;
+use crate::support::size::{sample, scaled};
 use connection::{WireClient, WireValue, shown};
 use generate::{CommandGenerator, CommandTable, RandomCommand};
 use server::{BatchResult, ObservedServer};
@@ -243,7 +243,7 @@ fn random_commands_match_real_servers() {
 /// Checks the propagation of every write, which does not need a real server.
 #[test]
 fn random_commands_leave_a_replica_with_the_same_data() {
-    for version in ["redis-8.10", "valkey-9.1"] {
+    for version in sample(1, ["redis-8.10", "valkey-9.1"]) {
         let served = serve_shard(version, "step");
         let mut master = ObservedServer::connect(served.port, 2);
         let mut replica = WireClient::connect(served.port + 1, 2);

@@ -5,6 +5,7 @@ use sim_store::resp::Reply;
 use sim_store::slot::Slot;
 
 use super::{as_described, same_output};
+use crate::support::size::sample;
 use crate::support::toy_cluster::{ToyCluster, Typed, tag_of};
 use crate::support::transcript::{Transcript, ranges};
 
@@ -118,14 +119,17 @@ const FOUR: &str = "backup-ok";
 
 #[test]
 fn rebalances_without_anything_to_do_10() {
-    for name in [
-        "rebalance-nothing-to-do",
-        "rebalance-after-nothing-to-do",
-        "rebalance-threshold-0",
-        "rebalance-weight-without-equals",
-        "rebalance-simulate-weight-empty-master-without-flag",
-        "rebalance-err-unknown-weight-node",
-    ] {
+    for name in sample(
+        1,
+        [
+            "rebalance-nothing-to-do",
+            "rebalance-after-nothing-to-do",
+            "rebalance-threshold-0",
+            "rebalance-weight-without-equals",
+            "rebalance-simulate-weight-empty-master-without-flag",
+            "rebalance-err-unknown-weight-node",
+        ],
+    ) {
         same_output(name, FOUR, |_| {});
     }
     let name = "rebalance-after-failover-old-master-dead";
@@ -136,12 +140,15 @@ fn rebalances_without_anything_to_do_10() {
 
 #[test]
 fn rebalances_10() {
-    for name in [
-        "rebalance-simulate-use-empty-masters",
-        "rebalance-simulate-verbose",
-        "rebalance-simulate-weights",
-        "rebalance-use-empty-masters",
-    ] {
+    for name in sample(
+        2,
+        [
+            "rebalance-simulate-use-empty-masters",
+            "rebalance-simulate-verbose",
+            "rebalance-simulate-weights",
+            "rebalance-use-empty-masters",
+        ],
+    ) {
         same_output(name, FOUR, |_| {});
     }
     same_output("rebalance-plain", "reshard-interactive-no", |_| {});

@@ -6,6 +6,7 @@ use std::fs;
 use sim_store::resp::Reply;
 
 use super::{as_described, same_output};
+use crate::support::size::sample;
 use crate::support::toy_cluster::{ToyCluster, ToyKeys};
 use crate::support::transcript::ranges;
 
@@ -143,21 +144,28 @@ fn with_source(toy: &mut ToyCluster) {
 
 #[test]
 fn import_15() {
-    for name in [
-        "import-ok-move",
-        "import-copy-only",
-        "import-replace-only-acts-as-copy",
-        "import-copy-replace",
-    ] {
+    for name in sample(
+        1,
+        [
+            "import-ok-move",
+            "import-copy-only",
+            "import-replace-only-acts-as-copy",
+            "import-copy-replace",
+        ],
+    ) {
         same_output(name, name, with_source);
     }
-    for name in ["import-err-busykey", "import-copy-only-err-busykey", "import-replace-only-err"] {
+    for name in
+        sample(1, ["import-err-busykey", "import-copy-only-err-busykey", "import-replace-only-err"])
+    {
         same_output(name, name, |toy| {
             with_source(toy);
             toy.at(21771).keys.insert(b"imp:5".to_vec(), Vec::new());
         });
     }
-    for name in ["import-empty-source", "import-source-pass-ok", "import-source-user-pass-ok"] {
+    for name in
+        sample(1, ["import-empty-source", "import-source-pass-ok", "import-source-user-pass-ok"])
+    {
         same_output(name, name, |toy| {
             with_source(toy);
             toy.at(21780).keys = ToyKeys::default();
@@ -166,7 +174,7 @@ fn import_15() {
             toy.at(21780).password = name.contains("pass").then(|| "sekret".to_owned());
         });
     }
-    for name in ["import-err-source-noauth", "import-err-source-wrong-pass"] {
+    for name in sample(1, ["import-err-source-noauth", "import-err-source-wrong-pass"]) {
         same_output(name, name, |toy| {
             with_source(toy);
             toy.at(21780).password = Some("sekret".to_owned());

@@ -76,7 +76,7 @@ fn released_names_are_still_topics() {
         timeline timing tradeoff upgrading validation verdicts verify verify-model versions \
         virtual-time watch weaknesses what-if whatif why workload workloads";
     let project = Project::with(&[]);
-    for name in sample(8, names.split(' ')) {
+    for name in sample(3, names.split(' ')) {
         // A heading that happens to contain the name is no substitute for the topic.
         let help = project.sim(&format!("help {name}"));
         help.assert(0, &[]).assert_lacks("(From `sim man");
@@ -121,12 +121,12 @@ fn released_topics_show_the_matching_section() {
         ("outcomes", "doomed"),
         ("cli", "Exit codes"),
     ];
-    for (topics, expected) in sample(4, cases) {
+    for (topics, expected) in sample(1, cases) {
         for topic in topics.split(' ') {
             assert!(man(topic).contains(expected), "`sim man {topic}` lacks `{expected}`");
         }
     }
-    for verb in sample(4, step::verbs()) {
+    for verb in sample(2, step::verbs()) {
         assert!(man(verb).contains(verb), "{verb}");
     }
 }
@@ -141,7 +141,7 @@ fn the_names_of_former_pages_show_their_text() {
         ("lua-fixes", "CVE-2025-49844"),
         ("failover-questions", "Why is my replica not promoted?"),
     ];
-    for (name, expected) in cases {
+    for (name, expected) in sample(2, cases) {
         project.sim(&format!("help {name}")).assert(0, &[expected]).assert_lacks("(From `sim man");
     }
 }
@@ -159,7 +159,7 @@ fn help_finds_pages_and_headings() {
         ("TLS", "SIM_TLS_CA"),
         ("server-versions", "valkey-9.1"),
     ];
-    for (words, expected) in cases {
+    for (words, expected) in sample(3, cases) {
         project.sim(&format!("help {words}")).assert(0, &[expected]);
     }
     project.sim("man tls").assert(0, &["sim man served-clusters"]).assert_lacks("pytest");

@@ -9,6 +9,7 @@ use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Options};
 
 use crate::common;
+use crate::support::size::sample;
 
 /// Runs `steps` under a write workload, with or without AOF, and returns the invariant report.
 fn run_with_workload(steps: &str, appendonly: bool) -> Report {
@@ -180,7 +181,7 @@ fn permanent_one_way_cut_does_not_exempt_liveness_checks() {
 
 #[test]
 fn a_master_that_can_only_listen_stops_serving() {
-    for cut in ["cut 7000 -> 7001 7002", "cut 7001 7002 -> 7000"] {
+    for cut in sample(1, ["cut 7000 -> 7001 7002", "cut 7001 7002 -> 7000"]) {
         let report = cluster(3, 2_000, "", &[cut, "wait 1m"]);
         assert_eq!(violation_ids(&report, Invariant::MinoritiesStopServing), [""; 0], "{cut}");
         assert!(report.count(Invariant::MinoritiesStopServing) > 0, "{cut}");

@@ -63,7 +63,7 @@ fn assert_commands_agree(text: &str) {
 #[test]
 fn commands_agree_on_known_outages() {
     for (config, step) in sample(
-        2,
+        1,
         [
             ("min-replicas-to-write = 1", "kill 7000"),
             ("", "isolate 7000 for 8s"),

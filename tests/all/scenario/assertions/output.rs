@@ -1,6 +1,7 @@
 //! Errors and echoes do not stand in for replies.
 
 use crate::scenario::assertions::{last_step_passes, plan, run_on_model};
+use crate::support::size::sample;
 
 fn passes(setup: &str, check: &str) -> bool {
     let steps: Vec<_> = setup.split("; ").chain([check]).collect();
@@ -10,7 +11,7 @@ fn passes(setup: &str, check: &str) -> bool {
 
 #[test]
 fn an_error_only_satisfies_a_check_that_names_it() {
-    for format in ["--no-raw", "--raw", "--csv", "--json"] {
+    for format in sample(1, ["--no-raw", "--raw", "--csv", "--json"]) {
         let moved = format!("redis-cli -p 7000 {format} get foo");
         assert!(passes(&moved, "expect output contains MOVED"), "{format}");
         assert!(!passes(&moved, "expect output contains 1"), "{format}");

@@ -6,7 +6,7 @@ use sim_scenario::plan::Plan;
 use sim_store::rng::Purpose;
 
 use crate::scenario::assertions::{last_step_passes, plan, run_on_model};
-use crate::support::size::{extended, scaled};
+use crate::support::size::{extended, sample, scaled};
 
 const SETTINGS: &str = "config.cluster-node-timeout = 2000";
 
@@ -71,12 +71,15 @@ fn refused_and_held_writes_are_not_healthy() {
 
 #[test]
 fn a_manual_failover_is_healthy_unless_the_former_master_holds_a_write() {
-    for (version, has_write, is_healthy) in [
-        ("6.2.3", false, true),
-        ("6.2.3", true, false),
-        ("redis-8.10", true, true),
-        ("valkey-9.1", true, true),
-    ] {
+    for (version, has_write, is_healthy) in sample(
+        2,
+        [
+            ("6.2.3", false, true),
+            ("6.2.3", true, false),
+            ("redis-8.10", true, true),
+            ("valkey-9.1", true, true),
+        ],
+    ) {
         // The delay stretches the failover, so that the write arrives during it.
         let steps = [
             "delay 7002 -> 7005 300ms for 1s",
@@ -105,7 +108,7 @@ fn a_paused_master_counts_until_it_has_stepped_down() {
     let failure = format!("{:?}", run_on_model(&plan(SETTINGS, &steps)).failure);
     assert!(failure.contains("7002 has been replaced, but still claims its slots"), "{failure}");
 
-    for seed in 0..scaled(2, 30) {
+    for seed in 0..scaled(1, 30) {
         let steps = [
             "start workload w",
             "failover 7005",

@@ -6,6 +6,7 @@ use sim_scenario::plan::Plan;
 use sim_store::time::{Span, Time};
 
 use crate::scenario::assertions::{last_step_passes, plan, run_on_model};
+use crate::support::size::sample;
 
 const SETTINGS: &str =
     "config = { cluster-node-timeout = 2000, cluster-require-full-coverage = false }";
@@ -75,11 +76,14 @@ fn the_model_notices_every_outage() {
 
 #[test]
 fn a_long_probe_does_not_see_the_faults_after_its_step() {
-    for check in [
-        "expect 500 times get foo = 1",
-        "expect 500 times get foo = 1 for 200ms",
-        "pause 7002 for 50ms, expect 500 times get foo = 1 for 200ms",
-    ] {
+    for check in sample(
+        1,
+        [
+            "expect 500 times get foo = 1",
+            "expect 500 times get foo = 1 for 200ms",
+            "pause 7002 for 50ms, expect 500 times get foo = 1 for 200ms",
+        ],
+    ) {
         let plan = plan(SETTINGS, &["set foo 1", "after 300ms kill 7002 7005", check, "wait 1s"]);
         assert_eq!(run_on_model(&plan).failure, None, "{check}");
     }

@@ -1,11 +1,14 @@
 //! Faults that hit while a replica loads its master's dataset.
 
 use super::assert_passes;
+use crate::support::size::sample;
 
 /// The engine reuses the ID of a lost connection, and asserts that nothing is sent on it.
 #[test]
 fn a_replica_that_loses_its_master_during_a_load_notices_afterwards() {
-    for (version, load) in [("6.2.3", "disabled"), ("7.0", "swapdb"), ("valkey-9.1", "disabled")] {
+    for (version, load) in
+        sample(1, [("6.2.3", "disabled"), ("7.0", "swapdb"), ("valkey-9.1", "disabled")])
+    {
         let head = format!(
             "cluster = {{ masters = 3, replicas-per-master = 1, formed = true, version = '{version}' }}
             config = {{ key-load-delay = 30000, repl-diskless-load = '{load}' }}

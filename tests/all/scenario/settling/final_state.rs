@@ -89,7 +89,7 @@ fn check_on_model(seeds: std::ops::Range<u64>) {
 
 #[test]
 fn a_few_settled_clusters_do_not_change() {
-    check_on_model(0..scaled(6, 49));
+    check_on_model(0..scaled(2, 49));
 }
 
 #[test]

@@ -9,6 +9,7 @@ use sim_scenario::plan::Plan;
 
 use crate::scenario::assertions::{plan, run_on_model};
 use crate::support::project::Project;
+use crate::support::size::sample;
 
 const SETTINGS: &str = "config.cluster-node-timeout = 1000";
 
@@ -48,15 +49,18 @@ fn it_waits_for_all_that_a_fault_begins() {
 
 #[test]
 fn slow_transfers_are_awaited() {
-    for (version, command, result) in [
-        ("6.2.3", "on 7004 cluster replicate 7000", "7004 master_link_status = up"),
-        ("redis-8.10", "on 7001 cluster migration import 0 5000", "slot 0 owner 7001"),
-        (
-            "valkey-9.1",
-            "on 7000 cluster migrateslots slotsrange 0 5000 node {7001.id}",
-            "slot 0 owner 7001",
-        ),
-    ] {
+    for (version, command, result) in sample(
+        1,
+        [
+            ("6.2.3", "on 7004 cluster replicate 7000", "7004 master_link_status = up"),
+            ("redis-8.10", "on 7001 cluster migration import 0 5000", "slot 0 owner 7001"),
+            (
+                "valkey-9.1",
+                "on 7000 cluster migrateslots slotsrange 0 5000 node {7001.id}",
+                "slot 0 owner 7001",
+            ),
+        ],
+    ) {
         let steps = [
             "send 20 times via 7000 set {{b}}{n} 1",
             "send on 7000 config set rdb-key-save-delay 2000000",
