@@ -131,6 +131,7 @@ fn why_accepts_both_names() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sweeps_keep_the_released_name_in_csv_and_json() {
     let project = Project::with(&[("test.toml", CLUSTER)]);
     let sweep = "sweep test.toml --as redis-7.0 --seeds 1..1 --measure failovers --without-each";

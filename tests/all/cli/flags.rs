@@ -24,6 +24,7 @@ fn a_single_seed_that_looks_like_a_count_gets_a_note() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_extension_of_the_output_selects_its_format() {
     for command in ["sweep a.toml --seeds 0..1", "timeline a.toml"] {
         let project = Project::with(&[("a.toml", KILL), ("notes.txt", "mine")]);

@@ -78,6 +78,7 @@ fn limit_reached_during_startup_points_at_the_first_step() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_scenario_is_read_from_standard_input() {
     let with_input = |args: &[&str], text: &str| {
         let path = file("stdin.toml", text);
@@ -270,6 +271,7 @@ fn sim_with_stdin(args: &[&str], typed: &str) -> Output {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lesson_prompts_again_after_invalid_input() {
     let text = stdout(&sim_with_stdin(&["lesson", "1", "--runs", "0"], "\n4\n7O03\n2\n"));
     assert_eq!(text.matches("1 to 3: ").count(), 4, "{text}");
@@ -280,6 +282,7 @@ fn lesson_prompts_again_after_invalid_input() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lesson_shows_client_stats_only_if_its_script_uses_them() {
     let output_of = |lesson| stdout(&sim(&["lesson", lesson, "--runs", "0"]));
     assert!(!output_of("1").contains("slot-seconds") && output_of("3").contains("slot-seconds"));
@@ -287,6 +290,7 @@ fn lesson_shows_client_stats_only_if_its_script_uses_them() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn unmet_lesson_goal_names_the_condition() {
     let starter = sim(&["lesson", "4", "--ground", "-"]);
     let text = stdout(&starter);

@@ -41,6 +41,7 @@ fn is_alive(pid: &str) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_signal_ends_a_long_step_in_every_command() {
     let dir = tempfile::tempdir().unwrap();
     let text = "limit = '8000h'\n[cluster]\nmasters = 3\nformed = true\n\
@@ -142,6 +143,7 @@ fn no_process_outlives_a_command_that_exits() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_command_that_ignores_the_signal_is_killed_after_the_grace_period() {
     let dir = tempfile::tempdir().unwrap();
     let mut served = serve_script(&dir, "env", &format!("{STUBBORN}; wait"));

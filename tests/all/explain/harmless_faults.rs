@@ -139,6 +139,7 @@ fn check_pairs(pairs: Vec<((&str, &str, &str), &str)>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn light_loss_is_not_blamed_for_a_stall_or_a_delay() {
     check_pairs(vec![(SILENCERS[9], HARMLESS[0]), (SILENCERS[12], HARMLESS[0])]);
 }

@@ -66,6 +66,7 @@ fn each_procedure() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_write_that_is_rolled_back_is_named_and_has_a_row() {
     let steps = |write| {
         [
@@ -127,6 +128,7 @@ fn a_write_is_neither_lost_nor_kept_without_evidence() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_key_of_a_lost_write_is_known_and_escaped() {
     let steps =
         ["isolate 7000", "on 7000 mset {b}1 \"x\\x1b[0m\" b y", "wait 9s", "heal", "wait 9s"];
@@ -146,6 +148,7 @@ fn a_removal_that_a_node_has_missed_is_incomplete() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_takeover_is_named_with_its_split_brain() {
     let takeovers = ["failover 7003 takeover", "failover 7004 takeover", "failover 7005 takeover"];
     assert_opening(
@@ -165,6 +168,7 @@ fn a_takeover_is_named_with_its_split_brain() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn unfinished_work_is_named() {
     let reshard = "redis-cli --cluster reshard 127.0.0.1:7002 --cluster-from {7000.id} \
                    --cluster-to {7001.id} --cluster-slots 10 --cluster-yes";

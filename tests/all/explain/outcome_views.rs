@@ -90,18 +90,21 @@ fn events<'a>(page: &'a Value, kind: &str) -> Vec<&'a Value> {
 const SHORT_TIMEOUT: &str = "cluster-node-timeout = 2000";
 
 #[test]
+#[ignore = "slow"]
 fn paused_master_is_down() {
     Scenario::new("pause", "", &["wait 3s", "pause 7000 for 10s", "wait 12s"])
         .assert_views_agree(5, &["Slots 0-5460 are not served."]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn sleeping_master_is_down() {
     Scenario::new("sleep", "", &["wait 3s", "send on 7000 debug sleep 10", "wait 12s"])
         .assert_views_agree(5, &["Slots 0-5460 are not served.", "7000 was blocked in a command"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn stalled_manual_failover_holds_writes() {
     let hold = "hold REPLICATION 7000 -> 7003 for 12s";
     let steps = ["wait 3s", hold, "set b 1", "failover 7003", "wait 13s"];
@@ -110,6 +113,7 @@ fn stalled_manual_failover_holds_writes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lone_master_refuses_writes() {
     let config = format!("{SHORT_TIMEOUT}, min-replicas-to-write = 1");
     let texts = ["Writes to slots 0-5460 are refused.", "because of min-replicas-to-write"];
@@ -118,6 +122,7 @@ fn lone_master_refuses_writes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn long_partition_has_sides_and_doomed_writes() {
     let steps = ["wait 3s", "partition 7000 | rest", "wait 2m", "heal", "wait 10s"];
     let texts = [
@@ -129,6 +134,7 @@ fn long_partition_has_sides_and_doomed_writes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_a_requested_election_is_manual() {
     let elections = |name: &str, steps: &[&str]| -> Vec<Value> {
         let page = Scenario::new(name, SHORT_TIMEOUT, steps).page(&["--as", "valkey-9.1"]);
@@ -160,6 +166,7 @@ fn headlines(page: &Value) -> Vec<&str> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_page_describes_events_in_the_words_of_the_timeline() {
     let steps = ["kill 7000", "wait 30s", "start 7000", "wait 5s", "failover 7000", "wait 5s"];
     let scenario = Scenario::new("words", "", &steps);

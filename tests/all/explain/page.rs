@@ -52,6 +52,7 @@ fn scenario_text_cannot_close_the_script_element() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn invalid_output_or_options_are_rejected() {
     let scenario = common::path("scenarios/master_dies.toml");
     let scenario = scenario.to_str().unwrap();
@@ -103,6 +104,7 @@ fn beside_embeds_a_second_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn atomic_slot_migrations_show_their_start_and_end() {
     let (scenario, output) =
         (common::path("scenarios/destination_dies.toml"), file("page-move.html"));

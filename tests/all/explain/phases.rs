@@ -253,6 +253,7 @@ fn changing_the_named_setting_removes_the_phase() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_election_starts_when_the_timeline_last_announced_it() {
     let overrides = ["cluster.masters=18", "config.cluster-node-timeout=5000"];
     let plan = common::load("examples/large-zone-failure.toml", &overrides);

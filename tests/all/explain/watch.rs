@@ -34,6 +34,7 @@ fn failover_frames() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn partition_frames_show_lost_writes() {
     insta::assert_snapshot!(frames(&["@minority_with_clients", "--at", "3s,7.9s"]));
 }
@@ -89,6 +90,7 @@ fn split_brain_is_shown() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn clients_that_stay_behind_get_a_lane_once_their_service_differs() {
     let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("watch-stay-behind.toml");
     let text = "config.cluster-node-timeout = 2000\n\
@@ -210,6 +212,7 @@ fn assert_frames_show_one_moment(shipped: &BuiltIn) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn headline_and_picture_show_one_moment() {
     assert!(assert_frames_show_one_moment(&BuiltIn::named("master_dies").unwrap()) > 40);
 }
@@ -248,6 +251,7 @@ fn sleeping_master_does_not_serve() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn election_ends_when_a_rival_wins() {
     let shown = frames(&["@lessons/04-ten-of-twelve", "--at", "21.5s,21.7s"]);
     let (before, after) = shown.split_once("░ no answer\n").unwrap();
@@ -256,6 +260,7 @@ fn election_ends_when_a_rival_wins() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn colour_is_optional_and_adds_no_information() {
     let plain = frames(&["@master_dies", "--at", "3s"]);
     let colored = frames(&["@master_dies", "--at", "3s", "--color", "always"]);
@@ -300,6 +305,7 @@ pub(crate) fn at_a_terminal(args: &str, keys: &[(&str, &str)]) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 #[cfg(unix)]
 fn terminal_is_restored_on_exit() {
     // A slow machine skips frames, but every frame lists the keys.

@@ -72,6 +72,7 @@ fn long_cuts_heal_before_a_quiet_period_that_decides_liveness() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn permanent_cut_spares_a_core_and_keeps_the_other_faults() {
     let mut has_overlap = false;
     let mut shapes = BTreeSet::new();

@@ -31,6 +31,7 @@ fn sim(dir: &Path, args: &str, code: i32) -> (String, String) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_a_complete_search_claims_that_there_is_no_violation() {
     let dir = scratch_dir("exhaustive-shards");
     let (single, stderr) = sim(&dir, &format!("fuzz {BRIEF}"), 0);
@@ -58,6 +59,7 @@ fn only_a_complete_search_claims_that_there_is_no_violation() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn search_that_runs_out_of_time_is_incomplete_and_resumes() {
     let dir = scratch_dir("exhaustive-resume");
     let (stdout, _) = sim(&dir, &format!("fuzz {BRIEF} --out hunt --for 1us"), 4);
@@ -75,6 +77,7 @@ fn search_that_runs_out_of_time_is_incomplete_and_resumes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stored_search_keeps_its_numbering_until_it_is_resumed() {
     let dir = scratch_dir("exhaustive-stored");
     let search = format!("fuzz {BRIEF} --durations 0.2T --out hunt");

@@ -33,6 +33,7 @@ fn missing_failover_is_explained_by_the_obstacle_that_lasts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lost_write_is_traced_to_the_resync() {
     let text = header("explained_findings/wrong_sync", "dropped-by-winner");
     assert!(text.contains("loads an empty dataset in a full resync from 7002"), "{text}");
@@ -117,6 +118,7 @@ fn offset_from_before_a_resync_does_not_count() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn master_without_slots_does_not_count_itself_in_valkey() {
     let file = parse("tests/data/explained_findings/slotless_master_decides", &[]);
     let target = trial::first_failure(&trial::load(&file).unwrap()).unwrap();

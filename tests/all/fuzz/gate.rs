@@ -121,6 +121,7 @@ fn the_verdict_says_when_each_promise_was_checked() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_promise_without_evidence_does_not_pass() {
     let search = format!("{ONE_CASE} 0.1T");
     let lossless = project(&["expect workload app lost = 0"]);

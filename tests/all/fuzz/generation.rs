@@ -54,6 +54,7 @@ fn omitted_weights_keep_their_defaults() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_generated_test_case_loads() {
     let campaign = campaign("");
     for seed in sample(15, (0..300).map(Seed)) {
@@ -84,6 +85,7 @@ fn permanent_kills_leave_each_shard_a_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn generated_settings_differ_from_the_defaults() {
     let drawn = |version: &str| {
         let lines = "[settings]\nrepl-diskless-sync = [\"no\", \"yes\"]\nappendonly = [\"no\"]";

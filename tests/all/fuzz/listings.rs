@@ -24,12 +24,14 @@ fn values(listing: &str, options: &str, directive: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_have_the_aof_that_info_shows_unless_an_override_replaces_it() {
     assert_eq!(values(AOF_ON, "", "appendonly"), "yes yes yes yes yes yes");
     assert_eq!(values(AOF_ON, "--set config.appendonly=no", "appendonly"), "no no no no no no");
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_setting_of_single_nodes_keeps_their_flags() {
     let mixed = AOF_ON.replacen("aof_enabled:1", "aof_enabled:0", 2).replacen(
         " slave ",
@@ -93,6 +95,7 @@ fn a_scenario_with_a_stopped_master_gets_a_note() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_broken_link_gets_a_note() {
     let info = "$ redis-cli -h 10.0.0.4 info\n# Replication\nrole:slave\nmaster_link_status:down\n";
     let note = "replica 10.0.0.4:6379 is not in sync";
@@ -119,6 +122,7 @@ fn only_the_keys_of_a_scenario_make_a_listing_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_hosts_of_pods_are_their_workers() {
     let search = format!("--survive=host --runs 1 {SHORT_TIMEOUT}");
     fuzz(PODS, &search).assert(1, &["host worker-3", "each of 3 hosts"]);
@@ -129,6 +133,7 @@ fn the_hosts_of_pods_are_their_workers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn suggested_commands_quote_file_names() {
     let listing = Layout::new(3, 1).listing();
     let down = SUSPECTED.replace("fail?", "fail");

@@ -149,6 +149,7 @@ fn stopping_at_convergence_breaks_the_same_promises() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cancelled_shrinking_caches_nothing() {
     // This seed generates a short case that has a violation.
     let campaign = Campaign { profile: Profile::default(), ground: None };

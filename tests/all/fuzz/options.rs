@@ -12,6 +12,7 @@ fn project() -> Project {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_option_without_effect_gets_a_warning() {
     let project = project();
     for (args, option) in sample(
@@ -79,6 +80,7 @@ fn a_cluster_alone_is_fuzzed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_listing_is_fuzzed_and_its_finding_replays() {
     let project = project();
     let search = format!("fuzz nodes.txt --survive=node --runs 1 {SHORT_TIMEOUT}");

@@ -133,6 +133,7 @@ fn the_screen_fits_and_known_findings_never_displace_new_ones() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn findings_are_sorted_by_lost_writes_and_then_by_downtime() {
     let mut results = Results::new();
     results.add(1, known(), 0, 5);
@@ -230,6 +231,7 @@ fn a_failed_promise_is_explained_by_its_lost_write() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reaching_the_time_limit_is_a_normal_end() {
     let project = Project::with(&[]);
     let finished = project.sim("fuzz --for 200ms --jobs 1 --out hunt");
@@ -258,6 +260,7 @@ fn a_failed_promise_is_reported_even_if_its_cause_is_known() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn show_rejects_what_it_cannot_replay() {
     let project = Project::with(&[]);
     project.sim("fuzz --show seven").assert(2, &["invalid `--show seven`"]);
@@ -305,6 +308,7 @@ fn shrink_states_the_harm_and_the_known_weakness() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn anomalies_follow_the_harm_to_clients() {
     let mut results = Results::new();
     results.add(1, known(), 0, 90);

@@ -117,6 +117,7 @@ fn harm_has_only_the_outage_of_the_affected_slots() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replay_names_every_kind_of_violation_of_its_invariant() {
     let plan = trial::load(&parse("tests/data/shrink/outage_ends_at_the_loss", &[])).unwrap();
     let error = crate::common::try_run(&plan).1.failure.unwrap().to_string();

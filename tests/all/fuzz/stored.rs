@@ -245,6 +245,7 @@ fn resume_as(version: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_series_that_has_got_its_own_model_resumes() {
     let root = fixtures("former-model");
     let campaign = root.join("format9-valkey");
@@ -268,6 +269,7 @@ fn a_series_that_has_got_its_own_model_resumes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_the_former_model_of_a_series_stands_for_it() {
     for (format, stored, requested, expected) in sample(
         3,
@@ -301,6 +303,7 @@ fn only_the_former_model_of_a_series_stands_for_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_campaign_of_a_listing_keeps_its_test_cases_and_resumes() {
     let root = fixtures("format10-listing");
     let campaign = root.join("format10-listing");

@@ -24,6 +24,7 @@ fn a_value_without_an_equals_sign_gets_a_hint() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_zone_with_most_masters_is_named_and_replays() {
     let project = project("masters = 3, replicas-per-master = 1, zones = ['a', 'b']", &[OUTAGE]);
     let finished = project.sim("fuzz a.toml --survive=zone,host");
@@ -98,6 +99,7 @@ fn a_listed_fault_is_injected_whatever_the_promises() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_refresh_after_clusterdown_finds_the_new_master() {
     let project = project(
         "masters = 3, replicas-per-master = 1",

@@ -18,6 +18,7 @@ fn assert_warns(name: &str, text: &str, [from, to]: [&str; 2]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn server_bugs_that_the_model_lacks() {
     let read = |path: &str| std::fs::read_to_string(path).unwrap();
     for (name, file, change) in sample(

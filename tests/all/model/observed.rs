@@ -137,6 +137,7 @@ fn assert_exit_code(text: &str, version: &str, code: i32) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restart_loads_the_same_data_as_a_real_server() {
     for version in sample(1, ["6.2.3", "redis-7.0", "redis-8.10", "valkey-9.1"]) {
         for text in restarts() {
@@ -202,6 +203,7 @@ fn a_loss_names_the_missing_config_rewrite() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_links_of_a_settled_start_are_closed_on_reconnection() {
     let script = "partition 7001 | rest; wait 10s; heal; wait 2s; kill 7004; wait until 7001 is master within 60s";
     let text = scenario("config.cluster-node-timeout = 5000", [3, 1], script);

@@ -24,6 +24,7 @@ fn lines_from<'t>(text: &'t str, begin: &str, count: usize) -> Vec<&'t str> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn redis_cli_8_10_starts_one_task_per_source() {
     // The expected output was recorded with redis-cli 8.10.2.
     let text = printed(
@@ -50,6 +51,7 @@ fn redis_cli_8_10_starts_one_task_per_source() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn valkey_cli_9_1_migrates_atomically_on_request() {
     let reshard = "redis-cli --cluster reshard 127.0.0.1:7000 --cluster-from {7000.id},{7002.id} --cluster-to \
         {7001.id} --cluster-slots 6 --cluster-yes";

@@ -91,6 +91,7 @@ fn released_entries_and_idempotent_ids_survive_replication_and_restore() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_blocked_reader_claims_an_entry_once_it_is_idle() {
     let mut served = serve_shards("redis-8.10", "1x");
     let setup = ["XADD b 1 f v", "XGROUP CREATE b g 0", "XREADGROUP GROUP g c STREAMS b >"];

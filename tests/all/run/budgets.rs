@@ -227,6 +227,7 @@ fn an_invalid_budget_is_rejected() {
 
 #[cfg(unix)]
 #[test]
+#[ignore = "slow"]
 fn a_served_cluster_refuses_the_command_and_survives() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("a.toml");

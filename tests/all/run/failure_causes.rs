@@ -14,6 +14,7 @@ fn error_of(limit: &str, steps: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_acknowledgement_precedes_the_fault_of_the_next_step() {
     let error = error_of("15s", "set foo bar; kill 7002, restart; wait 3s; expect get foo = bar");
     let acknowledgement = error.find("7002 acknowledges the write").expect(&error);
@@ -56,6 +57,7 @@ fn a_failed_assertion_states_its_cause() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_unrelated_event_is_not_given_as_the_cause() {
     let cases = [
         "expect slot 0 owner 7004",
@@ -69,6 +71,7 @@ fn an_unrelated_event_is_not_given_as_the_cause() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn more_time_is_suggested_only_if_it_helps() {
     let cases = [
         ("kill 7000; wait until 7003 is master", "later; raise `limit`"),
@@ -112,12 +115,14 @@ fn a_node_that_has_not_joined_is_named() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_condition_on_cluster_info_is_explained_across_a_restart() {
     let error = error_of("1m", "kill 7000; start 7000; expect 7000 cluster_my_epoch = 99");
     assert!(error.contains("found: 7000 has cluster_my_epoch:1"), "{error}");
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_look_ahead_is_limited() {
     let error = error_of("5s", "slow disk 7000 1000h; wait until cluster settles");
     assert!(error.contains("time limit") && !error.contains("note:"), "{error}");

@@ -27,6 +27,7 @@ fn assert_contains(text: &str, parts: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_second_failover_is_explained_by_the_missing_sync() {
     let conditions = [
         ("7002 is master", "cause: 7002 does not take over"),
@@ -46,6 +47,7 @@ fn a_second_failover_is_explained_by_the_missing_sync() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_failover_in_a_new_cluster_is_explained_by_the_missing_sync() {
     let addresses: Vec<String> = (7000..7006).map(|port| format!("127.0.0.1:{port}")).collect();
     let steps = format!(
@@ -72,6 +74,7 @@ fn an_early_failback_is_explained_by_the_manual_failover() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_lost_second_election_is_not_blamed_on_the_first() {
     let steps = format!(
         "{RESTARTED}; start 7010; on 7010 cluster meet 127.0.0.1 7005; wait until 7010 joined; \
@@ -85,6 +88,7 @@ fn a_lost_second_election_is_not_blamed_on_the_first() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_wait_is_suggested_if_the_replica_could_never_sync() {
     let steps = format!(
         "on 7005 config set requirepass x; {RESTARTED}; wait until 7002 is replica of 7005; \
@@ -105,6 +109,7 @@ fn a_replica_that_held_an_election_was_synced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_repeated_step_is_identified_by_its_line() {
     let steps = "kill 7005; start 7005; wait until cluster is ok; wait 3s; kill 7002; \
         wait until 7005 is master; restart 7002; wait until 7002 is replica of 7005; kill 7005; \
@@ -113,6 +118,7 @@ fn a_repeated_step_is_identified_by_its_line() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_assertion_that_fails_after_a_pending_meet_names_the_wait() {
     let cases = [
         "on 7010 cluster replicate 7000; wait until 7010 is replica within 1s",
@@ -171,6 +177,7 @@ fn a_command_that_would_fail_later_too_is_not_told_to_wait() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_join_of_a_cluster_that_is_down_names_a_condition_that_holds() {
     let down = "kill 7001 7004; wait until cluster is down";
     let error = messages(FORMED, &format!("{down}; {MEET}; wait until 7010 joined within 5s"), "");

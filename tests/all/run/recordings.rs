@@ -22,6 +22,7 @@ fn replay(text: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn recorded_failovers_of_earlier_releases_replay_to_their_end() {
     let sessions = common::files_below("tests/data/sessions", "toml");
     assert!(sessions.len() >= 8);

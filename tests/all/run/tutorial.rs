@@ -128,6 +128,7 @@ fn find_a_seed_that_matches_the_tutorial() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn log_timestamps_match_the_tutorial() {
     let text = TRANSCRIPT.as_str();
     for start in

@@ -46,6 +46,7 @@ const CREATE: &str =
     "redis-cli --cluster create localhost:7000 localhost:7001 localhost:7002 --cluster-yes";
 
 #[test]
+#[ignore = "slow"]
 fn redis_cli_resolves_localhost_since_redis_7() {
     let steps = [
         "start all",

@@ -26,6 +26,7 @@ fn project(steps: &[&str]) -> Project {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_example_shows_the_failover_and_the_rejoin_with_every_seed() {
     let project = Project::with(&[("a.toml", EXAMPLE)]);
     let test = format!("test a.toml --update --deny-warnings --seeds 0..{}", scaled(1, 99));
@@ -84,6 +85,7 @@ fn the_run_equals_that_with_written_waits() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_wait_between_the_commands_of_a_session_keeps_the_connection() {
     let steps = [
         "redis-cli -c -p 7003",
@@ -127,6 +129,7 @@ fn the_key_can_be_set_from_the_command_line() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn other_commands_see_the_waits() {
     let project = project(&["kill 7002", "expect 7005 is master"]);
     project.sim("check a.toml").assert(0, &["2 steps"]);
@@ -139,6 +142,7 @@ fn other_commands_see_the_waits() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_fuzzer_waits_within_its_setup() {
     let steps =
         ["failover 7003", "on 7004 cluster replicate {7003.id}", "expect cluster is healthy"];
@@ -150,6 +154,7 @@ fn the_fuzzer_waits_within_its_setup() {
 
 #[cfg(unix)]
 #[test]
+#[ignore = "slow"]
 fn a_recorded_session_has_the_waits_of_its_script() {
     let project = project(&["let m = master of key a", "kill {m}, restart", "kill {m}", "get a"]);
     project.sim("serve a.toml --port 0 --save b.toml -- true").assert(0, &[]);

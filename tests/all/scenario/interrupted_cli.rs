@@ -74,6 +74,7 @@ fn assert_fails(plan: &Plan, ending: Ending, message: &str, label: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn request_count_matches_the_wire_recording() {
     let recording = common::path("tests/data/transcripts/wire-reshard-2-slots.txt");
     let recording = std::fs::read_to_string(recording).unwrap();

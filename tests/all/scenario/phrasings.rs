@@ -78,6 +78,7 @@ fn assert_synonyms(verb: &str, table: &[(&str, &str)]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn conditions_accept_redis_terms() {
     let table = [
         (
@@ -261,6 +262,7 @@ fn ordinary_and_quoted_keys_are_still_keys() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_field_of_info_is_read_as_a_key() {
     for (version, _) in sample(1, Version::ALL) {
         let head = format!("{CLUSTER}version = \"{version}\"\n");

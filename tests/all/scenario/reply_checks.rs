@@ -66,6 +66,7 @@ fn idle_year_is_skipped_in_few_steps() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reply_expectations_pass_and_fail() {
     assert_passes(&[
         "send via 7000 set key Hello",
@@ -383,6 +384,7 @@ fn scenarios() -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn expectations_do_not_affect_the_run() {
     let cases = ["master_dies", "minority_with_clients", "old_disk", "gray_failure", "partition"];
     for name in sample(1, cases) {

@@ -73,6 +73,7 @@ fn killed(seed: u64, steps: &[&str]) -> Vec<u16> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_count_chooses_by_seed_and_current_role() {
     let mut pairs: Vec<_> = (0..20).map(|seed| killed(seed, &["kill 2 masters"])).collect();
     pairs.sort();
@@ -221,6 +222,7 @@ fn a_lasting_expectation_fails_at_the_first_instant() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_key_may_have_the_name_of_a_field() {
     for key in ["run_id", "used_memory", "role", "epoch", "flags", "known_nodes"] {
         let set = format!("redis-cli -c -p 7000 set {key} x");

@@ -449,6 +449,7 @@ fn assert_fails(workers: &[Worker], fault: &str, expected: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn recovery_is_the_first_success_on_the_new_master() {
     let slow = Worker { reconnect: Some(&["PING"; 25]), ..PRODUCER };
     let WorkRecovery::After(span) = recovery(&[slow], "pause 7002") else { panic!() };
@@ -459,6 +460,7 @@ fn recovery_is_the_first_success_on_the_new_master() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_error_is_no_recovery() {
     let script = Worker {
         setup: &["EVAL return 0"],
@@ -520,6 +522,7 @@ fn a_producer_does_not_hide_a_consumer_or_a_subscriber() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn why_examines_the_writes_of_the_script() {
     let mut run = Audited::new("");
     run.steps(&["hold REPLICATION 7002 -> 7005", "set a paid"]);

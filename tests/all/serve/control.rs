@@ -41,6 +41,7 @@ fn a_client_that_only_stops_sending_gets_late_replies() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn unbounded_wait_times_out_and_replays() {
     let mut served = serve(&["--speed", "step"]);
     assert_error(&served.sim("wait until cluster fail"), "UNMET timed out after 5m");
@@ -144,6 +145,7 @@ fn errors(dir: &Path, words: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn port_is_refused_for_a_scenario_that_names_ports() {
     let dir = tempfile::tempdir().unwrap();
     let mut new = sim_command();

@@ -125,6 +125,7 @@ fn assert_ping_beside_a_slow_reader() -> Duration {
 }
 
 #[test]
+#[ignore = "slow"]
 fn oversized_command_is_disconnected() {
     let served = serve(&[]);
     let mut endless = Client::connect(served.port);

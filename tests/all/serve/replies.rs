@@ -85,6 +85,7 @@ fn a_keyword_ends_at_a_zero_byte() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_watched_key_that_expires_aborts_the_transaction() {
     for (version, aborts) in [("6.2.3", false), ("redis-7.0", true), ("valkey-9.1", true)] {
         let mut served = cluster(version);

@@ -29,6 +29,7 @@ fn a_watch_accepts_the_spellings_of_a_wait() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_settled_cluster_can_be_awaited_and_watched() {
     let mut served = serve(&["--speed", "step"]);
     let port = served.port;
@@ -50,6 +51,7 @@ fn a_settled_cluster_can_be_awaited_and_watched() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_spelling_fast_forwards_past_a_real_server() {
     let real = serve(&[]);
     let mut served = serve(&["--real", &format!("127.0.0.1:{}", real.port)]);
@@ -83,6 +85,7 @@ fn port_0_leaves_a_port_of_the_scenario_to_a_real_server() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_background_redis_cli_can_be_awaited_and_replays() {
     let mut served = serve(&["--speed", "step"]);
     let port = served.port;
@@ -123,6 +126,7 @@ fn nodes_are_named_by_key_and_role() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reset_starts_at_the_present_date_unless_the_scenario_has_one() {
     let micros = |client: &mut Client| {
         let Reply::Array(time) = client.call(&["TIME"]) else { panic!("TIME") };

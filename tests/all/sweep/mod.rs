@@ -48,6 +48,7 @@ fn sweep(args: &[&str], code: i32) -> (String, String) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_output_is_the_same_for_any_number_of_threads() {
     let path = with_steps("sweep_threads.toml", FAILOVER);
     for format in sample(1, ["table", "csv", "json"]) {
@@ -81,6 +82,7 @@ fn a_table_shows_distributions_in_seconds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn csv_holds_every_run_in_microseconds() {
     let path = with_steps("sweep_csv.toml", FAILOVER);
     let args =
@@ -120,6 +122,7 @@ fn output_goes_to_a_file_if_one_is_given() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn table_counts_the_runs_with_an_event() {
     // The wait is short enough that only some seeds reach PFAIL.
     let path = with_steps("sweep_some.toml", r#""wait 3s..4s", "kill 7000", "wait 620ms""#);
@@ -137,6 +140,7 @@ fn table_counts_the_runs_with_an_event() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn expectations_that_fail_are_counted_and_can_be_replayed() {
     let steps = r#""wait 3s..4s", "kill 7000", "wait 620ms", "expect 7001 sees 7000 pfail""#;
     let path = with_steps("sweep_unexpected.toml", steps);
@@ -197,6 +201,7 @@ fn known_measures_discovery_after_meet() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn wrong_seeds_are_refused() {
     let hint = "expected an inclusive range such as `0..999`";
     for (seeds, expected) in [

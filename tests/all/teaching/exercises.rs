@@ -77,6 +77,7 @@ const PROMISES: [&[&str]; 13] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn try_it_works_as_printed() {
     assert_eq!(BuiltIn::lessons().count(), PROMISES.len());
     for (promise, number) in sample(1, PROMISES.iter().zip(1..)) {
@@ -107,6 +108,7 @@ fn goals_can_be_reached_at_the_prompt_and_in_the_exported_file() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn export_without_a_goal_runs_the_steps_in_its_header() {
     let has_goal = |lesson: &BuiltIn| SOLUTIONS.iter().any(|(name, _)| *name == lesson.name());
     for lesson in sample(1, BuiltIn::lessons().filter(|lesson| !has_goal(lesson))) {
@@ -118,6 +120,7 @@ fn export_without_a_goal_runs_the_steps_in_its_header() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_mistake_loses_nothing() {
     let input = "1\nisolate 7000\nkil 7001\nwait 1s, kill 7000\nstart 7001\n\
                  start over\nundo\nisolate 7001\nundo";

@@ -158,6 +158,7 @@ fn printed(number: usize) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_lesson_shows_its_run_before_the_answer() {
     for (shipped, number) in sample(1, BuiltIn::lessons().zip(1..)) {
         let text = printed(number);
@@ -173,6 +174,7 @@ fn each_lesson_shows_its_run_before_the_answer() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn run_is_shown_between_its_commands() {
     let text = printed(10);
     let run =

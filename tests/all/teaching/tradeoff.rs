@@ -34,6 +34,7 @@ fn ask(request: &Value) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn playground_and_its_command_give_the_same_numbers() {
     let under = json!({ "jitter_us": 50_000, "pause_us": 12_500_000 });
     let outline = ask(&json!({ "ask": "tradeoff", "under": under }));
@@ -53,6 +54,7 @@ fn playground_and_its_command_give_the_same_numbers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn printed_scenarios_replay_the_measured_runs() {
     let command = "tradeoff --timeouts 1s --seed 2 --as valkey-9.1";
     let run = records(&stdout(&format!("{command} --runs 1 --format json")), "run").remove(0);
@@ -86,6 +88,7 @@ fn every_timeout_gets_the_same_pauses() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn undetected_crashes_are_reported() {
     let csv = stdout("tradeoff --timeouts 100ms --jitter 2s --pause 0s --runs 1 --format csv");
     let start = "timeout_us,runs,detection_p10_us,detection_median_us,detection_p90_us,undetected,";

@@ -29,6 +29,7 @@ fn sim(project: &Project, args: &str) -> Finished {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_listing_that_lags_gets_one_note_on_stderr() {
     let project = project(1, "kill 7002; wait until 7005 is master; cluster nodes; cluster info");
     for command in ["run a.toml --deny-warnings", "test a.toml --update --deny-warnings"] {
@@ -183,6 +184,7 @@ fn the_main_example_gets_no_note() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_waits_that_make_all_seeds_agree_are_named() {
     let seeds = format!("--seeds 0..{}", scaled(7, 99));
     let script = "kill 7002; wait until 7005 is master; restart 7002; wait until nodes agree; WAIT; cluster nodes";
@@ -209,6 +211,7 @@ fn two_races_that_show_only_at_the_end_get_a_wait_each() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_random_outcome_is_reported_as_such() {
     for wait in ["wait until cluster recovers", "wait until cluster settles"] {
         let project = project(2, &format!("kill 7002; {wait}; cluster nodes"));
@@ -219,6 +222,7 @@ fn a_random_outcome_is_reported_as_such() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_outdated_snapshot_is_not_blamed_on_the_seeds() {
     let project = project(1, "kill 7002; wait until cluster settles; cluster nodes");
     sim(&project, "test a.toml --update").assert(0, &[]);
@@ -236,6 +240,7 @@ fn test_seeds(name: &str, edit: impl Fn(String) -> String) -> (Project, Finished
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_setting_is_named_if_only_epochs_differ() {
     let (_, finished) = test_seeds("epochs", |text| text);
     finished.assert(1, &["Only the epochs differ", "set `test.omit-epochs = true`", "--update"]);

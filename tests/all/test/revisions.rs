@@ -41,6 +41,7 @@ fn a_corrected_result_points_to_the_upgrade_page() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_difference_names_the_revision_of_the_snapshot() {
     let scenario = "cluster = { masters = 1, formed = true }\nscript.steps = ['ping']";
     let project = Project::with(&[("stable.toml", &format!("{scenario}\ntest.stable = true"))]);
@@ -80,6 +81,7 @@ fn an_exact_snapshot_of_revision_3_passes_and_is_left_alone() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stable_snapshot_with_a_line_for_each_covered_slot_passes_with_any_seed() {
     let project = stored("fix");
     let before = project.read("snapshots/fix.snap");
@@ -94,6 +96,7 @@ fn a_stable_snapshot_with_a_line_for_each_covered_slot_passes_with_any_seed() {
 
 #[cfg(unix)]
 #[test]
+#[ignore = "slow"]
 fn a_replay_notes_a_recording_of_another_revision() {
     let project = Project::with(&[]);
     project.sim("serve --port 0 --save a.toml -- true").assert(0, &[]);

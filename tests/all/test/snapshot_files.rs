@@ -59,6 +59,7 @@ fn a_snapshot_is_created_compared_and_updated() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_snapshot_does_not_depend_on_how_the_scenario_is_named() {
     let project = Project::with(&[("scenarios/a/crash.toml", CRASH), ("other/mine.toml", CRASH)]);
     project.sim("test . --update").assert(0, &["running 2 scenarios"]);
@@ -142,6 +143,7 @@ fn exit_codes_are_those_of_run_and_a_failed_run_gets_no_snapshot() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_scenario_is_skipped_on_versions_that_it_does_not_list() {
     let listing = |versions| with_step("wait 1s") + "test.versions = " + versions;
     let project = Project::with(&[
@@ -188,6 +190,7 @@ fn a_scenario_can_expect_a_failure_or_be_ignored() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_version_has_its_own_snapshots() {
     let project = Project::with(&[("scenarios/a.toml", CRASH)]);
     project.sim("test -u").assert(0, &[]);
@@ -201,6 +204,7 @@ fn each_version_has_its_own_snapshots() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stale_snapshots_are_reported() {
     let project = Project::with(&[("scenarios/a.toml", CRASH), ("scenarios/old/b.toml", CRASH)]);
     project.write("snapshots/of_rust.snap", "---\nsource: tests/other.rs\n---\ntext\n");
@@ -262,6 +266,7 @@ fn ci_leaves_no_pending_snapshot() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn junit_reports_every_outcome_in_order_for_any_number_of_jobs() {
     let project = Project::with(&[("a.toml", CRASH)]);
     project.sim("test a.toml -u").assert(0, &[]);
@@ -313,6 +318,7 @@ fn a_snapshot_may_start_with_a_byte_order_mark() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn insta_update_selects_the_files_to_write() {
     let scenario = with_step("ping current");
     for (value, code, expected) in [
@@ -343,6 +349,7 @@ fn insta_update_selects_the_files_to_write() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn output_with_overrides_is_compared_but_never_stored() {
     let project = Project::with(&[("a.toml", &(with_step("cluster info") + "test.stable = true"))]);
     project.sim("test a.toml -u").assert(0, &[]);

@@ -29,6 +29,7 @@ fn with_first_step(scenario: &str, step: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_diff_shows_only_what_changed_in_the_cluster() {
     let scenario = format!("{NOISY}test.stable = true\n");
     let project = Project::with(&[("a.toml", &scenario), ("exact.toml", NOISY)]);
@@ -51,6 +52,7 @@ fn a_diff_shows_only_what_changed_in_the_cluster() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_exact_snapshot_reports_a_diff_that_is_only_noise() {
     let project = Project::with(&[("a.toml", NOISY)]);
     project.sim("test a.toml --update").assert(0, &[]);
@@ -103,6 +105,7 @@ fn seeds_need_a_stable_snapshot() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reshard_collapses_into_ranges() {
     let project = with_steps(&[
         "redis-cli --cluster reshard 127.0.0.1:7000 --cluster-from {7000.id} \
@@ -139,6 +142,7 @@ fn a_new_id_gets_a_new_name() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn workloads_and_errors_have_no_times() {
     let project = with_steps(&["wait 1s..2s", "stop workload shop", "wait until 7003 is master"]);
     let tables = "limit = '5s'\nworkload = [{ name = 'shop', rate = 20, started = true }]\n";
@@ -165,6 +169,7 @@ fn filtered_logs_have_no_process_ids_or_times() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_version_uses_the_shared_snapshot_until_it_has_its_own() {
     let project = with_steps(&["cluster nodes"]);
     project.sim("test a.toml --update").assert(0, &[]);

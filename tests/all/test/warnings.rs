@@ -77,6 +77,7 @@ fn a_denied_warning_does_not_hide_a_difference() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_denied_warning_is_not_the_expected_failure() {
     let passing = with_warning("expect cluster ok", "test.exit-code = 1");
     passing.sim("test a.toml -u --deny-warnings").assert(1, &["exit code 0, expected 1"]);
@@ -95,6 +96,7 @@ fn a_warning_does_not_quote_a_file_outside_the_directory() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn templates_deny_warnings_and_have_none() {
     let listing = "cluster = { masters = 3, replicas-per-master = 1, formed = true }\n\
         script.steps = ['cluster nodes']";

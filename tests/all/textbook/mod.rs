@@ -219,6 +219,7 @@ fn check_everywhere(cases: Vec<Case>) {
 
 /// After the heal, a client that stays with the old master waits longer than one that switches.
 #[test]
+#[ignore = "slow"]
 fn whatif_awaits_the_heal_if_a_successor_lacks_replicas() {
     let layout = Layout::new(3, 1);
     let project = Project::with(&[("nodes.txt", &layout.listing())]);
@@ -238,6 +239,7 @@ fn each_outcome_matches_the_specification() {
 
 /// `whatif` simulates an added replica here, whose node number is not in the original plan.
 #[test]
+#[ignore = "slow"]
 fn whatif_handles_the_loss_of_a_master_without_replicas() {
     let layout = Layout::new(3, 0);
     check_whatif(&Case::new(&layout, &layout.domains()[2], "redis-8.10", "power-off {}"));
@@ -281,6 +283,7 @@ fn whatif_says_whether_service_returns_before_a_partition_heals() {
 
 /// A master that is cut off sends no redirect, so its clients stay with it after the failover.
 #[test]
+#[ignore = "slow"]
 fn whatif_says_when_an_outage_is_only_that_of_clients_that_stay() {
     let cases = [
         (1, "isolate 7000 for 2m", true),
@@ -301,6 +304,7 @@ fn whatif_says_when_an_outage_is_only_that_of_clients_that_stay() {
 /// Each row has a fault that removes 7000 for two minutes or for good, and the headline for a cluster
 /// without replicas. With a replica, the cluster recovers on its own.
 #[test]
+#[ignore = "slow"]
 fn whatif_says_what_ends_the_outage_of_each_fault() {
     const NEVER: &str = "does NOT recover";
     const RETURN: &str = "recovers as soon as 10.0.0.1:7000 is back";

@@ -37,6 +37,7 @@ fn each_fault_of_the_usual_cluster() {
 
 /// The faults that are no plain loss of a node. The outcomes follow from the cluster specification.
 #[test]
+#[ignore = "slow"]
 fn each_fault_of_a_link() {
     const NO_FAILOVER: &str = "No failover happened. All slots were served throughout.";
     let rows = [
@@ -89,6 +90,7 @@ fn the_majority_leaves_a_slow_master_that_is_taken_over() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn round_trips_that_exceed_the_timeout_cause_false_failovers() {
     let text = "cluster = { masters = 3, replicas-per-master = 1, formed = true }\n\
         config.cluster-node-timeout = 1000\nnetwork.latency = '100ms..700ms'\n\

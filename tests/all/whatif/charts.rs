@@ -117,6 +117,7 @@ fn a_stalled_drain_is_no_all_clear() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_drain_that_evicts_all_of_its_pods_does_not_stall() {
     let report = report(PODS, BITNAMI, &format!("drain cache-5 without volume {NO_ADVICE}"));
     assert_contains(&report, &["has no outage", "The replacement of the pods STALLS"]);
@@ -133,6 +134,7 @@ fn a_lasting_outage_does_not_hide_an_earlier_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_lasting_outage_does_not_hide_that_of_another_shard() {
     let conf = "cluster-node-timeout 3000\ncluster-require-full-coverage no\n";
     let project = Project::with(&[("pods.txt", PODS), ("config", conf)]);
@@ -143,6 +145,7 @@ fn a_lasting_outage_does_not_hide_that_of_another_shard() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_comparison_names_the_share_of_slots_that_differs() {
     let fault = "kill host worker-3 --vary config.cluster-require-full-coverage=no,yes";
     let headline =

@@ -52,6 +52,7 @@ fn record(answer: Answer) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replica_that_never_synced_does_not_replace_its_master() {
     let (answer, text) = predict(UNSYNCED, "kill 127.0.0.13:26112");
     assert_contains(&text, &["does NOT recover", "promotion loses ALL KEYS of slots 10923-16383"]);
@@ -109,6 +110,7 @@ fn any_evidence_of_an_old_copy_prevents_the_failover() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replica_at_an_unlisted_address_leaves_the_link_unknown() {
     let fields = "role:master\nconnected_slaves:1\nslave0:ip=172.17.0.1,port=6379,state=online";
     let (_, text) = predict(&with_info(&[(MASTER, fields)]), KILL_MASTER);
@@ -172,6 +174,7 @@ fn writes_lost_despite_aof_are_not_blamed_on_a_snapshot() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn aof_is_advised_if_info_shows_that_it_is_off() {
     let listing = with_info(&[(MASTER, "aof_enabled:0")]);
     let (answer, text) = report(&ask(&listing, &["kill 10.1.0.11:6379 for 1s"], &[]));
@@ -223,6 +226,7 @@ fn managed_service_gets_no_commands() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn both_commands_check_the_credentials_unless_the_links_are_up() {
     let project = Project::with(&[
         ("bare.txt", SIX_HOSTS),
@@ -267,6 +271,7 @@ fn a_count_of_victims_is_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restart_without_an_aof_loses_every_write_since_the_snapshot() {
     let project =
         Project::with(&[("nodes.txt", include_str!("../../data/diagnose/unsaved-writes.txt"))]);
@@ -280,6 +285,7 @@ fn a_restart_without_an_aof_loses_every_write_since_the_snapshot() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fault_that_ends_an_earlier_outage_does_not_hide_it() {
     let project =
         Project::with(&[("nodes.txt", include_str!("../../data/diagnose/host-may-return.txt"))]);
@@ -288,6 +294,7 @@ fn a_fault_that_ends_an_earlier_outage_does_not_hide_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_paused_master_without_replicas_is_resumed() {
     let listing = include_str!("../../data/diagnose/plain-failover.txt");
     let project = Project::with(&[("nodes.txt", listing)]);

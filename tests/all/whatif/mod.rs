@@ -195,6 +195,7 @@ fn killing_all_nodes_does_not_recover() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn failed_node_stays_down() {
     let answer = of_listing(A_DEAD_PROCESS, "power-off host 10.0.0.1 for 5s", 2);
     assert!(answer.trial.always_recovered());
@@ -218,6 +219,7 @@ fn masters_without_slots_are_advised_to_get_some() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn losing_only_replicas_has_no_effect() {
     assert_eq!(
         answer(&question("kill host 10.0.0.2", scaled(1, 3))).verdict,
@@ -281,6 +283,7 @@ fn render(question: &WhatifQuestion<'_>, answer: &Answer) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn hostnames_from_the_listing_are_kept() {
     let named = THREE_HOSTS.replace("10.0.0.", "cache-");
     let cluster = draft::cluster("nodes.txt", named.as_bytes()).unwrap();

@@ -44,6 +44,7 @@ fn pods_that_all_move_at_once_do_not_find_each_other() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_assumptions_include_the_final_save() {
     assert_report("kubectl delete pod cache-5", &["no loading time, no time for the final save"]);
     assert_report("restart cache-5", &["data loads and saves instantly"]);

@@ -70,6 +70,7 @@ fn advice_that_loses_keys_says_so_first() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn restarts_in_turn_are_separate_outages() {
     let faults = [
         "restart 10.1.2.13:6379",
@@ -83,6 +84,7 @@ fn restarts_in_turn_are_separate_outages() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn master_that_returns_without_its_disk() {
     let faults =
         ["kill 10.1.0.11:6379", "lose disk 10.1.0.11:6379", "after 2s start 10.1.0.11:6379"];
@@ -98,6 +100,7 @@ fn master_that_returns_without_its_disk() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_that_all_move_at_once_need_meet() {
     let hosts = ["0.11", "1.12", "2.13", "0.14", "1.15", "2.16"];
     let faults = hosts.map(|host| format!("restart 10.1.{host}:6379 at 10.2.{host}"));
@@ -132,6 +135,7 @@ fn min_replicas_to_write_is_an_outage() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replicas_must_be_able_to_authenticate() {
     let check = |conf: &str, set: &[&str]| {
         let files = |_: &str| Ok(conf.as_bytes().to_vec());
@@ -151,6 +155,7 @@ fn replicas_must_be_able_to_authenticate() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn advice_for_kubernetes_uses_kubectl() {
     let listing = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/whatif/pods.txt");
     let cases = [

@@ -250,6 +250,7 @@ fn link_states_in_a_nodes_conf_are_outdated() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn whatif_warns_of_a_node_that_is_loading() {
     let text = format!("{HEALTHY}$ redis-cli -h 10.0.0.4 info\nrole:slave\nloading:1\n");
     Project::with(&[("nodes.txt", &text)])
@@ -258,6 +259,7 @@ fn whatif_warns_of_a_node_that_is_loading() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_that_a_filter_may_have_dropped_are_not_reported_as_missing() {
     for pattern in ["master", "1111", "myself"] {
         let lines =

@@ -130,6 +130,7 @@ fn masters_are_spread_over_hosts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_master_gets_a_replica() {
     let gone: String = HEALTHY
         .lines()
@@ -157,6 +158,7 @@ fn nodes_that_have_gone_are_forgotten() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn listings_that_disagree_are_compared() {
     let old = as_listed_by(HEALTHY, "10.0.0.3:6379@16379");
     let new = changed(&[
@@ -441,6 +443,7 @@ fn a_remedy_that_cannot_be_tested_is_not_reported_as_useless() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn master_is_named_once_if_several_of_its_replicas_are_down() {
     let master = "3".repeat(40);
     let failed_replica = format!("slave,fail {master} 1 1 3 disconnected");

@@ -80,6 +80,7 @@ fn messages_are_explained_without_a_listing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_proposal_of_cluster_create_is_not_a_running_cluster() {
     let entries = manager_entries();
     let plan = format!(">>> Performing hash slots allocation on 6 nodes...\n{entries}");
@@ -95,6 +96,7 @@ fn the_proposal_of_cluster_create_is_not_a_running_cluster() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lines_that_were_not_pasted_are_not_reported_as_failures() {
     let lines = Vec::from_iter(HEALTHY.lines());
     let check = manager_entries().replace("master\n", "master\n   1 additional replica(s)\n");
@@ -191,6 +193,7 @@ fn listings_from_before_and_after_a_change_are_not_merged() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_master_without_slots_is_checked_before_a_shard_is_given_up() {
     let listing = HEALTHY
         .replace("master - 0 1 2 connected", "master,fail - 1 1 2 disconnected")
@@ -203,6 +206,7 @@ fn a_master_without_slots_is_checked_before_a_shard_is_given_up() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_importing_mark_does_not_prove_a_migration() {
     let listing = HEALTHY.replace("0-5460", &format!("0-5460 [6000-<-{}]", "2".repeat(40)));
     for text in

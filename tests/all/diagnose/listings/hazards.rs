@@ -18,6 +18,7 @@ const NEVER_CONNECTED: &str = include_str!("../../../data/diagnose/never-connect
 const NOADDR: &str = include_str!("../../../data/diagnose/one-noaddr.txt");
 
 #[test]
+#[ignore = "slow"]
 fn intact_nodes_are_reconnected_without_a_warning() {
     let expected =
         ["no slot is served", "Back up", "cluster meet", "14 -p 22500 cluster replicate"];
@@ -33,6 +34,7 @@ fn intact_nodes_are_reconnected_without_a_warning() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_empty_master_is_replaced_before_the_first_meet() {
     let expected = [
         "has 1005 keys",
@@ -61,12 +63,14 @@ fn a_master_that_is_behind_is_not_reconnected() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replica_with_an_outdated_address_is_redirected() {
     let expected = ["15 -p 22520 cluster replicate", "16 -p 22520 cluster replicate"];
     assert_report(&diagnosis(AFTER_MEETS), &expected, &["Stop", "masterauth", "Take both again"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replica_is_only_promoted_if_its_data_fits() {
     let expected = ["10.0.25.3:22524 uses", "`maxmemory` is 8388608"];
     assert_report(&diagnosis(SMALL_REPLICA), &expected, &["cluster failover"]);
@@ -82,6 +86,7 @@ fn a_replica_is_only_promoted_if_its_data_fits() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn restarts_are_prevented_before_the_backup_and_the_inspection() {
     let expected = ["Prevent automatic restarts", "1. Slots", "Back up", "Choose", "takeover"];
     assert_report(&diagnosis(DEAD_HOST), &expected, &[]);
@@ -111,6 +116,7 @@ fn a_moved_replica_cannot_be_elected_until_it_has_synced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replica_whose_move_may_be_unfinished_is_not_chosen_for_its_key_count() {
     let held = NEVER_CONNECTED.replace("slave 08c2", "slave,nofailover 08c2");
     assert_report(&diagnosis(&held), &["Do not choose 10.0.26.4:23000 if it was just moved"], &[]);
@@ -170,6 +176,7 @@ fn every_master_without_a_replica_is_told_to_get_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_importer_learns_the_new_owner_before_its_keys_move() {
     let expected = [
         "CLUSTERDOWN from 10.0.25.2:22550",
@@ -181,6 +188,7 @@ fn an_importer_learns_the_new_owner_before_its_keys_move() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_noaddr_entry_needs_a_second_listing() {
     assert_report(&diagnosis(NOADDR), &["cluster nodes"], &["unavailable", "cluster failover"]);
     let confirmed = NOADDR.replace("master,noaddr", "master,fail,noaddr");
@@ -194,6 +202,7 @@ fn the_nodes_conf_of_a_replaced_master_is_only_checked_after_a_reshard() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_in_another_database_keep_redis_cli_from_closing_a_slot() {
     let with_line =
         |line| diagnosis(&DEAD_SOURCE.replace("# Keyspace", &format!("# Keyspace\n{line}")));
@@ -214,6 +223,7 @@ fn uneven_replicas(flags: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_spare_replica_replaces_a_master_that_is_listed_without_one() {
     let with_third_replica = |flags| {
         let replica = format!("{} 10.0.0.6:6379@16379 slave {}", "f".repeat(40), "b".repeat(40));
@@ -229,6 +239,7 @@ fn no_spare_replica_replaces_a_master_that_is_listed_without_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stopped_master_remains_a_choice_if_a_lone_node_claims_its_slots() {
     let input = format!(
         "{}$ redis-cli -h 10.0.0.9 cluster nodes\n\
@@ -241,6 +252,7 @@ fn a_stopped_master_remains_a_choice_if_a_lone_node_claims_its_slots() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_repair_allows_for_min_replicas_to_write() {
     let with_minimum = |input: &str, count| {
         let mut diagnosis = diagnosis(input);

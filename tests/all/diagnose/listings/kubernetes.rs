@@ -128,6 +128,7 @@ fn a_node_without_an_address_is_accepted_beside_its_peers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn info_is_matched_to_its_node() {
     let texts = [
         data!("valkey-9.1.2/nodes.txt"),

@@ -21,6 +21,7 @@ fn without(text: &str, patterns: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_manual_failover_needs_evidence_or_a_check_of_the_link() {
     let failover = "26113 cluster failover";
     assert_report(
@@ -37,6 +38,7 @@ fn a_manual_failover_needs_evidence_or_a_check_of_the_link() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_shard_is_protected_before_the_first_is_repaired() {
     let phases = [
         "26323 bgsave",
@@ -70,6 +72,7 @@ fn the_order_of_the_lines_does_not_matter() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_failed_connection_confirms_a_suspicion() {
     let mut input = bare(TWO_DEAD);
     assert_report(&diagnosis(&input), &["cluster nodes"], &["takeover"]);

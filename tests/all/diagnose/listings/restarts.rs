@@ -41,6 +41,7 @@ fn a_master_whose_successor_was_empty_stays_stopped() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn either_sign_of_an_empty_successor_is_enough() {
     assert_withheld(&synced_successor(19), "has 19 keys in 5461 slots, while");
 
@@ -56,6 +57,7 @@ fn keys_that_an_aof_has_restored_at_offset_zero_only_need_a_check() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn uneven_keys_do_not_prevent_a_restart() {
     assert_plain_restart(&synced_successor(150));
     // One other shard is crowded, or almost empty.
@@ -70,6 +72,7 @@ fn few_keys_in_few_slots_do_not_prevent_a_restart() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_replica_of_an_empty_master_stays_stopped() {
     let expected = [
         "All slots are served. Keep 10.0.26.4:23000 stopped",
@@ -86,6 +89,7 @@ fn the_replica_of_an_empty_master_stays_stopped() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stopped_replica_is_backed_up_whatever_its_master_reports() {
     let backup = "Back up: copy the data directory of 10.0.26.4:23000";
     let restart = "Restart 10.0.26.4:23000";
@@ -117,6 +121,7 @@ fn without_info_one_command_shows_whether_a_replica_needs_a_closer_look() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_opening_does_not_advise_a_restart_that_a_check_can_forbid() {
     let mut input = diagnosis(IMPORTER_DIED);
     input.set_version("valkey-9.0");

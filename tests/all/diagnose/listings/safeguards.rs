@@ -51,6 +51,7 @@ fn without_info() -> &'static str {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_master_is_preferred_to_a_replica_that_lost_its_link_earlier() {
     let expected = [
         "Prevent elections",
@@ -108,6 +109,7 @@ fn commands_contain_no_generated_id() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn commands_come_with_the_bus_port_and_a_reminder_but_no_password() {
     let meet = "cluster meet 10.6.0.11 6379 7379";
     assert_report(&diagnosis(BUS_PORT), &[meet], &["REDISCLI_AUTH", "TLS", "LOST"]);

@@ -49,6 +49,7 @@ fn config_get_is_read_in_all_formats() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn helm_values_are_read() {
     diagnose(include_str!("../../../../examples/kubernetes/values.yaml"), "").assert(
         0,

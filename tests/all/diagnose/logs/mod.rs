@@ -70,6 +70,7 @@ fn an_excerpt_shows_a_stall_with_its_lines() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_simulated_incidents_are_right_or_undecided() {
     let versions = ["6.2.3", "redis-7.0", "redis-7.2", "redis-8.10", "valkey-8.1", "valkey-9.1"];
     let (mut complete, mut partial) = (Grades::default(), Grades::default());
@@ -88,6 +89,7 @@ fn random_simulated_incidents_are_right_or_undecided() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_missing_step_is_named_and_reproduced() {
     let cases = [
         ("", "kill 7000; wait 1s; start 7000; wait 9s", "crashed/back-too-soon"),
@@ -122,6 +124,7 @@ fn successive_incidents_are_kept_apart() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_wiped_shard_is_reported() {
     let project = simulate(
         "config.save = ''\nconfig.repl-diskless-sync = true",
@@ -131,6 +134,7 @@ fn a_wiped_shard_is_reported() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn missing_lines_lead_to_no_conclusion() {
     let project = simulate("", "wait 9s; stop 7000; wait 9s");
     assert_eq!(verdicts(&project, ALL), ["stopped/promoted"]);

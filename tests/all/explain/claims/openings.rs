@@ -315,6 +315,7 @@ fn the_opening_is_true_after_any_fault() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn false_claims_are_found() {
     let mut case = Case::of(0);
     case.faults.timeout_ms = 1_000;

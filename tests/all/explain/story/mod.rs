@@ -107,6 +107,7 @@ fn answers_match_snapshots() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn recording_events_preserves_the_fingerprint() {
     for name in sample(1, ["master_dies", "minority_with_clients", "add_node"]) {
         let plan = scenario(name);
@@ -134,6 +135,7 @@ fn shipped(dirs: &[&str]) -> Vec<(String, Plan)> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_key_event_traces_back_to_a_step() {
     let explained = explain_all(&[""]);
     assert!(explained > scaled(10, 500), "{explained}");

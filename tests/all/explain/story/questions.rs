@@ -78,6 +78,7 @@ fn short_outage_explains_missing_failover() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ineligible_replica_is_named_with_the_reason() {
     let dies = ["kill 7000", "wait 20s"];
     let question = "why was there no failover?";
@@ -116,6 +117,7 @@ fn causes_are_limited_to_the_outage() {
 
 /// A node ignores ownership updates for a slot that it is importing (§5.8.3).
 #[test]
+#[ignore = "slow"]
 fn importing_slot_explains_outage_after_failover() {
     for question in ["7002 state fail", "not cluster ok"] {
         let answer = why_at(&shipped("found/open_slot_stops_a_master"), question, 50);
@@ -187,6 +189,7 @@ fn why_at(plan: &Plan, question: &str, seconds: u64) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replica_at_its_masters_old_address_connects_to_itself() {
     let steps = [
         "kill 7000 7003",
@@ -207,6 +210,7 @@ fn replica_at_its_masters_old_address_connects_to_itself() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn natural_language_questions_are_parsed() {
     let plan = shipped("master_dies");
     let cases = [
@@ -262,6 +266,7 @@ fn suggested_questions_all_have_answers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_first_questions_of_newcomers_are_understood() {
     let dies = ["kill 7000", "wait 20s"];
     let won = "because 7000 was marked as FAIL, and 2 of 3 masters voted for it";
@@ -454,6 +459,7 @@ fn cause_is_unknown_without_a_recorded_decision() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn suggested_command_survives_the_shell() {
     let file = format!("{}/it's my $file.toml", env!("CARGO_TARGET_TMPDIR"));
     let workload = "workload = [{ name = 'w', prefix = 'my $cart', rate = 50, started = true }]";

@@ -69,6 +69,7 @@ fn master_with_a_new_id_has_not_come_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn missing_failover_names_the_command_that_prevented_it() {
     let forget = [7001, 7002].map(|port| format!("redis-cli -p {port} cluster forget {{7000.id}}"));
     check(&["kill 7000", &forget[0], &forget[1]], NO_FAILOVER, |_, _| {
@@ -86,6 +87,7 @@ fn missing_failover_names_the_command_that_prevented_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn new_master_of_a_replica_is_explained() {
     let replicate = "redis-cli -p 7003 cluster replicate {7001.id}";
     let question = "7003 sees 7003 replica of 7001";

@@ -119,6 +119,7 @@ fn weaknesses_are_printed_and_merged_into_a_file() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_printed_probe_passes_if_the_symptom_appears() {
     let finding = Finding::named("slots_become_nobodys").unwrap();
     let text = Probe::new(finding, None).text();

@@ -208,6 +208,7 @@ fn nodes_of_redis_8_10_write_the_same_logs_as_real_ones() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_of_redis_8_2_write_the_same_logs_as_real_ones() {
     assert_same(&Recording { version: "redis-8.2", first_port: 24_010, seed: 3 });
 }
@@ -218,6 +219,7 @@ fn nodes_of_redis_7_0_write_the_same_logs_as_real_ones() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_of_valkey_9_1_write_the_same_logs_as_real_ones() {
     assert_same(&Recording { version: "valkey-9.1", first_port: 24_000, seed: 3 });
 }

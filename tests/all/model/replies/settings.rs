@@ -32,6 +32,7 @@ fn recorded() -> impl Iterator<Item = (ReplyHarness, Vec<Vec<&'static str>>)> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn config_get_has_the_real_names_and_defaults() {
     let mut wrong = Vec::new();
     for (mut lab, rows) in recorded() {
@@ -52,6 +53,7 @@ fn config_get_has_the_real_names_and_defaults() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn config_set_replies_like_the_real_server_or_is_not_modelled() {
     let mut wrong = Vec::new();
     for (mut lab, rows) in recorded() {

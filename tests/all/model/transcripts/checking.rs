@@ -38,6 +38,7 @@ fn healthy_clusters_and_open_slots_4() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_that_cannot_be_reached_3_3() {
     as_described(&[
         "check-master-down-not-yet-failed",

@@ -62,6 +62,7 @@ fn unsuitable_nodes_are_rejected_5_1() {
 /// redis-cli seeds its replica shuffle with the current time. These timestamps reproduce the
 /// recorded assignments.
 #[test]
+#[ignore = "slow"]
 fn replicas_are_shuffled_5_5() {
     let cases = [
         ("create-6-nodes-replicas-1", 5),

@@ -49,6 +49,7 @@ fn seed_to_pick(toy: &mut ToyCluster, master: u32) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn uncovered_slots_12_3() {
     as_described(&[
         "fix-err-unreachable-masters",

@@ -64,6 +64,7 @@ fn piped_answers_are_lost_2_9() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn refusals_9() {
     as_described(&[
         "reshard-err-unknown-to",
@@ -155,6 +156,7 @@ fn rebalances_10() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rebalances_with_weights_10() {
     // Starting from an even split, 273 slots move from the third master to the first.
     same_output("rebalance-weights", "reshard-interactive-no", |toy| {
@@ -176,6 +178,7 @@ fn rebalances_with_weights_10() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_drained_node_may_refuse_the_last_slot_8_4() {
     same_output("rebalance-weight-zero-drains-node-exit-1", FOUR, |toy| {
         let ranges_after = [

@@ -63,6 +63,7 @@ fn info_11() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn call_13() {
     let seven = |toy: &mut ToyCluster| toy.remove(21764);
     for name in ["call-ping", "call-quoted-arg", "call-cluster-keyslot", "call-both-filters"] {

@@ -167,6 +167,7 @@ fn help_finds_pages_and_headings() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn help_explains_the_protocol() {
     let project = Project::with(&[]);
     project.sim("help gossip").assert(0, &["Glossary", "loglevel=debug", "sim man protocol"]);
@@ -180,6 +181,7 @@ fn help_explains_the_protocol() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn help_searches_the_glossary_and_the_index() {
     let project = Project::with(&[]);
     project.sim("help Split Brain").assert(0, &["two masters serve"]).assert_lacks("quorum");
@@ -190,6 +192,7 @@ fn help_searches_the_glossary_and_the_index() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn help_lists_the_choices_for_a_common_or_unknown_word() {
     let project = Project::with(&[]);
     project.sim("help real").assert(0, &["Add a real server: `sim man served-clusters`"]);

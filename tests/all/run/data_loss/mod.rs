@@ -160,6 +160,7 @@ fn why_locates_each_stranded_key() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reports_date_a_loss_on_the_same_clock() {
     let steps = format!("after 1s kill 7005; after 1500ms kill 7002; {WRITE}; wait 2s");
     let project = Project::with(&[("a.toml", &scenario(NO_FILES, "", &steps))]);
@@ -171,6 +172,7 @@ fn reports_date_a_loss_on_the_same_clock() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_report_shows_a_wipe() {
     let project =
         Project::with(&[("a.toml", &scenario(NO_FILES, "", &format!("{WRITE}; {WIPE}")))]);

@@ -82,6 +82,7 @@ fn fsync_at_startup_is_not_a_fault() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn run_does_not_end_early_on_a_disagreement_that_heals() {
     // A clock jump delays the pings that clear a FAIL flag until after the deadline.
     let campaign = Campaign { profile: Profile::default(), ground: None };

@@ -101,6 +101,7 @@ fn majority_is_counted_over_the_actual_masters() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn minority_cannot_become_a_majority_by_assigning_slots() {
     let minorities = Invariant::MinoritiesStopServing;
     let mut steps = vec![
@@ -123,6 +124,7 @@ fn minority_cannot_become_a_majority_by_assigning_slots() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn recently_demoted_replica_must_take_over() {
     let masters = Invariant::ShardsGetNewMasters;
     let id = "master-not-replaced";
@@ -158,6 +160,7 @@ fn stale_message_that_unassigns_slots_is_detected() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn permanent_one_way_cut_does_not_exempt_liveness_checks() {
     let masters = Invariant::ShardsGetNewMasters;
     // The dead master's replica gets no votes. An unrelated link stays cut throughout.

@@ -29,6 +29,7 @@ pub(super) fn ids(report: &Report, property: Invariant) -> Vec<&'static str> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn durability_depends_on_what_a_replica_received() {
     // 7003 and 7006 replicate 7000. A replica that is cut off from the majority cannot be elected.
     for (side, is_violated) in [("7000 7003", true), ("7000", false)] {

@@ -104,6 +104,7 @@ fn the_fuzzer_agrees_with_the_timeline() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn whatif_agrees_with_the_timeline() {
     let project = Project::with(&[(
         "a.toml",

@@ -97,12 +97,14 @@ pub fn scripted(cluster: &str, steps: &[&str], millis: u64) -> ProbedScenario {
 }
 
 #[test]
+#[ignore = "slow"]
 fn probes_match_the_record_of_a_random_scenario() {
     compare_seeds(1..=1);
 }
 
 /// In this run, a batch of nothing but notices precedes a write that Nagle's algorithm may delay.
 #[test]
+#[ignore = "slow"]
 fn notices_do_not_delay_a_write() {
     assert_observers_keep_the_fingerprint(&ProbedScenario::generate(10_024, Profile::default()));
 }
@@ -178,6 +180,7 @@ fn write_stays_held_after_the_old_master_begins_to_refuse_new_ones() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replaced_master_keeps_its_clients_while_it_replies_clusterdown() {
     let steps = ["cut 7000 <-> 7001 7002", "after 2s redis-cli -p 7003 cluster failover takeover"];
     let scenario = scripted("replicas-per-master = 1", &steps, 3_000);

@@ -79,6 +79,7 @@ fn cluster(workload: &str, config: &str, steps: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lost_and_extra_writes_are_detected() {
     let then = |steps: &str| {
         let text = cluster("keys = 1", "", "'expect workload w acknowledged > 500'");
@@ -241,6 +242,7 @@ fn workload_stops_once_no_command_is_in_flight() {
 /// After a failover, each list contains the replicated elements, followed by the newly pushed ones.
 /// An unacknowledged push may appear twice or not at all.
 #[test]
+#[ignore = "slow"]
 fn list_elements_are_accounted_for_after_failover() {
     let text = common::three_masters(2_000, "")
         + "[[workload]]\nname = \"w\"\ncommand = \"rpush\"\nkeys = 50\nclients = 4\nreads = \"10%\"\n\

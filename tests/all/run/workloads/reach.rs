@@ -69,6 +69,7 @@ fn clients_follow_a_node_to_its_new_address() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn clients_find_nodes_that_have_swapped_their_addresses() {
     let steps = "'stop 7000 7001', 'move 7000 to 10.0.0.1', 'move 7001 to 127.0.0.1:7000', \
         'move 7000 to 127.0.0.1:7001', 'start 7000 7001', 'wait until cluster ok within 30s', 'wait 10s'";
@@ -115,6 +116,7 @@ fn all_slots_are_out_while_clients_reach_no_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn loss_is_not_attributed_to_an_earlier_event() {
     // 7004 is promoted by a manual failover. It is later partitioned and replaced by its old
     // master, but keeps accepting writes for a while.

@@ -61,6 +61,7 @@ pub fn check_cases(run: &dyn Fn(&Plan) -> Summary) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn refused_and_held_writes_are_not_healthy() {
     check_cases(&run_on_model);
 

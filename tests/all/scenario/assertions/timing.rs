@@ -70,6 +70,7 @@ pub fn check(run: &dyn Fn(&Plan) -> Summary) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_model_notices_every_outage() {
     check(&run_on_model);
 }

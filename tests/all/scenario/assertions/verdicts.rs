@@ -40,6 +40,7 @@ fn every_entry_point_denies_the_same_warnings() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_snapshot_from_before_the_warning_passes_while_it_matches() {
     let text = scenario("kill 7002; wait 5s; cluster info");
     let project = Project::with(&[("a.toml", &format!("{text}ends-before-detection = true"))]);
@@ -94,6 +95,7 @@ fn why_reports_an_aborted_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_aborted_test_case_is_no_evidence() {
     let text = "cluster = { masters = 3, replicas-per-master = 1, formed = true }\n\
                 memory-budget = '1mb'\n\

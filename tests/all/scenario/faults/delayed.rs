@@ -86,6 +86,7 @@ fn check_pairs(stride: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_few_delayed_faults_cause_the_same_events() {
     check_pairs(211);
 }

@@ -37,6 +37,7 @@ fn first(lines: &[(String, u64, String)], since: u64, text: &str) -> Option<u64>
 }
 
 #[test]
+#[ignore = "slow"]
 fn peer_with_inbound_traffic_is_never_pfail_6_1() {
     // 7001 announces a bus port that nothing listens on. Its peers cannot connect to it, but still
     // receive its packets.

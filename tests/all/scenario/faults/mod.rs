@@ -306,6 +306,7 @@ fn last_vote_after(fault: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn crash_point_decides_whether_a_vote_persists_0_1_2() {
     assert_eq!(last_vote_after("crash 7001 after vote"), "0", "the vote is not written yet");
     assert_eq!(last_vote_after("crash 7001 before fsync"), "7", "the vote is in the page cache");

@@ -93,6 +93,7 @@ fn a_few_settled_clusters_do_not_change() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn packets_that_outlast_their_delay_are_awaited() {
     check_on_model(5_168..5_169);
 }

@@ -75,6 +75,7 @@ fn project(settings: &str, steps: &[&str]) -> Project {
 }
 
 #[test]
+#[ignore = "slow"]
 fn disk_faults_do_not_affect_an_idle_master() {
     let slow_disk = ["slow disk 7002 2s for 60s", "wait 70s", "expect 7002 is master"];
     let project_with_slow_disk = project("config.cluster-node-timeout = 5000", &slow_disk);

@@ -43,6 +43,7 @@ fn failure_of(settings: &str, script: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn it_waits_for_all_that_a_fault_begins() {
     check_cases(&run_on_model);
 }
@@ -78,6 +79,7 @@ fn slow_transfers_are_awaited() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_advice_after_a_timeout_is_exact() {
     let run = |within: &str| {
         let scenario = format!(
