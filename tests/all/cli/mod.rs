@@ -664,3 +664,14 @@ fn new_does_not_overwrite_a_file() {
     assert_exits(&sim(&["run", path]), 0, "");
     assert_exits(&sim(&["new", path]), 2, "File exists");
 }
+
+#[test]
+fn completions_include_the_commands_and_their_options() {
+    let output = sim(&["completions", "bash"]);
+    assert_eq!(output.status.code(), Some(0));
+
+    let script = stdout(&output);
+    for word in ["complete -F _sim", "whatif", "--seeds"] {
+        assert!(script.contains(word), "{word}");
+    }
+}
