@@ -1,12 +1,13 @@
 //! When `wait until cluster recovers` ends, a write to each shard through each node is answered.
 
 use redis_cluster_sim::{Cluster, Span};
-use sim_engine::network::{NodeNo, Site};
+use sim_engine::network::Site;
 use sim_engine::world::{ProcessStatus, World};
 use sim_runner::runner::interpreter::ClusterView as _;
 use sim_runner::runner::{WorldView, would_answer};
 use sim_scenario::hash_tag::hash_tag;
 use sim_scenario::inquiry::{ClientQuery, QueryTarget};
+use sim_scenario::plan::Plan;
 use sim_store::slot::{Slot, split_evenly};
 
 use crate::support::fault_steps::RandomFaults;
@@ -28,8 +29,22 @@ const PROCEDURES: [&str; 9] = [
 const VERSIONS: [&str; 5] = ["6.2.3", "6.2.3", "redis-7.0", "redis-8.10", "valkey-9.1"];
 const WORKLOAD: &str = "workload = [{ name = 'w', rate = 50, started = true }]";
 
-/// Returns the writes that get no reply after the wait, or `None` if the run shows nothing.
-fn unanswered_writes(faults: &RandomFaults, seed: u64) -> Option<Vec<String>> {
+/// A little more than the time for which a write waits for its reply.
+const PATIENCE: Span = Span::millis(1_100);
+
+/// The result of one run.
+struct Recovery {
+    /// A write that gets no reply, although the condition goes on holding.
+    failure: Option<String>,
+    has_relapsed: bool,
+}
+
+/// Returns `None` if the cluster does not recover.
+///
+/// The condition describes the present, so a write can meet an outage that begins after the wait:
+/// a packet was in flight, or a pause has exceeded its first second. The condition must then fail
+/// while that write waits, and the test is repeated at the next recovery.
+fn recover(faults: &RandomFaults, seed: u64) -> Option<Recovery> {
     let version = VERSIONS[seed as usize % VERSIONS.len()];
     let workload = if seed % 4 < 2 { "" } else { WORKLOAD };
     let text = format!("{workload}\n{}", faults.scenario(seed, version, &["ping".to_owned()]));
@@ -39,15 +54,25 @@ fn unanswered_writes(faults: &RandomFaults, seed: u64) -> Option<Vec<String>> {
 
     let mut cluster = Cluster::from_plan(&plan).ok()?;
     let limit = Span::millis(6 * u64::from(faults.timeout_ms) + 12_000);
-    cluster.wait_until(limit, "cluster recovers").ok()?;
+    let mut has_relapsed = false;
+    loop {
+        cluster.wait_until(limit, "cluster recovers").ok()?;
+        let Some(write) = unanswered_write(&plan, &cluster.stage().world, faults.masters) else {
+            return Some(Recovery { failure: None, has_relapsed });
+        };
 
-    let world = &cluster.stage().world;
-    let view = WorldView(world);
-    if plan.roster.all().any(|node| is_about_to_pause_master(world, node)) {
-        return None;
+        let relapse = cluster.wait_until(PATIENCE, "not cluster recovers");
+        if relapse.is_err() || has_relapsed {
+            let failure = Some(format!("{write} after:\n{text}"));
+            return Some(Recovery { failure, has_relapsed });
+        }
+        has_relapsed = true;
     }
+}
 
-    let mut unanswered = Vec::new();
+/// Tries a write to each shard through each node, on copies of the world.
+fn unanswered_write(plan: &Plan, world: &World, masters: u32) -> Option<String> {
+    let view = WorldView(world);
     for node in plan.roster.all() {
         let is_member = view.known_nodes(node) > Some(1);
         let is_reachable = !view.paths().between(Site::Clients, node.into()).is_closed();
@@ -55,32 +80,29 @@ fn unanswered_writes(faults: &RandomFaults, seed: u64) -> Option<Vec<String>> {
             continue;
         }
 
-        for slots in split_evenly(faults.masters as usize) {
+        for slots in split_evenly(masters as usize) {
             let slot = Slot::new(*slots.end() as u16).unwrap();
             let command = ["set".to_owned(), hash_tag(slot).to_string(), "1".to_owned()];
             let write = ClientQuery::new(QueryTarget::Cluster(node), command.into());
-            if !would_answer(&plan, &write, world) {
-                unanswered.push(format!("slot {slot} via {} after:\n{text}", plan.name(node)));
+            if !would_answer(plan, &write, world) {
+                return Some(format!("slot {slot} via {}", plan.name(node)));
             }
         }
     }
-    Some(unanswered)
-}
-
-/// Returns true if a replica's request for a manual failover has yet to reach its master. The pause
-/// then begins after the wait.
-fn is_about_to_pause_master(world: &World, node: NodeNo) -> bool {
-    let Some(bus) = world.node(node).and_then(|server| server.cluster()) else { return false };
-    let request = bus.manual_failover;
-    request.in_progress() && request.replica.is_none() && request.master_offset.is_none()
+    None
 }
 
 fn check(cases: impl Iterator<Item = (RandomFaults, u64)>) {
-    let results: Vec<_> = cases.map(|(faults, seed)| unanswered_writes(&faults, seed)).collect();
-    let recovered = results.iter().flatten().count();
-    assert!(3 * recovered >= results.len(), "{recovered} of {} recovered", results.len());
+    let results: Vec<_> = cases.map(|(faults, seed)| recover(&faults, seed)).collect();
+    let total = results.len();
+    let recoveries: Vec<Recovery> = results.into_iter().flatten().collect();
+    assert!(3 * recoveries.len() >= total, "{} of {total} recovered", recoveries.len());
 
-    let failures: Vec<_> = results.into_iter().flatten().filter_map(|mut all| all.pop()).collect();
+    // A condition that always held too early would look like many relapses.
+    let relapses = recoveries.iter().filter(|recovery| recovery.has_relapsed).count();
+    assert!(relapses <= total.div_ceil(50), "{relapses} of {total} relapsed");
+
+    let failures: Vec<_> = recoveries.into_iter().filter_map(|recovery| recovery.failure).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 
