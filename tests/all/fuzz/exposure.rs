@@ -8,7 +8,7 @@ use sim_store::rng::{Purpose, Seed};
 use crate::fuzz::single_faults::summary;
 use crate::support::procedures::{self, Procedure};
 use crate::support::project::{Project, unwrapped};
-use crate::support::size::extended;
+use crate::support::size::{extended, scaled};
 
 const VERSIONS: [&str; 3] = ["redis-7.2", "redis-8.10", "valkey-9.1"];
 const UNSAFE_ORDER: &str = "remove a replica, then add one";
@@ -105,7 +105,7 @@ fn the_unsafe_order_is_exposed_until_the_new_replica_has_synced() {
 fn random_kills_are_fatal_only_within_the_windows() {
     let project = project("restart a replica", "redis-7.2");
     let procedure = procedure("restart a replica", "redis-7.2");
-    assert!(check_random_kills(&procedure, "redis-7.2", 9, &windows(&project)) > 0);
+    assert!(check_random_kills(&procedure, "redis-7.2", scaled(3, 9), &windows(&project)) > 0);
 }
 
 #[test]
