@@ -1,7 +1,7 @@
 //! When `wait until cluster recovers` ends, a write to each shard through each node is answered.
 
 use redis_cluster_sim::{Cluster, Span};
-use sim_engine::network::Site;
+use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::{ProcessStatus, World};
 use sim_runner::runner::interpreter::ClusterView as _;
 use sim_runner::runner::{WorldView, would_answer};
@@ -41,9 +41,9 @@ struct Recovery {
 
 /// Returns `None` if the cluster does not recover.
 ///
-/// The condition describes the present, so a write can meet an outage that begins after the wait:
-/// a packet was in flight, or a pause has exceeded its first second. The condition must then fail
-/// while that write waits, and the test is repeated at the next recovery.
+/// The condition describes the present, so a write can meet a failure that begins after the wait:
+/// a packet was in flight, or a pause has exceeded its first second. While that write waits, the
+/// condition must then fail or the client's node stop. The test is repeated at the next recovery.
 fn recover(faults: &RandomFaults, seed: u64) -> Option<Recovery> {
     let version = VERSIONS[seed as usize % VERSIONS.len()];
     let workload = if seed % 4 < 2 { "" } else { WORKLOAD };
@@ -57,21 +57,25 @@ fn recover(faults: &RandomFaults, seed: u64) -> Option<Recovery> {
     let mut has_relapsed = false;
     loop {
         cluster.wait_until(limit, "cluster recovers").ok()?;
-        let Some(write) = unanswered_write(&plan, &cluster.stage().world, faults.masters) else {
+        let world = &cluster.stage().world;
+        let Some((node, slot)) = unanswered_write(&plan, world, faults.masters) else {
             return Some(Recovery { failure: None, has_relapsed });
         };
 
-        let relapse = cluster.wait_until(PATIENCE, "not cluster recovers");
+        let node = plan.name(node);
+        let new_failure = format!("not cluster recovers or {node} stopped");
+        let relapse = cluster.wait_until(PATIENCE, &new_failure);
         if relapse.is_err() || has_relapsed {
-            let failure = Some(format!("{write} after:\n{text}"));
+            let failure = Some(format!("slot {slot} via {node} after:\n{text}"));
             return Some(Recovery { failure, has_relapsed });
         }
         has_relapsed = true;
     }
 }
 
-/// Tries a write to each shard through each node, on copies of the world.
-fn unanswered_write(plan: &Plan, world: &World, masters: u32) -> Option<String> {
+/// Tries a write to each shard through each node, on copies of the world. Returns the first that
+/// gets no reply.
+fn unanswered_write(plan: &Plan, world: &World, masters: u32) -> Option<(NodeNo, Slot)> {
     let view = WorldView(world);
     for node in plan.roster.all() {
         let is_member = view.known_nodes(node) > Some(1);
@@ -85,7 +89,7 @@ fn unanswered_write(plan: &Plan, world: &World, masters: u32) -> Option<String> 
             let command = ["set".to_owned(), hash_tag(slot).to_string(), "1".to_owned()];
             let write = ClientQuery::new(QueryTarget::Cluster(node), command.into());
             if !would_answer(plan, &write, world) {
-                return Some(format!("slot {slot} via {}", plan.name(node)));
+                return Some((node, slot));
             }
         }
     }
