@@ -15,7 +15,6 @@ use sim_store::slot::SLOTS;
 #[cfg(unix)]
 use crate::support::process::clean_command;
 use crate::support::process::sim_command;
-#[cfg(unix)]
 use crate::support::size::sample;
 
 fn watch(args: &[&str]) -> Output {
