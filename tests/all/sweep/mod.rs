@@ -400,7 +400,7 @@ fn every_way_of_ending_a_fault_is_measured() {
             ("'flap 7000 | rest every 1s for 2s'", "partition -> heal"),
             ("'drop 100% 7000 <-> 7001 for 1s'", "partition -> heal"),
             ("'drop 100% 7000 -> 7001', 'wait 1s', 'drop 0% 7000 -> 7001'", "partition -> heal"),
-            // A lossy path was never blocked, so its repair is no heal.
+            // A lossy path was never blocked, so restoring it does not count as a heal.
             ("'drop 50% 7001 <-> 7002 for 900ms', 'isolate 7000 for 1s'", "partition -> heal"),
             ("'kill 7005', 'hold PING 7000 -> 7001 for 1s'", "kill -> heal"),
             ("'pause 7000 for 1s'", "pause -> resume"),

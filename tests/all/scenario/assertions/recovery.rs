@@ -29,7 +29,7 @@ const PROCEDURES: [&str; 9] = [
 const VERSIONS: [&str; 5] = ["6.2.3", "6.2.3", "redis-7.0", "redis-8.10", "valkey-9.1"];
 const WORKLOAD: &str = "workload = [{ name = 'w', rate = 50, started = true }]";
 
-/// A little more than the time for which a write waits for its reply.
+/// Slightly longer than the timeout of a probe write.
 const PATIENCE: Span = Span::millis(1_100);
 
 /// The result of one run.
