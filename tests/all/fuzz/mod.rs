@@ -18,6 +18,7 @@ mod own_cluster;
 mod remedies;
 mod removed_rules;
 mod report;
+mod setup_harm;
 mod shrinking;
 pub mod single_faults;
 mod stored;

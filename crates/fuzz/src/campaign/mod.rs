@@ -260,7 +260,7 @@ impl Campaign {
         let faults = plan.steps.iter().filter(|planned| planned.after.is_some());
         tally.longest_fault_us =
             faults.filter_map(|planned| planned.lasts).max().unwrap_or_default().0;
-        self.record_outcome(seed, &trial, &mut tally);
+        self.record_outcome(seed, &plan, &trial, &mut tally);
 
         let LoggedTrial { result, log, summary, .. } = trial;
         // A search must not vouch for a schedule that did not run to its end.

@@ -12,11 +12,12 @@ use crate::exhaustive::{InvalidSearch, PartitionShape, SurvivalOptions};
 use crate::generate::SHARD_INTERVAL;
 use crate::shrink::Shrunk;
 use crate::trial::signature::Signature;
-use crate::trial::{self, LoggedTrial, promise};
+use crate::trial::{self, ClientFigures, LoggedTrial, promise};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 use sim_store::rng::Seed;
+use sim_store::time::Time;
 
 impl Campaign {
     /// Turns the campaign into a search of failure domains, and adds the promise that it needs if the
@@ -108,11 +109,25 @@ impl Campaign {
     }
 
     /// Adds the outcome of a test case to its tally, if this is a search of failure domains.
-    pub(super) fn record_outcome(&self, seed: Seed, trial: &LoggedTrial, tally: &mut Tally) {
+    pub(super) fn record_outcome(
+        &self,
+        seed: Seed,
+        plan: &Plan,
+        trial: &LoggedTrial,
+        tally: &mut Tally,
+    ) {
         let Some(survival) = self.profile.survival() else { return };
         let report = &trial.result.report;
         let downtime = report.downtime();
-        let on_all_nodes = downtime.filter(|period| period.service.served_by.is_none()).intervals();
+        let mut on_all_nodes =
+            downtime.filter(|period| period.service.served_by.is_none()).intervals();
+
+        // The setup steps can have outages and losses of their own.
+        let start = trial.schedule_start.unwrap_or(Time::ZERO);
+        let clients = ClientFigures::since(start, &trial.workloads, plan);
+        let has_earlier_harm = on_all_nodes.iter().any(|&(_, to)| to <= start)
+            || clients != ClientFigures::since(Time::ZERO, &trial.workloads, plan);
+        on_all_nodes.retain(|&(_, to)| to > start);
 
         let is_partial_cut = survival.loss(seed).kind.partial_shape().is_some();
         let heal = trial.last_fault_at;
@@ -120,11 +135,13 @@ impl Campaign {
         let longest = on_all_nodes.iter().map(|&(from, to)| to.since(from)).max();
         let outcome = CaseOutcome {
             promises: tally.promises.clone(),
-            clients: trial.clients,
+            clients,
             is_down: report.harm().is_down,
             awaits_heal: is_partial_cut && is_down_at_heal,
             redis_cli_hangs: trial.redis_cli_hangs,
             longest_downtime_ms: Some(longest.unwrap_or_default().as_millis()),
+            has_earlier_harm,
+            starts_down: on_all_nodes.iter().any(|&(from, _)| from < start),
         };
         tally.cases.insert(seed.0, outcome);
     }

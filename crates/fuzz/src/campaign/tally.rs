@@ -90,6 +90,12 @@ pub struct CaseOutcome {
     /// The longest time for which no master served some slot. Older campaigns lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub longest_downtime_ms: Option<u64>,
+    /// Whether the figures leave out an outage or a loss from before the fault.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_earlier_harm: bool,
+    /// Whether some slot was already not served when the fault began.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub starts_down: bool,
 }
 
 /// The numbers of test cases in which a promise held and failed. The others did not test it.

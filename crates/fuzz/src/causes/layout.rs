@@ -3,11 +3,13 @@
 use crate::base::topology::Topology;
 use crate::exhaustive::domains::{FailureDomain, Shortage};
 use crate::exhaustive::{Numbering, PartitionUnit};
-use crate::trial;
+use crate::trial::promise::{failed_step, is_promise};
+use crate::trial::{self, LoggedTrial};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::{ProcessStatus, World};
 use sim_runner::runner::{Options, WorldView};
 use sim_scenario::plan::Plan;
+use sim_scenario::step::Step;
 use sim_store::shared_sort::SharedSort;
 use sim_store::slot::SLOTS;
 use sim_store::time::Time;
@@ -29,13 +31,11 @@ pub(crate) enum LostNodes {
 }
 
 impl LayoutFault {
-    /// Examines the longest outage of `plan`, with the roles that the nodes had when it began.
+    /// Examines the outage that breaks `promise`, with the roles that the nodes had when it began.
     /// Returns `None` if some side of the network had all that it needed to recover.
-    pub(crate) fn of(plan: &Plan) -> Option<LayoutFault> {
+    pub(crate) fn of(plan: &Plan, promise: &str) -> Option<LayoutFault> {
+        let (from, to) = observed_outage(plan, promise)?;
         let plan = &trial::promise::without_checks(plan);
-        let report = trial::judge(plan).report;
-        let outages = report.downtime().intervals();
-        let (from, to) = outages.into_iter().max_by_key(|&(from, to)| to.since(from))?;
 
         // The roles are ambiguous while a slot has no running master, or two.
         let before = world_at(plan, Time(from.0.checked_sub(1)?));
@@ -77,6 +77,27 @@ impl LostNodes {
         }
         LostNodes::Other(nodes.iter().map(|&node| plan.name(node)).collect())
     }
+}
+
+/// Returns the start and the end of the outage that a broken promise has observed. The run may have
+/// longer ones, before a workload starts or before the cluster is checked.
+fn observed_outage(plan: &Plan, promise: &str) -> Option<(Time, Time)> {
+    let mut plan = trial::promise::without_invariant_steps(plan);
+    plan.steps.retain(|planned| !is_promise(&planned.step) || planned.text == promise);
+    let LoggedTrial { result, summary, workloads, .. } =
+        trial::run_and_audit(&plan, &trial::full_run_options());
+
+    let downtime = result.report.downtime();
+    let mut outages = downtime.intervals();
+    let Step::ExpectWorkload(name, _) = &failed_step(&plan, &summary)?.step else {
+        // The run ends at the failed check, so its outage is the one that still lasts.
+        return outages.pop().filter(|_| downtime.lasts());
+    };
+
+    let workload = workloads.iter().find(|workload| workload.name == *name)?;
+    let seen = workload.outages.iter().max_by_key(|outage| outage.to.since(outage.from))?;
+    outages.retain(|&(from, to)| from <= seen.to && seen.from <= to);
+    outages.into_iter().max_by_key(|&(from, to)| to.since(from))
 }
 
 fn world_at(plan: &Plan, time: Time) -> World {

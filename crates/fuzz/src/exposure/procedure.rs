@@ -39,6 +39,7 @@ pub(super) struct Procedure<'a> {
 
 pub(super) struct ScriptPromise {
     pub(super) text: String,
+    pub(super) concerns_data: bool,
     workload: Option<String>,
 }
 
@@ -173,7 +174,7 @@ impl<'a> Procedure<'a> {
         }
 
         lines.push(self.line(&Step::wait(self.quiet_period).into()));
-        for ScriptPromise { text, workload } in &self.promises {
+        for ScriptPromise { text, workload, .. } in &self.promises {
             if workload.as_ref().is_none_or(|name| self.is_running_at(stop, name).is_some()) {
                 lines.push(text.clone());
             }
@@ -256,11 +257,19 @@ fn promises(base: &BaseScenario) -> Vec<ScriptPromise> {
             Step::ExpectWorkload(name, _) => Some(name.clone()),
             _ => None,
         };
-        promises.push(ScriptPromise { text: planned.text.clone(), workload });
+        promises.push(ScriptPromise {
+            text: planned.text.clone(),
+            concerns_data: concerns_data(&planned.step),
+            workload,
+        });
     }
 
     if promises.is_empty() {
-        promises.push(ScriptPromise { text: DEFAULT_PROMISE.to_owned(), workload: None });
+        promises.push(ScriptPromise {
+            text: DEFAULT_PROMISE.to_owned(),
+            concerns_data: false,
+            workload: None,
+        });
     }
     promises
 }

@@ -14,11 +14,12 @@ use crate::exposure::points::{Point, Stop, Survey, Targets};
 use crate::exposure::procedure::{Procedure, ScriptLoss};
 use crate::trial::checkpoint::Checkpoint;
 use crate::trial::signature::Signature;
-use crate::trial::{self, LoggedTrial};
+use crate::trial::{self, ClientFigures, LoggedTrial};
 use sim_engine::network::NodeNo;
 use sim_runner::runner::cancellation;
 use sim_store::rng::Seed;
 use sim_store::shared_sort::SharedSort;
+use sim_store::time::Time;
 
 /// The result of one loss at one point.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -32,6 +33,7 @@ pub(super) struct Outcome {
     pub(super) is_aborted: bool,
     pub(super) redis_cli_hangs: bool,
     pub(super) is_down: bool,
+    /// Zero unless a promise about data is broken.
     pub(super) lost_writes: u64,
 }
 
@@ -197,7 +199,7 @@ fn test(
         return Outcome { is_aborted: true, ..Outcome::default() };
     };
     procedure.campaign.let_clients_stop_early(&mut plan);
-    let LoggedTrial { result, clients, redis_cli_hangs, .. } =
+    let LoggedTrial { result, workloads, redis_cli_hangs, .. } =
         run.judge(&plan, case.first_fault_step);
 
     let mut broken = BTreeSet::new();
@@ -206,6 +208,10 @@ fn test(
             broken.insert(index);
         }
     }
+
+    // The script can lose writes itself, so a loss only explains a broken promise about data.
+    let breaks_data = broken.iter().any(|&index| procedure.promises[index].concerns_data);
+    let clients = ClientFigures::since(Time::ZERO, &workloads, &plan).filter(|_| breaks_data);
     Outcome {
         broken,
         is_aborted: result.is_cut_short(),

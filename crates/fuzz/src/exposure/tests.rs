@@ -25,7 +25,7 @@ fn campaign(version: &str, steps: &[&str]) -> Campaign {
 fn assert_same(forked: &LoggedTrial, replayed: &LoggedTrial) {
     assert_eq!(forked.summary.fingerprint, replayed.summary.fingerprint);
     assert_eq!(forked.result, replayed.result);
-    assert_eq!(forked.clients, replayed.clients);
+    assert_eq!(forked.workloads, replayed.workloads);
 }
 
 /// Compares every `stride`th test case with its run from the start.

@@ -9,7 +9,7 @@ use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Options};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::source::Source;
-use sim_scenario::step::Step;
+use sim_scenario::step::{Step, StepKind};
 
 /// The number of steps that a note quotes.
 const QUOTED_MAX: usize = 5;
@@ -136,11 +136,11 @@ impl BaseScenario {
 fn quote_steps(script: &UserScript, source: &Source, role: LineRole) -> Vec<String> {
     let mut quotes = Vec::new();
     for line in script.lines.iter().filter(|line| line.role == role) {
-        let Some(planned) =
-            line.step.as_ref().filter(|planned| !matches!(planned.step, Step::Note(_)))
-        else {
+        let Some(planned) = &line.step else { continue };
+        // The test cases would have the same results with a query.
+        if planned.step.kind() == StepKind::Query {
             continue;
-        };
+        }
         // Of the setup steps, only the end of a background step is worth a note.
         if role == LineRole::Setup && !matches!(planned.step, Step::WaitForTool(_)) {
             continue;

@@ -17,6 +17,7 @@ pub fn verdict(space: &ScheduleSpace, tally: &Tally) -> Vec<String> {
     {
         return [
             bounds(space),
+            survival::earlier_harm(tally),
             survival::tried_during_script(space, tally),
             survival::not_tried(survival),
         ]

@@ -40,7 +40,9 @@ impl ReplayCache {
 
     /// Returns the placement of nodes that explains a broken promise of service, if any does.
     pub(super) fn layout_fault(&self, finding: &Finding) -> Option<LayoutFault> {
-        cached(&self.layout_faults, finding.hit(), || LayoutFault::of(&outage_plan(finding)?))
+        cached(&self.layout_faults, finding.hit(), || {
+            LayoutFault::of(&outage_plan(finding)?, finding.signature.promise()?)
+        })
     }
 
     /// Returns true if a promise of service is broken because clients stay with a replaced master.

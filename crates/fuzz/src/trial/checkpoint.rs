@@ -86,7 +86,7 @@ impl Checkpoint {
         let Continuation { finished, has_running_redis_cli } =
             self.run.finish(plan, first, options, &mut promises);
         count_events(events, &finished.world);
-        let trial = logged(finished, self.observer.take(), &promises);
+        let trial = logged(finished, self.observer.take(), promises);
         LoggedTrial { redis_cli_hangs: has_running_redis_cli, ..trial }
     }
 }

@@ -3,6 +3,7 @@
 pub(crate) mod aftermath;
 pub(crate) mod change;
 pub(crate) mod checkpoint;
+mod clients;
 pub mod coverage;
 pub mod experiment;
 pub(crate) mod find_first;
@@ -18,12 +19,14 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+pub use crate::trial::clients::ClientFigures;
 use crate::trial::coverage::Reached;
-pub use crate::trial::promise::{ClientFigures, broken_promises};
+pub use crate::trial::promise::broken_promises;
 use crate::trial::promise::{PromiseLog, failed_step, is_promise};
 use crate::trial::signature::Signature;
 use crate::trigger::EventLog;
 use sim_engine::invariants::{Invariant, Report};
+use sim_engine::workload;
 use sim_engine::world::observe::{Observer, Record, RecordPayload, Wants};
 use sim_runner::runner::record::{Ending, Summary};
 use sim_runner::runner::{self, Finished, Options, cancellation};
@@ -69,7 +72,10 @@ pub(crate) struct LoggedTrial {
     pub(crate) result: TrialResult,
     pub(crate) summary: Summary,
     pub(crate) log: EventLog,
-    pub(crate) clients: Option<ClientFigures>,
+    /// The results of the workloads, if the run has audited them.
+    pub(crate) workloads: Vec<workload::Summary>,
+    /// The time at which the first delayed step is due. A generated schedule begins then.
+    pub(crate) schedule_start: Option<Time>,
     /// The time at which a fault last began or ended.
     pub(crate) last_fault_at: Time,
     /// Whether a redis-cli has not finished by the end. Only a search of failure domains sets this.
@@ -144,12 +150,12 @@ pub(crate) fn judge_and_log(plan: &Plan) -> LoggedTrial {
     if !has_promises(plan) {
         return run(plan, &early_exit_options());
     }
-    judge_and_audit(plan)
+    judge_runs(plan, run)
 }
 
-/// Like [`judge_and_log`], but measures the workloads even if no promise needs that.
+/// Like [`judge_and_log`], but also audits the workloads.
 pub(crate) fn judge_and_audit(plan: &Plan) -> LoggedTrial {
-    judge_runs(plan, |plan, options| run_with(plan, options, PromiseLog::auditing(plan)))
+    judge_runs(plan, run_and_audit)
 }
 
 /// Calls `run` as often as it takes to judge every promise.
@@ -284,15 +290,20 @@ pub(crate) fn run(plan: &Plan, options: &Options) -> LoggedTrial {
     run_with(plan, options, PromiseLog::new(plan))
 }
 
+/// Like [`run`], but also audits the workloads.
+pub(crate) fn run_and_audit(plan: &Plan, options: &Options) -> LoggedTrial {
+    run_with(plan, options, PromiseLog::auditing(plan))
+}
+
 fn run_with(plan: &Plan, options: &Options, mut promises: PromiseLog<'_>) -> LoggedTrial {
     let observer = Rc::new(RefCell::new(TrialObserver::default()));
     let finished =
         runner::run_watched(plan, options, &mut promises, Some(Box::new(Rc::clone(&observer))));
     count_events(&finished.summary);
-    logged(finished, observer.take(), &promises)
+    logged(finished, observer.take(), promises)
 }
 
-fn logged(finished: Finished, observer: TrialObserver, promises: &PromiseLog<'_>) -> LoggedTrial {
+fn logged(finished: Finished, observer: TrialObserver, promises: PromiseLog<'_>) -> LoggedTrial {
     let TrialObserver { reached, log, last_fault_at } = observer;
     let report = finished.report.unwrap_or_default();
     let broken = report.violations().map(Signature::of).collect();
@@ -302,7 +313,8 @@ fn logged(finished: Finished, observer: TrialObserver, promises: &PromiseLog<'_>
         result,
         summary: finished.summary,
         log,
-        clients: promises.clients,
+        workloads: promises.workloads,
+        schedule_start: promises.schedule_start,
         last_fault_at,
         redis_cli_hangs: false,
     }

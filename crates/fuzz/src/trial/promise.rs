@@ -3,17 +3,18 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-use serde::{Deserialize, Serialize};
-
 use crate::trial;
 use crate::trial::signature::Signature;
-use sim_engine::workload::{Cause, Figure, Workload};
+use sim_engine::workload::{self, Workload};
 use sim_engine::world::World;
-use sim_runner::runner::record::{Ending, Record, RecordEvent, Silence, Sink, Summary};
+use sim_runner::runner::record::{
+    Ending, Record, RecordEvent, Silence, Sink, StepProgress, Summary,
+};
 use sim_runner::runner::{self, Finished, Options, cancellation};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Operation, Step, StepKind};
+use sim_store::time::Time;
 
 /// Returns true for every `expect` step except `expect invariants`.
 pub(crate) fn is_promise(step: &Step) -> bool {
@@ -120,32 +121,29 @@ pub(crate) fn without_checks(plan: &Plan) -> Plan {
     plan
 }
 
-/// The results of all workloads of a run.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClientFigures {
-    pub longest_outage_ms: u64,
-    /// The acknowledged writes that are lost, or that only stopped nodes have.
-    pub lost_writes: u64,
-    /// Whether writes are lost because a master without an AOF has restarted.
-    #[serde(default)]
-    pub reverts_to_snapshot: bool,
-}
-
 /// A sink that records which promises a run has really checked.
 pub(crate) struct PromiseLog<'a> {
     plan: &'a Plan,
     pub(super) met: BTreeSet<String>,
     /// `None` if no promise reads a counter, because looking for warnings takes time.
     warnings: Option<Vec<Diagnostic>>,
-    /// Whether to fill in `clients`, which takes an audit of all writes.
+    /// Whether to fill in `workloads`, which takes an audit of all writes.
     audits: bool,
-    pub(super) clients: Option<ClientFigures>,
+    pub(super) workloads: Vec<workload::Summary>,
+    pub(super) schedule_start: Option<Time>,
 }
 
 impl<'a> PromiseLog<'a> {
     pub(crate) fn new(plan: &'a Plan) -> PromiseLog<'a> {
         let warnings = plan.steps.iter().any(reads_counter).then(Vec::new);
-        PromiseLog { plan, met: BTreeSet::new(), warnings, audits: false, clients: None }
+        PromiseLog {
+            plan,
+            met: BTreeSet::new(),
+            warnings,
+            audits: false,
+            workloads: Vec::new(),
+            schedule_start: None,
+        }
     }
 
     /// Like [`PromiseLog::new`], but also records the results of the workloads.
@@ -184,18 +182,15 @@ impl Sink for PromiseLog<'_> {
     }
 
     fn look_at_unfinished(&mut self, workload: &Workload, world: &World) {
-        if !self.audits {
-            return;
+        if self.audits {
+            self.workloads.push(workload.summary(world));
         }
-        let summary = workload.summary(world);
-        let figures = self.clients.get_or_insert_default();
-        figures.longest_outage_ms =
-            figures.longest_outage_ms.max(summary.figure(Figure::LongestOutage));
-        figures.lost_writes += summary.figure(Figure::Lost) + summary.without_copy.unwrap_or(0);
-        for event in summary.events.iter().filter(|event| event.lost > 0) {
-            if let Cause::Restart(node) = event.cause {
-                figures.reverts_to_snapshot |= !self.plan.nodes[node.index()].config.appendonly;
-            }
+    }
+
+    fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
+        if let (StepProgress::Begins(_), Some(delay)) = (progress, step.after) {
+            let due = at + delay;
+            self.schedule_start = Some(self.schedule_start.map_or(due, |start| start.min(due)));
         }
     }
 

@@ -51,6 +51,26 @@ pub(in crate::report) fn tried(space: &ScheduleSpace, survival: &Survival) -> Ve
     sentences
 }
 
+/// Returns sentences on the harm that the setup steps have done.
+pub(in crate::report) fn earlier_harm(tally: &Tally) -> Vec<String> {
+    let mut sentences = Vec::new();
+    if tally.cases.values().any(|case| case.has_earlier_harm) {
+        let sentence =
+            "The figures leave out the lost writes and finished outages from before the fault.";
+        sentences.push(sentence.to_owned());
+    }
+
+    let starting_down = tally.cases.values().filter(|case| case.starts_down).count();
+    if starting_down > 0 {
+        sentences.push(format!(
+            "In {starting_down} of {}, some slots were already down before the fault, and that outage \
+             is counted.",
+            plural(tally.cases.len(), "test case")
+        ));
+    }
+    sentences
+}
+
 /// Returns sentences on the faults during the script, if it has an operation.
 pub(in crate::report) fn tried_during_script(space: &ScheduleSpace, tally: &Tally) -> Vec<String> {
     let Some(exposure) = &tally.exposure else {

@@ -6,7 +6,7 @@ use crate::report::harm::rounded;
 use crate::report::layout::{COLUMNS, indented, wrapped};
 use crate::report::shortened;
 use crate::report::survival::SurvivalReport;
-use crate::report::survival::table::{RowResult, aligned};
+use crate::report::survival::table::{RowResult, aligned, has_table};
 use sim_runner::story::narration::capitalize;
 use sim_scenario::units::plural;
 use sim_store::time::Span;
@@ -29,17 +29,16 @@ impl<'a> SurvivalReport<'a> {
         Some(("during the script".to_owned(), row_result(exposure, &Vec::from_iter(windows))))
     }
 
-    /// Returns the table for a promise that only the faults during the script check.
-    pub(super) fn table_of_added_promise(&self) -> Vec<String> {
-        let mut lines = Vec::new();
+    /// Returns the promises that only the faults during the script check, each with its table.
+    pub(super) fn tables_of_added_promises(&self) -> Vec<(&'a str, Vec<String>)> {
+        let mut tables = Vec::new();
         for promise in self.exposure().iter().flat_map(|exposure| &exposure.promises) {
             let mut own = self.report.verdict.promises.iter();
-            if !own.any(|result| result.is_fuzzed() && result.step() == promise) {
-                lines.extend(indented(promise, "  ", "      "));
-                lines.extend(aligned(Vec::from_iter(self.script_row(promise))));
+            if !own.any(|result| has_table(result) && result.step() == promise) {
+                tables.push((promise.as_str(), aligned(Vec::from_iter(self.script_row(promise)))));
             }
         }
-        lines
+        tables
     }
 
     /// Returns a paragraph for each of the first few windows, which also covers its repetitions.

@@ -5,7 +5,7 @@ mod exposure;
 mod json;
 mod table;
 
-pub(super) use bounds::{not_tried, tried, tried_during_script};
+pub(super) use bounds::{earlier_harm, not_tried, tried, tried_during_script};
 
 use crate::campaign::exposure::Exposure;
 use crate::campaign::tally::CaseOutcome;
@@ -79,10 +79,13 @@ impl<'a> SurvivalReport<'a> {
     }
 
     fn pass_headline(&self) -> String {
-        let kills = self.tested(|loss| loss.kind == LossKind::Kill).cases;
+        let is_named = |loss: &Loss| {
+            matches!(loss.kind, LossKind::Kill | LossKind::CutOff | LossKind::Restart)
+        };
+        let cases = self.tested(is_named).cases;
         let mut promises = self.report.verdict.promises.iter().filter(|result| result.is_fuzzed());
         let has_checked_all =
-            promises.all(|result| kills.iter().all(|(_, case)| held(case, result.step())));
+            promises.all(|result| cases.iter().all(|(_, case)| held(case, result.step())));
         let promise = if has_checked_all { "promise" } else { "promise that could be checked" };
 
         let faults = if self.survival.has(LossKind::Restart) { "loss or restart" } else { "loss" };
@@ -116,11 +119,7 @@ impl<'a> SurvivalReport<'a> {
 
         let mut lines = wrapped(&self.report.headline());
         lines.push(String::new());
-        for result in self.report.verdict.promises.iter().filter(|result| result.is_fuzzed()) {
-            lines.extend(indented(result.step(), "  ", "      "));
-            lines.extend(self.table(result));
-        }
-        lines.extend(self.table_of_added_promise());
+        lines.extend(self.tables());
         lines.push(String::new());
 
         let details = match self.first_counterexample() {

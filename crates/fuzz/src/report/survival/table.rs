@@ -1,6 +1,8 @@
 //! The table of `--survive`, which has the result of one promise for each kind of fault.
 
 use crate::base::promises::PromiseCheck;
+use crate::campaign::script::ScriptResult;
+use crate::campaign::tally::CaseOutcome;
 use crate::campaign::verdict::PromiseResult;
 use crate::exhaustive::PartitionUnit;
 use crate::exhaustive::survival::{Loss, LossKind};
@@ -9,10 +11,12 @@ use crate::report::layout::indented;
 use crate::report::shortened;
 use crate::report::survival::{OutageMeasure, SurvivalReport, Tested, held};
 use sim_scenario::units::plural;
+use sim_store::rng::Seed;
 use sim_store::time::Span;
 
 const BOTH_SIDES: &str = " (clients on both sides)";
 const SURVIVING_SIDE: &str = " (clients on the surviving side)";
+const ONLY_IN_SCRIPT: &str = "    checked only where the script has it, and not after a fault";
 const REVERTS_TO_SNAPSHOT: &str =
     "a master's shard LOSES every write since the last snapshot (set `appendonly yes`)";
 
@@ -36,7 +40,31 @@ impl RowResult {
 }
 
 impl<'a> SurvivalReport<'a> {
-    pub(super) fn table(&self, result: &PromiseResult) -> Vec<String> {
+    /// Returns the promises with their tables. Promises with the same results share one.
+    pub(super) fn tables(&self) -> Vec<String> {
+        let promises = &self.report.verdict.promises;
+        let mut tables = Vec::new();
+        for result in promises.iter().filter(|result| has_table(result)) {
+            tables.push((result.step(), self.table(result)));
+        }
+        tables.extend(self.tables_of_added_promises());
+        if self.report.verdict.script == Some(ScriptResult::Passed) {
+            for result in promises.iter().filter(|result| !has_table(result)) {
+                tables.push((result.step(), vec![ONLY_IN_SCRIPT.to_owned()]));
+            }
+        }
+
+        let mut lines = Vec::new();
+        while let Some((_, table)) = tables.first().cloned() {
+            for (promise, _) in tables.extract_if(.., |(_, other)| *other == table) {
+                lines.extend(indented(promise, "  ", "      "));
+            }
+            lines.extend(table);
+        }
+        lines
+    }
+
+    fn table(&self, result: &PromiseResult) -> Vec<String> {
         let mut rows = Vec::new();
         for cases in self.whole_faults(result) {
             rows.push((cases.subject.clone(), self.judge(&cases, result)));
@@ -101,17 +129,40 @@ impl<'a> SurvivalReport<'a> {
             return RowResult::new("unknown", format!("not checked for {unchecked}"));
         }
 
-        let cases = row.all.iter().flat_map(|tested| &tested.cases);
-        let mut kills = cases.filter(|&&(seed, _)| self.survival.loss(seed).kind == LossKind::Kill);
-        if kills.any(|(_, case)| !held(case, step)) {
-            return RowResult::new("ok", "but a kill can leave it unchecked");
+        if let Some(result) = self.judge_unchecked_kills(row, result) {
+            return result;
         }
+
         let mut details = self.worst_harm(&Vec::from_iter(&row.all), row.clients, result);
         let has_lasting_outage = row.all.iter().any(|one| one.stays_down() || one.awaits_heal());
         if !result.promise.concerns_data && has_lasting_outage {
             details.insert_str(0, "but ");
         }
         RowResult::new("ok", details)
+    }
+
+    /// Returns the result of a row in which the promise was not checked after some kill.
+    fn judge_unchecked_kills(
+        &self,
+        row: &RowCases<'_>,
+        result: &PromiseResult,
+    ) -> Option<RowResult> {
+        let is_unchecked = |&(seed, case): &(Seed, &CaseOutcome)| {
+            self.survival.loss(seed).kind == LossKind::Kill && !held(case, result.step())
+        };
+        let unchecked =
+            Vec::from_iter(row.all.iter().filter(|tested| tested.cases.iter().any(is_unchecked)));
+        if unchecked.is_empty() {
+            return None;
+        }
+
+        let names = Vec::from_iter(unchecked.iter().filter_map(|tested| tested.name.as_ref()));
+        let mut details = format!("{}: a kill can leave it unchecked", shortened(&names));
+        let has_lost = unchecked.iter().any(|tested| tested.most_lost() > Some(0));
+        if result.promise.concerns_data && has_lost {
+            details += &format!(", {}", self.worst_harm(&unchecked, row.clients, result));
+        }
+        Some(RowResult::new("unknown", details))
     }
 
     /// Judges the cuts that check the promise. For the others, it only states whether service returns.
@@ -157,9 +208,8 @@ impl<'a> SurvivalReport<'a> {
         }
 
         // Another promise may have the figure in its own rows.
-        let promises = &self.report.verdict.promises;
-        if result.promise.concerns_data || !promises.iter().any(|other| other.promise.concerns_data)
-        {
+        let mut others = self.report.verdict.promises.iter().filter(|other| has_table(other));
+        if result.promise.concerns_data || !others.any(|other| other.promise.concerns_data) {
             match all.iter().filter_map(|tested| tested.most_lost()).max() {
                 Some(0) if self.report.tally.writes.acknowledged == 0 => {}
                 Some(_) if all.iter().any(|tested| tested.reverts_to_snapshot()) => {
@@ -194,6 +244,15 @@ impl<'a> SurvivalReport<'a> {
         };
         let millis = all.iter().filter_map(|tested| self.longest_outage(tested, measure)).max()?;
         Some(format!("longest outage {}", rounded(Span::millis(millis))))
+    }
+}
+
+/// Returns false for an `expect` step that no test case checks after its fault, unless it has failed.
+pub(super) fn has_table(result: &PromiseResult) -> bool {
+    match result.promise.check {
+        PromiseCheck::ScriptOnly => false,
+        PromiseCheck::BeforeFaults => result.is_broken(),
+        _ => true,
     }
 }
 

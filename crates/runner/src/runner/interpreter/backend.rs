@@ -44,9 +44,14 @@ pub enum ScriptEvent<'a> {
 /// The default implementations assume that the backend cannot see node internals. No default
 /// passes an expectation.
 pub trait Backend<'p> {
-    /// Returns the sink for announcements of steps and commands, unless nothing would read them.
-    fn reading_sink(&mut self) -> Option<&mut dyn Sink> {
+    /// Returns the sink for announcements of steps and commands.
+    fn sink(&mut self) -> Option<&mut dyn Sink> {
         None
+    }
+
+    /// Returns the sink for announcements that are expensive to make, unless nothing would read them.
+    fn reading_sink(&mut self) -> Option<&mut dyn Sink> {
+        self.sink().filter(|sink| sink.reads())
     }
 
     fn plan(&self) -> &'p Plan;

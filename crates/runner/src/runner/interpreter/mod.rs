@@ -365,7 +365,7 @@ impl dyn Backend<'_> + '_ {
 
     fn announce(&mut self, step: &PlannedStep, progress: StepProgress) {
         let now = self.now();
-        if let Some(sink) = self.reading_sink() {
+        if let Some(sink) = self.sink() {
             sink.step_progress(now, step, progress);
         }
     }

@@ -80,8 +80,8 @@ impl<'a> Backend<'a> for Runner<'a> {
         true
     }
 
-    fn reading_sink(&mut self) -> Option<&mut dyn Sink> {
-        if self.sink.reads() { Some(self.sink) } else { None }
+    fn sink(&mut self) -> Option<&mut dyn Sink> {
+        Some(self.sink)
     }
 
     fn tick(&mut self, end: Time) -> RunResult<bool> {

@@ -56,7 +56,8 @@ impl<'a> Narrator<'a> {
 #[must_use]
 pub fn sentence(clause: &str, names: &Names) -> String {
     let first_word = clause.split([' ', ',']).next().unwrap_or_default();
-    if ["", "redis-cli", "valkey-cli", "sim"].contains(&first_word) {
+    if ["", "redis-cli", "valkey-cli", "redis-server", "valkey-server", "sim"].contains(&first_word)
+    {
         return clause.to_owned();
     }
     if names.contains(first_word) {

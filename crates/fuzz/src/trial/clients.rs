@@ -1,0 +1,49 @@
+//! Adds up the outages and the lost writes of the workloads.
+
+use serde::{Deserialize, Serialize};
+
+use sim_engine::workload::{Cause, Summary};
+use sim_scenario::plan::Plan;
+use sim_store::time::Time;
+
+/// The results of all workloads of a run.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientFigures {
+    pub longest_outage_ms: u64,
+    /// The acknowledged writes that are lost, or that only stopped nodes have.
+    pub lost_writes: u64,
+    /// Whether writes are lost because a master without an AOF has restarted.
+    #[serde(default)]
+    pub reverts_to_snapshot: bool,
+}
+
+impl ClientFigures {
+    /// Counts the losses from `start` on, and the outages that were not over by then. Returns `None`
+    /// if no workload was audited.
+    pub(crate) fn since(start: Time, workloads: &[Summary], plan: &Plan) -> Option<ClientFigures> {
+        if workloads.is_empty() {
+            return None;
+        }
+
+        let mut figures = ClientFigures::default();
+        for workload in workloads {
+            for outage in workload.outages.iter().filter(|outage| outage.to > start) {
+                let length = outage.to.since(outage.from).as_millis();
+                figures.longest_outage_ms = figures.longest_outage_ms.max(length);
+            }
+
+            figures.lost_writes += workload.without_copy.unwrap_or(0);
+            for loss in &workload.losses {
+                let event = workload.events[loss.event];
+                if event.at < start {
+                    continue;
+                }
+                figures.lost_writes += 1;
+                if let Cause::Restart(node) = event.cause {
+                    figures.reverts_to_snapshot |= !plan.nodes[node.index()].config.appendonly;
+                }
+            }
+        }
+        Some(figures)
+    }
+}
