@@ -100,3 +100,13 @@ fn a_promise_is_only_ok_after_faults_that_checked_it() {
         ],
     );
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_check_that_is_repeated_after_a_query_is_a_promise() {
+    let check = "expect not output contains ERR";
+    let steps = ["redis-cli -c -p 7000 set a 1", check, "redis-cli -p 7000 cluster info", check];
+    unwrapped(project(true, &steps, &[]).sim(SEARCH))
+        .assert(1, &["output contains ERR each of 3 nodes"])
+        .assert_lacks("checked only where");
+}

@@ -77,12 +77,20 @@ impl BaseScenario {
                 (LineRole::ScriptOnly, _) => PromiseCheck::ScriptOnly,
                 _ => continue,
             };
-            if promises.iter().all(|earlier| earlier.text != planned.text) {
-                promises.push(Promise {
+            match promises.iter_mut().find(|earlier| earlier.text == planned.text) {
+                // The same check of an output can follow both a setup command and a query.
+                Some(earlier) => {
+                    if earlier.check == PromiseCheck::BeforeFaults
+                        && check == PromiseCheck::AfterRecovery
+                    {
+                        earlier.check = check;
+                    }
+                }
+                None => promises.push(Promise {
                     text: planned.text.clone(),
                     check,
                     concerns_data: concerns_data(&planned.step),
-                });
+                }),
             }
         }
         promises

@@ -49,8 +49,10 @@ impl<'a> SurvivalReport<'a> {
         }
         tables.extend(self.tables_of_added_promises());
         if self.report.verdict.script == Some(ScriptResult::Passed) {
-            for result in promises.iter().filter(|result| !has_table(result)) {
-                tables.push((result.step(), vec![ONLY_IN_SCRIPT.to_owned()]));
+            for result in promises {
+                if tables.iter().all(|&(promise, _)| promise != result.step()) {
+                    tables.push((result.step(), vec![ONLY_IN_SCRIPT.to_owned()]));
+                }
             }
         }
 
