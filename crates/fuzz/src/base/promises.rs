@@ -77,20 +77,16 @@ impl BaseScenario {
                 (LineRole::ScriptOnly, _) => PromiseCheck::ScriptOnly,
                 _ => continue,
             };
-            match promises.iter_mut().find(|earlier| earlier.text == planned.text) {
-                // The same check of an output can follow both a setup command and a query.
-                Some(earlier) => {
-                    if earlier.check == PromiseCheck::BeforeFaults
-                        && check == PromiseCheck::AfterRecovery
-                    {
-                        earlier.check = check;
-                    }
-                }
-                None => promises.push(Promise {
-                    text: planned.text.clone(),
-                    check,
-                    concerns_data: concerns_data(&planned.step),
-                }),
+            let Some(earlier) = promises.iter_mut().find(|earlier| earlier.text == planned.text)
+            else {
+                let concerns_data = concerns_data(&planned.step);
+                promises.push(Promise { text: planned.text.clone(), check, concerns_data });
+                continue;
+            };
+
+            // The same `expect output` can follow a setup command, and later a query.
+            if earlier.check == PromiseCheck::BeforeFaults && check == PromiseCheck::AfterRecovery {
+                earlier.check = check;
             }
         }
         promises

@@ -122,7 +122,7 @@ impl Campaign {
         let mut on_all_nodes =
             downtime.filter(|period| period.service.served_by.is_none()).intervals();
 
-        // The setup steps can have outages and losses of their own.
+        // Outages and losses that the setup steps cause must not be attributed to the fault.
         let start = trial.schedule_start.unwrap_or(Time::ZERO);
         let clients = ClientFigures::since(start, &trial.workloads, plan);
         let has_earlier_harm = on_all_nodes.iter().any(|&(_, to)| to <= start)

@@ -93,7 +93,7 @@ pub struct CaseOutcome {
     /// Whether the figures leave out an outage or a loss from before the fault.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_earlier_harm: bool,
-    /// Whether some slot was already not served when the fault began.
+    /// Whether an outage was already in progress when the fault began.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub starts_down: bool,
 }

@@ -79,8 +79,8 @@ impl LostNodes {
     }
 }
 
-/// Returns the start and the end of the outage that a broken promise has observed. The run may have
-/// longer ones, before a workload starts or before the cluster is checked.
+/// Returns the start and end of the outage that breaks a promise. This need not be the longest one:
+/// a promise ignores an outage that ends before its workload starts, or before it is checked.
 fn observed_outage(plan: &Plan, promise: &str) -> Option<(Time, Time)> {
     let mut plan = trial::promise::without_invariant_steps(plan);
     plan.steps.retain(|planned| !is_promise(&planned.step) || planned.text == promise);

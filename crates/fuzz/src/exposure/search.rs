@@ -33,7 +33,7 @@ pub(super) struct Outcome {
     pub(super) is_aborted: bool,
     pub(super) redis_cli_hangs: bool,
     pub(super) is_down: bool,
-    /// Zero unless a promise about data is broken.
+    /// The number of lost writes, or zero if no promise about data is broken.
     pub(super) lost_writes: u64,
 }
 

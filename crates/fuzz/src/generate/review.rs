@@ -137,7 +137,7 @@ fn quote_steps(script: &UserScript, source: &Source, role: LineRole) -> Vec<Stri
     let mut quotes = Vec::new();
     for line in script.lines.iter().filter(|line| line.role == role) {
         let Some(planned) = &line.step else { continue };
-        // The test cases would have the same results with a query.
+        // Omitting a query does not affect any result, so it needs no note.
         if planned.step.kind() == StepKind::Query {
             continue;
         }

@@ -29,7 +29,7 @@ impl<'a> SurvivalReport<'a> {
         Some(("during the script".to_owned(), row_result(exposure, &Vec::from_iter(windows))))
     }
 
-    /// Returns the promises that only the faults during the script check, each with its table.
+    /// Returns a table for each promise that is checked only in the row "during the script".
     pub(super) fn tables_of_added_promises(&self) -> Vec<(&'a str, Vec<String>)> {
         let mut tables = Vec::new();
         for promise in self.exposure().iter().flat_map(|exposure| &exposure.promises) {

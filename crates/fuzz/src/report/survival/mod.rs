@@ -79,10 +79,11 @@ impl<'a> SurvivalReport<'a> {
     }
 
     fn pass_headline(&self) -> String {
-        let is_named = |loss: &Loss| {
+        // The other faults check only the promises about data, by default.
+        let is_loss_or_restart = |loss: &Loss| {
             matches!(loss.kind, LossKind::Kill | LossKind::CutOff | LossKind::Restart)
         };
-        let cases = self.tested(is_named).cases;
+        let cases = self.tested(is_loss_or_restart).cases;
         let mut promises = self.report.verdict.promises.iter().filter(|result| result.is_fuzzed());
         let has_checked_all =
             promises.all(|result| cases.iter().all(|(_, case)| held(case, result.step())));

@@ -49,7 +49,8 @@ pub trait Backend<'p> {
         None
     }
 
-    /// Returns the sink for announcements that are expensive to make, unless nothing would read them.
+    /// Like [`Backend::sink`], but returns `None` if the sink discards records. Callers can then skip
+    /// building expensive ones.
     fn reading_sink(&mut self) -> Option<&mut dyn Sink> {
         self.sink().filter(|sink| sink.reads())
     }
