@@ -16,6 +16,7 @@ mod debug_access;
 pub mod executor;
 pub mod format;
 mod host;
+pub mod layout;
 mod numbers;
 mod options;
 mod release;

@@ -1,12 +1,12 @@
 //! Command-line parsing for `redis-cli` (cli §2.1-cli §2.5, cli §18.0).
 //!
 //! The parser is hand-written to reproduce redis-cli's quirks. Arguments are processed from left to
-//! right, so an invalid argument is only reported once the parser reaches it. The positional
-//! arguments of `--cluster` end at the first argument that starts with a dash. Stray arguments are
-//! silently ignored.
+//! right, so an invalid argument is only reported once the parser reaches it. The
+//! [layout](super::layout) decides which arguments belong together.
 
 use super::Shell;
 use super::host::Address;
+use super::layout::{Argument, arguments};
 use super::numbers::{atof, atoi, strtol};
 use super::release::{MOVES_SLOT_RANGES, ToolRelease, USES_PRIMARY};
 use sim_store::resp::{Args, args};
@@ -189,14 +189,13 @@ impl ToolOptions {
     ) -> Result<ToolOptions, OptionError> {
         let mut parser = Parser {
             release,
-            rest: words,
             options: ToolOptions::new(shell),
             cluster: ClusterOptions { pipeline: 10, threshold: 2.0, ..ClusterOptions::default() },
             name: None,
             arguments: Vec::new(),
             weights_given: false,
         };
-        parser.read_all()?;
+        parser.read_all(words)?;
         Ok(parser.finish(shell))
     }
 
@@ -207,9 +206,8 @@ impl ToolOptions {
     }
 }
 
-struct Parser<'a> {
+struct Parser {
     release: ToolRelease,
-    rest: &'a [String],
     options: ToolOptions,
     cluster: ClusterOptions,
     /// The subcommand name, once `--cluster` has been parsed.
@@ -218,27 +216,44 @@ struct Parser<'a> {
     weights_given: bool,
 }
 
-impl<'a> Parser<'a> {
+impl Parser {
     fn usage(&self) -> OptionError {
         OptionError::Error(self.release.usage())
     }
 
-    fn read_all(&mut self) -> Result<(), OptionError> {
-        while let Some((word, after)) = self.rest.split_first() {
-            if self.read_flag(word)? || self.read_cluster_flag(word) {
-                self.rest = after;
-            } else if let Some(taken) = self.read_option_with_value(word, after)? {
-                self.rest = &after[taken..];
-            } else if word.starts_with('-') {
-                return Err(unrecognized(word));
-            } else if self.name.is_some() {
-                self.read_late_arguments();
-            } else {
-                self.options.command = self.rest.to_vec();
-                return Ok(());
+    fn read_all(&mut self, words: &[String]) -> Result<(), OptionError> {
+        for argument in arguments(words) {
+            match argument {
+                Argument::Option { index, values } => {
+                    let is_last = index + 1 == words.len();
+                    self.read_option(&words[index], &words[values], is_last)?;
+                }
+                Argument::Operands(operands) => self.arguments = words[operands].to_vec(),
+                Argument::Command(index) => self.options.command = words[index..].to_vec(),
             }
         }
         Ok(())
+    }
+
+    fn read_option(
+        &mut self,
+        option: &str,
+        values: &[String],
+        is_last: bool,
+    ) -> Result<(), OptionError> {
+        let is_known = match (option, values) {
+            ("--cluster-weight", _) if !is_last => return self.read_weights(values),
+            ("--cluster", [name]) => return self.read_cluster_command(name),
+            ("-h", []) if self.release.has(HELP_SUCCEEDS) => {
+                return Err(OptionError::Help(self.release.usage()));
+            }
+            ("-h" | "--cluster", []) => return Err(self.usage()),
+            (_, []) => self.read_flag(option)? || self.read_cluster_flag(option),
+            (_, [value, ..]) => {
+                self.read_client_value(option, value)? || self.read_cluster_value(option, value)
+            }
+        };
+        if is_known { Ok(()) } else { Err(unrecognized(option)) }
     }
 
     /// Parses an option that takes no value. Returns false if `word` is not such an option.
@@ -320,35 +335,6 @@ impl<'a> Parser<'a> {
         true
     }
 
-    /// Parses an option that takes a value and returns the number of values consumed. Returns
-    /// `None` if `word` is not such an option or is the last argument.
-    fn read_option_with_value(
-        &mut self,
-        word: &str,
-        following_words: &'a [String],
-    ) -> Result<Option<usize>, OptionError> {
-        let Some(value) = following_words.first() else {
-            return match word {
-                "-h" if self.release.has(HELP_SUCCEEDS) => {
-                    Err(OptionError::Help(self.release.usage()))
-                }
-                "-h" | "--cluster" => Err(self.usage()),
-                _ => Ok(None),
-            };
-        };
-
-        match word {
-            "--cluster" => self.read_cluster_command(value, following_words).map(Some),
-            "--cluster-weight" => self.read_weights(following_words).map(Some),
-            _ => {
-                // All other options take exactly one value.
-                let is_known =
-                    self.read_client_value(word, value)? || self.read_cluster_value(word, value);
-                Ok(is_known.then_some(1))
-            }
-        }
-    }
-
     /// Parses a general option that takes one value. Returns false if `word` is not such an option.
     fn read_client_value(&mut self, word: &str, value: &str) -> Result<bool, OptionError> {
         let options = &mut self.options;
@@ -398,23 +384,16 @@ impl<'a> Parser<'a> {
         true
     }
 
-    fn read_cluster_command(
-        &mut self,
-        name: &str,
-        after: &'a [String],
-    ) -> Result<usize, OptionError> {
+    fn read_cluster_command(&mut self, name: &str) -> Result<(), OptionError> {
         if self.name.is_some() {
             return Err(self.usage());
         }
         self.name = Some(name.to_owned());
-        // If the name starts with a dash, redis-cli finds no positional arguments after it.
-        let arguments = if name.starts_with('-') { &[] } else { words_before_dash(&after[1..]) };
-        self.arguments = arguments.to_vec();
-        Ok(1 + arguments.len())
+        Ok(())
     }
 
-    /// Consumes the following `name=weight` arguments. An empty list is not an error (cli §2.3).
-    fn read_weights(&mut self, after: &'a [String]) -> Result<usize, OptionError> {
+    /// Stores the `name=weight` arguments. An empty list is not an error (cli §2.3).
+    fn read_weights(&mut self, weights: &[String]) -> Result<(), OptionError> {
         if self.weights_given {
             return Err(OptionError::Error(
                 "WARNING: you cannot use --cluster-weight more than once.\n\
@@ -423,23 +402,9 @@ impl<'a> Parser<'a> {
                     .to_owned(),
             ));
         }
-        let count =
-            after.iter().take_while(|word| !word.starts_with("--") && word.contains('=')).count();
-        self.weights_given = count > 0;
-        self.cluster.weights = after[..count].to_vec();
-        Ok(count)
-    }
-
-    /// Handles positional arguments that follow other options. They are used only if the subcommand
-    /// has no arguments yet (cli §2.1).
-    fn read_late_arguments(&mut self) {
-        let run = words_before_dash(self.rest);
-        if self.arguments.is_empty() {
-            self.arguments = run.to_vec();
-            self.rest = &self.rest[run.len()..];
-        } else {
-            self.rest = &self.rest[1..];
-        }
+        self.weights_given = !weights.is_empty();
+        self.cluster.weights = weights.to_vec();
+        Ok(())
     }
 
     fn finish(self, shell: &Shell) -> ToolOptions {
@@ -453,11 +418,6 @@ impl<'a> Parser<'a> {
         });
         options
     }
-}
-
-fn words_before_dash(words: &[String]) -> &[String] {
-    let end = words.iter().position(|word| word.starts_with('-')).unwrap_or(words.len());
-    &words[..end]
 }
 
 fn unrecognized(word: &str) -> OptionError {

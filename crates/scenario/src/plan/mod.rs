@@ -47,7 +47,7 @@ use crate::file::{Directive, NodesConf, ScenarioFile};
 use crate::located::Located;
 use crate::roster::Roster;
 use crate::source::{ByteSpan, Source};
-use crate::step::{self, Command, Step};
+use crate::step::{self, Command, ContainerRules, Step};
 use crate::units::InvalidValue;
 use crate::words::bad_value;
 use sim_engine::network::{NetworkConfig, NodeNo};
@@ -230,6 +230,8 @@ pub struct PlannedStep {
     /// parsed with sample values.
     pub has_names: bool,
     pub origin: StepOrigin,
+    /// The rules of the container tool, if a process step was written as its command.
+    pub container_rules: Option<ContainerRules>,
     pub step: Step,
 }
 
@@ -262,6 +264,7 @@ impl PlannedStep {
             round: None,
             has_names: false,
             origin: StepOrigin::OwnLine,
+            container_rules: None,
             step,
         }
     }

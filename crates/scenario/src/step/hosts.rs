@@ -22,6 +22,8 @@ use sim_node::clients::command::name_and_key;
 pub struct NamedHosts {
     /// The node in whose container redis-cli runs.
     pub container: Option<NodeNo>,
+    /// Whether kubectl has entered that container, which Kubernetes restarts if its server exits.
+    pub is_pod: bool,
     /// The nodes whose addresses have replaced names in the arguments.
     pub(crate) servers: Vec<NodeNo>,
     /// The node that `create` or `add-node` passes to CLUSTER MEET, if the step gives its name.

@@ -75,7 +75,7 @@ pub use pattern::Pattern;
 pub use pods::{
     Budget, PodAction, PodCount, PodOptions, PodStep, Readiness, is_kubectl_flag, split_pod_name,
 };
-pub use process::ProcessAction;
+pub use process::{ContainerRules, ProcessAction};
 pub use sequence::Sequence;
 pub(crate) use terminal::with_plain_spaces;
 pub use text::Renaming;

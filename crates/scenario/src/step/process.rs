@@ -31,6 +31,17 @@ pub enum ProcessAction {
     Reboot,
 }
 
+/// The ways in which a command of Docker or Compose differs from the process step that it stands for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ContainerRules {
+    /// The time from SIGTERM to SIGKILL in `stop` and `restart`, which also resume a paused
+    /// container. It is `None` for other commands, and `Span(u64::MAX)` for `-t -1`.
+    pub grace: Option<Span>,
+    /// Whether the command leaves out the nodes that it would not change, as Compose does.
+    pub skips_unchanged: bool,
+}
+
 /// The default downtime of a reboot. Most servers spend a few minutes on hardware checks.
 const REBOOT_TAKES: Span = Span::secs(180);
 
