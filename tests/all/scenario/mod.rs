@@ -5,6 +5,7 @@ pub mod assertions;
 pub mod auto_wait;
 mod containers;
 mod directives;
+mod docker;
 mod errors;
 mod faults;
 mod interrupted_cli;

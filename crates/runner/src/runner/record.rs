@@ -161,7 +161,7 @@ pub enum RecordEvent {
     },
     /// A step other than a command has completed.
     Step(String, StepDuration),
-    /// A pod step has made progress, or has stalled.
+    /// A pod step has made progress or has stalled, or Docker has killed a server.
     #[doc(hidden)]
     Pod(PodEvent),
     /// An expectation was met.
@@ -205,12 +205,12 @@ pub struct CliStart {
     pub delayed_step: Option<String>,
 }
 
-/// An event in the replacement of a pod.
+/// An event in the replacement of a pod, or the end of a container's grace period.
 #[derive(Debug, Clone)]
 pub struct PodEvent {
     pub node: NodeNo,
     pub change: PodChange,
-    /// The description, which starts with `pod NAME`.
+    /// The description, which starts with `pod NAME` or `container NAME`.
     pub text: String,
 }
 

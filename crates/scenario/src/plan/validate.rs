@@ -473,7 +473,14 @@ impl<'a> ScriptCheck<'a> {
         let status = &self.status[node.index()];
         let span = step.span.clone();
 
-        if let Some((problem, cause)) = why_impossible(action, status) {
+        let obstacle = why_impossible(action, status);
+        // Compose leaves such a node alone, and may do so with one whose status is unknown.
+        let skips_unchanged = step.container_rules.is_some_and(|rules| rules.skips_unchanged);
+        if skips_unchanged && (obstacle.is_some() || *status == KnownStatus::Unknown) {
+            return;
+        }
+
+        if let Some((problem, cause)) = obstacle {
             let label = "this step would fail";
             let mut error = if *status == KnownStatus::NeverStarted {
                 self.never_started(node, step, label)
@@ -492,9 +499,11 @@ impl<'a> ScriptCheck<'a> {
             self.errors.push(error);
         }
 
+        // A paused process only handles SIGTERM once it is resumed, but Docker ends it either way.
+        let has_grace = step.container_rules.is_some_and(|rules| rules.grace.is_some());
+        let defers_sigterm = matches!(status, KnownStatus::Paused(_)) && !has_grace;
         self.status[node.index()] = match action {
-            // A paused process only handles SIGTERM once it is resumed.
-            ProcessAction::Stop if matches!(status, KnownStatus::Paused(_)) => KnownStatus::Unknown,
+            ProcessAction::Stop if defers_sigterm => KnownStatus::Unknown,
             ProcessAction::Start | ProcessAction::Restart | ProcessAction::Resume => {
                 KnownStatus::Running(Some(span))
             }

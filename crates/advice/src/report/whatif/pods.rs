@@ -11,6 +11,7 @@ use crate::whatif::pods::{self, PodSetting};
 use crate::whatif::{Answer, names};
 use sim_engine::network::NodeNo;
 use sim_runner::runner::record::PodChange;
+use sim_runner::story::narration::capitalize;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{PodAction, PodOptions, PodStep, Readiness};
 use sim_scenario::units::plural;
@@ -46,8 +47,7 @@ impl WhatifReport<'_> {
         let is_same_in_all_runs =
             events.len() == trial.runs() && events.iter().all(|event| event.text == example.text);
         let text = if is_same_in_all_runs {
-            // Capitalises the leading "pod".
-            format!("P{}.", &example.text[1..])
+            format!("{}.", capitalize(&example.text))
         } else {
             let runs = plural(trial.runs(), "run");
             format!("In {} of {runs}, for example: {}.", events.len(), example.text)

@@ -7,7 +7,7 @@
 //! has only one possible value, so it lasts until its stack is empty. Clock jumps add up, so they
 //! need no stack.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use smallvec::SmallVec;
 
@@ -102,6 +102,8 @@ pub(super) struct ActiveFaults {
     /// The faults on each target, oldest first. Healthy targets have no entry.
     stacks: BTreeMap<Target, SmallVec<[Layer; 1]>>,
     next_id: u64,
+    /// The nodes whose latest pause came from `docker pause`.
+    pub(super) frozen: BTreeSet<NodeNo>,
     clocks: BTreeMap<NodeNo, SteppedClock>,
     drops_heartbeats: bool,
     /// The longest delay that any path has had.

@@ -40,6 +40,7 @@ impl dyn Backend<'_> + '_ {
         match command {
             Command::RedisCli(cli) => {
                 self.announce_cli(cli, None);
+                self.watch_pods(cli, false);
                 self.run_redis_cli(&self.with_password(cli))
             }
             Command::Version => self.print(Channel::Stdout, &self.server_version()),
@@ -60,20 +61,16 @@ impl dyn Backend<'_> + '_ {
         cli.with_current_addresses(&self.plan().roster, |node| self.view().address(node))
     }
 
-    /// Returns the error for a command in a container whose server is down.
-    pub(super) fn container_error(&self, cli: &RedisCli) -> Option<String> {
-        let node = cli.hosts.container?;
-        if self.status(node) != ProcessStatus::Down {
-            return None;
-        }
-        Some(format!("Error: container {} is not running\n", self.plan().name(node)))
-    }
-
     fn fail_to_start(&mut self, cli: &RedisCli, error: &str) -> RunResult {
         self.emit(RecordEvent::Command(cli.shown()))?;
         self.emit(RecordEvent::Output(Job::Foreground, Channel::Stderr, error.to_owned()))?;
         self.emit(RecordEvent::Exited(Job::Foreground, 1))?;
         self.script_mut().set_cli_output(cli.clone(), error.to_owned(), "", 1);
+
+        // The attempt takes time, so a pause that only refuses a command still has an effect.
+        if cli.hosts.container.is_some_and(|node| self.is_frozen(node)) {
+            self.advance(self.now() + self.plan().header.start_up)?;
+        }
         Ok(())
     }
 

@@ -53,6 +53,7 @@ impl dyn Backend<'_> + '_ {
         | Fault::PowerOff(node) = *fault
         {
             self.script_mut().timers.cancel_restart(node);
+            self.script_mut().pods.add(node);
         }
         Ok(())
     }
@@ -87,6 +88,11 @@ impl dyn Backend<'_> + '_ {
         let active_faults = &mut self.script_mut().faults;
         let id = active_faults.new_id();
         for setting in settings {
+            if let Setting::Pause(node, _) = setting
+                && step.container_rules.is_some()
+            {
+                active_faults.frozen.insert(node);
+            }
             active_faults.add(id, setting, ends_at);
         }
         self.schedule_expiry(step, id);
@@ -275,7 +281,9 @@ impl dyn Backend<'_> + '_ {
             if let Fault::Pause(node) = *fault
                 && !matches!(self.status(node), ProcessStatus::Paused | ProcessStatus::Crashing)
             {
-                self.script_mut().faults.clear(Target::Pause(node));
+                let active = &mut self.script_mut().faults;
+                active.clear(Target::Pause(node));
+                active.frozen.remove(&node);
             }
         }
     }

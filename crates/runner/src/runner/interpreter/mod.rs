@@ -10,6 +10,7 @@ mod backend;
 mod client;
 mod commands;
 mod conditions;
+mod containers;
 mod error_match;
 mod faults;
 mod listeners;
@@ -70,6 +71,7 @@ use crate::runner::record::{Ending, LogLine, RecordEvent, StepDuration, StepProg
 use crate::runner::{Halt, RunResult};
 use active_faults::ActiveFaults;
 use always::StandingChecks;
+use containers::Selection;
 use listeners::Subscriber;
 use output_check::OutputSource;
 use sim_engine::network::NodeNo;
@@ -386,8 +388,11 @@ impl dyn Backend<'_> + '_ {
 
     fn reviewed_step(&mut self, number: u64, step: &PlannedStep) -> RunResult {
         let begin = self.now();
+        let has_effect = !matches!(self.select_containers(step), Selection::Nothing(_));
         self.step(number, step)?;
-        self.review_step(step, begin);
+        if has_effect || step.after.is_some() {
+            self.review_step(step, begin);
+        }
         self.run_standing_checks()
     }
 
@@ -430,7 +435,15 @@ impl dyn Backend<'_> + '_ {
             self.schedule_step(after, number, step);
             return Ok(());
         }
+        match self.select_containers(step) {
+            Selection::Whole => self.execute(number, step),
+            Selection::Part(part) => self.execute(number, &part),
+            Selection::Nothing(report) => self.emit(report),
+        }
+    }
 
+    /// Executes a step now, and waits until it is complete.
+    fn execute(&mut self, number: u64, step: &PlannedStep) -> RunResult {
         let text = step.text.as_str();
         let begin = self.now();
         let mut skip_reason = None;
@@ -527,10 +540,7 @@ impl dyn Backend<'_> + '_ {
                 self.begin_process_step(step)?;
                 Ok(Progress::AwaitsProcesses)
             }
-            Step::Pods(pods) => {
-                self.begin_pods(step, pods)?;
-                Ok(Progress::AwaitsPods)
-            }
+            Step::Pods(pods) => self.begin_pods(step, pods),
             _ => self.script().impossible("this step cannot be delayed", "remove `after`"),
         }
     }

@@ -5,12 +5,13 @@
 
 mod gates;
 
+use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::names::is_master_with_slots;
 use crate::runner::interpreter::output_check::OutputSource;
-use crate::runner::interpreter::{Backend, status_word};
+use crate::runner::interpreter::{Backend, Progress, status_word};
 use crate::runner::record::{PodChange, PodEvent, RecordEvent, StepDuration};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
@@ -39,12 +40,21 @@ const EVICTION_RETRY: Span = Span::secs(5);
 /// The lasting effects of earlier replacements.
 #[derive(Debug, Clone, Default)]
 pub(super) struct PodHistory {
+    /// The nodes that have been started during the run.
+    started: BTreeSet<NodeNo>,
     /// The number of addresses that have been considered for new pods.
     addresses: u32,
     /// Each replaced pod, with the address that it had before.
     replaced: Vec<(NodeNo, SocketAddr)>,
     /// The pods that have never passed their probe.
     stalled: Vec<(NodeNo, Readiness)>,
+}
+
+impl PodHistory {
+    /// Records that a node has been started, so that it counts as a pod even while it is down.
+    pub(super) fn add(&mut self, node: NodeNo) {
+        self.started.insert(node);
+    }
 }
 
 /// The replacement of one pod.
@@ -91,13 +101,41 @@ impl Replacement {
 
 impl dyn Backend<'_> + '_ {
     /// Deletes the first pod of a sequential step, or else all of its pods.
-    pub(super) fn begin_pods(&mut self, step: &PlannedStep, pods: &PodStep) -> RunResult {
+    pub(super) fn begin_pods(&mut self, step: &PlannedStep, pods: &PodStep) -> RunResult<Progress> {
         self.script_mut().begin_output(OutputSource::Text);
+
+        // A deletion that names its pods implies that they exist.
+        let mut nodes = pods.nodes.clone();
+        if pods.action != PodAction::Delete || nodes.len() == self.plan().roster.members().count() {
+            nodes.retain(|&node| self.pod_exists(node));
+        }
+        if nodes.is_empty() {
+            let reason = StepDuration::skip_note("none of its pods has been started");
+            return Ok(Progress::Done(Some(reason)));
+        }
+
         let now = self.now();
         if pods.options.is_sequential {
-            return self.replace_in_turn(step, &pods.nodes, now);
+            self.replace_in_turn(step, &nodes, now)?;
+        } else {
+            for node in nodes {
+                self.replace_in_turn(step, &[node], now)?;
+            }
         }
-        pods.nodes.iter().try_for_each(|&node| self.replace_in_turn(step, &[node], now))
+        Ok(Progress::AwaitsPods)
+    }
+
+    /// Returns false for a node that has never run, such as one that is declared for a later scale-up.
+    fn pod_exists(&self, node: NodeNo) -> bool {
+        let plan = self.plan();
+        let is_formed = plan.formation.is_some_and(|formation| node.0 < formation.running);
+        if is_formed || self.status(node) != ProcessStatus::Down {
+            return true;
+        }
+        self.script().pods.started.contains(&node)
+            || plan.nodes[node.index()].nodes_conf.is_some()
+            || plan.roster.unready_pods.contains(&self.pod_name(node))
+            || plan.absent().contains(&node)
     }
 
     /// Waits until the given pod step, or every pod step, has ended.
@@ -201,8 +239,8 @@ impl dyn Backend<'_> + '_ {
         }
 
         if now >= pod.deadline {
-            self.report_pod(node, PodChange::Killed, "has exceeded its grace period")?;
-            let _ = self.apply(&Fault::Kill(node));
+            let text = self.add_pod_output(node, "has exceeded its grace period");
+            self.kill_after_grace(node, text)?;
         }
         self.check_pod_at(now + POLL, step, pod);
         Ok(())
@@ -283,6 +321,7 @@ impl dyn Backend<'_> + '_ {
     /// Starts the grace period, with the preStop hook or else with SIGTERM.
     fn delete_pod(&mut self, pod: &mut Replacement, options: &PodOptions) -> RunResult {
         self.report_pod(pod.node, PodChange::Deleted, "is deleted")?;
+        self.review_replacement(pod.node);
         pod.deadline = self.now() + options.grace;
 
         let has_hook = options.fails_over && options.grace > Span::ZERO;
@@ -410,6 +449,7 @@ impl dyn Backend<'_> + '_ {
     fn start_pod(&mut self, node: NodeNo, options: &PodOptions) -> RunResult {
         let old_address = self.view().address(node);
         let history = &mut self.script_mut().pods;
+        history.add(node);
         history.replaced.push((node, old_address));
         history.stalled.retain(|(other, _)| *other != node);
 
@@ -524,9 +564,15 @@ impl dyn Backend<'_> + '_ {
 
     /// Emits an event, and makes it visible to `expect output`.
     fn report_pod(&mut self, node: NodeNo, change: PodChange, text: &str) -> RunResult {
-        let text = format!("pod {} {text}", self.pod_name(node));
-        self.script_mut().output.extend([&text, "\n"]);
+        let text = self.add_pod_output(node, text);
         self.emit_from_timer(RecordEvent::Pod(PodEvent { node, change, text }))
+    }
+
+    /// Adds a sentence about a pod to the output of the step, and returns it.
+    fn add_pod_output(&mut self, node: NodeNo, predicate: &str) -> String {
+        let text = format!("pod {} {predicate}", self.pod_name(node));
+        self.script_mut().output.extend([&text, "\n"]);
+        text
     }
 }
 

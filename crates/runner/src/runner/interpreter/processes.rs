@@ -15,6 +15,8 @@ use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::{ProcessAction, Step};
+use sim_scenario::units::human;
+use sim_store::time::{Span, Time};
 
 /// The hint for a server that cannot listen on its addresses.
 const BIND_HINT: &str = "remove `bind` unless it has this node's address, and give the nodes of one host different ports";
@@ -24,6 +26,8 @@ const BIND_HINT: &str = "remove `bind` unless it has this node's address, and gi
 pub(super) struct ProcessJob {
     pub(super) step: PlannedStep,
     tasks: VecDeque<(Task, NodeNo)>,
+    /// The end of the grace period of the processes whose exit is awaited.
+    grace_ends: Time,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -41,9 +45,30 @@ enum Task {
 }
 
 impl ProcessJob {
+    fn new(step: &PlannedStep, tasks: VecDeque<(Task, NodeNo)>) -> ProcessJob {
+        ProcessJob { step: step.clone(), tasks, grace_ends: NEVER }
+    }
+
     pub(super) fn awaits_exit(&self, node: NodeNo) -> bool {
         self.tasks.contains(&(Task::AwaitExit, node))
     }
+
+    fn exiting_nodes(&self) -> impl Iterator<Item = NodeNo> {
+        self.tasks.iter().filter(|&&(task, _)| task == Task::AwaitExit).map(|&(_, node)| node)
+    }
+
+    /// Returns the time at which the job sends SIGKILL, or `NEVER`.
+    pub(super) fn kill_time(&self) -> Time {
+        if self.grace_ends == NEVER || self.exiting_nodes().next().is_none() {
+            return NEVER;
+        }
+        self.grace_ends
+    }
+}
+
+/// Returns the time from SIGTERM to SIGKILL, if the step is Docker's `stop` or `restart`.
+fn grace_of(step: &PlannedStep) -> Option<Span> {
+    step.container_rules?.grace
 }
 
 fn for_each_node(tasks: &[Task], nodes: &[NodeNo]) -> VecDeque<(Task, NodeNo)> {
@@ -71,7 +96,9 @@ impl dyn Backend<'_> + '_ {
 
     /// Begins a step that acts on processes or machines, except for `pause`.
     pub(super) fn begin_process_step(&mut self, step: &PlannedStep) -> RunResult {
+        self.review_process_step(&step.step);
         let stays_down = step.lasts.is_some();
+        let mut grace_ends = NEVER;
         let tasks = match &step.step {
             // All nodes are launched before the first wait, so that they start concurrently.
             Step::Process(ProcessAction::Start, nodes) => {
@@ -88,9 +115,17 @@ impl dyn Backend<'_> + '_ {
             }
             &Step::RestartAt(node, _) => {
                 self.change_machine(&step.step, stays_down)?;
+                self.script_mut().pods.add(node);
                 self.cancel_tasks(&[Task::StartIfDown, Task::AwaitPorts], &[node]);
                 let last_task = if stays_down { Task::AwaitMachine } else { Task::AwaitPorts };
                 for_each_node(&[last_task], &[node])
+            }
+            Step::Process(ProcessAction::Stop, nodes) if grace_of(step).is_some() => {
+                for &node in nodes {
+                    grace_ends = self.request_exit(step, node)?;
+                }
+                self.cancel_tasks(&[Task::AwaitPorts], nodes);
+                for_each_node(&[Task::AwaitExit], nodes)
             }
             Step::Process(action, nodes) => {
                 self.inject(&Vec::from_iter(nodes.iter().filter_map(|&node| action.fault(node))))?;
@@ -109,7 +144,7 @@ impl dyn Backend<'_> + '_ {
         if tasks.iter().any(|&(task, _)| task == Task::AwaitPorts) {
             self.keep_last_log_lines();
         }
-        self.continue_job(ProcessJob { step: step.clone(), tasks })?;
+        self.continue_job(ProcessJob { grace_ends, ..ProcessJob::new(step, tasks) })?;
         self.schedule_restart(step);
         // A kill can be the exit that another job is waiting for.
         self.poll_processes()
@@ -118,7 +153,7 @@ impl dyn Backend<'_> + '_ {
     /// Starts a node on behalf of `step`, as soon as its current process has exited.
     pub(super) fn start_after_exit(&mut self, step: &PlannedStep, node: NodeNo) -> RunResult {
         let tasks = for_each_node(&[Task::AwaitExit, Task::StartIfDown], &[node]);
-        self.continue_job(ProcessJob { step: step.clone(), tasks })
+        self.continue_job(ProcessJob::new(step, tasks))
     }
 
     /// Executes `redis-server`, which is no error of the script if the server exits again.
@@ -157,6 +192,31 @@ impl dyn Backend<'_> + '_ {
         Ok(())
     }
 
+    /// Kills the servers that have not exited within the grace period of Docker's `stop` or `restart`.
+    pub(super) fn kill_overdue_containers(&mut self) -> RunResult {
+        let now = self.now();
+        let mut overdue = Vec::new();
+        for job in self.script_mut().timers.jobs.iter_mut().filter(|job| job.kill_time() <= now) {
+            job.grace_ends = NEVER;
+            let grace = grace_of(&job.step).expect("only a grace period sets a kill time");
+            overdue.extend(job.exiting_nodes().map(|node| (node, grace)));
+        }
+        if overdue.is_empty() {
+            return Ok(());
+        }
+
+        for (node, grace) in overdue {
+            if self.status(node) != ProcessStatus::Down {
+                let name = self.plan().name(node);
+                let text =
+                    format!("container {name} has exceeded its grace period of {}", human(grace));
+                self.kill_after_grace(node, format!("{text}, and is killed"))?;
+            }
+        }
+        self.poll_processes()?;
+        self.run_standing_checks()
+    }
+
     fn find_ready_job(&self) -> Option<usize> {
         let mut jobs = self.script().timers.jobs.iter();
         jobs.position(|job| {
@@ -190,7 +250,7 @@ impl dyn Backend<'_> + '_ {
                 }
                 (Task::Restart, _) if self.is_shutting_down(node) => self.start_when_down(node),
                 (Task::Restart, _) | (Task::Start, ProcessStatus::Crashing) => {
-                    self.request_exit(node)?;
+                    job.grace_ends = self.request_exit(&job.step, node)?;
                     job.tasks.push_front((Task::StartIfDown, node));
                     job.tasks.push_front((Task::AwaitExit, node));
                 }
@@ -216,19 +276,27 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    fn request_exit(&mut self, node: NodeNo) -> RunResult {
+    /// Sends SIGTERM on behalf of `step`, and returns the end of the grace period, or `NEVER`.
+    fn request_exit(&mut self, step: &PlannedStep, node: NodeNo) -> RunResult<Time> {
         let status = self.status(node);
+        let grace = grace_of(step);
+        // Docker only resumes the containers that it has paused itself.
+        let resumes =
+            if grace.is_some() { self.is_frozen(node) } else { status == ProcessStatus::Paused };
+
         if status != ProcessStatus::Crashing {
             self.must_apply(&Fault::Terminate(node))?;
         }
-        if status == ProcessStatus::Paused {
+        if resumes {
             self.must_apply(&Fault::Resume(node))?;
         }
-        Ok(())
+        Ok(grace.map_or(NEVER, |grace| self.now() + grace))
     }
 
     fn launch(&mut self, node: NodeNo) -> RunResult {
+        self.review_start(node);
         self.must_apply(&Fault::Start(node))?;
+        self.script_mut().pods.add(node);
         self.script_mut().timers.cancel_restart(node);
         Ok(())
     }

@@ -9,6 +9,7 @@ use std::mem::replace;
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::active_faults::FaultId;
+use crate::runner::interpreter::containers::Selection;
 use crate::runner::interpreter::patterns::RunningPatterns;
 use crate::runner::interpreter::pods::Replacement;
 use crate::runner::interpreter::processes::ProcessJob;
@@ -108,6 +109,11 @@ impl Timers {
         !self.after_deaths.is_empty() || !self.jobs.is_empty()
     }
 
+    /// Returns true if a step has signalled a node, and is waiting for its exit.
+    pub(super) fn awaits_exit(&self, node: NodeNo) -> bool {
+        self.jobs.iter().any(|job| job.awaits_exit(node))
+    }
+
     pub(super) fn add_pod(&mut self, at: Time, step: &PlannedStep, pod: Replacement) {
         self.add(at, Timer { step: step.clone(), action: TimerAction::Pod(pod) });
     }
@@ -158,6 +164,7 @@ impl ScriptState {
     #[must_use]
     pub fn next_timer(&self) -> Time {
         let timer = self.timers.queue.first_key_value().map_or(NEVER, |((at, _), _)| *at);
+        let timer = self.timers.jobs.iter().map(ProcessJob::kill_time).fold(timer, Time::min);
         let due = timer.min(self.timers.patterns.due().unwrap_or(NEVER)).min(self.standing.due());
         if self.timers.cutoff.is_some_and(|cutoff| due >= cutoff) { NEVER } else { due }
     }
@@ -242,7 +249,7 @@ impl dyn Backend<'_> + '_ {
             let is_exit_pending = nodes.iter().any(|&node| {
                 self.is_shutting_down(node)
                     || (timer.is_crash_point && self.is_armed(node))
-                    || self.script().timers.jobs.iter().any(|job| job.awaits_exit(node))
+                    || self.script().timers.awaits_exit(node)
             });
             if is_exit_pending {
                 index += 1;
@@ -274,6 +281,7 @@ impl dyn Backend<'_> + '_ {
         if self.script().standing.due() <= self.now() {
             self.run_standing_checks()?;
         }
+        self.kill_overdue_containers()?;
 
         loop {
             let now = self.now();
@@ -296,7 +304,11 @@ impl dyn Backend<'_> + '_ {
                     Err(halt) => return self.skip_if_impossible(Err(halt), &step.text),
                 };
                 self.announce(&step, StepProgress::TimerBegins);
-                let outcome = self.step_without_waiting(number, &step);
+                let outcome = match self.select_containers(&step) {
+                    Selection::Whole => self.step_without_waiting(number, &step),
+                    Selection::Part(part) => self.step_without_waiting(number, &part),
+                    Selection::Nothing(report) => self.emit_from_timer(report),
+                };
                 self.skip_if_impossible(outcome, &step.text)?;
                 self.announce(&step, StepProgress::TimerEnds);
                 Ok(())
@@ -350,6 +362,7 @@ impl dyn Backend<'_> + '_ {
         }
         self.emit_from_timer(RecordEvent::Step(text.to_owned(), StepDuration::default()))?;
         self.announce_cli(cli, Some(text));
+        self.watch_pods(cli, true);
         self.spawn_redis_cli(&self.with_password(cli))
     }
 

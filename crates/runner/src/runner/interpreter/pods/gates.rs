@@ -88,7 +88,7 @@ impl dyn Backend<'_> + '_ {
         let roster = &self.plan().roster;
         let has_pod_table = roster.members().any(|node| roster.machine(node).is_some());
         let mut pods = Vec::new();
-        for node in roster.members() {
+        for node in roster.members().filter(|&node| self.pod_exists(node)) {
             let is_ready = self.is_pod_ready(node, step.options.readiness);
             // A dead node that is not in the pod table is only an entry that was never forgotten.
             if !is_ready && has_pod_table && roster.pod(node).or(roster.machine(node)).is_none() {

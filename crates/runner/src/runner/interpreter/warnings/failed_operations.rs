@@ -1,5 +1,6 @@
 //! Notes every operation that has failed without a step that checks its output.
 
+use crate::runner::interpreter::containers::EXEC_REFUSED;
 use crate::runner::interpreter::error_match::name_of_error;
 use crate::runner::interpreter::output_check::CheckedOutput;
 use crate::runner::interpreter::{Backend, ScriptState, printed_errors};
@@ -44,7 +45,7 @@ impl<'a> FailedOperation<'a> {
             let Some(error) = error.filter(|_| kind.changes_cluster()) else { continue };
             let ends_process =
                 matches!(kind, StepKind::Fault | StepKind::Operation(Operation::Stop));
-            if !(ends_process && is_disconnect(error)) {
+            if error.starts_with(EXEC_REFUSED) || !(ends_process && is_disconnect(error)) {
                 failures.push(FailedOperation { span, name, error });
             }
         }

@@ -8,6 +8,7 @@ mod last_slot;
 mod negations;
 mod notes;
 mod pending_meets;
+mod pod_exits;
 mod stale_roles;
 mod undetected;
 mod unknown_ids;
@@ -21,6 +22,7 @@ pub(crate) use last_slot::{LAST_SLOT_CURE, SETSLOT_ON_REPLICA};
 pub(crate) use notes::RunNote;
 use notes::RunNotes;
 pub(crate) use pending_meets::unknown_node_in;
+use pod_exits::PodExits;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Operation, RedisCli, Step, quote_word};
@@ -111,6 +113,7 @@ pub(super) struct Warnings {
     last_removal: Option<Time>,
     reviewed_differences: usize,
     notes: RunNotes,
+    pod_exits: PodExits,
 }
 
 impl Warnings {
@@ -172,6 +175,7 @@ impl dyn Backend<'_> + '_ {
         if !self.script().warnings.is_enabled {
             return;
         }
+        self.review_pod_exits();
         if let Some(action) = LastAction::of(step, self.now()) {
             self.script_mut().warnings.last_action = action;
         }

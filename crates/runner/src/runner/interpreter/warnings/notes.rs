@@ -54,7 +54,10 @@ impl ScriptState {
         }
         notes.extend(about_timing);
 
-        let notes: BTreeSet<(usize, String)> = notes.into_iter().chain(about_input).collect();
+        let mut notes: BTreeSet<(usize, String)> = notes.into_iter().chain(about_input).collect();
+        for RunNote { span, text } in self.warnings.pod_exits.notes(plan) {
+            notes.insert((span.start, text));
+        }
         for (offset, text) in notes {
             let place = plan.source.location(offset);
             reported.push(format!("{}:{}: {text}", place.name, place.line));
