@@ -151,7 +151,8 @@ pub(super) fn with_kubectl_flags(mut args: Vec<OsString>) -> Vec<OsString> {
     for arg in kubectl_args {
         let word = arg.to_string_lossy().into_owned();
         let is_negative_value = follows_flag && word.parse::<i64>().is_ok_and(i64::is_negative);
-        let is_flag = is_kubectl_flag(&word);
+        // kubectl has `--as` too, but here it selects the version.
+        let is_flag = is_kubectl_flag(&word) && word.split('=').next() != Some("--as");
         if is_flag || is_negative_value {
             *arg = format!(" {word}").into();
         }

@@ -24,6 +24,7 @@ mod imports;
 pub mod inquiry;
 pub mod listing;
 pub mod located;
+mod pasted;
 pub mod plan;
 mod pod_options;
 pub mod relocate;

@@ -42,9 +42,9 @@ pub struct Roster {
     /// The nodes that are not in cluster mode.
     standalone: BTreeSet<NodeNo>,
     files: FileNames,
-    /// Whether `[cluster]` has `addresses`. The script is then read as a runbook: a port on localhost
-    /// leads to the only node that has it, and the input of a session needs no `> `.
-    pub(crate) has_listed_addresses: bool,
+    /// Whether the script is a runbook, which it is if `[cluster]` has `addresses`. A port on localhost
+    /// then leads to the only node that has it, and every command is read like one in a container.
+    pub is_runbook: bool,
     /// The options that a Helm chart gives the pods, which are the defaults of pod steps.
     pub chart: Option<PodOptions>,
     /// The pods that the pod table shows as not ready, including those that match no node.
@@ -133,7 +133,7 @@ impl Roster {
     /// Returns the node at another address to which this port of the loopback address leads.
     pub(crate) fn forwarded(&self, port: u16) -> Option<NodeNo> {
         let &[node] = self.by_port.get(&port)?.as_slice() else { return None };
-        (self.has_listed_addresses && self.address(node).ip() != DEFAULT_IP).then_some(node)
+        (self.is_runbook && self.address(node).ip() != DEFAULT_IP).then_some(node)
     }
 
     /// Returns the hint for a name that no node has. It shows a range from `first_number`, if the

@@ -5,6 +5,7 @@ use toml::de::{DeArray, DeValue};
 
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::located::Located;
+use crate::pasted::pipeline::has_comment;
 use crate::source::{ByteSpan, Source};
 use crate::tree::TreeTable;
 use crate::words::Line;
@@ -15,23 +16,30 @@ pub const STEP_BYTES_MAX: usize = 100_000;
 /// Returns the steps of a text, each with its range in that text.
 ///
 /// Blank lines and indentation are skipped. As in a shell, a trailing backslash continues any line
-/// except a comment.
+/// that does not end with a comment.
 #[must_use]
 pub fn split(text: &str) -> Vec<Located<String>> {
     let mut steps = Vec::new();
     let mut unfinished: Option<Located<String>> = None;
     let mut line_start = 0;
+    let mut open_quote = None;
     for line in text.split_inclusive('\n') {
         let content = line.trim_end();
         let mut step = unfinished.take().unwrap_or_default();
         let mut piece = content;
         if step.value.is_empty() {
             piece = content.trim_start();
+            open_quote = None;
             step.span.start = line_start + content.len() - piece.len();
         }
 
         let is_comment = step.value.is_empty() && piece.starts_with('#');
-        let continues = !is_comment && is_continued(piece);
+        // The input of redis-cli has no comments.
+        let is_input = if step.value.is_empty() { piece } else { &step.value }.starts_with('>');
+        let mut continues = !is_comment && is_continued(piece);
+        if continues && !is_input {
+            continues = !has_comment(piece, &mut open_quote);
+        }
         let backslash_len = usize::from(continues);
         step.value.push_str(&piece[..piece.len() - backslash_len]);
         if !piece.is_empty() {

@@ -10,6 +10,7 @@ pub use line::{Line, Word};
 pub use ranges::expand;
 
 pub(crate) use groups::port_range;
+pub(crate) use line::written_words;
 
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::roster::{NodeLookupError, Roster};
@@ -38,6 +39,13 @@ pub(crate) struct Remarks {
     pub(crate) warnings: Vec<Diagnostic>,
 }
 
+impl Remarks {
+    /// Records a note that tells the user how the line was interpreted. It replaces an earlier one.
+    pub(crate) fn add_note(&mut self, note: Option<String>) {
+        self.note = note.or(self.note.take());
+    }
+}
+
 impl<'a> Cursor<'a> {
     #[must_use]
     pub fn new(line: &'a Line, words: &'a [Word], roster: &'a Roster) -> Cursor<'a> {
@@ -46,7 +54,7 @@ impl<'a> Cursor<'a> {
 
     /// Records a note that tells the user how the line was interpreted.
     pub(crate) fn add_note(&mut self, note: Option<String>) {
-        self.remarks.note = note.or(self.remarks.note.take());
+        self.remarks.add_note(note);
     }
 
     /// Records that the line may not mean what its author intended. The hint must name the step to
@@ -119,8 +127,7 @@ impl<'a> Cursor<'a> {
     /// Returns the error for an unexpected end of line. `expected` describes what is missing.
     #[must_use]
     pub fn missing(&self, expected: &str) -> Diagnostic {
-        let span = self.line.whole();
-        Diagnostic::new("incomplete step", span.end..span.end, format!("expected {expected}"))
+        incomplete(self.line.whole().end, expected)
     }
 
     /// Consumes the keyword `text`.
@@ -230,14 +237,36 @@ impl<'a> Cursor<'a> {
     /// # Errors
     /// Fails if there are any words left.
     pub fn finish(&self) -> Result<(), Diagnostic> {
-        match self.peek() {
-            None => Ok(()),
-            Some(word) => {
-                let message = format!("unexpected `{}`", word.text);
-                Err(Diagnostic::new(message, word.span.clone(), "expected the end of the step"))
-            }
+        self.peek().map_or(Ok(()), |word| Err(word.unexpected()))
+    }
+
+    /// Consumes the words that `read` removes from the front of the remaining ones.
+    pub(crate) fn consume<T>(&mut self, read: impl FnOnce(&mut &'a [Word]) -> T) -> T {
+        let mut rest = self.ahead();
+        let result = read(&mut rest);
+        self.next = self.words.len() - rest.len();
+        result
+    }
+}
+
+fn incomplete(end: usize, expected: &str) -> Diagnostic {
+    Diagnostic::new("incomplete step", end..end, format!("expected {expected}"))
+}
+
+/// Returns the words of a line, skipping any `at TIME` and `after DURATION` prefix.
+pub fn from_verb(line: &str) -> impl Iterator<Item = &str> {
+    let mut words = line.split_whitespace().peekable();
+    for time in ["at", "after"] {
+        if words.next_if(|&word| word == time).is_some() {
+            words.next();
         }
     }
+    words
+}
+
+/// Returns the offset of `part`, which is a slice of `text`.
+pub(crate) fn offset_in(text: &str, part: &str) -> usize {
+    part.as_ptr().addr() - text.as_ptr().addr()
 }
 
 /// Returns the error for a word that is not one of `choices`.

@@ -1,17 +1,17 @@
-//! Writes the waits of `auto-wait` into the script, for tools that go on to edit it.
+//! Writes a script as resolved steps, for tools that go on to edit it.
 //!
-//! An automatic wait depends on the steps around it, so adding, removing or splitting a line could
-//! otherwise change the waits of other lines.
+//! An automatic wait depends on the steps around it, and a line in a shell or a session on those
+//! before it. Adding, removing or splitting a line could otherwise change the meaning of others.
 
 use crate::file::{ScenarioFile, ScriptStep};
 use crate::located::Located;
 use crate::plan::auto_wait::{WAIT, has_wait};
-use crate::plan::{Plan, PlannedStep, split_sequences};
+use crate::plan::{LineContext, Plan, PlannedStep, split_sequences};
 use crate::source::ByteSpan;
 use crate::step::{Command, Step};
 
-/// Returns an equivalent scenario without `auto-wait`. `plan` must have been loaded from a
-/// [serialisation](ScenarioFile::to_toml) of the same script.
+/// Returns an equivalent scenario without `auto-wait`, in which no line depends on another. `plan`
+/// must have been loaded from a [serialisation](ScenarioFile::to_toml) of the same script.
 #[must_use]
 pub fn with_written_waits(file: &ScenarioFile, plan: &Plan) -> ScenarioFile {
     write_waits(file, plan, PlannedStep::unrolled_lines)
@@ -22,7 +22,20 @@ pub fn with_written_waits(file: &ScenarioFile, plan: &Plan) -> ScenarioFile {
 #[doc(hidden)]
 #[must_use]
 pub fn with_reopened_sessions(file: &ScenarioFile, plan: &Plan) -> ScenarioFile {
-    write_waits(file, plan, |planned| lines_with(planned, &[WAIT, &planned.text]))
+    write_waits(file, plan, |planned| lines_with(planned, &[WAIT, &planned.resolved_text()]))
+}
+
+impl Plan {
+    /// Returns true if [`with_written_waits`] would change the script.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_dependent_lines(&self) -> bool {
+        self.test.auto_wait || self.steps.iter().any(is_dependent)
+    }
+}
+
+fn is_dependent(planned: &PlannedStep) -> bool {
+    matches!(planned.context, LineContext::Completed | LineContext::OpensShell)
 }
 
 impl PlannedStep {
@@ -40,7 +53,7 @@ fn write_waits(
     lines_of: fn(&PlannedStep) -> Vec<String>,
 ) -> ScenarioFile {
     let mut written = file.clone();
-    if !plan.test.auto_wait {
+    if !plan.has_dependent_lines() {
         return written;
     }
     // The plan's spans refer to the serialisation, and those of `file` to the user's text.
@@ -58,14 +71,15 @@ fn write_waits(
             remaining.split_at(remaining.iter().take_while(|step| is_own(step)).count());
         remaining = later;
 
-        // A loop stays a loop unless its rounds have waits, which can differ between them.
+        // A loop stays a loop unless its lines are dependent, or its rounds have waits, which can differ.
         let (body, wait) = own.split_at(own.len() - usize::from(ends_with_auto_wait(own)));
         let is_loop = body.first().is_some_and(|step| step.round.is_some());
-        let mut entries = if is_loop && !body.iter().any(has_wait) {
-            split_sequences(std::slice::from_ref(entry), &plan.source, &plan.roster)
-        } else {
-            body.iter().flat_map(lines_of).map(entry_of).collect()
-        };
+        let mut entries =
+            if is_loop && !body.iter().any(|step| has_wait(step) || is_dependent(step)) {
+                split_sequences(std::slice::from_ref(entry), &plan.source, &plan.roster)
+            } else {
+                body.iter().flat_map(lines_of).map(entry_of).collect()
+            };
         entries.extend(wait.iter().flat_map(lines_of).map(entry_of));
 
         set_spans(&mut entries, &original.span);

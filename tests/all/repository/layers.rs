@@ -62,6 +62,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &["diagnostic", "located", "roster"],
             &["file", "template", "text", "tree"],
             &["schema", "shape", "words"],
+            &["pasted"],
             &["condition", "step_lines"],
             &["inquiry"],
             &["step"],

@@ -350,10 +350,10 @@ fn select(
                 // Only setup steps keep their `at` prefix. A promise, which is an expectation that
                 // must survive the faults, runs after the quiet period instead.
                 let text = match &line.step {
-                    Some(step) if line.role != LineRole::Setup => &step.text,
-                    _ => written,
+                    Some(step) if line.role != LineRole::Setup => step.resolved_text(),
+                    _ => written.clone(),
                 };
-                selected.push(Located::new(ScriptStep::Line(text.clone())));
+                selected.push(Located::new(ScriptStep::Line(text)));
             }
             ScriptStep::Repeat(table) => {
                 let steps = select(&table.steps, lines, is_wanted);

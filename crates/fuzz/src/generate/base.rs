@@ -67,13 +67,20 @@ impl BaseScenario {
         write_waits: fn(&ScenarioFile, &Plan) -> ScenarioFile,
     ) -> Result<BaseScenario, InvalidBaseScenario> {
         let (loadable_file, plan) = loadable(&file).ok_or(InvalidBaseScenario::Invalid)?;
-        if file.script.value.has_auto_wait() && !file.script.value.steps.is_empty() {
-            // Test cases select and move lines, so each wait has to be a line of its own.
+        if !file.script.value.steps.is_empty() {
+            // Test cases select and move lines, so no line may depend on another.
             let as_written = trial::load(&with_started_workloads(&loadable_file))
-                .or_else(|_| trial::load(&loadable_file))
-                .map_err(|_| InvalidBaseScenario::Invalid)?;
-            let base = BaseScenario::of(write_waits(&file, &as_written))?;
-            return Ok(BaseScenario { input: Some(Arc::new(file)), ..base });
+                .or_else(|_| trial::load(&loadable_file));
+            match as_written {
+                Ok(as_written) if as_written.has_dependent_lines() => {
+                    let base = BaseScenario::of(write_waits(&file, &as_written))?;
+                    return Ok(BaseScenario { input: Some(Arc::new(file)), ..base });
+                }
+                Err(_) if file.script.value.has_auto_wait() => {
+                    return Err(InvalidBaseScenario::Invalid);
+                }
+                _ => {}
+            }
         }
 
         let configs: Vec<_> =

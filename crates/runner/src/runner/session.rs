@@ -89,7 +89,8 @@ enum Actor {
 #[derive(Debug, Clone)]
 struct DoneStep {
     at: Time,
-    line: String,
+    /// The resolved step, followed by its input.
+    lines: Vec<String>,
     is_unmet: bool,
 }
 
@@ -158,8 +159,9 @@ impl<'a> LiveSession<'a> {
         // Keep the script's own time limit, so that a step that hangs fails just as it does in
         // `sim run`. If the limit is too short for the script to load, retry without it.
         let plan = load(&text(file)).or_else(|_| load(&text(&without_limit(file))))?;
-        if plan.test.auto_wait {
-            // The session adds steps to the script, which must not get automatic waits.
+        if plan.has_dependent_lines() {
+            // The session adds steps to the script, which must neither get automatic waits nor be read
+            // by the script's shell.
             return LiveSession::begin(&sim_scenario::with_written_waits(file, &plan), load);
         }
         let base = without_limit(file);
@@ -474,7 +476,7 @@ impl<'a> LiveSession<'a> {
             let is_superseded = step.is_unmet
                 && self.done[index..]
                     .iter()
-                    .any(|later| !later.is_unmet && later.line == step.line);
+                    .any(|later| !later.is_unmet && later.lines == step.lines);
             !is_superseded
         })?;
         Some(sim_scenario::plan::recording::with_revision(&text(&file)))
@@ -506,7 +508,9 @@ impl<'a> LiveSession<'a> {
         let script = &mut file.script.value.steps;
         for (index, step) in self.done.iter().enumerate() {
             if keep_step(index, step) {
-                script.push(script_line(format!("{}{}", time_of(step.at), step.line)));
+                let (line, input) = step.lines.split_first().expect("a step has a line");
+                script.push(script_line(format!("{}{line}", time_of(step.at))));
+                script.extend(input.iter().map(script_line));
             }
         }
         if self.is_cut_short {

@@ -31,6 +31,8 @@ enum Role {
     /// transition, or asks for a prediction.
     EarlyCheck,
     Comment,
+    /// A line that does not involve the cluster, such as `echo`, `docker ps` or `exit`.
+    Inert,
     Other,
 }
 
@@ -116,7 +118,11 @@ fn actions_of(steps: &[PlannedStep]) -> Vec<Action> {
         actions.push(Action { role: Role::Other, ..first });
         for (line, typed) in cli.typed.iter().enumerate() {
             let kind = StepKind::of_command(&typed.words());
-            let role = if kind.changes_cluster() { Role::Change(kind) } else { Role::Other };
+            let role = match kind {
+                _ if typed.is_quit() => Role::Inert,
+                _ if kind.changes_cluster() => Role::Change(kind),
+                _ => Role::Other,
+            };
             let line = Some(line);
             actions.push(Action { step, line, role, is_scheduled: false, continues_line: false });
         }
@@ -139,6 +145,7 @@ fn role_of(planned: &PlannedStep) -> Role {
         Step::Expect(condition) if condition.reads_output() => Role::EarlyCheck,
         Step::ExpectAlways(_) | Step::Ask => Role::EarlyCheck,
         Step::Note(_) => Role::Comment,
+        Step::Command(Command::Nothing | Command::Password(_) | Command::Version) => Role::Inert,
         step if step.kind().changes_cluster() => Role::Change(step.kind()),
         _ => Role::Other,
     }
@@ -147,6 +154,7 @@ fn role_of(planned: &PlannedStep) -> Role {
 fn find_places(actions: &[Action], mut has_cluster: bool) -> Vec<Place> {
     let mut places = Vec::new();
     let mut unsettled_change = None;
+    let precedes_wait = find_written_waits(actions);
     for (index, action) in actions.iter().enumerate() {
         let following = &actions[index + 1..];
         if action.is_scheduled || action.role == Role::Wait {
@@ -161,6 +169,7 @@ fn find_places(actions: &[Action], mut has_cluster: bool) -> Vec<Place> {
 
         if let Some(change) = unsettled_change
             && action.role != Role::Comment
+            && !precedes_wait[index]
             && !postpones_wait(following)
         {
             places.push(Place { after: index, change });
@@ -168,6 +177,18 @@ fn find_places(actions: &[Action], mut has_cluster: bool) -> Vec<Place> {
         }
     }
     places
+}
+
+/// Returns, for each action, whether the script says how long to wait before it next involves the
+/// cluster.
+fn find_written_waits(actions: &[Action]) -> Vec<bool> {
+    let mut precedes_wait = vec![false; actions.len()];
+    for (index, next) in actions.iter().enumerate().skip(1).rev() {
+        let is_skipped = matches!(next.role, Role::Comment | Role::Inert | Role::EarlyCheck);
+        precedes_wait[index - 1] =
+            next.is_scheduled || next.role == Role::Wait || (is_skipped && precedes_wait[index]);
+    }
+    precedes_wait
 }
 
 fn forms_cluster(kind: StepKind) -> bool {
@@ -183,11 +204,8 @@ fn forgets_next(following: &[Action]) -> bool {
 
 /// Returns true if the automatic wait must not come before the next action. Comments are skipped.
 fn postpones_wait(following: &[Action]) -> bool {
-    let Some(next) = following.iter().find(|next| next.role != Role::Comment || next.is_scheduled)
-    else {
-        return false;
-    };
-    next.is_scheduled || next.continues_line || matches!(next.role, Role::Wait | Role::EarlyCheck)
+    let next = following.iter().find(|next| next.role != Role::Comment);
+    next.is_some_and(|next| next.continues_line || next.role == Role::EarlyCheck)
 }
 
 #[cfg(test)]
@@ -258,10 +276,17 @@ mod tests {
             "at +5s cluster nodes",
             "# a comment; wait 1s",
             "at +5s # a comment",
+            "echo waiting; docker ps; sleep 2",
         ] {
             check(FORMED, &format!("kill 7002; {wait}; cluster nodes"));
         }
         check(FORMED, "kill 7002; *; cluster nodes; wait 1s");
+    }
+
+    #[test]
+    fn leaving_a_session_causes_no_wait() {
+        check(FORMED, "redis-cli -p 7002; > shutdown; > exit; sleep 2");
+        check(FORMED, "redis-cli -p 7002; > shutdown; *; > exit; cluster nodes");
     }
 
     #[test]

@@ -1,23 +1,22 @@
 //! Adds the steps that a pasted runbook leaves out: starting its servers, and confirming
 //! `redis-cli --cluster create` and `reshard`.
 //!
-//! A step is only added with `auto-wait`, to a script that would otherwise be invalid or that has
-//! the marks of a runbook: `addresses`, or a command in a container. It is written into the file, so
-//! that it survives serialisation.
+//! A step is only added with `auto-wait`. It is written into the file, so that it survives
+//! serialisation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::file::{ScenarioFile, ScriptStep, ScriptTable};
+use crate::file::{ScenarioFile, ScriptStep};
 use crate::inquiry::QueryTarget;
 use crate::located::Located;
 use crate::plan::validate::{MISSING_ANSWER, expects_connection_error};
 use crate::plan::warnings::checks_output;
-use crate::plan::{Formation, Plan, StepOrigin, unformed, value_or};
+use crate::plan::{Formation, Plan, StepOrigin, unformed};
 use crate::roster::Roster;
 use crate::source::Source;
-use crate::step::{CliRunMode, Command, ProcessAction, RedisCli, Step, TypedLine};
+use crate::step::{CliRunMode, Command, PodStep, ProcessAction, RedisCli, Step};
 use crate::units::plural;
 use sim_engine::admin::initial_addresses;
 use sim_engine::admin::tools::resolve;
@@ -40,6 +39,7 @@ pub(super) fn infer(
     let written_cluster = file.cluster.clone();
     let (mut plan, mut errors) = unformed::infer(file, source, parse_errors.clone());
     if !file.script.value.has_auto_wait() {
+        plan.notes.extend(idle_meet_note(&plan));
         return (plan, errors);
     }
 
@@ -52,6 +52,7 @@ pub(super) fn infer(
         file.cluster.clone_from(&written_cluster);
         (plan, errors) = unformed::infer(file, plan.source, parse_errors.clone());
     }
+    notes.extend(idle_meet_note(&plan));
     plan.notes.extend(notes);
     (plan, errors)
 }
@@ -60,7 +61,7 @@ pub(super) fn infer(
 fn add_start(file: &mut ScenarioFile, plan: &Plan, errors: &[Diagnostic]) -> Option<String> {
     // CLUSTER MEET with a node that was never started is valid, but no runbook means that.
     let lacks_start = errors.iter().any(|error| error.topic == Topic::NeverStarted);
-    if !lacks_start && !plan.roster.has_listed_addresses {
+    if !lacks_start && !plan.roster.is_runbook {
         return None;
     }
     let names: Vec<String> = assumed_running(plan).iter().map(|&node| plan.name(node)).collect();
@@ -102,7 +103,10 @@ fn add_confirmations(
         }
 
         let always_prompts = missing_answer.is_some_and(|error| error.span == step.span);
-        let may_prompt = is_yes_optional(script, &plan.roster, cli) && !checks_output(following);
+        // Other scripts skip a step that lacks its answer. A command without standard input cannot
+        // have one, and may be meant to fail before it prompts.
+        let needs_answer = plan.strict || plan.roster.is_runbook;
+        let may_prompt = needs_answer && (cli.has_stdin || !checks_output(following));
         if always_prompts || may_prompt {
             let entries = script.steps.partition_point(|entry| entry.span.start <= step.span.start);
             unconfirmed.insert(entries.checked_sub(1)?, &step.span);
@@ -131,7 +135,7 @@ fn add_confirmations(
 
 /// Returns true if redis-cli has no input, and its only prompt is a confirmation.
 fn lacks_only_confirmation(cli: &RedisCli) -> bool {
-    let has = |option: &str| cli.words.iter().any(|word| word == option);
+    let has = |option: &str| cli.has_option(option);
     if !cli.typed.is_empty() || has("--cluster-yes") {
         return false;
     }
@@ -142,93 +146,123 @@ fn lacks_only_confirmation(cli: &RedisCli) -> bool {
     }
 }
 
-/// Returns true if `cli` belongs to a runbook, so that it may leave a `yes` unread. The simulated
-/// cluster need not be in the state that made redis-cli prompt the runbook's author.
-pub(super) fn is_yes_optional(script: &ScriptTable, roster: &Roster, cli: &RedisCli) -> bool {
-    // A script that is not strict reports the unread input as a skipped step.
-    let is_in_container = cli.hosts.container.is_some() && value_or(&script.strict, true);
-    let is_from_runbook = roster.has_listed_addresses || is_in_container;
-    script.has_auto_wait() && is_from_runbook && cli.is_cluster_manager()
+/// The first mention of a node in a script.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FirstUse {
+    NeedsServer,
+    /// CLUSTER MEET also works if the node is started soon afterwards.
+    Met,
+    /// The step starts the node, or expects it to be down.
+    NeedsNone,
 }
 
-/// Returns the stopped nodes that the script uses, unless it starts them itself.
+/// Returns the stopped nodes whose first mention needs a running server.
 fn assumed_running(plan: &Plan) -> BTreeSet<NodeNo> {
-    let formed_nodes = plan.formation.map_or(0, Formation::nodes);
-    let mut excluded: BTreeSet<NodeNo> = plan.absent().into_iter().collect();
-    for node in plan.roster.all() {
-        if u64::from(node.0) < formed_nodes || plan.nodes[node.index()].real {
-            excluded.insert(node);
-        }
-    }
-
     let has_variables = plan.steps.iter().any(|planned| matches!(planned.step, Step::Let(..)));
-    let mut used = BTreeSet::new();
-    // The nodes that have been stopped, restarted or paused. A later `start` is not their first.
-    let mut signalled = BTreeSet::new();
+    let mut first_uses = BTreeMap::new();
     for (index, planned) in plan.steps.iter().enumerate() {
         // The nodes of such a step may be sample values.
         if has_variables && planned.has_names {
             continue;
         }
+        // Compose accepts a node that is running.
+        let is_lenient = planned.container_rules.is_some_and(|rules| rules.skips_unchanged);
+        for (node, usage) in uses(plan, index) {
+            let first = first_uses.entry(node).or_insert(usage);
+            if *first == FirstUse::Met && !is_lenient {
+                *first = usage;
+            }
+        }
+    }
+
+    first_uses.retain(|_, usage| *usage != FirstUse::NeedsNone);
+    first_uses.into_keys().filter(|&node| is_new_server(plan, node)).collect()
+}
+
+/// Returns true for a simulated node that is neither running nor a member when the run starts.
+fn is_new_server(plan: &Plan, node: NodeNo) -> bool {
+    let formed_nodes = plan.formation.map_or(0, Formation::nodes);
+    u64::from(node.0) >= formed_nodes
+        && !plan.nodes[node.index()].real
+        && !plan.absent().contains(&node)
+}
+
+/// Returns the nodes that the step at `index` mentions.
+fn uses(plan: &Plan, index: usize) -> Vec<(NodeNo, FirstUse)> {
+    let all = |nodes: &[NodeNo], usage| nodes.iter().map(|&node| (node, usage)).collect::<Vec<_>>();
+    match &plan.steps[index].step {
+        Step::Process(ProcessAction::Start, nodes) => all(nodes, FirstUse::NeedsNone),
+        Step::Command(Command::Server(node)) => all(&[*node], FirstUse::NeedsNone),
+        Step::Log(nodes) if nodes.len() < plan.roster.len() => all(nodes, FirstUse::NeedsServer),
+        Step::Process(_, nodes) => all(nodes, FirstUse::NeedsServer),
+        Step::Command(Command::RedisCli(cli)) => {
+            let servers = servers_of(cli, &plan.roster);
+            let met = met_nodes(cli, &plan.roster);
+            if expects_connection_error(&plan.steps[index + 1..]) {
+                return all(&[servers, met].concat(), FirstUse::NeedsNone);
+            }
+            [all(&servers, FirstUse::NeedsServer), all(&met, FirstUse::Met)].concat()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Returns a note about the first CLUSTER MEET with a node that no step starts.
+fn idle_meet_note(plan: &Plan) -> Option<String> {
+    let mut started: BTreeSet<NodeNo> = BTreeSet::new();
+    for planned in &plan.steps {
         match &planned.step {
-            Step::Process(ProcessAction::Start, nodes) => {
-                excluded.extend(nodes.iter().filter(|&node| !signalled.contains(node)));
-            }
-            Step::Command(Command::Server(node)) if !signalled.contains(node) => {
-                excluded.insert(*node);
-            }
-            Step::Log(nodes) if nodes.len() < plan.roster.len() => used.extend(nodes),
-            Step::Process(_, nodes) => {
-                used.extend(nodes);
-                signalled.extend(nodes.iter().copied());
-            }
-            Step::Command(Command::RedisCli(cli)) => {
-                let nodes = nodes_of(cli, &plan.roster);
-                if expects_connection_error(&plan.steps[index + 1..]) {
-                    excluded.extend(nodes.iter().filter(|&node| !used.contains(node)));
-                } else {
-                    if ends_server(cli) {
-                        signalled.extend(nodes.iter().copied());
-                    }
-                    used.extend(nodes);
-                }
+            // These steps can start any node.
+            Step::Process(..) | Step::Pods(_) if planned.has_names => return None,
+            Step::Process(_, nodes) | Step::Pods(PodStep { nodes, .. }) => started.extend(nodes),
+            Step::Command(Command::Server(node)) | Step::RestartAt(node, _) => {
+                started.extend([node])
             }
             _ => {}
         }
     }
-    &used - &excluded
+
+    for planned in plan.steps.iter().filter(|planned| !planned.has_names) {
+        let Step::Command(Command::RedisCli(cli)) = &planned.step else { continue };
+        let mut met = met_nodes(cli, &plan.roster).into_iter();
+        let Some(node) = met.find(|node| !started.contains(node) && is_new_server(plan, *node))
+        else {
+            continue;
+        };
+        let place = plan.source.location(planned.span.start);
+        return Some(format!(
+            "{}:{}: {2} cannot answer this MEET, because it is never started; to let it join, add \
+             `start {2}` before this step",
+            place.name,
+            place.line,
+            plan.name(node)
+        ));
+    }
+    None
 }
 
-/// Returns true if redis-cli sends SHUTDOWN or DEBUG SEGFAULT.
-fn ends_server(cli: &RedisCli) -> bool {
-    let typed = cli.typed.iter().map(TypedLine::words);
-    typed.chain([cli.command().to_vec()]).any(|command| {
-        let command = command.join(" ").to_ascii_lowercase();
-        command.starts_with("shutdown") || command == "debug segfault"
-    })
-}
-
-/// Returns the nodes that redis-cli runs on, connects to, or passes to CLUSTER MEET.
-fn nodes_of(cli: &RedisCli, roster: &Roster) -> Vec<NodeNo> {
+/// Returns the nodes that redis-cli runs on or connects to.
+fn servers_of(cli: &RedisCli, roster: &Roster) -> Vec<NodeNo> {
     let mut nodes = Vec::from_iter(cli.hosts.container);
     if let Some(QueryTarget::Nodes(targets)) = &cli.on_each {
         nodes.extend(targets);
     }
 
-    let mut addresses = Vec::new();
     if let CliRunMode::Direct(node) = cli.manner {
         nodes.extend(node);
-    } else {
-        let initial = initial_addresses(&cli.words);
-        let resolved = initial.iter().filter_map(|address| resolve(address).ok());
-        addresses.extend(resolved.map(SocketAddr::from));
+        return nodes;
     }
-    addresses.extend(met_address(cli.command()));
-    addresses
-        .extend(cli.typed.iter().map(TypedLine::words).filter_map(|words| met_address(&words)));
-
-    nodes.extend(addresses.into_iter().filter_map(|address| roster.at(address)));
+    let initial = initial_addresses(&cli.words);
+    let addresses = initial.iter().filter_map(|address| resolve(address).ok());
+    nodes.extend(addresses.filter_map(|address| roster.at(address.into())));
     nodes
+}
+
+/// Returns the nodes that redis-cli passes to CLUSTER MEET.
+fn met_nodes(cli: &RedisCli, roster: &Roster) -> Vec<NodeNo> {
+    let typed = cli.typed.iter().filter_map(|line| met_address(&line.words()));
+    let addresses = met_address(cli.command()).into_iter().chain(typed);
+    addresses.filter_map(|address| roster.at(address)).collect()
 }
 
 fn met_address(command: &[String]) -> Option<SocketAddr> {

@@ -232,6 +232,7 @@ pub struct PlannedStep {
     pub origin: StepOrigin,
     /// The rules of the container tool, if a process step was written as its command.
     pub container_rules: Option<ContainerRules>,
+    pub context: LineContext,
     pub step: Step,
 }
 
@@ -245,6 +246,20 @@ pub enum StepOrigin {
     SameLine,
     /// A wait that [`auto_wait`] has inserted. It has the span of the step that it waits for.
     AutoWait,
+}
+
+/// The relation of a step's line to the shells and sessions of the script.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum LineContext {
+    /// The line means the same anywhere.
+    Independent,
+    /// The step has a container, options or input that its line does not show as such.
+    Completed,
+    /// The line opens a shell, which completes later lines.
+    OpensShell,
+    /// The line is a Redis command or `exit`, which an earlier session could take for its input.
+    AfterSession,
 }
 
 impl PlannedStep {
@@ -265,6 +280,7 @@ impl PlannedStep {
             has_names: false,
             origin: StepOrigin::OwnLine,
             container_rules: None,
+            context: LineContext::Independent,
             step,
         }
     }
@@ -305,14 +321,35 @@ impl PlannedStep {
         !self.waits() && !self.step.kind().changes_cluster()
     }
 
-    /// Returns the script lines of this step, including any input typed into redis-cli.
+    /// Returns a line that has the meaning of this step anywhere, and changes that of no other line.
+    /// It has no `at` or `after` prefix.
+    #[must_use]
+    pub fn resolved_text(&self) -> String {
+        let text = &self.text;
+        match (&self.step, self.container_rules, self.context) {
+            (Step::Process(action, _), Some(rules), _) => {
+                let (_, operands) = text.split_once(' ').unwrap_or_default();
+                format!("{} {operands}", rules.command(*action))
+            }
+            (Step::Command(_), _, LineContext::OpensShell) => format!("# {text}"),
+            (Step::Command(_), _, LineContext::AfterSession)
+                if self.at.is_none() && self.after.is_none() =>
+            {
+                format!("$ {text}")
+            }
+            _ => text.clone(),
+        }
+    }
+
+    /// Returns the [resolved](Self::resolved_text) script lines of this step, including any input
+    /// typed into redis-cli.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let typed = match &self.step {
             Step::Command(Command::RedisCli(cli)) => cli.typed.as_slice(),
             _ => &[],
         };
-        let line = format!("{}{}", step::times(self.at, self.after), self.text);
+        let line = format!("{}{}", step::times(self.at, self.after), self.resolved_text());
         let typed = typed.iter().map(|typed| step::typed_text(&typed.text));
         std::iter::once(line).chain(typed).collect()
     }

@@ -109,7 +109,7 @@ impl Plan {
             let commands =
                 sent_commands(&step.step, &self.roster).into_iter().map(|(_, words)| words);
             let called = match &step.step {
-                Step::Command(Command::RedisCli(cli)) => cli.called_command(),
+                Step::Command(Command::RedisCli(cli)) => cli.called_command().to_vec(),
                 _ => Vec::new(),
             };
             for words in commands.chain([called]) {

@@ -7,9 +7,6 @@ use crate::plan::{Plan, PlannedStep};
 use crate::step::{Command, Step};
 use sim_engine::network::NodeNo;
 
-/// The redis-cli options and the keyword that pass a password.
-const AUTHENTICATING: [&str; 5] = ["-a", "--pass", "--askpass", "-u", "auth"];
-
 impl Plan {
     /// Returns the password that is exported at the end of the script.
     #[doc(hidden)]
@@ -35,7 +32,8 @@ impl Plan {
             {
                 return None;
             }
-            if has_any_word(planned, &AUTHENTICATING)
+            if matches!(&planned.step, Step::Command(Command::RedisCli(cli)) if cli.has_credentials() || cli.has_option("-u"))
+                || has_any_word(planned, &["auth"])
                 || planned.text.contains("NOAUTH")
                 || checks_output(&self.steps[index + 1..])
             {

@@ -1,30 +1,31 @@
-//! Parses the script: expands `repeat` blocks, and attaches `> ` input lines to the preceding
-//! redis-cli step.
+//! Parses the script: expands `repeat` blocks, and reads each line as a step or as input.
 
-mod sessions;
+mod input;
+mod session;
+mod terminal;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::diagnostic::Diagnostic;
 use crate::file::{RepeatTable, ScriptStep, ScriptTable};
 use crate::located::Located;
+use crate::pasted::typography::with_plain_spaces;
 use crate::plan::placeholders::{self, PlaceholderScope};
-use crate::plan::{Header, PlannedStep, StepOrigin, ValueReader};
+use crate::plan::{Header, LineContext, PlannedStep, StepOrigin, ValueReader};
 use crate::roster::{NewPods, Roster};
 use crate::source::{ByteSpan, Source};
 use crate::step::{
-    self, AmbiguousComparison, AmbiguousWrite, ContainerShell, Context, Entry, LetValue, Sequence,
-    Step, TypedLine, WrittenStep,
+    self, AmbiguousComparison, AmbiguousWrite, Context, Entry, LetValue, Sequence, Statement, Step,
+    WrittenStep,
 };
 use crate::step::{NodeCount, phrases};
 use crate::template::{self, BoundValue, PlaceholderValue};
 use crate::units::plural;
 use crate::words::Line;
-use sessions::{
-    attach_input, last_action, reads_argument, typed, unexpected_input, waits_in_session,
-};
+use session::Receiver;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
+use terminal::{Reading, Terminal};
 
 /// The maximum number of steps after expanding `repeat` blocks. A larger count is probably a typo.
 const STEPS_MAX: u64 = 100_000;
@@ -70,7 +71,6 @@ pub(super) fn read(
 
     let mut step_reader = StepReader {
         source,
-        script: &script.value,
         earlier,
         earlier_lines: Vec::new(),
         all_lines,
@@ -79,8 +79,8 @@ pub(super) fn read(
         names: earlier.iter().filter_map(|step| defined_name(&step.step)).collect(),
         all_names,
         invalid_offsets: Vec::new(),
-        session_with_bare_input: None,
-        shell: None,
+        terminal: Terminal::new(&roster),
+        noted_session: None,
         reader,
     };
     let steps = step_reader.read(&script.value.steps, Nesting::TopLevel);
@@ -112,7 +112,6 @@ fn first_steps_after(mut offsets: Vec<usize>, steps: &[PlannedStep]) -> Vec<usiz
 
 struct StepReader<'a, 's> {
     source: &'a Source,
-    script: &'a ScriptTable,
     context: Context<'a>,
     /// The names defined by `let` so far, each with a sample value.
     names: BTreeMap<String, BoundValue>,
@@ -127,10 +126,9 @@ struct StepReader<'a, 's> {
     writes: Option<ScriptWrites>,
     /// The file offsets of invalid lines that might have changed the cluster.
     invalid_offsets: Vec<usize>,
-    /// The span of the last session that has received a command without `> `.
-    session_with_bare_input: Option<ByteSpan>,
-    /// The open shell in a container.
-    shell: Option<ContainerShell>,
+    terminal: Terminal<'a>,
+    /// The last session about which a later command has got a note.
+    noted_session: Option<ByteSpan>,
     reader: &'a mut ValueReader<'s>,
 }
 
@@ -186,11 +184,9 @@ impl StepReader<'_, '_> {
         steps
     }
 
-    /// Parses a line, which is either a step or `> input` for the preceding redis-cli step, and
-    /// adds it to `steps`.
+    /// Parses a line, which is either a step or input for redis-cli, and adds it to `steps`.
     ///
-    /// Returns the new value of `last_is_valid`: whether the most recent step could be parsed. An
-    /// input line that parses leaves it unchanged, even if no step accepts the input.
+    /// Returns the new value of `last_is_valid`: whether the most recent step could be parsed.
     fn read_line(
         &mut self,
         line: Line,
@@ -198,108 +194,132 @@ impl StepReader<'_, '_> {
         last_is_valid: bool,
         steps: &mut Vec<PlannedStep>,
     ) -> bool {
-        let original_text = line.text.clone();
         let span = line.span.clone();
-        let (written, line) = match self.reword(line, steps) {
+        let text = line.text.clone();
+        let (written, reading) = match self.interpret(line, steps) {
             Ok(lines) => lines,
             Err(error) => {
-                self.reject(&original_text, &span, error);
+                self.reject(&text, &span, error);
                 return false;
             }
         };
-        // This is the answer to an invalid step.
-        if !last_is_valid && line.text.trim() == "yes" {
-            return false;
-        }
-        let has_shell_prompt = written.text.trim() != original_text.trim();
-        let line = self.mark_bare_input(line, has_shell_prompt, steps);
-        if let Some(error) = self.placeholder_error(&line, nesting) {
-            self.reject(&line.text, &span, error);
-            return false;
-        }
 
-        // Placeholders are resolved at run time, so parse the line with sample values.
-        let mut expanded = template::expand(&line.text, |name| self.sample_value(name, nesting));
-        expanded.text = match NodeCount::with_samples(expanded.text, &line, self.context.roster) {
-            Ok(text) => text,
-            Err(error) => {
-                self.reject(&line.text, &span, error);
-                return false;
-            }
-        };
-        let has_names = expanded.text != line.text;
-        let parsed = if has_names {
-            self.parse(&Line::example(expanded, span.clone(), self.source))
-        } else {
-            self.parse(&line)
-        };
-        self.earlier_lines.push(line.text.clone());
-
-        if let Ok(entry) = &parsed {
-            let warnings = self.misreadings(&written, &line, entry, last_action(steps), nesting);
-            self.reader.warnings.extend(warnings);
-            self.reader.note(self.commented_command(&written, nesting));
-        }
-
-        match parsed {
-            Ok(Entry::Step { at, after, lasts, begin, step }) => {
-                // The `at` prefix has no placeholders, so `begin` is the same offset before and
-                // after expansion.
-                let text = line.text[begin..].trim_end().to_owned();
-                self.names.extend(defined_name(&step));
-                self.track_shell(&written, &line, &step);
-                let step = PlannedStep::new(text, line.whole(), lasts, step);
-                self.reader.note(self.command_outside_session(&step, steps));
-                // Input after a comment still belongs to the step before that comment.
-                let is_comment = matches!(step.step, Step::Note(_));
-                steps.push(PlannedStep { at, after, has_names, ..step });
-                last_is_valid || !is_comment
-            }
-            Ok(Entry::Typed(_)) if last_is_valid => {
-                let mut typed = TypedLine::new(typed(&line.text), line.whole());
-                self.reader.note(self.comment_in_session(&line, steps));
-                typed.prompt_node = self.prompt_node(&written, steps);
-                typed.is_optional = typed.text.trim() == "yes" && self.is_yes_optional(steps);
-                if waits_in_session(steps) {
-                    steps.pop();
-                    typed.follows_auto_wait = true;
-                }
-                if let Err(typed) = attach_input(steps, typed, has_names) {
-                    self.reject(&original_text, &span, unexpected_input(typed, steps.last()));
+        match reading {
+            // Skip the input of an invalid step, to avoid follow-on errors.
+            Reading::Input(..) if !last_is_valid => false,
+            Reading::Step(..) if !last_is_valid && written.text.trim() == "yes" => false,
+            Reading::Input(input, mark) => {
+                if let Err(error) = self.add_input(&written, &input, &mark, nesting, steps) {
+                    self.reject(&input.text, &span, error);
                 }
                 true
             }
-            // Skip the input of an invalid step, to avoid follow-on errors.
-            Ok(Entry::Typed(_)) => false,
-            Err(error) => {
-                self.reject(&line.text, &span, error);
-                false
+            Reading::Step(statement, context) => {
+                match self.add_step(&statement, &written, context, nesting, steps) {
+                    // Input after a comment still belongs to the step before that comment.
+                    Ok(()) => last_is_valid || !step::is_comment(&statement.line),
+                    Err(error) => {
+                        self.reject(&statement.line.text, &span, error);
+                        false
+                    }
+                }
             }
         }
     }
 
-    /// Returns a line in its author's wording and in canonical form.
-    fn reword(
+    /// Returns a line in its author's wording, and its meaning in the terminal.
+    fn interpret(
         &mut self,
-        line: Line,
-        steps: &mut Vec<PlannedStep>,
-    ) -> Result<(Line, Line), Diagnostic> {
-        let is_data = last_action(steps).is_some_and(reads_argument);
-        let line = if is_data { line } else { step::with_plain_spaces(line) };
-        let written = step::clean_line(line.clone())?;
-        if let Some(partition) = phrases::as_two_sides(&written, self.context.roster)
-            && self.lists_every_node(&partition)
-        {
-            return Ok((partition.clone(), partition));
+        mut line: Line,
+        steps: &[PlannedStep],
+    ) -> Result<(Line, Reading), Diagnostic> {
+        if !line.text.is_ascii() {
+            let plain = with_plain_spaces(&line);
+            let is_input = step::input_text(&plain.text).is_some()
+                || step::redis_prompt(&plain.text).is_some();
+            let is_data = Receiver::adjacent(steps).is_some_and(|it| it.cli.reads_argument());
+            if is_input && !is_data {
+                line = plain;
+            }
         }
 
-        let successor = step::without_trib(&written);
-        if successor.is_some() {
+        let roster = self.context.roster;
+        let (mut written, prompt) = step::clean_prompted_line(line)?;
+        if let Some(partition) = phrases::as_two_sides(&written, roster)
+            && self.lists_every_node(&partition)
+        {
+            written = partition;
+        }
+        let canonical = step::with_canonical_phrases(written.clone(), roster);
+        Ok((written, self.terminal.read(canonical, prompt.as_ref(), steps)?))
+    }
+
+    /// Adds a step, with the warnings and notes about it.
+    fn add_step(
+        &mut self,
+        statement: &Statement,
+        written: &Line,
+        context: LineContext,
+        nesting: Nesting,
+        steps: &mut Vec<PlannedStep>,
+    ) -> Result<(), Diagnostic> {
+        let (planned, entry) = self.plan_step(statement, written, context, nesting)?;
+
+        let warnings = self.misreadings(written, &statement.line, &entry, false, nesting);
+        self.reader.warnings.extend(warnings);
+        self.note_commented_command(written, nesting);
+        self.note_command_outside_session(&planned, steps);
+        if statement.invocation().is_some_and(|invocation| invocation.is_translated) {
             self.reader
                 .note(Some("running `redis-cli --cluster` in place of redis-trib".to_owned()));
         }
-        let line = self.strip_prompt(successor.unwrap_or(line), steps)?;
-        Ok((written, self.in_shell(line)))
+
+        self.names.extend(defined_name(&planned.step));
+        self.terminal.record_step(statement, &planned, written);
+        steps.push(planned);
+        Ok(())
+    }
+
+    /// Resolves a statement, and returns its step in both forms.
+    fn plan_step(
+        &mut self,
+        statement: &Statement,
+        written: &Line,
+        context: LineContext,
+        nesting: Nesting,
+    ) -> Result<(PlannedStep, Entry), Diagnostic> {
+        let line = &statement.line;
+        let located = if statement.command().is_some() { written } else { line };
+        if let Some(error) = self.placeholder_error(located, nesting) {
+            return Err(error);
+        }
+
+        // Placeholders are resolved at run time, so parse the line with sample values.
+        let mut expanded = template::expand(&line.text, |name| self.sample_value(name, nesting));
+        expanded.text = NodeCount::with_samples(expanded.text, line, self.context.roster)?;
+        let has_names = expanded.text != line.text;
+        let parsed = if has_names {
+            let example = Line::example(expanded, line.span.clone(), self.source);
+            Statement::of(example, self.context.roster, None).and_then(|it| self.parse(&it))
+        } else {
+            self.parse(statement)
+        };
+        self.earlier_lines.push(line.text.clone());
+
+        let mut entry = parsed?;
+        if has_names {
+            statement.add_piped_input(&mut entry);
+        }
+        let Entry::Step { at, after, lasts, begin, step } = entry.clone() else {
+            unreachable!("the terminal has told input from steps");
+        };
+        // The `at` prefix has no placeholders, so `begin` is the same offset before and after
+        // expansion.
+        let text = line.text[begin..].trim_end().to_owned();
+        let container_rules =
+            statement.container_rules.filter(|_| matches!(step, Step::Process(..)));
+        let planned = PlannedStep::new(text, line.whole(), lasts, step);
+        Ok((PlannedStep { at, after, has_names, container_rules, context, ..planned }, entry))
     }
 
     fn lists_every_node(&self, partition: &Line) -> bool {
@@ -317,13 +337,14 @@ impl StepReader<'_, '_> {
         written: &Line,
         canonical: &Line,
         entry: &Entry,
-        previous: Option<&PlannedStep>,
+        is_data: bool,
         nesting: Nesting,
     ) -> Vec<Diagnostic> {
         let mut warnings = Vec::new();
         warnings.extend(self.scope(nesting).literal_counter(written, entry));
 
-        if matches!(entry, Entry::Typed(_)) && previous.is_some_and(reads_argument) {
+        // The input of `redis-cli -x` cannot be quoted.
+        if is_data {
             return warnings;
         }
 
@@ -335,25 +356,24 @@ impl StepReader<'_, '_> {
         warnings
     }
 
-    /// Returns a note if a comment is a command with root's prompt.
-    fn commented_command(&self, written: &Line, nesting: Nesting) -> Option<String> {
+    /// Adds a note if a comment is a command with root's prompt.
+    fn note_commented_command(&mut self, written: &Line, nesting: Nesting) {
         let expand =
             |text: &str| template::expand(text, |name| self.sample_value(name, nesting)).text;
         let step =
             WrittenStep { written, canonical: written, context: self.context, expand: &expand };
-        let command = step.command_in_comment()?;
-        let place = self.source.location(written.span.start);
-        Some(format!(
-            "{}:{}: `{command}` does not run, because `#` starts a comment. If that is root's \
-             prompt, remove it; to keep the comment, write `note` instead",
-            place.name, place.line
-        ))
+        let Some(command) = step.command_in_comment() else { return };
+        let text = format!(
+            "`{command}` does not run, because `#` starts a comment. If that is root's prompt, \
+             remove it; to keep the comment, write `note` instead"
+        );
+        self.note_at(&written.span, &text);
     }
 
-    /// Parses a line, and records any remarks about its meaning.
-    fn parse(&mut self, line: &Line) -> Result<Entry, Diagnostic> {
+    /// Parses a statement, and records any remarks about its meaning.
+    fn parse(&mut self, statement: &Statement) -> Result<Entry, Diagnostic> {
         let context = self.context;
-        if let Some(comparison) = AmbiguousComparison::find(line) {
+        if let Some(comparison) = AmbiguousComparison::find(&statement.line) {
             let writes = self.collect_writes();
             if let Some((entry, warning)) = comparison.resolve(&writes.so_far, &writes.all, context)
             {
@@ -362,7 +382,7 @@ impl StepReader<'_, '_> {
             }
         }
 
-        let (entry, remarks) = step::parse_with_remarks(line, context)?;
+        let (entry, remarks) = statement.parse(context)?;
         self.reader.note(remarks.note);
         self.reader.warnings.extend(remarks.warnings);
         Ok(entry)

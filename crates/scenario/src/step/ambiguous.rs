@@ -5,7 +5,8 @@
 
 use crate::condition::{Condition, fields};
 use crate::diagnostic::Diagnostic;
-use crate::step::{self, Context, Entry, Step, from_verb, is_comment, is_redis_command};
+use crate::pasted::programs::is_redis_command;
+use crate::step::{self, Context, Entry, Step, from_verb, is_comment};
 use crate::words::{Line, Word};
 use sim_node::clients::command;
 use sim_store::resp::args;

@@ -6,7 +6,7 @@ use crate::diagnostic::Diagnostic;
 use crate::roster::Roster;
 use crate::step::{Selector, from_verb};
 use crate::units::{is_digits, plural};
-use crate::words::Line;
+use crate::words::{Line, offset_in};
 use sim_engine::network::NodeNo;
 
 /// The verbs that act on running nodes.
@@ -44,11 +44,10 @@ impl NodeCount {
             return None;
         }
 
-        let offset = |word: &str| word.as_ptr().addr() - text.as_ptr().addr();
         Some(NodeCount {
             count: number.parse().unwrap_or(usize::MAX),
             selector: selector_of(noun)?,
-            range: offset(number)..offset(noun) + noun.len(),
+            range: offset_in(text, number)..offset_in(text, noun) + noun.len(),
         })
     }
 

@@ -7,35 +7,21 @@ use std::net::SocketAddr;
 
 use crate::diagnostic::Diagnostic;
 use crate::inquiry::QueryTarget;
+use crate::pasted::programs::is_redis_command;
 use crate::roster::DEFAULT_IP;
-use crate::step::{CliRunMode, Command, NamedHosts, RedisCli, Step, check_name, is_direct, shell};
+use crate::step::{CliRunMode, Command, NamedHosts, RedisCli, Step, check_name};
 use crate::suggest;
-use crate::words::{Cursor, Line, Word, expand};
+use crate::words::{Cursor, Word, expand};
 use sim_node::clients::command;
 use sim_store::resp::args;
 
 /// Commands without fixed key positions that can still be sent to any node.
 const ROUTED: [&str; 5] = ["eval", "evalsha", "fcall", "publish", "xread"];
 
-/// Returns true if `word` is a command in any supported Redis version, ignoring case.
-pub(crate) fn is_redis_command(word: &str) -> bool {
-    command::spec_of(&args([word])).is_some() || command::later(&[word]).is_some()
-}
-
-/// Returns the line without its comment, if it is a Redis command with no node and no pipes.
-pub(crate) fn bare_command(line: &Line) -> Option<Line> {
-    // Outside a session, `echo` is the shell's.
-    let name = line.text.split_whitespace().next()?;
-    if !is_direct(name) && name != "echo" {
-        return None;
-    }
-    let length = match shell::read(line) {
-        Ok(pipeline) if pipeline.filters.is_empty() => pipeline.command.text.len(),
-        Ok(_) => return None,
-        // Characters such as `$` are plain text in a session.
-        Err(_) => line.text.len(),
-    };
-    Some(line.trimmed_part(0..length))
+/// Returns true if any node answers this command or redirects it to the right one.
+pub(crate) fn is_routed(command: &[impl AsRef<[u8]>]) -> bool {
+    let spec = command::spec_of(&args(command.iter().map(|word| word.as_ref().to_vec())));
+    spec.is_some_and(|spec| spec.keys.first > 0 || ROUTED.contains(&spec.name))
 }
 
 /// Parses `on NODE… COMMAND…` or `on all COMMAND…`.
@@ -59,9 +45,7 @@ pub(super) fn on_node(cursor: &mut Cursor<'_>, on: &Word) -> Result<Step, Diagno
 /// redirect.
 pub(super) fn on_any_node(cursor: &mut Cursor<'_>, name: &Word) -> Result<Step, Diagnostic> {
     let words = args(cursor.ahead().iter().map(|word| &word.text));
-    let has_keys = command::spec_of(&words)
-        .is_some_and(|spec| spec.keys.first > 0 || ROUTED.contains(&spec.name));
-    if has_keys {
+    if is_routed(&words) {
         // `-c` follows redirections to the owner of the keys.
         return redis_cli(cursor, name, None, &["-c"]);
     }

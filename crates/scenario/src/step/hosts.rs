@@ -11,8 +11,9 @@ use crate::diagnostic::{Diagnostic, Topic};
 use crate::roster::{DEFAULT_IP, DEFAULT_PORT, Roster};
 use crate::source::ByteSpan;
 use crate::step::RedisCli;
-use crate::step::typed::WITH_VALUE;
-use crate::words::Cursor;
+use crate::step::arguments::cluster_command;
+use crate::words::Remarks;
+use sim_engine::admin::layout::{Argument, arguments};
 use sim_engine::admin::split_args;
 use sim_engine::network::NodeNo;
 use sim_node::clients::command::name_and_key;
@@ -71,10 +72,7 @@ impl RedisCli {
 
     /// Returns the node for which this session would show the prompt `host:port>`.
     pub(crate) fn prompt_node(&self, host: &str, port: u16, roster: &Roster) -> Option<NodeNo> {
-        match named_node(Some(host), Some(port), self.hosts.container, roster) {
-            Some(node) => listener(node, Some(port), roster),
-            None => roster.at(SocketAddr::new(ip_of(Some(host))?, port)),
-        }
+        node_in_prompt(host, port, self.hosts.container, roster)
     }
 
     /// Returns true if this session could show the prompt `host:port>`.
@@ -111,25 +109,23 @@ impl RedisCli {
         let may_be_redirected = last.is_some_and(|line| has_key(&line.text));
         !(may_be_redirected && has_key(input))
     }
+}
 
-    /// Returns the command line without the options `-h` and `-p` of redis-cli.
-    pub(crate) fn line_without_server(&self) -> String {
-        let mut kept = Vec::new();
-        let mut is_past_program = false;
-        let mut words = self.line.split(' ');
-        while let Some(word) = words.next() {
-            if is_past_program && matches!(word, "-h" | "-p") {
-                words.find(|value| !value.is_empty());
-                continue;
-            }
-            is_past_program |= word.ends_with("-cli");
-            kept.push(word);
-        }
-        kept.join(" ")
+/// Returns the node in the prompt `host:port>` of a redis-cli that runs in `container`.
+pub(crate) fn node_in_prompt(
+    host: &str,
+    port: u16,
+    container: Option<NodeNo>,
+    roster: &Roster,
+) -> Option<NodeNo> {
+    match named_node(Some(host), Some(port), container, roster) {
+        Some(node) => listener(node, Some(port), roster),
+        None => roster.at(SocketAddr::new(ip_of(Some(host))?, port)),
     }
 }
 
-fn has_key(input: &str) -> bool {
+/// Returns true if a line of a session has a key, and so can be redirected.
+pub(crate) fn has_key(input: &str) -> bool {
     let arguments = split_args(input.as_bytes()).unwrap_or_default();
     name_and_key(&arguments).is_some_and(|(_, key)| key.is_some())
 }
@@ -140,9 +136,9 @@ pub(super) fn resolve(
     words: &mut Vec<String>,
     container: Option<NodeNo>,
     span: &ByteSpan,
-    cursor: &mut Cursor<'_>,
+    roster: &Roster,
+    remarks: &mut Remarks,
 ) -> Result<NamedHosts, Diagnostic> {
-    let roster = cursor.roster();
     let written = words.clone();
     let endpoints = Endpoints::of(&written);
     let mut hosts = NamedHosts { container, ..NamedHosts::default() };
@@ -159,7 +155,7 @@ pub(super) fn resolve(
             return Err(wrong_port(&name, port.unwrap_or(own_port), own_port, span));
         };
         if node != named {
-            cursor.add_note(Some(format!(
+            remarks.add_note(Some(format!(
                 "port {} at the address of {name} belongs to {}; the port of {name} is {own_port}",
                 roster.address(node).port(),
                 roster.name(node),
@@ -168,7 +164,7 @@ pub(super) fn resolve(
 
         if container.is_none() && ip_of(host).is_some() {
             let address = roster.address(node);
-            cursor.add_note(Some(format!(
+            remarks.add_note(Some(format!(
                 "assuming that port {own_port} on localhost is {address}, the only node with that port"
             )));
         }
@@ -296,6 +292,12 @@ impl Endpoint {
         }
     }
 
+    /// Splits an argument of the form `HOST:PORT`.
+    fn in_operand(words: &[String], word: usize) -> Option<Endpoint> {
+        let part = Part::whole(words, word).filter(|part| part.text(words).contains(':'))?;
+        Some(Endpoint::split(words, part))
+    }
+
     /// Finds the address in `redis://[USER:PASSWORD@]HOST[:PORT][/DB]`.
     fn in_uri(words: &[String], word: usize) -> Option<Endpoint> {
         let uri = words.get(word)?;
@@ -348,30 +350,31 @@ struct Endpoints {
 
 impl Endpoints {
     fn of(words: &[String]) -> Endpoints {
-        let subcommand = subcommand(words);
+        let subcommand = cluster_command(words);
         let mut options = Endpoint::default();
         let mut operands = Vec::new();
+        let mut source = None;
 
-        let mut index = 0;
-        while let Some(word) = words.get(index) {
-            let value = index + 1;
-            match word.as_str() {
-                "-h" => options.host = Part::whole(words, value),
-                "-p" => options.port = Part::whole(words, value),
-                "-u" => {
-                    let uri = Endpoint::in_uri(words, value).unwrap_or_default();
-                    options = Endpoint { host: uri.host, port: uri.port.or(options.port) };
+        for argument in arguments(words) {
+            match argument {
+                Argument::Option { index, values } if !values.is_empty() => {
+                    let value = Part::whole(words, values.start);
+                    match words[index].as_str() {
+                        "-h" => options.host = value,
+                        "-p" => options.port = value,
+                        "-u" => {
+                            let uri = Endpoint::in_uri(words, values.start).unwrap_or_default();
+                            options = Endpoint { host: uri.host, port: uri.port.or(options.port) };
+                        }
+                        "--cluster-from" => source = Endpoint::in_operand(words, values.start),
+                        _ => {}
+                    }
                 }
-                option if option.starts_with('-') => {}
-                // The rest is a Redis command.
-                _ if subcommand.is_none() => break,
-                _ if subcommand == Some("call") && !operands.is_empty() => break,
-                _ => operands.extend(operand(words, index)),
+                Argument::Operands(indices) => operands = addresses_in(words, indices),
+                Argument::Option { .. } | Argument::Command(_) => {}
             }
-            let skips_value = WITH_VALUE.contains(&word.as_str())
-                || matches!(word.as_str(), "--cluster" | "--cluster-from-pass");
-            index += if skips_value { 2 } else { 1 };
         }
+        operands.extend(source);
 
         let has_server = subcommand.is_none() || options.port.is_some();
         Endpoints { operands, options: has_server.then_some(options) }
@@ -384,7 +387,7 @@ impl Endpoints {
 
     /// Returns the address that the other nodes are told to meet.
     fn met(&self, words: &[String]) -> Option<&Endpoint> {
-        match subcommand(words)? {
+        match cluster_command(words)? {
             "create" => self.operands.first(),
             "add-node" => self.operands.get(1),
             _ => None,
@@ -392,18 +395,17 @@ impl Endpoints {
     }
 }
 
-fn subcommand(words: &[String]) -> Option<&str> {
-    words.iter().skip_while(|word| *word != "--cluster").nth(1).map(String::as_str)
-}
-
-/// Returns the address at `index`: `HOST:PORT`, or `HOST PORT` directly after the subcommand.
-fn operand(words: &[String], index: usize) -> Option<Endpoint> {
-    let word = Part::whole(words, index)?;
-    if word.text(words).contains(':') {
-        return Some(Endpoint::split(words, word));
+/// Returns the addresses among the operands of `--cluster`: each `HOST:PORT`, or a leading `HOST PORT`.
+fn addresses_in(words: &[String], operands: Range<usize>) -> Vec<Endpoint> {
+    if let [host, port, ..] = &words[operands.clone()]
+        && !host.contains(':')
+        && port.parse::<u16>().is_ok()
+    {
+        let [host, port] = [0, 1].map(|offset| Part::whole(words, operands.start + offset));
+        return vec![Endpoint { host, port }];
     }
-    let port = Part::whole(words, index + 1)?;
-    let is_pair =
-        words[index.checked_sub(2)?] == "--cluster" && port.text(words).parse::<u16>().is_ok();
-    is_pair.then_some(Endpoint { host: Some(word), port: Some(port) })
+
+    // The other operands of `call` are a Redis command.
+    let count = if cluster_command(words) == Some("call") { 1 } else { operands.len() };
+    operands.take(count).filter_map(|index| Endpoint::in_operand(words, index)).collect()
 }

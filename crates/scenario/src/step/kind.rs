@@ -84,6 +84,13 @@ impl StepKind {
         StepKind::Operation(operation)
     }
 
+    /// Returns true if a Redis command is SHUTDOWN or DEBUG SEGFAULT.
+    pub(crate) fn ends_server(words: &[String]) -> bool {
+        let is =
+            |index: usize, name| words.get(index).is_some_and(|it| it.eq_ignore_ascii_case(name));
+        is(0, "shutdown") || (is(0, "debug") && is(1, "segfault"))
+    }
+
     /// Returns true for a fault or an operation.
     #[must_use]
     pub fn changes_cluster(self) -> bool {
@@ -164,7 +171,7 @@ impl Step {
         let mut commands = match self {
             Step::Command(Command::RedisCli(cli)) => {
                 let typed = cli.typed.iter().map(|line| line.words());
-                typed.chain([cli.command().to_vec(), cli.called_command()]).collect()
+                typed.chain([cli.command().to_vec(), cli.called_command().to_vec()]).collect()
             }
             Step::Send(query) | Step::ExpectReply(query) | Step::WaitReply(query, _) => {
                 vec![query.command_at(0).collect()]
@@ -231,7 +238,7 @@ impl RedisCli {
             "reshard" | "rebalance" | "fix" => Operation::MoveSlots,
             "set-timeout" => Operation::Administer,
             "import" => return StepKind::ClientCommand,
-            "call" => return StepKind::of_command(&self.called_command()),
+            "call" => return StepKind::of_command(self.called_command()),
             _ => return StepKind::Query,
         })
     }

@@ -5,6 +5,8 @@
 //! word in question always avoids the warning.
 
 use crate::diagnostic::Diagnostic;
+use crate::pasted::pipeline::{Comments, Pipeline};
+use crate::pasted::programs::is_inert;
 use crate::source::ByteSpan;
 use crate::step::phrases::looks_like_node;
 use crate::step::sequence::{skip_fillers, starts_step};
@@ -105,16 +107,16 @@ impl WrittenStep<'_> {
         None
     }
 
-    /// Returns the text of a `#` comment if it is a valid redis-cli command, which was probably
-    /// copied with root's prompt.
+    /// Returns the text of a `#` comment if it is a valid command of redis-cli or of a container tool,
+    /// which was probably copied with root's prompt.
     pub(crate) fn command_in_comment(&self) -> Option<&str> {
         let text = self.written.text.trim_start().strip_prefix('#')?.trim();
         let line =
             normalise_with_names(Line::detached(&(self.expand)(text)), self.context.roster).ok()?;
-        let Ok(Entry::Step { step: Step::Command(Command::RedisCli(cli)), .. }) =
-            step::parse(&line, self.context)
-        else {
-            return None;
+        let Ok(Entry::Step { step, .. }) = step::parse(&line, self.context) else { return None };
+        let Step::Command(Command::RedisCli(cli)) = &step else {
+            let is_for_tool = text.split_whitespace().next().is_some_and(step::is_container_tool);
+            return (is_for_tool && step.kind().changes_cluster()).then_some(text);
         };
 
         // Prose can also begin with "redis-cli", or with the name of a Redis command.
@@ -137,7 +139,7 @@ impl WrittenStep<'_> {
 
     fn is_valid_step(&self, text: &str) -> bool {
         // These words are plausible data, and nothing is lost if they do not run.
-        if text.split(' ').next().is_some_and(step::inspection::is_command) {
+        if text.split(' ').next().is_some_and(is_inert) {
             return false;
         }
         let line = normalise_with_names(Line::detached(&(self.expand)(text)), self.context.roster);
@@ -151,7 +153,7 @@ impl WrittenStep<'_> {
     fn stray_arguments(&self, step: &Step) -> Option<Diagnostic> {
         let mut words = self.canonical.words().ok()?;
         if matches!(step, Step::Command(_)) {
-            words = step::shell::read(self.canonical).ok()?.command.words().ok()?;
+            words = Pipeline::split(self.canonical, Comments::Spaced).ok()?.command.words().ok()?;
         } else if let Some(sign) = words.iter().rev().skip(1).find(|word| word.is_keyword("#")) {
             return Some(sent_as_data("#", sign, "write the comment as a separate step"));
         }

@@ -29,72 +29,76 @@
 //! other places to check.
 
 mod ambiguous;
+mod arguments;
 mod build;
 mod client;
 mod conjunction;
-mod containers;
 mod count;
 pub mod detached;
 mod direct;
 mod faults;
 mod hosts;
-mod inspection;
 mod kind;
+mod launch;
 mod misread;
 mod name;
 mod network;
-mod pasted;
 mod pattern;
 pub mod phrases;
 mod pods;
 mod process;
+mod redis_cli;
 mod sequence;
-mod shell;
-mod terminal;
+mod statement;
 mod text;
 mod timing;
 mod typed;
 mod wait;
+mod wording;
 mod workload;
-mod wrappers;
 
 pub(crate) use ambiguous::AmbiguousComparison;
 pub use ambiguous::{AmbiguousWrite, parse_again};
 pub use build::TimedStep;
-pub(crate) use containers::ContainerShell;
-pub use containers::is_tool as is_container_tool;
 pub use count::NodeCount;
-pub(crate) use direct::{bare_command, is_redis_command};
+pub(crate) use direct::is_routed;
 pub use hosts::NamedHosts;
+pub(crate) use hosts::{has_key, node_in_prompt};
 pub use kind::{Operation, StepKind};
 pub(crate) use misread::WrittenStep;
 pub use name::{LetValue, Selector, ShardRole, slot_or_key};
-pub(crate) use pasted::clean_line;
-pub use pasted::{normalise_line, normalise_with_names, redis_prompt};
 pub use pattern::Pattern;
 pub use pods::{
     Budget, PodAction, PodCount, PodOptions, PodStep, Readiness, is_kubectl_flag, split_pod_name,
 };
 pub use process::{ContainerRules, ProcessAction};
+pub(crate) use redis_cli::check_name;
 pub use sequence::Sequence;
-pub(crate) use terminal::with_plain_spaces;
+pub(crate) use statement::Statement;
 pub use text::Renaming;
 pub use text::{UnwritableStep, quote_word, schedule_lines};
 pub(crate) use text::{times, typed as typed_text};
-pub(crate) use typed::check_name;
-pub use typed::{CliRunMode, Command, RedisCli, ShownFile, TypedLine, trib_option_hint};
+pub use typed::{CliRunMode, Command, RedisCli, ShownFile, TypedLine};
+pub(crate) use wording::{clean_line, clean_prompted_line, with_canonical_phrases};
+pub use wording::{normalise_line, normalise_with_names};
 pub use workload::{Operand as WorkloadOperand, WorkloadAssertion};
-pub(crate) use wrappers::without_trib;
+
+pub use crate::pasted::programs::is_tool as is_container_tool;
+pub use crate::pasted::prompt::redis_prompt;
+pub use crate::pasted::trib_option_hint;
+pub use crate::words::from_verb;
 
 use std::net::SocketAddr;
 
 use crate::condition::Condition;
 use crate::diagnostic::Diagnostic;
 use crate::inquiry::ClientQuery;
+use crate::pasted::hints::{hint_for, program_hint};
+use crate::pasted::pipeline::{Comments, Pipeline};
+use crate::pasted::programs::{TERMINAL_COMMANDS, is_inert, is_redis_command, only_prints};
 use crate::roster::Roster;
-use crate::step::shell::Pipeline;
 use crate::suggest;
-use crate::units::{self, SpanRange};
+use crate::units::SpanRange;
 use crate::words::{Cursor, Line, Remarks, Word};
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
@@ -265,13 +269,13 @@ pub enum Entry {
 /// Parses the words that follow a verb.
 type Parse = fn(&mut Cursor<'_>, &Word) -> Result<Step, Diagnostic>;
 
-/// The parser for each step verb.
+/// The parser for each step verb. A valid redis-cli command line is read by [`Statement`] instead.
 const VERBS: [(&str, Parse); 54] = [
-    ("redis-cli", typed::redis_cli),
+    ("redis-cli", launch::reject),
     ("on", direct::on_node),
-    ("abort", typed::abort),
-    ("in", typed::background),
-    ("beside", typed::beside),
+    ("abort", launch::reject),
+    ("in", launch::reject),
+    ("beside", launch::reject),
     ("redis-server", typed::redis_server),
     ("cat", typed::show_file),
     ("vi", typed::show_file),
@@ -328,6 +332,10 @@ pub fn verbs() -> impl Iterator<Item = &'static str> {
     VERBS.iter().map(|(verb, _)| *verb)
 }
 
+fn is_verb(word: &str) -> bool {
+    verbs().any(|verb| verb == word)
+}
+
 /// Returns true if `word` has a meaning in steps, so that it cannot be the name of a node.
 pub(crate) fn is_reserved_word(word: &str) -> bool {
     /// The words that can stand where a node does, apart from those in phrases.
@@ -336,9 +344,9 @@ pub(crate) fn is_reserved_word(word: &str) -> bool {
     let word = word.to_ascii_lowercase();
     verbs().chain(KEYWORDS.split(' ')).chain(pods::OPTIONS.split(' ')).any(|known| known == word)
         || is_redis_command(&word)
-        || containers::is_tool(&word)
-        || shell::hint_for(&word).is_some()
-        || inspection::is_command(&word)
+        || is_container_tool(&word)
+        || hint_for(&word).is_some()
+        || is_inert(&word)
         || phrases::is_keyword(&word)
 }
 
@@ -354,14 +362,12 @@ pub struct Context<'a> {
 /// # Errors
 /// Fails if the line is not a valid step or input line.
 pub fn parse(line: &Line, context: Context<'_>) -> Result<Entry, Diagnostic> {
-    parse_with_remarks(line, context).map(|(entry, _)| entry)
+    let (entry, _) = Statement::of(line.clone(), context.roster, None)?.parse(context)?;
+    Ok(entry)
 }
 
-/// Parses a script line. Also returns the remarks for the user.
-pub(crate) fn parse_with_remarks(
-    line: &Line,
-    context: Context<'_>,
-) -> Result<(Entry, Remarks), Diagnostic> {
+/// Parses a line that is neither a redis-cli command line nor a command of a container tool.
+fn parse_native(line: &Line, context: Context<'_>) -> Result<(Entry, Remarks), Diagnostic> {
     if let Some(newline) = line.text.find(['\n', '\r']) {
         let span = line.source_span(newline..newline + 1);
         return Err(Diagnostic::new("a step must be a single line", span, "unexpected line break"));
@@ -371,7 +377,8 @@ pub(crate) fn parse_with_remarks(
     }
 
     // Split off the pipes, as in `cluster nodes | grep master`.
-    let pipeline = if is_shell_command(line) { Some(shell::read(line)?) } else { None };
+    let pipeline =
+        if is_shell_command(line) { Some(Pipeline::split(line, Comments::Spaced)?) } else { None };
     let command = pipeline.as_ref().map_or(line, |pipeline| &pipeline.command);
     let words = match comment_words(command) {
         Some(words) => words,
@@ -387,9 +394,7 @@ pub(crate) fn parse_with_remarks(
         Cursor::new(without_duration.as_ref().unwrap_or(command), step_words, context.roster);
 
     // Parse `[at TIME] [after DURATION] VERB…`.
-    let at =
-        cursor.value_after("at", "a point in time", |text| units::instant(text, context.start))?;
-    let after = cursor.value_after("after", "a duration such as `5s`", units::positive)?;
+    let (at, after) = timing::parse_prefix(&mut cursor, context.start)?;
     let verb = cursor.peek();
     let begin = verb.map_or(0, |word| word.at);
     let mut step = parse_step(&mut cursor)
@@ -397,33 +402,29 @@ pub(crate) fn parse_with_remarks(
     timing::check(&step, verb, after, lasts, context.roster.len() as u32)?;
     let remarks = cursor.into_remarks();
 
-    if let Some(Pipeline { command, filters }) = pipeline {
-        typed::attach_filters(&mut step, line, command.text.len(), filters)?;
+    if let Some(pipeline) = &pipeline {
+        typed::attach_filters(&mut step, &pipeline.pipes)?;
     }
     Ok((Entry::Step { at, after, lasts, begin, step }, remarks))
 }
 
 /// Returns the text of a `> ` line, which is input for the previous step's program.
-fn input_text(line: &str) -> Option<&str> {
+pub(crate) fn input_text(line: &str) -> Option<&str> {
     if line == ">" { Some("") } else { line.strip_prefix("> ") }
 }
 
 /// Returns true if the line is a shell command, so that pipes and other shell syntax apply.
 fn is_shell_command(line: &Line) -> bool {
-    const VERBS: [&str; 9] =
-        ["redis-cli", "redis-server", "cat", "log", "vi", "abort", "in", "beside", "on"];
+    const VERBS: [&str; 5] = ["redis-server", "cat", "log", "vi", "on"];
     let Some(verb) = from_verb(&line.text).next() else { return false };
-    VERBS.contains(&verb)
-        || is_direct(verb)
-        || containers::is_tool(verb)
-        || inspection::is_program(verb)
+    VERBS.contains(&verb) || is_direct(verb) || only_prints(verb)
 }
 
 /// Returns true if `word` should be parsed as a Redis command. Step verbs and shell commands take
 /// precedence over Redis commands with the same name.
-fn is_direct(word: &str) -> bool {
-    let is_for_shell = shell::hint_for(word).is_some() || inspection::is_program(word);
-    !verbs().any(|verb| verb == word) && !is_for_shell && is_redis_command(word)
+pub(crate) fn is_direct(word: &str) -> bool {
+    let is_for_shell = hint_for(word).is_some() || only_prints(word);
+    !is_verb(word) && !is_for_shell && is_redis_command(word)
 }
 
 /// Returns true if the line is a comment step, ignoring any `at` or `after` prefix.
@@ -431,17 +432,6 @@ fn is_direct(word: &str) -> bool {
 pub fn is_comment(line: &Line) -> bool {
     let verb = from_verb(&line.text).next();
     verb.is_some_and(|verb| verb == "note" || verb.starts_with('#'))
-}
-
-/// Returns the words of a line, skipping any `at TIME` and `after DURATION` prefix.
-pub fn from_verb(line: &str) -> impl Iterator<Item = &str> {
-    let mut words = line.split_whitespace().peekable();
-    for time in ["at", "after"] {
-        if words.next_if(|&word| word == time).is_some() {
-            words.next();
-        }
-    }
-    words
 }
 
 /// Returns the canonical verb of a line. For example, this is `kill` for `crash 7002`, and
@@ -456,7 +446,7 @@ fn verb_with_names(text: &str, roster: &Roster) -> Option<String> {
     let line = normalise_with_names(Line::detached(text), roster).ok()?;
     let verb = from_verb(&line.text).next()?;
     let runs_in_container =
-        containers::is_tool(verb) && from_verb(&line.text).any(|word| word == "exec");
+        is_container_tool(verb) && from_verb(&line.text).any(|word| word == "exec");
     if verb == "on" || is_direct(verb) || runs_in_container {
         return Some("redis-cli".to_owned());
     }
@@ -517,19 +507,32 @@ fn parse_step(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
     if let Some(name) = cursor.peek().filter(|word| is_direct(&word.text)) {
         return direct::on_any_node(cursor, name);
     }
-    if cursor.peek().is_some_and(|word| containers::is_tool(&word.text)) {
-        return containers::parse(cursor, CliRunMode::Whole);
-    }
-    if let Some(step) = inspection::parse(cursor) {
-        return Ok(step);
-    }
     let verb = cursor.take("a step")?;
+    if TERMINAL_COMMANDS.contains(&verb.text.as_str()) && cursor.peek().is_none() {
+        return Ok(Step::Command(Command::Nothing));
+    }
+    if only_prints(&verb.text) {
+        cursor.rest_words();
+        cursor.add_note(Some(unsimulated_note(&verb.text)));
+        return Ok(Step::Command(Command::Nothing));
+    }
+
     let Some((_, parse)) = VERBS.iter().find(|(name, _)| *name == verb.text) else {
         return Err(unknown_verb(verb));
     };
     let step = parse(cursor, verb)?;
     cursor.finish()?;
     Ok(step)
+}
+
+fn unsimulated_note(command: &str) -> String {
+    format!("`{command}` is not simulated, and prints nothing")
+}
+
+/// Returns true for the bullet or the number of an item in a list.
+fn is_list_marker(word: &str) -> bool {
+    let number = word.strip_suffix(['.', ')']);
+    matches!(word, "-" | "*" | "+" | "•" | "–") || number.is_some_and(crate::units::is_digits)
 }
 
 fn unknown_verb(verb: &Word) -> Diagnostic {
@@ -539,10 +542,15 @@ fn unknown_verb(verb: &Word) -> Diagnostic {
     if verb.text.starts_with('>') {
         return error.hint("an input line must start with `> `, including the space");
     }
-    if let Some(hint) = shell::hint_for(&verb.text).or_else(|| shell::program_hint(&verb.text)) {
+    if is_list_marker(&verb.text) {
+        return error.hint("remove the list marker");
+    }
+    if let Some(hint) = hint_for(&verb.text).or_else(|| program_hint(&verb.text)) {
         return error.hint(hint);
     }
-    if let Some(near) = suggest::nearest(&verb.text, verbs().chain(["cluster"])) {
+    // These verbs accept any text, so suggesting them would disable the step.
+    let candidates = verbs().filter(|verb| !matches!(*verb, "#" | "note" | "cd" | "mkdir"));
+    if let Some(near) = suggest::nearest(&verb.text, candidates.chain(["cluster"])) {
         return error.hint(format!("did you mean `{near}`?"));
     }
     error.hint(

@@ -1,6 +1,7 @@
 //! Process steps, such as `start 7000 7001`, `kill 7002` and `pause 7001`.
 
 use crate::diagnostic::Diagnostic;
+use crate::pasted::DEFAULT_GRACE;
 use crate::step::{Step, faults, workload};
 use crate::words::{Cursor, Word, unknown};
 use sim_engine::network::NodeNo;
@@ -32,6 +33,7 @@ pub enum ProcessAction {
 }
 
 /// The ways in which a command of Docker or Compose differs from the process step that it stands for.
+/// With these rules, a pause freezes the whole container, and not only the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ContainerRules {
@@ -40,6 +42,28 @@ pub struct ContainerRules {
     pub grace: Option<Span>,
     /// Whether the command leaves out the nodes that it would not change, as Compose does.
     pub skips_unchanged: bool,
+}
+
+impl ContainerRules {
+    /// Returns the command that has these rules, without its operands.
+    pub(crate) fn command(self, action: ProcessAction) -> String {
+        let tool = if self.skips_unchanged { "docker compose" } else { "docker" };
+        let subcommand = match action {
+            ProcessAction::Start => "start",
+            ProcessAction::Restart => "restart",
+            ProcessAction::Stop if self.grace.is_some() => "stop",
+            ProcessAction::Stop => "kill -s TERM",
+            ProcessAction::Segfault => "kill -s SEGV",
+            ProcessAction::Pause => "pause",
+            ProcessAction::Resume => "unpause",
+            ProcessAction::Kill | ProcessAction::PowerOff | ProcessAction::Reboot => "kill",
+        };
+        match self.grace {
+            None | Some(DEFAULT_GRACE) => format!("{tool} {subcommand}"),
+            Some(Span(u64::MAX)) => format!("{tool} {subcommand} -t -1"),
+            Some(grace) => format!("{tool} {subcommand} -t {}", grace.as_micros() / 1_000_000),
+        }
+    }
 }
 
 /// The default downtime of a reboot. Most servers spend a few minutes on hardware checks.

@@ -6,10 +6,13 @@
 
 use crate::diagnostic::Diagnostic;
 use crate::located::Located;
+use crate::pasted::pipeline::{Comments, comment_start};
 use crate::roster::Roster;
 use crate::step::NodeCount;
 use crate::step::phrases::looks_like_node;
-use crate::step::{from_verb, normalise_with_names, timing, verb_with_names, verbs, wrappers};
+use crate::step::{
+    from_verb, is_container_tool, normalise_with_names, timing, verb_with_names, verbs,
+};
 use crate::units;
 use crate::words::{Line, Word, bad_value};
 
@@ -74,10 +77,6 @@ impl Sequence {
     /// # Errors
     /// Fails like [`Sequence::split`].
     pub fn split_with_names(line: Line, roster: &Roster) -> Result<Sequence, Diagnostic> {
-        if let Some(steps) = wrappers::unwrap(&line) {
-            return Ok(Sequence { rounds: None, steps });
-        }
-
         let (rounds, mut rest) = strip_repeat(line)?;
         let may_be_sequence =
             rounds.is_some() || (rest.text.contains(',') && opens_sequence(&rest.text, roster));
@@ -169,6 +168,11 @@ fn find_separator(line: &Line, roster: &Roster) -> Option<(usize, usize)> {
             continue;
         }
 
+        let comments = if is_tool_command(text) { Comments::All } else { Comments::Spaced };
+        if comment_start(&text[..=comma], comments).is_some() {
+            return None;
+        }
+
         // This fails if the comma is inside quotes.
         let Ok(words) =
             normalise_with_names(line.part(0..comma), roster).and_then(|step| step.words())
@@ -185,6 +189,10 @@ fn find_separator(line: &Line, roster: &Roster) -> Option<(usize, usize)> {
         }
     }
     None
+}
+
+fn is_tool_command(text: &str) -> bool {
+    text.split(',').next().is_some_and(|step| step.split_whitespace().any(is_container_tool))
 }
 
 /// Skips a leading `and`, `then` or `and then`.

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use crate::diagnostic::Diagnostic;
 use crate::step::{CliRunMode, Command, ProcessAction, Step};
 use crate::units;
-use crate::words::Word;
+use crate::words::{Cursor, Word};
 use sim_engine::world::schedule::NetworkBaseline;
-use sim_store::time::{Span, Time};
+use sim_store::time::{Span, Time, Wall};
 
 /// The verbs that accept the generic `for DURATION` suffix. `flap` and `random` are excluded
 /// because they parse `for` themselves.
@@ -38,6 +38,16 @@ pub(super) const FAULTS: [&str; 25] = [
     "stop",
     "tear",
 ];
+
+/// Consumes `[at TIME] [after DURATION]`. `start` is the date at which the run starts.
+pub(super) fn parse_prefix(
+    cursor: &mut Cursor<'_>,
+    start: Wall,
+) -> Result<(Option<Time>, Option<Span>), Diagnostic> {
+    let at = cursor.value_after("at", "a point in time", |text| units::instant(text, start))?;
+    let after = cursor.value_after("after", "a duration such as `5s`", units::positive)?;
+    Ok((at, after))
+}
 
 /// Splits a trailing `for DURATION` off a fault or an `expect` step.
 pub(super) fn split_duration(words: &[Word]) -> Result<(&[Word], Option<Span>), Diagnostic> {

@@ -7,7 +7,7 @@ use crate::diagnostic::Diagnostic;
 use crate::source::{ByteSpan, Source};
 use crate::template::Expanded;
 use crate::units::InvalidValue;
-use crate::words::bad_value;
+use crate::words::{bad_value, incomplete};
 
 /// The text of a step, with the source position of each byte.
 #[derive(Debug, Clone)]
@@ -40,13 +40,24 @@ pub struct Word {
 
 impl Word {
     /// Creates an empty word at offset `at`. Its span is set once its end is known.
-    fn starting_at(at: usize) -> Word {
+    pub(crate) fn starting_at(at: usize) -> Word {
         Word { text: String::new(), span: 0..0, at, quoted: false, meant: Vec::new() }
     }
 
     /// Returns true if the word is `keyword` and is not quoted.
     pub(crate) fn is_keyword(&self, keyword: &str) -> bool {
         self.text == keyword && !self.quoted
+    }
+
+    /// Returns the error for a step that ends after this word. `expected` describes what is missing.
+    pub(crate) fn missing_after(&self, expected: &str) -> Diagnostic {
+        incomplete(self.span.end, expected)
+    }
+
+    /// Returns the error for a word after the end of a step.
+    pub(crate) fn unexpected(&self) -> Diagnostic {
+        let message = format!("unexpected `{}`", self.text);
+        Diagnostic::new(message, self.span.clone(), "expected the end of the step")
     }
 
     /// Parses the word with `read`. `expected` describes the value in errors.
@@ -66,6 +77,38 @@ enum Escapes {
     RedisCli,
     /// POSIX shell rules: a backslash only escapes special characters.
     Shell,
+    /// A shell's rules, except that `\n`, `\r` and `\t` are control characters.
+    CommandLine,
+}
+
+impl Escapes {
+    /// Returns the character that a backslash and `next` stand for, or `None` if both are literal.
+    fn unescape(self, next: char) -> Option<char> {
+        match next {
+            '$' | '`' | '"' | '\\' => Some(next),
+            _ if self == Escapes::Shell => None,
+            'n' => Some('\n'),
+            't' => Some('\t'),
+            'r' => Some('\r'),
+            _ => (self == Escapes::RedisCli).then_some(next),
+        }
+    }
+}
+
+/// Returns the spelling of each of the last `words` of a line, with the space before it.
+pub(crate) fn written_words<'l>(line: &'l Line, words: &[Word]) -> impl Iterator<Item = &'l str> {
+    let end_before = |offset: usize| {
+        let text = &line.text[..offset];
+        let length = text.trim_end().len();
+        // A backslash makes the first space part of the word.
+        let backslashes = text[..length].bytes().rev().take_while(|&byte| byte == b'\\').count();
+        let escaped = text[length..].chars().next().filter(|_| backslashes % 2 == 1);
+        length + escaped.map_or(0, char::len_utf8)
+    };
+    words.iter().enumerate().map(move |(index, word)| {
+        let next = words.get(index + 1).map_or(line.text.len(), |next| next.at);
+        &line.text[end_before(word.at)..end_before(next)]
+    })
 }
 
 impl Line {
@@ -197,6 +240,27 @@ impl Line {
         self.split(Escapes::Shell)
     }
 
+    /// Like [`Line::shell_words`], but `"\n"` is a newline, as in the other steps.
+    pub(crate) fn command_words(&self) -> Result<Vec<Word>, Diagnostic> {
+        self.split(Escapes::CommandLine)
+    }
+
+    /// Returns the text of the line's last word as a line, as `sh -c` receives it.
+    pub(crate) fn script_in(&self, word: &Word) -> Result<Line, Diagnostic> {
+        let quoted = self.trimmed_part(word.at..self.text.len());
+        let script = quoted.shell_words()?.swap_remove(0).text;
+        let inside_quotes = 1..quoted.text.len().saturating_sub(1);
+        if quoted.text.get(inside_quotes.clone()) == Some(&script) {
+            return Ok(quoted.part(inside_quotes));
+        }
+        Ok(quoted.with_text(&script))
+    }
+
+    /// Returns another text in place of this line. Every part of it has the span of the whole line.
+    pub(crate) fn with_text(&self, text: &str) -> Line {
+        self.reworded(Some(self.inserted(0, text)))
+    }
+
     /// Splits the line at unquoted whitespace, and resolves quotes and escapes.
     fn split(&self, escapes: Escapes) -> Result<Vec<Word>, Diagnostic> {
         let mut words: Vec<Word> = Vec::new();
@@ -250,18 +314,16 @@ impl Line {
         while let Some((at, c)) = chars.next() {
             match c {
                 c if c == quote => return true,
-                '\\' if quote == '"' && escapes == Escapes::Shell => {
-                    // A shell keeps the backslash unless a special character follows it.
-                    let escaped = chars.next_if(|(_, c)| matches!(c, '$' | '`' | '"' | '\\'));
-                    word.text.push(escaped.map_or('\\', |(_, c)| c));
+                '\\' if quote == '"' => {
+                    let Some(&(_, next)) = chars.peek() else { return false };
+                    match escapes.unescape(next) {
+                        Some(escaped) => {
+                            chars.next();
+                            word.text.push(escaped);
+                        }
+                        None => word.text.push('\\'),
+                    }
                 }
-                '\\' if quote == '"' => match chars.next() {
-                    Some((_, 'n')) => word.text.push('\n'),
-                    Some((_, 't')) => word.text.push('\t'),
-                    Some((_, 'r')) => word.text.push('\r'),
-                    Some((_, c)) => word.text.push(c),
-                    None => return false,
-                },
                 c => self.push(word, at, c),
             }
         }

@@ -286,7 +286,13 @@ impl dyn TerminalHost<'_> + '_ {
                     }
                 }
                 Status::Ended(_) | Status::Interrupted | Status::Stuck(_) => {
-                    let unread = input.clone().find(|line| !line.is_optional);
+                    // A script that is not strict shows a written answer as a skipped step.
+                    let plan = self.plan();
+                    let shows_unread = !plan.strict && !plan.roster.is_runbook;
+                    let is_missed = |line: &&TypedLine| {
+                        !line.is_optional || (shows_unread && !line.span.is_empty())
+                    };
+                    let unread = input.clone().find(is_missed);
                     if unread.is_none() {
                         input.for_each(|line| self.note_unread(line));
                     }

@@ -27,7 +27,7 @@ pub const DEFAULT_WAIT: Span = Span::secs(300);
 
 /// A valid step whose nodes and variables are resolved. It can still be dropped without any effect.
 pub struct ParsedStep {
-    line: String,
+    lines: Vec<String>,
     plan: Plan,
     step: PlannedStep,
 }
@@ -86,7 +86,7 @@ impl ParsedStep {
 /// A step that is ready to run. Its result must be passed to
 /// [`LiveSession::finish_step`].
 pub struct RunningStep {
-    line: String,
+    lines: Vec<String>,
     plan: Plan,
     step: PlannedStep,
     number: u64,
@@ -105,7 +105,7 @@ enum StepWork {
 
 /// A step that has ended or was cancelled.
 pub struct FinishedStep {
-    line: String,
+    lines: Vec<String>,
     step: Step,
     begin: Time,
     run: Option<Box<Suspended>>,
@@ -143,7 +143,7 @@ impl RunningStep {
     /// Executes the step until it ends or the pacer cancels it.
     pub fn run(self, pacer: Pacer<'_>) -> FinishedStep {
         let is_cancellable = self.is_cancellable();
-        let RunningStep { line, plan, step, number, begin, work, pace } = self;
+        let RunningStep { lines, plan, step, number, begin, work, pace } = self;
 
         let mut printed = PrintedText::default();
         // Only a step that runs in place has a run to give back to the session.
@@ -172,7 +172,7 @@ impl RunningStep {
         };
 
         let PrintedText(output) = printed;
-        FinishedStep { line, step: step.step, begin, run, is_cancellable, output, outcome }
+        FinishedStep { lines, step: step.step, begin, run, is_cancellable, output, outcome }
     }
 }
 
@@ -218,8 +218,7 @@ impl LiveSession<'_> {
     /// # Errors
     /// Returns an error if the step is invalid.
     pub fn parse_step(&self, line: &str) -> Result<ParsedStep, StepError> {
-        let mut line = self.with_node_names(line)?;
-        let plan = self.plan_of(&line)?;
+        let plan = self.plan_of(&self.with_node_names(line)?)?;
         let mut step = plan.steps.last().cloned().ok_or_else(|| StepError::invalid("no step"))?;
         if step.at.is_some() {
             return Err(StepError::invalid(
@@ -233,17 +232,16 @@ impl LiveSession<'_> {
         {
             *limit = Some(DEFAULT_WAIT);
             // Add the timeout to the recorded line, so that a replay times out at the same moment.
-            let within = format!(" within {}", human(DEFAULT_WAIT));
-            line.push_str(&within);
-            step.text.push_str(&within);
+            step.text.push_str(&format!(" within {}", human(DEFAULT_WAIT)));
         }
 
+        let lines = step.lines();
         let step = self.with_variables(&plan, step)?;
-        Ok(ParsedStep { line, plan, step })
+        Ok(ParsedStep { lines, plan, step })
     }
 
     /// Prepares a parsed step to run.
-    pub fn start_parsed(&mut self, ParsedStep { line, plan, step }: ParsedStep) -> RunningStep {
+    pub fn start_parsed(&mut self, ParsedStep { lines, plan, step }: ParsedStep) -> RunningStep {
         self.switch_actor(Actor::Step);
         self.plan = plan.clone();
         let begin = self.now();
@@ -257,7 +255,7 @@ impl LiveSession<'_> {
             }
             _ => StepWork::InPlace(Box::new(self.run.take().expect("steps run one at a time"))),
         };
-        RunningStep { line, plan, step, number: self.number, begin, work, pace: None }
+        RunningStep { lines, plan, step, number: self.number, begin, work, pace: None }
     }
 
     /// Returns true while a step is running. During that time, only the step advances virtual time.
@@ -277,7 +275,7 @@ impl LiveSession<'_> {
 
     /// Records a finished step and returns ownership of the run to the session.
     pub fn finish_step(&mut self, finished: FinishedStep) -> Result<StepResult, StepError> {
-        let FinishedStep { line, step, begin, run, is_cancellable, output, outcome } = finished;
+        let FinishedStep { lines, step, begin, run, is_cancellable, output, outcome } = finished;
         // The session cannot continue after a step that changes the cluster has stopped halfway.
         self.is_cut_short = matches!(outcome, Err(Halt::Cancelled)) && !is_cancellable;
 
@@ -294,7 +292,7 @@ impl LiveSession<'_> {
         let outcome = outcome.map_err(StepError::from_halt);
         let is_unmet = outcome.as_ref().is_err_and(|error| error.is_unmet);
         if outcome.is_ok() || is_unmet || self.is_cut_short {
-            self.record_step(&step, DoneStep { at: begin, line, is_unmet });
+            self.record_step(&step, DoneStep { at: begin, lines, is_unmet });
         }
         outcome.map(|()| StepResult { output, took })
     }
@@ -305,8 +303,8 @@ impl LiveSession<'_> {
             self.number += 1;
         }
 
-        let affects_later_steps =
-            is_context(step) || !AmbiguousWrite::all_in(&done.line).is_empty();
+        let affects_later_steps = is_context(step)
+            || done.lines.iter().any(|line| !AmbiguousWrite::all_in(line).is_empty());
         // After a wait for redis-cli has timed out, the process is still running.
         let is_failed_wait = done.is_unmet && matches!(step, Step::WaitForTool(_));
         if affects_later_steps && !is_failed_wait {

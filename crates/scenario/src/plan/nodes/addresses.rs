@@ -50,7 +50,7 @@ impl Builder<'_, '_> {
                 "`addresses` declares the {members} members of the cluster, followed by {others}"
             )));
         }
-        self.roster.has_listed_addresses = true;
+        self.roster.is_runbook = true;
         Some(addresses)
     }
 }

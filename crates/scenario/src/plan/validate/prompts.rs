@@ -83,10 +83,8 @@ impl ScriptCheck<'_> {
 
 /// Returns the value of `--cluster-replicas`, or `None` if it is invalid.
 fn replicas(cli: &RedisCli) -> Option<usize> {
-    match cli.words.iter().position(|word| word == "--cluster-replicas") {
-        None => Some(0),
-        Some(at) => cli.words.get(at + 1)?.parse::<u16>().ok().map(usize::from),
-    }
+    cli.option_value("--cluster-replicas")
+        .map_or(Some(0), |count| count.parse::<u16>().ok().map(usize::from))
 }
 
 /// Returns true if the step does not change any node, other than by starting it.
@@ -101,14 +99,7 @@ pub(super) fn is_read_only(step: &PlannedStep) -> bool {
         | Step::Ask => true,
         Step::Process(action, _) => *action == ProcessAction::Start,
         Step::Command(Command::RedisCli(cli)) => {
-            // Skip the host and port options before the command.
-            let mut words = cli.words.as_slice();
-            while let [option, _, rest @ ..] = words
-                && matches!(option.as_str(), "-p" | "-h")
-            {
-                words = rest;
-            }
-            READ_ONLY.contains(&words.join(" ").to_ascii_lowercase().as_str())
+            READ_ONLY.contains(&cli.command().join(" ").to_ascii_lowercase().as_str())
         }
         Step::Command(_) => true,
         _ => false,
@@ -165,7 +156,7 @@ pub(super) fn check(
 fn answer_hint(cli: &RedisCli) -> &'static str {
     if cli.cluster_command() != Some("reshard") {
         "answer in the next step, such as \"> yes\", or pass an option such as `--cluster-yes`"
-    } else if has_option(cli, "--cluster-slots") {
+    } else if cli.has_option("--cluster-slots") {
         "answer in the next steps, such as \"> {NODE.id}\", \"> all\" and \"> yes\""
     } else {
         "answer in the next steps, such as \"> 100\", \"> {NODE.id}\", \"> all\" and \"> yes\""
@@ -180,7 +171,7 @@ fn prompts(cli: &RedisCli) -> Prompts {
             max_lines: usize::MAX,
             questions: "with `-x`, redis-cli reads the last argument from its input".to_owned(),
         },
-        Some("create") if has_option(cli, "--cluster-yes") => Prompts::none(),
+        Some("create") if cli.has_option("--cluster-yes") => Prompts::none(),
         Some("create") => Prompts {
             will_prompt: true,
             max_lines: 1,
@@ -195,7 +186,7 @@ fn prompts(cli: &RedisCli) -> Prompts {
 fn reshard_prompts(cli: &RedisCli) -> Prompts {
     let questions: Vec<&str> = RESHARD
         .iter()
-        .filter(|(option, _)| !has_option(cli, option))
+        .filter(|(option, _)| !cli.has_option(option))
         .map(|(_, question)| *question)
         .collect();
     if questions.is_empty() {
@@ -204,15 +195,11 @@ fn reshard_prompts(cli: &RedisCli) -> Prompts {
 
     let questions = crate::suggest::join_list(&questions, "and");
     Prompts {
-        will_prompt: !has_option(cli, "--cluster-to") && !has_option(cli, "--cluster-from"),
+        will_prompt: !cli.has_option("--cluster-to") && !cli.has_option("--cluster-from"),
         // redis-cli prompts again after an invalid answer, so it can read any number of lines.
         max_lines: usize::MAX,
         questions: format!("this command prompts for {questions}"),
     }
-}
-
-fn has_option(cli: &RedisCli, option: &str) -> bool {
-    cli.words.iter().any(|word| word == option)
 }
 
 impl Prompts {

@@ -39,6 +39,7 @@ use std::sync::LazyLock;
 
 use crate::condition::fields;
 use crate::diagnostic::{Diagnostic, Topic};
+use crate::pasted::programs::is_redis_command;
 use crate::roster::Roster;
 use crate::step;
 use crate::step::count;
@@ -412,10 +413,6 @@ fn is_in_class(class: &str, word: &str, roster: &Roster) -> bool {
         "NODE" | "PEER" => looks_like_node(word, roster),
         "NUMBER" => word.starts_with(|c: char| c.is_ascii_digit()) && word.parse::<f64>().is_ok(),
         "PROMPT" => word.strip_suffix([':', '>']).is_some_and(|node| looks_like_node(node, roster)),
-        "SCOPE" => matches!(
-            word.split_once('='),
-            Some(("-n" | "--namespace" | "--context" | "--kubeconfig", _))
-        ),
         // The flags that limit how long `kubectl rollout status` waits.
         "WATCH" => word.starts_with("--timeout") || matches!(word, "--watch=false" | "-w=false"),
         // The first word after `wait for`, unless that is already the canonical wording.
@@ -430,8 +427,8 @@ fn is_in_class(class: &str, word: &str, roster: &Roster) -> bool {
         "VERB" => step::verbs().any(|verb| verb.eq_ignore_ascii_case(word) && verb != word),
         // `COMMAND` matches any Redis command. `REDIS` only matches commands that are not also step
         // keywords.
-        "COMMAND" => step::is_redis_command(word),
-        "REDIS" => step::is_redis_command(word) && !step::verbs().any(|verb| verb == lowercase()),
+        "COMMAND" => is_redis_command(word),
+        "REDIS" => is_redis_command(word) && !step::verbs().any(|verb| verb == lowercase()),
         // `KEYED` matches a command whose first argument is a key.
         "KEYED" => command::spec_of(&args([word])).is_some_and(|spec| spec.keys.first == 1),
         // `FIELD` matches a numeric CLUSTER INFO field, `SHORT` matches such a field without its

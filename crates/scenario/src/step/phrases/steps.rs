@@ -67,8 +67,6 @@ pub(super) const SYNONYMS: &[Synonym] = &[
     ("logs", "log"),
     ("log NODE PIPE", "cat $NODE+/redis.log $PIPE"),
     // Kubernetes.
-    ("kubectl -n|--namespace|--context|--kubeconfig WORD", "kubectl"),
-    ("kubectl SCOPE", "kubectl"),
     ("kubectl ACTION=delete|drain|rollout", "$ACTION"),
     ("kubectl wait ANY --for=condition=ready|condition=ready MORE EOL", "wait for pods"),
     ("rollout restart", "rolling restart"),

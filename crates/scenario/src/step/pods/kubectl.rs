@@ -1,77 +1,34 @@
 //! The flags of `kubectl delete`, `kubectl drain` and `kubectl rollout restart`.
 
 use crate::diagnostic::Diagnostic;
+use crate::pasted::flags::{Flag, KUBECTL_PODS};
 use crate::step::{PodAction, PodOptions};
 use crate::units::{self, InvalidValue};
-use crate::words::{Cursor, Word, bad_value, unknown_name};
+use crate::words::{Cursor, bad_value};
 use sim_store::time::Span;
 
-/// The flags that take a value, after `=` or as the next word.
-const WITH_VALUE: &str = "--grace-period --timeout -n --namespace --context --cluster --kubeconfig \
-    --user --request-timeout --chunk-size --skip-wait-for-delete-timeout --field-manager -o --output";
-/// The flags that only take a value after `=`.
-const SWITCHES: &str = "--force --now --all --disable-eviction --ignore-daemonsets --wait \
-    --delete-emptydir-data --delete-local-data --ignore-not-found --cascade";
 /// The flags that select pods by properties which a listing does not show.
-const SELECTORS: &str = "-l --selector --pod-selector --field-selector -f --filename";
+const SELECTORS: [&str; 6] =
+    ["-l", "--selector", "--pod-selector", "--field-selector", "-f", "--filename"];
 
 /// Returns true if `word` is a flag that a pod step accepts, or rejects with an explanation.
 #[must_use]
 pub fn is_kubectl_flag(word: &str) -> bool {
     let name = word.split_once('=').map_or(word, |(name, _)| name);
-    [WITH_VALUE, SWITCHES, SELECTORS, "--dry-run"].iter().any(|list| is_in(list, name))
+    KUBECTL_PODS.names().chain(SELECTORS).chain(["--dry-run"]).any(|flag| flag == name)
 }
 
-fn is_in(list: &str, name: &str) -> bool {
-    list.split(' ').any(|flag| flag == name)
+fn parse_value<T>(
+    flag: &Flag<'_>,
+    expected: &str,
+    parse: fn(&str) -> Result<T, InvalidValue>,
+) -> Result<T, Diagnostic> {
+    parse(flag.value)
+        .map_err(|error| bad_value(expected, flag.value, flag.word.span.clone(), error))
 }
 
-/// A flag and its value, which is `true` for a bare switch.
-struct Flag<'a> {
-    name: &'a str,
-    value: &'a str,
-    /// The word that contains the value.
-    word: &'a Word,
-}
-
-impl<'a> Flag<'a> {
-    /// Parses `--name=value`, `--name value` or `--name`.
-    fn parse(cursor: &mut Cursor<'a>) -> Result<Flag<'a>, Diagnostic> {
-        let word = cursor.take("an option")?;
-        let (name, attached_value) = match word.text.split_once('=') {
-            Some((name, value)) => (name, Some(value)),
-            None => (word.text.as_str(), None),
-        };
-
-        if is_in(SELECTORS, name) {
-            let message = format!("`{name}` is not supported");
-            let label = "name the pods or workers instead";
-            return Err(Diagnostic::new(message, word.span.clone(), label));
-        }
-        if !is_in(WITH_VALUE, name) && !is_in(SWITCHES, name) {
-            let known = WITH_VALUE.split(' ').chain(SWITCHES.split(' '));
-            return Err(unknown_name(word, "an option", known.collect()));
-        }
-
-        if attached_value.is_none() && is_in(WITH_VALUE, name) {
-            let next = cursor.take("a value")?;
-            return Ok(Flag { name, value: &next.text, word: next });
-        }
-        Ok(Flag { name, value: attached_value.unwrap_or("true"), word })
-    }
-
-    fn parse_value<T>(
-        &self,
-        expected: &str,
-        parse: fn(&str) -> Result<T, InvalidValue>,
-    ) -> Result<T, Diagnostic> {
-        parse(self.value)
-            .map_err(|error| bad_value(expected, self.value, self.word.span.clone(), error))
-    }
-
-    fn is_on(&self) -> Result<bool, Diagnostic> {
-        self.parse_value("`true` or `false`", boolean)
-    }
+fn is_on(flag: &Flag<'_>) -> Result<bool, Diagnostic> {
+    parse_value(flag, "`true` or `false`", boolean)
 }
 
 /// The flags that affect the pods. They are applied together, because their order is irrelevant.
@@ -91,15 +48,26 @@ impl Flags {
         cursor: &mut Cursor<'_>,
         action: PodAction,
     ) -> Result<(), Diagnostic> {
-        let flag = Flag::parse(cursor)?;
+        if let Some(word) = cursor.peek()
+            && let Some(name) = word.text.split('=').next().filter(|name| SELECTORS.contains(name))
+        {
+            let message = format!("`{name}` is not supported");
+            let label = "name the pods or workers instead";
+            return Err(Diagnostic::new(message, word.span.clone(), label));
+        }
+        let flags = cursor.consume(|words| KUBECTL_PODS.read_one(words))?;
+        flags.iter().try_for_each(|flag| self.set(flag, action))
+    }
+
+    fn set(&mut self, flag: &Flag<'_>, action: PodAction) -> Result<(), Diagnostic> {
         match flag.name {
-            "--grace-period" => self.grace = flag.parse_value("a number of seconds", grace)?,
-            "--timeout" => self.timeout = flag.parse_value("a duration", go_duration)?,
-            "--now" if flag.is_on()? => self.grace = Some(Span::secs(1)),
-            "--force" => self.is_forced = flag.is_on()?,
-            "--all" if action == PodAction::Delete => self.selects_all = flag.is_on()?,
+            "--grace-period" => self.grace = parse_value(flag, "a number of seconds", grace)?,
+            "--timeout" => self.timeout = parse_value(flag, "a duration", go_duration)?,
+            "--now" if is_on(flag)? => self.grace = Some(Span::secs(1)),
+            "--force" => self.is_forced = is_on(flag)?,
+            "--all" if action == PodAction::Delete => self.selects_all = is_on(flag)?,
             "--disable-eviction" if action == PodAction::Drain => {
-                self.skips_eviction = flag.is_on()?;
+                self.skips_eviction = is_on(flag)?;
             }
             "--all" | "--disable-eviction" => {
                 let message = format!("this kubectl command has no flag `{}`", flag.name);

@@ -3,11 +3,14 @@
 //! Node arguments are identified by position, because a slot, key or time can look like a port.
 
 use std::net::SocketAddr;
+use std::ops::Range;
 
 use crate::inquiry::QueryTarget;
 use crate::roster::{DEFAULT_IP, Roster};
+use crate::step::arguments::{
+    cluster_command, find_called_command, find_command, find_operands, find_value,
+};
 use crate::step::text::terminal::pipes;
-use crate::step::typed::client_options;
 use crate::step::{CliRunMode, RedisCli};
 use crate::template::{self, PlaceholderValue, TemplatePiece};
 use sim_engine::network::NodeNo;
@@ -88,38 +91,37 @@ impl Renaming<'_> {
     /// Renames the nodes in the arguments of redis-cli.
     fn command_line(&self, words: &[String]) -> Option<Vec<String>> {
         let mut renamed = words.to_vec();
-        let command_start = match words.iter().position(|word| word == "--cluster") {
-            Some(index) => self.cluster_arguments(&mut renamed, index)?,
-            None => self.host_and_port_options(&mut renamed)?,
+        let command = match cluster_command(words) {
+            Some(_) => self.cluster_arguments(&mut renamed)?,
+            None => self.host_and_port_options(&mut renamed)?..words.len(),
         };
-        self.command(&mut renamed[command_start..])?;
+        self.command(&mut renamed[command])?;
         renamed.iter().map(|word| self.braces(word)).collect()
     }
 
-    /// Renames the `HOST:PORT` arguments after the `--cluster` at `option_index`. Returns the index
-    /// at which the arguments end.
-    fn cluster_arguments(&self, words: &mut [String], option_index: usize) -> Option<usize> {
-        // `--cluster call` takes one address, followed by a Redis command.
-        let is_call = words.get(option_index + 1).is_some_and(|word| word == "call");
-        let start = option_index + 2;
-        let end = if is_call { words.len().min(start + 1) } else { words.len() };
+    /// Renames the `HOST:PORT` arguments of `--cluster`. Returns the indices of the Redis command of
+    /// `call`.
+    fn cluster_arguments(&self, words: &mut [String]) -> Option<Range<usize>> {
+        let command = find_called_command(words);
+        let mut addresses = Vec::from_iter(find_operands(words));
+        addresses.retain(|index| !command.contains(index));
+        addresses.extend(find_value(words, "--cluster-from"));
 
-        for word in words.iter_mut().take(end).skip(start) {
+        for index in addresses {
+            let word = &mut words[index];
             if let Some((host, port)) = word.rsplit_once(':') {
                 let (host, port) = self.endpoint(host, port)?;
                 *word = format!("{host}:{port}");
             }
         }
-        Some(end)
+        Some(command)
     }
 
     /// Renames the values of `-h` and `-p`. Returns the index at which the options end.
     fn host_and_port_options(&self, words: &mut [String]) -> Option<usize> {
-        let options = client_options(words);
-        let end = options.command.unwrap_or(words.len());
-        let Some(port_index) = options.port else { return Some(end) };
-        let host_option = words[..end].iter().position(|word| word == "-h");
-        let host_index = host_option.map(|index| index + 1).filter(|&index| index < words.len());
+        let end = find_command(words).unwrap_or(words.len());
+        let Some(port_index) = find_value(words, "-p") else { return Some(end) };
+        let host_index = find_value(words, "-h");
 
         let old_host = host_index.map_or("", |index| &words[index]);
         let (host, port) = self.endpoint(old_host, &words[port_index])?;

@@ -1,46 +1,71 @@
-//! Strips the leftovers of a terminal from a pasted step: the shell's prompt, `sudo`, the path of
-//! the program, a comment, and the `&` after a server.
+//! Recognises the prompts of shells and of redis-cli, and strips the other leftovers of a terminal:
+//! `sudo`, the path of the program, a comment, and the `&` after a server.
 
 use crate::diagnostic::Diagnostic;
-use crate::step::{
-    containers, from_verb, input_text, inspection, is_redis_command, phrases, redis_prompt, shell,
-    verbs,
-};
-use crate::words::Line;
+use crate::pasted::hints::hint_for;
+use crate::pasted::pipeline::{Comments, comment_start};
+use crate::pasted::programs::{is_inert, is_program, is_redis_command, is_tool, program_name};
+use crate::source::ByteSpan;
+use crate::words::{Line, from_verb, offset_in};
 
 /// The last characters of prompts.
 const PROMPT_ENDS: [char; 7] = ['$', '#', '%', '>', '❯', '➜', '✗'];
 
-/// The steps that are also programs, apart from the container tools. A path to anything else may be
-/// a user's script, such as `./stop`.
-const PROGRAMS: [&str; 9] = [
-    "redis-cli",
-    "redis-server",
-    "valkey-cli",
-    "valkey-server",
-    "cat",
-    "vi",
-    "mkdir",
-    "kill",
-    "sleep",
-];
-
 /// Redis commands that mean something else to a shell.
 const HOMONYMS: [&str; 5] = ["touch", "sort", "type", "unlink", "rename"];
 
-/// Returns the step in a pasted line.
+/// The words of the scenario language, which tell a step from a prompt.
+#[derive(Clone, Copy)]
+pub(crate) struct Vocabulary {
+    pub(crate) is_verb: fn(&str) -> bool,
+    /// Returns true if an alternative phrasing of a step starts with this word.
+    pub(crate) opens_phrase: fn(&str) -> bool,
+}
+
+/// A shell's prompt.
+#[derive(Debug, Clone)]
+pub(crate) struct ShellPrompt {
+    /// The host in a prompt such as `root@redis-1:/data#`.
+    pub(crate) host: Option<String>,
+}
+
+impl ShellPrompt {
+    fn of(prompt: &str) -> ShellPrompt {
+        let after_user = prompt.split_once('@').map(|(_, rest)| rest);
+        let host = after_user.and_then(|rest| rest.split([':', ' ', ']', '$', '#', '%']).next());
+        ShellPrompt { host: host.map(str::to_owned) }
+    }
+}
+
+/// A line that starts with a redis-cli prompt, such as `127.0.0.1:7000> get key`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RedisPrompt {
+    /// The server's address, or `None` if the prompt does not show it.
+    pub address: Option<(String, u16)>,
+    /// The range of the prompt within the line.
+    pub prompt: ByteSpan,
+    /// The start offset of the input within the line.
+    pub typed: usize,
+}
+
+/// Returns the step in a pasted line, and the shell's prompt before it.
 ///
 /// # Errors
 /// Fails if a shell command would be mistaken for a Redis command.
-pub(super) fn strip(mut line: Line) -> Result<Line, Diagnostic> {
+pub(crate) fn strip(
+    mut line: Line,
+    vocabulary: Vocabulary,
+) -> Result<(Line, Option<ShellPrompt>), Diagnostic> {
     // A lone `$` is also a common way to show any command.
     let mut is_for_shell = false;
-    if let Some(end) = shell_prompt(&line.text) {
+    let mut prompt = None;
+    if let Some(end) = shell_prompt(&line.text, vocabulary) {
+        prompt = Some(ShellPrompt::of(&line.text[..end]));
         is_for_shell = !matches!(line.text[..end].trim(), "$" | "%");
         line = line.part(end..line.text.len());
     }
 
-    let Some(verb) = from_verb(&line.text).next() else { return Ok(line) };
+    let Some(verb) = from_verb(&line.text).next() else { return Ok((line, prompt)) };
     let start = offset_in(&line.text, verb);
     let command = without_sudo(&line.text[start..]);
     is_for_shell |= offset_in(&line.text, command) > start;
@@ -58,8 +83,10 @@ pub(super) fn strip(mut line: Line) -> Result<Line, Diagnostic> {
     }
 
     // These become steps of their own, to which the rules of a command line no longer apply.
+    let is_pod_step = program == "kubectl" && !line.text.contains(" exec ");
+    let comments = if is_pod_step { Comments::All } else { Comments::Spaced };
     if matches!(program.as_str(), "sleep" | "kill" | "kubectl")
-        && let Some(comment) = shell::comment_start(&line.text)
+        && let Some(comment) = comment_start(&line.text, comments)
     {
         line = line.trimmed_part(0..comment);
     }
@@ -71,54 +98,49 @@ pub(super) fn strip(mut line: Line) -> Result<Line, Diagnostic> {
     {
         line = line.trimmed_part(0..command.len());
     }
-    Ok(line)
+    Ok((line, prompt))
 }
 
-/// Returns the program in a path such as `./src/redis-cli`, or else the word itself.
-pub(super) fn program_name(word: &str) -> &str {
-    let file = word.rsplit(['/', '\\']).next().unwrap_or(word);
-    let name = file.strip_suffix(".exe").unwrap_or(file);
-    if is_program(name) { name } else { word }
+/// Parses a redis-cli prompt at the start of `text`.
+#[must_use]
+pub fn redis_prompt(text: &str) -> Option<RedisPrompt> {
+    let begin = text.len() - text.trim_start().len();
+    let (prompt, after) = text[begin..].split_once('>')?;
+    let input = if after.is_empty() { after } else { after.strip_prefix(' ')? };
+
+    let address = match prompt.strip_prefix("redis ").unwrap_or(prompt) {
+        "not connected" | "redis" => None,
+        address => Some(prompt_address(address)?),
+    };
+    Some(RedisPrompt {
+        address,
+        prompt: begin..begin + prompt.len(),
+        typed: text.len() - input.len(),
+    })
 }
 
-fn is_program(name: &str) -> bool {
-    PROGRAMS.contains(&name) || containers::is_tool(name)
-}
-
-/// Replaces the unquoted no-break spaces in a line of redis-cli input, which redis-cli would take
-/// for part of a word. Other lines are unchanged.
-pub(crate) fn with_plain_spaces(line: Line) -> Line {
-    if line.text.is_ascii() {
-        return line;
+/// Parses the host and port in a redis-cli prompt.
+fn prompt_address(prompt: &str) -> Option<(String, u16)> {
+    // The prompt ends with `(TX)` in a transaction, and with `[1]` in a database other than 0.
+    let mut address = prompt.strip_suffix("(TX)").unwrap_or(prompt);
+    if let Some(unclosed) = address.strip_suffix(']')
+        && let Some((before, database)) = unclosed.rsplit_once('[')
+        && database.parse::<u32>().is_ok()
+    {
+        address = before;
     }
 
-    let mut parts = Vec::new();
-    let mut start = 0;
-    let mut open_quote = None;
-    let mut chars = line.text.char_indices();
-    while let Some((offset, c)) = chars.next() {
-        match (open_quote, c) {
-            (Some(_), '\\') => {
-                chars.next();
-            }
-            (Some(quote), _) if c == quote => open_quote = None,
-            (None, '"' | '\'') => open_quote = Some(c),
-            (None, '\u{a0}' | '\u{2007}' | '\u{202f}') => {
-                parts.push(line.part(start..offset));
-                start = offset + c.len_utf8();
-            }
-            _ => {}
-        }
+    let (host, port) = address.rsplit_once(':')?;
+    let host = host.trim_matches(['[', ']']);
+    if host.is_empty() || host.contains([' ', '/', '\\', '"', '\'']) {
+        return None;
     }
-    parts.push(line.part(start..line.text.len()));
-
-    let plain = line.reworded(Line::join(parts.into_iter(), " "));
-    let is_input = input_text(&plain.text).is_some() || redis_prompt(&plain.text).is_some();
-    if is_input { plain } else { line }
+    let port = port.parse().ok()?;
+    Some((host.to_owned(), port))
 }
 
 /// Returns the offset of the command after a shell's prompt, if there is one.
-fn shell_prompt(text: &str) -> Option<usize> {
+fn shell_prompt(text: &str, vocabulary: Vocabulary) -> Option<usize> {
     let mut words = text.split_whitespace();
     let first = words.next()?;
     let second = words.next();
@@ -132,7 +154,8 @@ fn shell_prompt(text: &str) -> Option<usize> {
     {
         return Some(offset_in(text, path));
     }
-    if first.starts_with(['>', '#']) || opens_step(text) || redis_prompt(text).is_some() {
+    if first.starts_with(['>', '#']) || opens_step(text, vocabulary) || redis_prompt(text).is_some()
+    {
         return None;
     }
 
@@ -173,10 +196,10 @@ fn shell_prompt(text: &str) -> Option<usize> {
 
         // `cache> get foo` is the prompt of a Redis client, whose server is unknown.
         let program = first_word(command);
-        if mark == ">" && is_redis_command(program) && !verbs().any(|verb| verb == program) {
+        if mark == ">" && is_redis_command(program) && !(vocabulary.is_verb)(program) {
             return None;
         }
-        if has_user || opens_step(command) {
+        if has_user || opens_step(command, vocabulary) {
             return Some(offset_in(text, command));
         }
     }
@@ -184,18 +207,18 @@ fn shell_prompt(text: &str) -> Option<usize> {
 }
 
 /// Returns true if `text` starts with a step, or with a shell command for which there is a hint.
-fn opens_step(text: &str) -> bool {
+fn opens_step(text: &str, vocabulary: Vocabulary) -> bool {
     let word = program_name(first_word(text));
-    verbs().any(|verb| verb == word)
+    (vocabulary.is_verb)(word)
         || is_redis_command(word)
-        || containers::is_tool(word)
-        || phrases::opens_phrase(word)
-        || shell::hint_for(word).is_some()
-        || inspection::is_command(word)
+        || is_tool(word)
+        || (vocabulary.opens_phrase)(word)
+        || hint_for(word).is_some()
+        || is_inert(word)
 }
 
 /// Skips `sudo` and its options, unless no command follows them.
-fn without_sudo(text: &str) -> &str {
+pub(super) fn without_sudo(text: &str) -> &str {
     let mut words = text.split_whitespace();
     if words.next() != Some("sudo") {
         return text;
@@ -214,9 +237,4 @@ fn without_sudo(text: &str) -> &str {
 
 fn first_word(text: &str) -> &str {
     text.split_whitespace().next().unwrap_or(text)
-}
-
-/// Returns the offset of `part`, which is a slice of `text`.
-fn offset_in(text: &str, part: &str) -> usize {
-    part.as_ptr().addr() - text.as_ptr().addr()
 }

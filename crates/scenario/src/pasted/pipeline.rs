@@ -5,18 +5,41 @@
 //! act as operators at the start or end of a word, or before a program name. An unquoted `$NAME` is
 //! always a variable.
 
+use std::str::CharIndices;
+
 use crate::diagnostic::Diagnostic;
+use crate::pasted::programs::{is_redis_command, is_tool};
 use crate::shell::{FILE_OPERAND, Filter, PROGRAMS, RefusedCommand};
 use crate::source::ByteSpan;
-use crate::step::{containers, is_redis_command};
 use crate::suggest;
 use crate::words::{Line, Word};
 
-/// A command and the filters that its output is piped through.
+/// The words that start a comment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Comments {
+    /// Only a lone `#`, so that `#fff` is an argument.
+    Spaced,
+    /// Any word that starts with `#`, as in a shell.
+    All,
+}
+
+/// A command line that has been split at its pipes.
 #[derive(Debug)]
-pub(super) struct Pipeline {
-    pub(super) command: Line,
-    pub(super) filters: Vec<Filter>,
+pub(crate) struct Pipeline {
+    pub(crate) command: Line,
+    pub(crate) pipes: Pipes,
+}
+
+/// The part of a line after its command.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Pipes {
+    pub(crate) filters: Vec<Filter>,
+    /// The location of the first pipe.
+    pub(crate) span: ByteSpan,
+    /// The pipes and the comment, with the space before them.
+    pub(super) written: String,
+    /// The length of `written` without the comment.
+    length: usize,
 }
 
 /// Other programs that commonly follow a shell operator. They are recognised but not simulated as
@@ -67,131 +90,90 @@ const ADDRESSES: &str = "list the nodes by address or by name instead, as in `10
 const VALUES: &str = "write the value, or `{7005.id}` for the ID of a node such as 7005; for literal text, use single quotes";
 const NAMES: &str = "write the value, or use a `let` name such as `{victim.port}`; for literal text, use single quotes";
 
-/// Shell commands and keywords that are not steps, each with a hint.
-const VERBS: [(&str, &str); 26] = [
-    ("sudo", "remove `sudo`; steps need no privileges"),
-    ("watch", "use `wait until …` to poll, or `repeat 3 times: STEP, wait 1s` to repeat a step"),
-    ("repeat", "`repeat` must start its line; nest loops with `{ repeat = 3, steps = […] }`"),
-    ("for", LOOP),
-    ("while", LOOP),
-    ("until", LOOP),
-    ("if", "use `expect …` to fail the run unless a condition holds"),
-    ("xargs", "write each command as a separate step"),
-    ("printf", "use `# TEXT` to print a comment, or `> TEXT` to send input to redis-cli"),
-    ("time", "remove `time`; the transcript shows how long each step takes"),
-    ("timeout", "remove `timeout`; use `in background: redis-cli …` if the command may not return"),
-    ("nohup", "use `in background: redis-cli …`"),
-    ("grep", FILES),
-    ("tail", FILES),
-    ("head", FILES),
-    ("less", FILES),
-    ("more", FILES),
-    (
-        "ssh",
-        "write only the remote command, without `ssh HOST` and quotes; `redis-cli -h` reaches any node",
-    ),
-    ("systemctl", BY_NODE),
-    ("service", BY_NODE),
-    ("pkill", BY_NODE),
-    ("vim", SETTINGS),
-    ("sed", SETTINGS),
-    ("cp", SETTINGS),
-    ("exit", "remove this line; only a bare `exit` is supported, which ends a session or a shell"),
-    ("redis-trib.rb", TRIB),
-];
-/// Environment variables of redis-cli, each with a hint.
-const VARIABLES: [(&str, &str); 2] = [
-    ("REDISCLI_AUTH", "use `-a PASSWORD`, or the separate step `export REDISCLI_AUTH=PASSWORD`"),
-    ("REDISCLI_CLUSTER_YES", "use the `--cluster-yes` option instead"),
-];
-const TRIB: &str = "use its successor, as in `redis-cli --cluster check 127.0.0.1:7000`, whose options start with `--cluster-`";
-const SCRIPT: &str = "scripts are not run; paste the script's commands, or write `start all` if it starts the servers";
-const BY_NODE: &str = "name the node, as in `stop 7000`, `kill 7000` or `start 7000`";
-const SETTINGS: &str = "remove this line, and put any settings of redis.conf in `[config]`";
-const VALUE: &str = "variables are not supported; remove this line, and write the value where it is used, or `{7005.id}` for the ID of a node such as 7005";
-const LOOP: &str = "write out the loop's commands, one step for each value; `repeat 3 times: STEP, STEP` repeats the same steps";
-const FILES: &str =
-    "use `cat 7000/redis.log | grep fail` to search a node's file, or `log 7000` to print its log";
-
-/// Returns a hint if `verb` is a shell command, a shell keyword or a variable assignment.
-pub(super) fn hint_for(verb: &str) -> Option<&'static str> {
-    if let Some((_, hint)) = VERBS.iter().find(|(known, _)| *known == verb) {
-        return Some(hint);
-    }
-
-    let (name, _) = verb.split_once('=')?;
-    if let Some((_, hint)) = VARIABLES.iter().find(|(known, _)| *known == name) {
-        return Some(hint);
-    }
-    let is_variable = name.chars().all(|c| c.is_ascii_uppercase() || c == '_');
-    is_variable.then_some(VALUE)
-}
-
-/// Returns a hint for a program that is not a step. Unlike the words of [`hint_for`], these are not
-/// reserved, and can name a node.
-pub(super) fn program_hint(program: &str) -> Option<&'static str> {
-    let is_script = program.starts_with("./") || program.ends_with(".sh");
-    let is_assignment = program.split_once('=').is_some_and(|(name, _)| {
-        !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
-    });
-    Some(match program {
-        "helm" | "minikube" | "kind" | "make" | "git" | "wget" | "curl" | "tar" | "apt"
-        | "apt-get" | "yum" | "dnf" | "brew" | "gem" | "chmod" | "chown" | "nano" | "mv" => {
-            "remove this line; `[cluster]` and `[config]` replace installation and deployment"
-        }
-        "rm" => "remove this line, or write `lose nodes.conf 7000` or `lose disk 7000`",
-        "killall" => BY_NODE,
-        "bash" | "sh" => SCRIPT,
-        "yes" => "put the answer on the next line, as `> yes`",
-        "redis-benchmark" | "valkey-benchmark" | "memtier_benchmark" => {
-            "remove this line, or declare a `[[workload]]` to generate load"
-        }
-        "nc" | "telnet" => "remove this line, or test the node with `redis-cli -p 7000 ping`",
-        "journalctl" => "write `log 7000` to print a node's log, or `log all | grep fail`",
-        "iptables" | "firewall-cmd" | "ufw" => {
-            "remove this line; `cut 7000 -> 7001` and `isolate 7000` block traffic, and `heal` \
-             allows it again"
-        }
-        "do" | "done" => "remove this line, and write out the loop's commands",
-        "then" | "else" | "fi" => "remove this line, and keep only the commands that would run",
-        _ if is_assignment => VALUE,
-        _ if is_script => SCRIPT,
-        _ => return None,
-    })
-}
-
-/// Splits a command line into the command and the programs that it is piped to.
-///
-/// # Errors
-/// Fails if the line uses an unsupported shell feature.
-pub(super) fn read(line: &Line) -> Result<Pipeline, Diagnostic> {
-    let mut pipes = Vec::new();
-    let mut line_end = line.text.len();
-    for (offset, operator) in operators(&line.text) {
-        match operator {
-            "|" if !line.text[offset + 1..].trim().is_empty() => pipes.push(offset),
-            // The rest of the line is a comment.
-            "#" => {
-                line_end = offset;
-                break;
+impl Pipeline {
+    /// Splits a command line into the command and the programs that it is piped to.
+    ///
+    /// # Errors
+    /// Fails if the line uses an unsupported shell feature.
+    pub(crate) fn split(line: &Line, comments: Comments) -> Result<Pipeline, Diagnostic> {
+        let mut bars = Vec::new();
+        let mut line_end = line.text.len();
+        for (offset, operator) in Operators::of(&line.text, comments) {
+            match operator {
+                "|" if !line.text[offset + 1..].trim().is_empty() => bars.push(offset),
+                // The rest of the line is a comment.
+                "#" => {
+                    line_end = offset;
+                    break;
+                }
+                _ => return Err(refused(line, offset, operator)),
             }
-            _ => return Err(refused(line, offset, operator)),
         }
+
+        let mut filters = Vec::new();
+        for (index, &bar) in bars.iter().enumerate() {
+            let filter_end = bars.get(index + 1).copied().unwrap_or(line_end);
+            filters.push(filter(&line.part(bar + 1..filter_end))?);
+        }
+
+        let command = line.part(0..bars.first().copied().unwrap_or(line_end));
+        let command_end = command.text.trim_end().len();
+        let pipes = Pipes {
+            filters,
+            span: bars.first().map_or(0..0, |&bar| line.source_span(bar..bar + 1)),
+            written: line.text[command_end..].trim_end().to_owned(),
+            length: line.text[command_end..line_end].trim_end().len(),
+        };
+        Ok(Pipeline { command, pipes })
+    }
+}
+
+impl Pipes {
+    /// Returns the text that a transcript shows after redis-cli's arguments. It leaves out an ordinary
+    /// comment that directly follows them.
+    pub(crate) fn shown(&self) -> &str {
+        let is_plain_comment = self.written.split_whitespace().next() == Some("#");
+        if is_plain_comment { "" } else { &self.written }
     }
 
-    let mut filters = Vec::new();
-    for (index, &pipe) in pipes.iter().enumerate() {
-        let filter_end = pipes.get(index + 1).copied().unwrap_or(line_end);
-        filters.push(filter(&line.part(pipe + 1..filter_end))?);
+    /// Appends the pipes of the command that encloses this one.
+    pub(super) fn followed_by(mut self, outer: Pipes) -> Pipes {
+        if outer.written.is_empty() {
+            return self;
+        }
+        self.written.truncate(self.length);
+        self.written.push_str(&outer.written);
+        self.length += outer.length;
+        self.filters.extend(outer.filters);
+        self
     }
 
-    let command_end = pipes.first().copied().unwrap_or(line_end);
-    Ok(Pipeline { command: line.part(0..command_end), filters })
+    /// Puts `tail -n COUNT` before the other filters.
+    pub(super) fn after_tail(self, count: u32) -> Pipes {
+        let words = ["tail", "-n", &count.to_string()].map(str::to_owned);
+        let mut written = format!(" | {}", words.join(" "));
+        let mut filters = vec![Filter::parse(words.into()).expect("`tail -n` takes any count")];
+        if !self.filters.is_empty() {
+            written = format!("{written} {}", self.written.trim_start());
+            filters.extend(self.filters);
+        }
+        Pipes { filters, length: written.len(), written, ..self }
+    }
 }
 
 /// Returns the offset of the `#` that starts a trailing comment.
-pub(super) fn comment_start(text: &str) -> Option<usize> {
-    operators(text).into_iter().find(|(_, operator)| *operator == "#").map(|(offset, _)| offset)
+pub(crate) fn comment_start(text: &str, comments: Comments) -> Option<usize> {
+    Operators::of(text, comments).find(|(_, operator)| *operator == "#").map(|(offset, _)| offset)
+}
+
+/// Returns true if one line of a continued command has a comment. `open_quote` carries an unclosed
+/// quote from each line to the next.
+pub(crate) fn has_comment(text: &str, open_quote: &mut Option<char>) -> bool {
+    let mut operators =
+        Operators { open_quote: *open_quote, ..Operators::of(text, Comments::Spaced) };
+    let has_comment = operators.any(|(_, operator)| operator == "#");
+    *open_quote = operators.open_quote;
+    has_comment
 }
 
 fn filter(part: &Line) -> Result<Filter, Diagnostic> {
@@ -231,7 +213,7 @@ fn refused(line: &Line, at: usize, sign: &str) -> Diagnostic {
     let (_, label, hint) = known.copied().unwrap_or((sign, "not supported in a step", SEPARATE));
     let next_word = line.text[at + sign.len()..].split_whitespace().next().unwrap_or_default();
     let hint = match hint {
-        VALUES if containers::is_tool(next_word) => ADDRESSES,
+        VALUES if is_tool(next_word) => ADDRESSES,
         PRINTED if next_word == "redis-cli" || is_redis_command(next_word) => UNKNOWN_PROMPT,
         _ => hint,
     };
@@ -267,35 +249,51 @@ fn sign_span(text: &str, at: usize, sign: &str) -> ByteSpan {
     at..at + sign.len() + length.unwrap_or(after.len())
 }
 
-/// Returns the unquoted shell operators in a line, with their offsets.
-fn operators(text: &str) -> Vec<(usize, &'static str)> {
-    let mut found = Vec::new();
-    let mut open_quote = None;
-    let mut chars = text.char_indices();
-    while let Some((offset, c)) = chars.next() {
-        match (open_quote, c) {
-            // A backslash escapes the next character, except in single quotes.
-            (Some('"') | None, '\\') => {
-                chars.next();
-            }
-            (Some(quote), _) if c == quote => open_quote = None,
-            (None, '"' | '\'') => open_quote = Some(c),
-            (None, _) if c.is_ascii_punctuation() => {
-                let Some(operator) = operator_at(text, offset) else { continue };
-                found.push((offset, operator));
-                // Skip the rest of an operator such as `&&`.
-                for _ in 1..operator.len() {
-                    chars.next();
-                }
-            }
-            _ => {}
-        }
+/// An iterator over the unquoted shell operators in a line, with their offsets.
+struct Operators<'t> {
+    text: &'t str,
+    chars: CharIndices<'t>,
+    open_quote: Option<char>,
+    comments: Comments,
+}
+
+impl<'t> Operators<'t> {
+    fn of(text: &'t str, comments: Comments) -> Operators<'t> {
+        Operators { text, chars: text.char_indices(), open_quote: None, comments }
     }
-    found
+}
+
+impl Iterator for Operators<'_> {
+    type Item = (usize, &'static str);
+
+    fn next(&mut self) -> Option<(usize, &'static str)> {
+        while let Some((offset, c)) = self.chars.next() {
+            match (self.open_quote, c) {
+                // A backslash escapes the next character, except in single quotes.
+                (Some('"') | None, '\\') => {
+                    self.chars.next();
+                }
+                (Some(quote), _) if c == quote => self.open_quote = None,
+                (None, '"' | '\'') => self.open_quote = Some(c),
+                (None, _) if c.is_ascii_punctuation() => {
+                    let Some(operator) = operator_at(self.text, offset, self.comments) else {
+                        continue;
+                    };
+                    // Skip the rest of an operator such as `&&`.
+                    for _ in 1..operator.len() {
+                        self.chars.next();
+                    }
+                    return Some((offset, operator));
+                }
+                _ => {}
+            }
+        }
+        None
+    }
 }
 
 /// Returns the shell operator at `offset`, or `None` if the character is literal there.
-fn operator_at(text: &str, offset: usize) -> Option<&'static str> {
+fn operator_at(text: &str, offset: usize, comments: Comments) -> Option<&'static str> {
     // Each operator comes before its prefixes, so that the longest one matches.
     const OPERATORS: [&str; 11] = ["#", "$(", "&&", "||", "|", ";", "&", ">", "<", "`", "$"];
     let (before, rest) = text.split_at(offset);
@@ -309,7 +307,9 @@ fn operator_at(text: &str, offset: usize) -> Option<&'static str> {
         "$(" => true,
         "$" => after.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_' || c == '{'),
         "`" => starts_word || after.contains('`'),
-        "#" => starts_word && ends_word,
+        "#" => {
+            starts_word && (ends_word || (comments == Comments::All && !before.ends_with("\\ ")))
+        }
         // Matches redirections such as `2>&1`, `&>file`, `>>file` and `nodes>nodes.txt`.
         ">" => {
             let has_descriptor = [" 1", " 2", "&"].iter().any(|fd| before.ends_with(fd));
@@ -338,7 +338,8 @@ mod tests {
     fn read_text(text: &str) -> Result<(String, usize), Diagnostic> {
         let source = Source::new("a.toml", format!("'''{text}'''"));
         let line = Line::new(text.to_owned(), 0..text.len() + 6, &source);
-        read(&line).map(|read| (read.command.text, read.filters.len()))
+        Pipeline::split(&line, Comments::Spaced)
+            .map(|read| (read.command.text, read.pipes.filters.len()))
     }
 
     #[test]

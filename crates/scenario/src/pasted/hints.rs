@@ -1,0 +1,94 @@
+//! Hints for the shell commands and programs that are not steps.
+
+/// Shell commands and keywords that are not steps, each with a hint.
+const VERBS: [(&str, &str); 26] = [
+    ("sudo", "remove `sudo`; steps need no privileges"),
+    ("watch", "use `wait until …` to poll, or `repeat 3 times: STEP, wait 1s` to repeat a step"),
+    ("repeat", "`repeat` must start its line; nest loops with `{ repeat = 3, steps = […] }`"),
+    ("for", LOOP),
+    ("while", LOOP),
+    ("until", LOOP),
+    ("if", "use `expect …` to fail the run unless a condition holds"),
+    ("xargs", "write each command as a separate step"),
+    ("printf", "use `# TEXT` to print a comment, or `> TEXT` to send input to redis-cli"),
+    ("time", "remove `time`; the transcript shows how long each step takes"),
+    ("timeout", "remove `timeout`; use `in background: redis-cli …` if the command may not return"),
+    ("nohup", "use `in background: redis-cli …`"),
+    ("grep", FILES),
+    ("tail", FILES),
+    ("head", FILES),
+    ("less", FILES),
+    ("more", FILES),
+    (
+        "ssh",
+        "write only the remote command, without `ssh HOST` and quotes; `redis-cli -h` reaches any node",
+    ),
+    ("systemctl", BY_NODE),
+    ("service", BY_NODE),
+    ("pkill", BY_NODE),
+    ("vim", SETTINGS),
+    ("sed", SETTINGS),
+    ("cp", SETTINGS),
+    ("exit", "remove this line; only a bare `exit` is supported, which ends a session or a shell"),
+    ("redis-trib.rb", TRIB),
+];
+/// Environment variables of redis-cli, each with a hint.
+const VARIABLES: [(&str, &str); 2] = [
+    ("REDISCLI_AUTH", "use `-a PASSWORD`, or the separate step `export REDISCLI_AUTH=PASSWORD`"),
+    ("REDISCLI_CLUSTER_YES", "use the `--cluster-yes` option instead"),
+];
+const TRIB: &str = "use its successor, as in `redis-cli --cluster check 127.0.0.1:7000`, whose options start with `--cluster-`";
+const SCRIPT: &str = "scripts are not run; paste the script's commands, or write `start all` if it starts the servers";
+const BY_NODE: &str = "name the node, as in `stop 7000`, `kill 7000` or `start 7000`";
+const SETTINGS: &str = "remove this line, and put any settings of redis.conf in `[config]`";
+const VALUE: &str = "variables are not supported; remove this line, and write the value where it is used, or `{7005.id}` for the ID of a node such as 7005";
+const LOOP: &str = "write out the loop's commands, one step for each value; `repeat 3 times: STEP, STEP` repeats the same steps";
+const FILES: &str =
+    "use `cat 7000/redis.log | grep fail` to search a node's file, or `log 7000` to print its log";
+
+/// Returns a hint if `verb` is a shell command, a shell keyword or a variable assignment.
+pub(crate) fn hint_for(verb: &str) -> Option<&'static str> {
+    if let Some((_, hint)) = VERBS.iter().find(|(known, _)| *known == verb) {
+        return Some(hint);
+    }
+
+    let (name, _) = verb.split_once('=')?;
+    if let Some((_, hint)) = VARIABLES.iter().find(|(known, _)| *known == name) {
+        return Some(hint);
+    }
+    let is_variable = name.chars().all(|c| c.is_ascii_uppercase() || c == '_');
+    is_variable.then_some(VALUE)
+}
+
+/// Returns a hint for a program that is not a step. Unlike the words of [`hint_for`], these are not
+/// reserved, and can name a node.
+pub(crate) fn program_hint(program: &str) -> Option<&'static str> {
+    let is_script = program.starts_with("./") || program.ends_with(".sh");
+    let is_assignment = program.split_once('=').is_some_and(|(name, _)| {
+        !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
+    });
+    Some(match program {
+        "helm" | "minikube" | "kind" | "make" | "git" | "wget" | "curl" | "tar" | "apt"
+        | "apt-get" | "yum" | "dnf" | "brew" | "gem" | "chmod" | "chown" | "nano" | "mv" => {
+            "remove this line; `[cluster]` and `[config]` replace installation and deployment"
+        }
+        "rm" => "remove this line, or write `lose nodes.conf 7000` or `lose disk 7000`",
+        "killall" => BY_NODE,
+        "bash" | "sh" => SCRIPT,
+        "yes" => "put the answer on the next line, as `> yes`",
+        "redis-benchmark" | "valkey-benchmark" | "memtier_benchmark" => {
+            "remove this line, or declare a `[[workload]]` to generate load"
+        }
+        "nc" | "telnet" => "remove this line, or test the node with `redis-cli -p 7000 ping`",
+        "journalctl" => "write `log 7000` to print a node's log, or `log all | grep fail`",
+        "iptables" | "firewall-cmd" | "ufw" => {
+            "remove this line; `cut 7000 -> 7001` and `isolate 7000` block traffic, and `heal` \
+             allows it again"
+        }
+        "do" | "done" => "remove this line, and write out the loop's commands",
+        "then" | "else" | "fi" => "remove this line, and keep only the commands that would run",
+        _ if is_assignment => VALUE,
+        _ if is_script => SCRIPT,
+        _ => return None,
+    })
+}

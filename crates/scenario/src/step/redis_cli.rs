@@ -1,0 +1,240 @@
+//! Resolves a redis-cli command line against the nodes of a scenario, and rejects the arguments that
+//! cannot work.
+
+use std::net::SocketAddr;
+
+use crate::diagnostic::{Diagnostic, Topic};
+use crate::inquiry::not_modelled;
+use crate::pasted::programs::Tool;
+use crate::pasted::{Invocation, Launcher};
+use crate::roster::{self, DEFAULT_PORT, NodeLookupError, Roster};
+use crate::source::ByteSpan;
+use crate::step::arguments::{cluster_command, find_called_command, find_command, find_value};
+use crate::step::typed::cannot_pipe;
+use crate::step::{CliRunMode, RedisCli, hosts};
+use crate::suggest;
+use crate::words::{Remarks, Word, expand, node};
+use sim_engine::admin::{is_simulated, unsimulated_mode};
+use sim_engine::network::NodeNo;
+use sim_node::clients::command;
+
+pub(super) fn resolve(
+    invocation: &Invocation,
+    manner: CliRunMode,
+    roster: &Roster,
+    remarks: &mut Remarks,
+) -> Result<RedisCli, Diagnostic> {
+    let launcher = invocation.launcher.as_ref();
+    let written: Vec<Word> = invocation.arguments.iter().map(|it| it.word.clone()).collect();
+    let trib_hint = invocation.trib_option_hint();
+    check_mode(&written).map_err(|error| error.maybe_hint(trib_hint.clone()))?;
+    remarks.add_note(literal_argument_note(invocation));
+    let mut arguments = expand(&written)?;
+
+    let texts: Vec<String> = arguments.iter().map(|word| word.text.clone()).collect();
+    let container = launcher.map_or(Ok(None), |launcher| container_of(launcher, &texts, roster))?;
+    let mut words = launcher.map_or_else(Vec::new, |launcher| environment(launcher, &texts));
+    words.extend(texts);
+    let mut hosts = hosts::resolve(&mut words, container, &invocation.span, roster, remarks)?;
+    hosts.is_pod = container.is_some() && launcher.is_some_and(|it| it.tool == Tool::Kubectl);
+
+    // Options have only been added at the front.
+    for (argument, resolved) in arguments.iter_mut().rev().zip(words.iter().rev()) {
+        argument.text.clone_from(resolved);
+    }
+    check_addresses(&arguments, roster)?;
+    check_command(&written)?;
+    check_manner(invocation, manner)?;
+    // This is not an error, because a scenario may show that redis-cli rejects the option.
+    remarks.add_note(trib_hint);
+
+    Ok(RedisCli {
+        line: invocation.command_text() + invocation.pipes.shown(),
+        words,
+        typed: Vec::new(),
+        manner,
+        on_each: None,
+        filters: invocation.pipes.filters.clone(),
+        hosts,
+        has_tty: launcher.is_none_or(|launcher| launcher.has_tty),
+        has_stdin: launcher.is_none_or(|launcher| launcher.has_stdin),
+    })
+}
+
+/// Returns the node in whose container redis-cli runs. Any other container will do if the arguments
+/// have their own address.
+fn container_of(
+    launcher: &Launcher,
+    arguments: &[String],
+    roster: &Roster,
+) -> Result<Option<NodeNo>, Diagnostic> {
+    let Some(name) = &launcher.container else { return Ok(None) };
+    match roster.find(&name.text) {
+        Err(NodeLookupError::Unknown) if hosts::has_own_address(arguments, roster) => Ok(None),
+        _ => container_node(launcher, roster).map(Some),
+    }
+}
+
+/// Returns the node in whose container `exec` runs a program.
+pub(super) fn container_node(launcher: &Launcher, roster: &Roster) -> Result<NodeNo, Diagnostic> {
+    let name = launcher.container.as_ref().expect("only redis-cli can follow `docker run`");
+    if roster.find(&name.text) != Err(NodeLookupError::Unknown) {
+        return node(name, roster);
+    }
+
+    // The pods of a StatefulSet are numbered from 0.
+    let (kind, first_number) =
+        if launcher.tool == Tool::Kubectl { ("pod", 0) } else { ("container", 1) };
+    let message = format!("unknown {kind} `{}`", name.text);
+    let hint = if name.text.contains('/') {
+        "write the name of one of its pods".to_owned()
+    } else {
+        roster.naming_hint(&name.text, first_number)
+    };
+    let error = Diagnostic::new(message, name.span.clone(), "no node has this name");
+    Err(error.hint(hint).about(Topic::UnknownNode))
+}
+
+/// Returns the options that have the effect of a container's environment variables.
+fn environment(launcher: &Launcher, arguments: &[String]) -> Vec<String> {
+    let mut options = Vec::new();
+    if let Some(password) = &launcher.password {
+        options.extend(["--no-auth-warning", "-a", password].map(str::to_owned));
+    }
+    if launcher.confirms && cluster_command(arguments).is_some() {
+        options.push("--cluster-yes".to_owned());
+    }
+    options
+}
+
+/// Returns a note if a shell would take an argument for a variable or a comment.
+fn literal_argument_note(invocation: &Invocation) -> Option<String> {
+    let starts_variable = |c: char| c.is_ascii_alphabetic() || matches!(c, '_' | '{' | '(');
+    invocation.arguments.iter().find_map(|argument| {
+        let text = &argument.word.text;
+        let spelling = argument.spelling();
+        if spelling.starts_with('#') {
+            return Some(format!(
+                "`{text}` is an argument, although a shell would start a comment there; quote it, or \
+                 add a space after the `#`"
+            ));
+        }
+        let is_variable = spelling.strip_prefix("\"$")?.starts_with(starts_variable);
+        is_variable.then(|| {
+            format!("`{text}` is literal text, because no shell expands it; write the value instead")
+        })
+    })
+}
+
+fn check_manner(invocation: &Invocation, manner: CliRunMode) -> Result<(), Diagnostic> {
+    let span = invocation.span.clone();
+    match manner {
+        CliRunMode::Aborted(_) if cluster_command(&invocation.arguments).is_none() => {
+            let message = "only `redis-cli --cluster` can be aborted";
+            Err(Diagnostic::new(message, span, "expected `redis-cli --cluster …`"))
+        }
+        CliRunMode::Aborted(_) if !invocation.pipes.filters.is_empty() => {
+            let reason = "an aborted redis-cli does not flush its buffered output";
+            Err(cannot_pipe(&invocation.pipes, reason))
+        }
+        CliRunMode::Beside(_) if invocation.launcher.is_some() => {
+            let message = "a command in a container already runs beside its node";
+            Err(Diagnostic::new(message, span, "expected `redis-cli`"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Rejects unsupported modes such as `--scan` at load time, rather than in the middle of a run.
+fn check_mode(words: &[Word]) -> Result<(), Diagnostic> {
+    let texts: Vec<String> = words.iter().map(|word| word.text.clone()).collect();
+    let Some(option) = unsimulated_mode(&texts) else { return Ok(()) };
+    let span = words.iter().find(|word| word.text == option).map(|word| word.span.clone());
+    let label = "only commands and `--cluster` are supported";
+    Err(Diagnostic::new(
+        format!("unsupported redis-cli mode `{option}`"),
+        span.unwrap_or_default(),
+        label,
+    )
+    .hint(if option == "--scan" {
+        "send `keys *` or `scan 0` instead"
+    } else {
+        "remove this line"
+    }))
+}
+
+/// Rejects ports and addresses that do not belong to any node, since they are almost certainly
+/// typos.
+fn check_addresses(words: &[Word], roster: &Roster) -> Result<(), Diagnostic> {
+    let texts: Vec<&str> = words.iter().map(|word| word.text.as_str()).collect();
+    if let Some(index) = find_value(&texts, "-p")
+        && let Ok(port) = texts[index].parse::<u16>()
+        && !roster.addresses().any(|address| address.port() == port)
+    {
+        return Err(no_such_address(&words[index], roster));
+    }
+
+    // In an ordinary command, an argument that looks like an address may be any data.
+    if cluster_command(&texts).is_none() {
+        return Ok(());
+    }
+    for word in words {
+        if let Ok(address) = word.text.parse::<SocketAddr>()
+            && !roster.addresses().any(|known| known == address)
+            && !roster.is_new_pod(address)
+        {
+            return Err(no_such_address(word, roster));
+        }
+    }
+    Ok(())
+}
+
+fn check_command(words: &[Word]) -> Result<(), Diagnostic> {
+    let texts: Vec<&str> = words.iter().map(|word| word.text.as_str()).collect();
+    let Some(index) = find_command(&texts).or(find_called_command(&texts).next()) else {
+        return Ok(());
+    };
+    check_name(texts[index], words[index].span.clone())
+}
+
+/// Checks that the simulator supports sending this command from redis-cli.
+///
+/// # Errors
+/// Fails for commands that keep the connection open, and for commands that are not modelled.
+pub(crate) fn check_name(name: &str, span: ByteSpan) -> Result<(), Diagnostic> {
+    if !is_simulated(name) {
+        let message = format!("`{name}` is not supported in a redis-cli step");
+        let hint = if name.to_ascii_lowercase().ends_with("subscribe") {
+            "use a `listen` step, such as `listen on 7000 subscribe news`"
+        } else {
+            "remove this line"
+        };
+        return Err(Diagnostic::new(message, span, "redis-cli would never return").hint(hint));
+    }
+    let is_known = command::names().any(|known| known.eq_ignore_ascii_case(name));
+    if is_known && !command::is_modelled(name) {
+        return Err(not_modelled(name, span));
+    }
+    Ok(())
+}
+
+fn no_such_address(word: &Word, roster: &Roster) -> Diagnostic {
+    let port = word.text.rsplit(':').next().unwrap_or_default();
+    let same_port = roster.addresses().find(|address| address.port().to_string() == port);
+    let mut hint = match same_port {
+        Some(address) => format!("did you mean `{address}`?"),
+        None => suggest::node_hint(port, &roster.names()),
+    };
+    let address = word.text.parse::<SocketAddr>().ok();
+    if let Some(by_name) = address.and_then(|address| roster.new_pod_hint(address)) {
+        hint = by_name;
+    } else if let Some(declaration) = address.and_then(roster::declaration_hint) {
+        hint = format!("{hint}\n{declaration}");
+    } else if roster.addresses().all(|address| address.port() == DEFAULT_PORT) {
+        hint.push_str("\nfor a container's published port, write `-h NAME` instead");
+    }
+    let message = format!("no node has the address `{}`", word.text);
+    Diagnostic::new(message, word.span.clone(), "not defined in this scenario")
+        .hint(hint)
+        .about(Topic::UnknownNode)
+}
