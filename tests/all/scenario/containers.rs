@@ -196,7 +196,7 @@ fn the_leftovers_of_a_terminal_are_stripped_from_any_step() {
         for (pasted, step) in [
             ("./src/redis-cli -p 7000 ping", "redis-cli -p 7000 ping"),
             ("/usr/bin/valkey-cli -p 7000 ping", "redis-cli -p 7000 ping"),
-            ("/usr/bin/docker stop redis-2", "stop redis-2"),
+            ("/usr/bin/docker stop redis-2", "docker stop redis-2"),
             ("kubectl exec redis-1 -- redis-cli ping", "kubectl exec redis-1 -- redis-cli ping"),
             ("kill -9 7000", "kill 7000"),
             ("sleep 5 # until it has failed over", "wait 5s"),

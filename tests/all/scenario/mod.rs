@@ -15,6 +15,7 @@ mod phrasings;
 mod reply_checks;
 mod runbooks;
 pub mod sequences;
+mod sessions;
 pub mod settling;
 mod step_lines;
 mod steps_only;

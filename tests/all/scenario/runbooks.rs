@@ -57,8 +57,7 @@ fn a_runbook_is_confirmed_after_other_commands() {
     let flush = "redis-cli -h 10.0.0.1 flushall";
     assert_eq!(last_line(&[flush, CREATE]), "> yes");
 
-    let failing = loaded(&as_string(nodes, &[flush, CREATE, "expect output contains ERR"]));
-    assert!(!lines(&failing).contains(&"> yes".to_owned()));
+    common::run(&loaded(&as_string(nodes, &[flush, CREATE, "expect output contains covered"])));
 }
 
 #[test]
@@ -73,11 +72,15 @@ fn a_written_answer_is_kept() {
 #[test]
 fn only_nodes_that_must_be_running_are_started() {
     let first_line = |steps: &[&str]| lines(&loaded(&as_string(ON_OWN_HOSTS, steps))).remove(0);
+    let meet = "on cache-a cluster meet 10.0.0.3 6379";
+    assert_eq!(first_line(&[meet, "docker compose up -d"]), "start cache-a cache-c");
+    assert_eq!(first_line(&[meet, "start cache-c"]), "start cache-a");
+
     let ping_a = "redis-cli -h cache-a ping";
     let ping_b = "redis-cli -h cache-b ping";
     assert_eq!(first_line(&[ping_a, "start cache-b", ping_b]), "start cache-a");
     assert_eq!(first_line(&[ping_a, ping_b, "expect output contains connect"]), "start cache-a");
-    assert_eq!(first_line(&["on cache-a cluster meet 10.0.0.3 6379"]), "start cache-a cache-c");
+    assert_eq!(first_line(&[meet]), "start cache-a cache-c");
     assert_eq!(first_line(&["docker stop cache-b", "docker start cache-b"]), "start cache-b");
 
     let shutdown = "redis-cli -h cache-a shutdown";
@@ -116,7 +119,6 @@ fn bare_commands_are_the_input_of_a_session_in_a_container() {
         (&["redis-cli -p 7002", "ping"][..], true),
         (&["redis-cli -p 7002", "# a comment", "ping"], true),
         (&["redis-cli -p 7002", "> role", "ping"], false),
-        (&[exec, "> role", "ping"], false),
     ] {
         let plan = plan(NAMED, steps);
         assert_eq!(lines(&plan), steps);
@@ -209,10 +211,10 @@ fn a_comment_needs_no_space_in_a_runbook() {
 
 #[test]
 fn a_password_for_a_server_without_one_gets_a_hint() {
-    for (option, exit_code) in [("--cluster-yes", 0), ("", 2)] {
+    for option in ["--cluster-yes", ""] {
         let steps = ["start all", &format!("{CREATE} -a secret {option}")];
         let run = project(&as_string(ON_OWN_HOSTS, &steps)).sim("run a.toml");
-        run.assert(exit_code, &["`requirepass`"]);
+        run.assert(0, &["`requirepass`"]);
     }
 }
 
@@ -230,7 +232,7 @@ fn other_commands_get_a_specific_hint() {
         ("redis-cli --cluster create $(kubectl get pods)", "list the nodes by address or by name"),
         ("redis-cli --cluster check 10.0.0.9:7000", "`addresses = [\"10.0.0.9:7000\", …]`"),
         ("redis-server --port 7000 --appendonly yes", "`start 7000`"),
-        ("docker compose up -d", "running from the start"),
+        ("docker start redis-1", "running from the start"),
         ("kubectl delete pvc data-redis-1", "`lose disk NAME`"),
         ("yes | redis-cli --cluster fix 127.0.0.1:7000", "`> yes`"),
         ("ps aux | grep redis | xargs kill", "separate step"),
@@ -321,7 +323,7 @@ fn a_port_on_localhost_leads_to_its_only_listed_node() {
 fn a_session_continues_after_comments_until_exit() {
     let session = "redis-cli -c -p 7002";
     let plan = listed(&[session, "# one", "role", "# two", "10.0.0.1:7002> ping", "exit", "ping"]);
-    assert_eq!(lines(&plan), [session, "> role", "> ping", "> exit", "# one", "# two", "ping"]);
+    assert_eq!(lines(&plan), [session, "> role", "> ping", "> exit", "# one", "# two", "$ ping"]);
 }
 
 #[test]
@@ -391,7 +393,7 @@ fn each_create_of_a_runbook_is_confirmed_if_it_prompts() {
 }
 
 #[test]
-fn only_a_runbook_may_omit_or_add_a_yes() {
+fn a_yes_can_be_omitted_or_left_unread() {
     let fix = "redis-cli --cluster fix 127.0.0.1:7000";
     let reshard =
         format!("{RESHARD} --cluster-from all --cluster-to {{7001.id}} --cluster-slots 2");
@@ -402,8 +404,9 @@ fn only_a_runbook_may_omit_or_add_a_yes() {
     run(nodes, &[&fix.replace("fix", "check"), "> yes"]).assert(0, &["this `yes` was not used"]);
     run(nodes, &[&reshard]).assert(0, &["answering `yes`", "Moving slot 0 from 127"]);
     run(nodes, &[fix, "> no"]).assert(2, &["needed no more input; remove this line"]);
-    run(UNNAMED, &[fix, "> yes"]).assert(2, &["needed no more input; remove this line"]);
-    run(UNNAMED, &[&reshard]).assert(2, &["\"> yes\""]);
+    run(UNNAMED, &[fix, "> yes"]).assert(0, &["this `yes` was not used"]);
+    run(UNNAMED, &[&reshard]).assert(0, &["answering `yes`"]);
+    project(&text(UNNAMED, &[&reshard])).sim("run a.toml").assert(2, &["\"> yes\""]);
 }
 
 #[test]

@@ -90,8 +90,16 @@ impl Invocation {
     fn straighten_options(&mut self) {
         let plain: Vec<String> =
             self.arguments.iter().map(|argument| plain_option(argument.as_ref())).collect();
-        for index in option_indices(&plain) {
-            self.arguments[index].correct(plain[index].clone());
+        let is_call = plain.windows(2).any(|pair| pair == ["--cluster", "call"]);
+        for argument in layout::arguments(&plain) {
+            match argument {
+                Argument::Option { index, .. } if plain[index] != "-" => {
+                    self.arguments[index].correct(plain[index].clone());
+                }
+                // A dash in the Redis command is data.
+                Argument::Operands(operands) if is_call && operands.len() > 1 => return,
+                _ => {}
+            }
         }
     }
 

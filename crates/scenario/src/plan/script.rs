@@ -22,7 +22,7 @@ use crate::step::{NodeCount, phrases};
 use crate::template::{self, BoundValue, PlaceholderValue};
 use crate::units::plural;
 use crate::words::Line;
-use session::Receiver;
+use session::{InputMark, Receiver};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use terminal::{Reading, Terminal};
@@ -206,7 +206,7 @@ impl StepReader<'_, '_> {
 
         match reading {
             // Skip the input of an invalid step, to avoid follow-on errors.
-            Reading::Input(..) if !last_is_valid => false,
+            Reading::Input(_, InputMark::Arrow | InputMark::None) if !last_is_valid => false,
             Reading::Step(..) if !last_is_valid && written.text.trim() == "yes" => false,
             Reading::Input(input, mark) => {
                 if let Err(error) = self.add_input(&written, &input, &mark, nesting, steps) {

@@ -86,28 +86,30 @@ impl PodStep {
 
 /// Parses `delete pod POD… [OPTION…]`.
 pub(super) fn delete(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+    let flags = Flags::read_all(cursor, PodAction::Delete)?;
     if !cursor.peek().is_some_and(|word| word.text.contains('/')) {
         let hint = "only pods can be deleted; remove this line, or write `stop NAME` and then \
                     `lose disk NAME` to delete a node's data";
         let kinds = [("pod", ()), ("pods", ()), ("po", ())];
         cursor.one_of("`pod`", &kinds).map_err(|error| error.hint(hint))?;
     }
-    parse(cursor, PodAction::Delete)
+    parse(cursor, PodAction::Delete, flags)
 }
 
 /// Parses `drain WORKER… [OPTION…]`.
 pub(super) fn drain(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     cursor.take_if("node");
-    parse(cursor, PodAction::Drain)
+    parse(cursor, PodAction::Drain, Flags::default())
 }
 
 /// Parses `rolling restart [STATEFULSET | POD…] [OPTION…]`.
 pub(super) fn rolling_restart(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     cursor.keyword("restart")?;
+    let flags = Flags::read_all(cursor, PodAction::RollingRestart)?;
     if cursor.take_if("statefulset").is_none() {
         cursor.take_if("sts");
     }
-    parse(cursor, PodAction::RollingRestart)
+    parse(cursor, PodAction::RollingRestart, flags)
 }
 
 /// The words that start an option, apart from the flags of kubectl.
@@ -116,13 +118,12 @@ pub(super) const OPTIONS: &str = "with without same new prestop one-at-a-time re
                        min-available";
 
 /// Parses the targets, options and kubectl flags of a pod step, which may come in any order.
-fn parse(cursor: &mut Cursor<'_>, action: PodAction) -> Result<Step, Diagnostic> {
+fn parse(cursor: &mut Cursor<'_>, action: PodAction, mut flags: Flags) -> Result<Step, Diagnostic> {
     let mut options = match cursor.roster().chart {
         Some(chart) => action.defaults_with(chart),
         None => action.defaults(),
     };
 
-    let mut flags = Flags::default();
     let mut targets = Vec::new();
     while let Some(word) = cursor.peek() {
         if word.text.starts_with('-') {

@@ -138,7 +138,7 @@ fn invalid_pod_steps_name_their_cause() {
         (pods(), "delete pod cache-2 readiness tcp", "expected a readiness probe"),
         (pods(), "delete pod cache-2 for 10ms", "must be at least 1s"),
         (pods(), "delete pod cache-2 --grace-period=soon", "found `soon`"),
-        (pods(), "delete pod cache-2 --dry-run", "expected an option"),
+        (pods(), "delete pod cache-2 --dry-run", "unsupported flag"),
         (pods(), "delete pod -l app=cache", "name the pods or workers instead"),
         (pods(), "drain worker-1 --timeout=soon", "found `soon`"),
         (pods(), "drain worker-1 --timeout", "expected a value"),

@@ -227,7 +227,8 @@ impl<'a> Terminal<'a> {
             other.filter(|session| session.cli.prompt_node(host, port, self.roster) == node);
         let original = current.filter(|session| session.node == node).or(other).or(current);
 
-        let span = input.whole();
+        // The `> ` stands in place of the prompt.
+        let span = input.source_span(0.."> ".len());
         let plain = Invocation::plain(self.shell.clone(), span.clone());
         let model = original.and_then(|session| session.opener.invocation()).unwrap_or(&plain);
         let invocation = model.for_server(host, port, &span);

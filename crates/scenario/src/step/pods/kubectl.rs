@@ -42,6 +42,18 @@ pub(super) struct Flags {
 }
 
 impl Flags {
+    /// Reads the flags up to the next operand.
+    pub(super) fn read_all(
+        cursor: &mut Cursor<'_>,
+        action: PodAction,
+    ) -> Result<Flags, Diagnostic> {
+        let mut flags = Flags::default();
+        while cursor.peek().is_some_and(|word| word.text.starts_with('-')) {
+            flags.read(cursor, action)?;
+        }
+        Ok(flags)
+    }
+
     /// Reads one flag and its value.
     pub(super) fn read(
         &mut self,
