@@ -4,9 +4,9 @@
 //! The fixtures must not be regenerated. Those in format 1, which identifies violations by their
 //! message, were written by `sim fuzz --seeds 0..11 --shard N/2 --out shardN`. The one in format 2
 //! was written by `sim fuzz --seeds 10..11 --out format2`, and the one in format 3 by
-//! `sim fuzz --seeds 10..11 --out format3`. Formats 6 and 8 to 11 have the same exhaustive search
+//! `sim fuzz --seeds 10..11 --out format3`. Formats 6 and 8 to 12 have the same exhaustive search
 //! of their `ground.toml`, and `format9-survive` was started with `--survive --runs 30`. The tests
-//! of `format9-valkey` and `format10-listing` repeat their commands.
+//! of `format9-valkey`, `format10-listing` and `format12-runbook` repeat their commands.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,6 +16,7 @@ use serde_json::Value;
 
 use crate::common;
 use crate::support::process::sim_command;
+use crate::support::project::Project;
 use crate::support::size::sample;
 
 const LABEL: &str = "stored results of an earlier version of sim";
@@ -26,8 +27,9 @@ const REFUSED: &str = "contains a campaign with";
 fn fixtures(name: &str) -> PathBuf {
     let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let _ = fs::remove_dir_all(&root);
-    let later = ["format2", "format3", "format6", "format8", "format9", "format10", "format11"];
-    let special = ["format9-survive", "format9-valkey", "format10-listing"];
+    let later =
+        ["format2", "format3", "format6", "format8", "format9", "format10", "format11", "format12"];
+    let special = ["format9-survive", "format9-valkey", "format10-listing", "format12-runbook"];
     for path in ["format1/shard0", "format1/shard1"].into_iter().chain(later).chain(special) {
         let source = common::path("tests/data/campaign").join(path);
         let copy = root.join(source.file_name().unwrap());
@@ -188,10 +190,37 @@ fn a_campaign_of_revision_3_reports_replays_and_resumes() {
 
 #[test]
 #[ignore = "slow"]
-fn campaigns_of_revisions_4_to_6_report_replay_and_resume() {
+fn campaigns_of_revisions_4_to_7_report_replay_and_resume() {
     assert_reports_replays_and_resumes("format9");
     assert_reports_replays_and_resumes("format10");
     assert_reports_replays_and_resumes("format11");
+    assert_reports_replays_and_resumes("format12");
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_findings_of_a_pasted_runbook_replay() {
+    const SEARCH: &str = "format12-runbook/scenario.toml --survive=node --runs 1";
+    const SESSION: &str = "127.0.0.1:7003> role\n1) \"master\"";
+
+    let root = fixtures("format12-runbook");
+    let assert_fails = |scenario: &str, faults: &[&str]| {
+        let replay = Project::with(&[("a.toml", scenario)]).sim("run a.toml");
+        replay.assert(1, &[SESSION, "expect workload app longest-outage-ms"]).assert(1, faults);
+    };
+    let after_script = ["stop redis-1", "start redis-1", "partition redis-2 | rest for 10s"];
+    let exported = fs::read_to_string(root.join("format12-runbook/case100007.toml")).unwrap();
+    assert_fails(&exported, &after_script);
+
+    for origin in ["--out format12-runbook", SEARCH] {
+        let show = |id: &str| report(&root, &format!("{origin} --show {id}"));
+        assert_fails(&show("100007-ffa4"), &after_script);
+        assert_fails(&show("during-1-201"), &["stop redis-1", "kill redis-4"]);
+    }
+
+    let resumed = fuzz(&root, &format!("{SEARCH} --out format12-runbook"));
+    assert!(String::from_utf8_lossy(&resumed.stderr).contains(SET_ASIDE), "{resumed:?}");
+    assert!(String::from_utf8_lossy(&resumed.stdout).contains("EXPOSED"), "{resumed:?}");
 }
 
 fn assert_reports_replays_and_resumes(name: &str) {

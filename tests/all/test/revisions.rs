@@ -1,7 +1,8 @@
 //! Tests of snapshots and recordings from other revisions of the model.
 //!
 //! The snapshots in `tests/data/revisions` must not be regenerated. Revision 1 stored `pause.snap`,
-//! revision 2 `stable.snap`, revision 3 `failover.snap`, and revision 4 `fix.snap`.
+//! revision 2 `stable.snap`, revision 3 `failover.snap`, revision 4 `fix.snap`, and revision 7
+//! `containers.snap`.
 
 use std::fs;
 
@@ -78,6 +79,11 @@ fn an_exact_snapshot_of_revision_3_passes_and_is_left_alone() {
     assert!(before.contains("model_revision: 3"));
     project.sim("test failover.toml --update").assert(0, &["... ok"]).assert_lacks("revision");
     assert_eq!(project.read("snapshots/failover.snap"), before);
+}
+
+#[test]
+fn an_exact_snapshot_of_a_pasted_runbook_passes() {
+    stored("containers").sim("test containers.toml").assert(0, &["... ok"]);
 }
 
 #[test]
