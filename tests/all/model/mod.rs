@@ -1,5 +1,6 @@
 //! The behaviour of simulated servers and redis-cli, mostly compared with real ones.
 
+mod connect_timeout;
 mod databases;
 mod golden_logs;
 mod known_differences;

@@ -96,8 +96,12 @@ pub trait Host {
         true
     }
 
-    /// Opens a connection with no client-side timeout (cli §3.1). Errors are OS messages such as
-    /// `Connection refused`.
+    /// Limits the duration of all later connection attempts. A host whose attempts end at once can
+    /// ignore this.
+    fn set_connect_timeout(&mut self, _timeout: Span) {}
+
+    /// Opens a connection, by default with no client-side timeout (cli §3.1). Errors are OS messages
+    /// such as `Connection refused`.
     async fn connect(&mut self, to: &Address) -> Result<Connection, String>;
 
     /// Sends a command and waits indefinitely for the reply (cli §3.8). Fails immediately if the

@@ -147,6 +147,9 @@ async fn try_run<H: Host>(host: &mut H, shell: &Shell, words: &[String]) -> Resu
     }
     ask_passwords(host, shell, &mut options).await;
 
+    if let Some(timeout) = options.connect_timeout {
+        host.set_connect_timeout(timeout);
+    }
     match &options.cluster {
         Some(command) => cluster::run(host, shell, &options, command).await,
         None => session::run(host, shell, &options).await,

@@ -37,6 +37,14 @@ pub(super) fn atof(text: &str) -> f64 {
     (0..=end).rev().find_map(|end| text[..end].parse().ok()).unwrap_or(0.0)
 }
 
+/// Parses a decimal number like C's `strtod`, and returns `None` if any text remains.
+pub(super) fn strtod(text: &str) -> Option<f64> {
+    if text.is_empty() {
+        return Some(0.0);
+    }
+    text.trim_start_matches(is_c_space).parse().ok()
+}
+
 /// Converts a float to `int` as C does on x86, truncating towards zero and returning `i32::MIN` if
 /// the value is out of range.
 pub(super) fn to_int(number: f32) -> i32 {

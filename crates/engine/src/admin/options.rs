@@ -7,7 +7,7 @@
 use super::Shell;
 use super::host::Address;
 use super::layout::{Argument, arguments};
-use super::numbers::{atof, atoi, strtol};
+use super::numbers::{atof, atoi, strtod, strtol};
 use super::release::{MOVES_SLOT_RANGES, ToolRelease, USES_PRIMARY};
 use sim_store::resp::{Args, args};
 use sim_store::rules::Since;
@@ -16,11 +16,14 @@ use sim_store::time::Span;
 const HELP_SUCCEEDS: Since = Since::redis(7, 0);
 const HAS_JSON: Since = Since::redis(7, 0);
 const HAS_RESP2_FLAG: Since = Since::redis(7, 0);
+const HAS_CONNECT_TIMEOUT: Since = Since::redis(7, 4).and_valkey(8, 0);
 
 #[derive(Debug, Clone)]
 pub(super) struct ToolOptions {
     pub(super) address: Address,
     pub(super) socket: Option<String>,
+    /// The limit that `-t` puts on each connection attempt. It does not apply to replies.
+    pub(super) connect_timeout: Option<Span>,
     pub(super) credentials: Credentials,
     pub(super) ask_password: bool,
     pub(super) no_auth_warning: bool,
@@ -156,6 +159,7 @@ impl ToolOptions {
         ToolOptions {
             address: Address::new("127.0.0.1", 6379),
             socket: None,
+            connect_timeout: None,
             credentials: Credentials::default(),
             ask_password: false,
             no_auth_warning: false,
@@ -342,6 +346,9 @@ impl Parser {
             "-h" => options.address.host = value.to_owned(),
             "-p" => options.address.port = atoi(value),
             "-s" => options.socket = Some(value.to_owned()),
+            "-t" if self.release.has(HAS_CONNECT_TIMEOUT) => {
+                options.connect_timeout = connect_timeout(value)?;
+            }
             "-r" => options.repeat = strtol(value).0,
             "-i" => options.interval = Span::micros((atof(value) * 1_000_000.0) as u64),
             "-n" => options.database = atoi(value),
@@ -420,6 +427,16 @@ impl Parser {
     }
 }
 
+/// Parses the seconds of `-t`. Zero means no limit.
+fn connect_timeout(value: &str) -> Result<Option<Span>, OptionError> {
+    let Some(seconds) = strtod(value).filter(|seconds| *seconds >= 0.0) else {
+        return Err(OptionError::Error("Invalid connection timeout for -t.\n".to_owned()));
+    };
+    // redis-cli truncates to microseconds, and hiredis rounds those up for `poll`.
+    let millis = ((seconds * 1_000_000.0) as u64).div_ceil(1_000).min(i32::MAX as u64);
+    Ok((millis > 0).then(|| Span::millis(millis)))
+}
+
 fn unrecognized(word: &str) -> OptionError {
     OptionError::Error(format!("Unrecognized option or bad number of args for: '{word}'\n"))
 }
@@ -494,6 +511,37 @@ mod tests {
         assert_eq!(parse_error("-n"), "Unrecognized option or bad number of args for: '-n'\n");
         assert!(parse_error("-h").starts_with("redis-cli 6.2.3\n\nUsage: "));
         assert!(parse_error("--cluster").starts_with("redis-cli 6.2.3\n\nUsage: "));
+    }
+
+    fn timeout(value: &str, release: Release) -> Result<Option<Span>, String> {
+        let words = ["-t", value, "ping"].map(str::to_owned);
+        match ToolOptions::parse(&words, &Shell::default(), ToolRelease(release)) {
+            Ok(options) => Ok(options.connect_timeout),
+            Err(OptionError::Error(text)) => Err(text),
+            Err(other) => panic!("{value}: {other:?}"),
+        }
+    }
+
+    #[test]
+    fn only_newer_releases_have_a_connect_timeout() {
+        for release in [Release::Redis(7, 4, 7), Release::Valkey(8, 0, 1)] {
+            assert_eq!(timeout("5", release), Ok(Some(Span::secs(5))));
+        }
+        for release in [FIRST.0, Release::Redis(7, 2, 11), Release::Valkey(7, 2, 7)] {
+            assert!(timeout("5", release).unwrap_err().starts_with("Unrecognized option"));
+        }
+    }
+
+    #[test]
+    fn the_connect_timeout_is_a_number_that_is_not_negative() {
+        let timeout = |value| timeout(value, Release::Redis(8, 10, 2));
+        assert_eq!(timeout(" 0.25"), Ok(Some(Span::millis(250))));
+        for unlimited in ["0", "", "0.0000001"] {
+            assert_eq!(timeout(unlimited), Ok(None), "{unlimited}");
+        }
+        for invalid in ["abc", "5s", "-1", "nan"] {
+            assert_eq!(timeout(invalid), Err("Invalid connection timeout for -t.\n".to_owned()));
+        }
     }
 
     #[test]

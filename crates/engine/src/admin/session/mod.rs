@@ -30,7 +30,16 @@ pub(super) async fn run<H: Host>(
     options: &ToolOptions,
 ) -> Result<(), Stop> {
     let mut session = Session::new(host, options);
-    let is_connected = session.connect(ConnectMode::Forced).await;
+
+    // The releases with `-t` make a silent attempt before a single command, so an unanswered one
+    // takes twice the timeout. Without that option, only the second attempt is simulated.
+    let mut is_connected = false;
+    if options.connect_timeout.is_some() && !options.command.is_empty() {
+        is_connected = session.connect(ConnectMode::IfMissing).await;
+    }
+    if session.connection.is_none() {
+        is_connected = session.connect(ConnectMode::Forced).await;
+    }
 
     // The REPL also starts without a connection.
     if options.command.is_empty() {

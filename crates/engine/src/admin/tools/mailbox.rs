@@ -56,6 +56,7 @@ pub(super) struct ToolMailbox {
     pub(super) files: BTreeMap<String, Vec<u8>>,
     /// Why each connection was lost. There is no entry if the peer closed it normally.
     pub(super) losses: BTreeMap<Connection, ConnectionLoss>,
+    pub(super) connect_timeout: Option<Span>,
     /// Connections that the tool has closed.
     closed: Vec<Connection>,
     seed: Seed,
@@ -80,6 +81,7 @@ impl ToolMailbox {
             stdin,
             files: BTreeMap::new(),
             losses: BTreeMap::new(),
+            connect_timeout: None,
             closed: Vec::new(),
             seed,
             rng: seed.stream(Purpose::Admin, 0, 0),
@@ -172,6 +174,10 @@ impl Host for MailboxHost {
             ToolResponse::AllowsDebug(is_allowed) => is_allowed,
             other => unreachable!("expected the access to DEBUG, got {other:?}"),
         }
+    }
+
+    fn set_connect_timeout(&mut self, timeout: Span) {
+        self.0.borrow_mut().connect_timeout = Some(timeout);
     }
 
     async fn connect(&mut self, to: &Address) -> Result<Connection, String> {

@@ -22,9 +22,10 @@ use sim_store::rng::Seed;
 use sim_store::rules::version::Release;
 use sim_store::time::{EventId, Span, Time};
 
-/// The connect timeout. This is the sum of seven SYN timeouts, starting at one second and doubling
-/// each time.
+/// The kernel's connect timeout. This is the sum of seven SYN timeouts, starting at one second and
+/// doubling each time.
 const CONNECT_TIMEOUT: Span = Span::secs(127);
+const TIMED_OUT: &str = "Connection timed out";
 
 const NEVER: Time = Time(u64::MAX);
 
@@ -174,14 +175,21 @@ impl Tool {
         }
     }
 
-    /// Returns the time at which the tool's sleep ends or its next keepalive timer fires.
+    /// Returns the time at which the tool's sleep or connection attempt ends, or its next keepalive
+    /// timer fires.
     pub(super) fn wakes_at(&self) -> Option<Time> {
-        let sleeps_until = match self.waiting {
+        let waits_until = match self.waiting {
             Suspension::Sleep(until) => until,
+            Suspension::Connect(_, _, started_at) => self.connect_deadline(started_at),
             _ => NEVER,
         };
-        let wakes_at = sleeps_until.min(self.next_probe);
+        let wakes_at = waits_until.min(self.next_probe);
         (self.end.is_none() && wakes_at != NEVER).then_some(wakes_at)
+    }
+
+    /// Returns the time at which `-t` ends a connection attempt.
+    fn connect_deadline(&self, started_at: Time) -> Time {
+        self.mailbox.borrow().connect_timeout.map_or(NEVER, |timeout| started_at + timeout)
     }
 
     pub(super) fn launch(&mut self, net: &mut dyn ToolTransport) {
@@ -251,11 +259,17 @@ impl Tool {
         match self.waiting {
             Suspension::Nothing => None,
             Suspension::Connect(client, ref to, started_at) => {
-                let event = next_event(&mut self.unread, client, net)?;
+                let Some(event) = next_event(&mut self.unread, client, net) else {
+                    if net.now() < self.connect_deadline(started_at) {
+                        return None;
+                    }
+                    net.close(client);
+                    return Some(ToolResponse::Connected(Err(TIMED_OUT.to_owned())));
+                };
                 let outcome = if matches!(event, ClientEvent::Connected) {
                     Ok(self.add_connection(client, to.clone(), net.now()))
                 } else if net.now().elapsed_since(started_at) >= CONNECT_TIMEOUT {
-                    Err("Connection timed out".to_owned())
+                    Err(TIMED_OUT.to_owned())
                 } else {
                     Err("Connection refused".to_owned())
                 };
