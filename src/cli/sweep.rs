@@ -19,7 +19,7 @@ use sim_runner::runner::record::Ending;
 use sim_runner::story::narration::count;
 use sim_runner::sweep::{BadMeasure, Measure, Results, Seeds, Sweep};
 use sim_scenario::plan::Plan;
-use sim_scenario::step::Step;
+use sim_scenario::step::{Operation, Step};
 use sim_servers::virtual_time::{self, RunError, SweepError, unobservable};
 use sim_store::rng::Seed;
 use sim_store::rules::Rule;
@@ -185,8 +185,16 @@ fn measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> {
         return requested_measures(args, plan);
     }
 
+    let is_comparison = args.without_each || args.vary.is_some();
+    let compares_violations = is_comparison
+        && plan.steps.iter().any(|planned| matches!(planned.step, Step::ExpectInvariants(_)));
+    let mut defaults = Measure::all_of(plan);
+    if !compares_violations {
+        defaults.extend(Measure::of_other_fault(plan));
+    }
+
     let mut measures = Vec::new();
-    for measure in Measure::all_of(plan) {
+    for measure in defaults {
         if args.servers.is_given()
             && let Some(reason) = unobservable(&measure, plan)
         {
@@ -196,14 +204,22 @@ fn measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> {
         }
     }
 
-    let is_comparison = args.without_each || args.vary.is_some();
-    let compares_violations = is_comparison
-        && plan.steps.iter().any(|planned| matches!(planned.step, Step::ExpectInvariants(_)));
     if measures.is_empty() && !compares_violations {
-        let hint = "specify one, for example `--measure \"heal -> ok last\"`";
-        return Err(CliError::usage("no default measure applies to this scenario", hint));
+        let hint = format!("specify one, for example `--measure {}`", example_measure(plan));
+        return Err(CliError::usage("no default measure applies to this scenario", &hint));
     }
     Ok(measures)
+}
+
+/// Returns a measure that applies to a scenario without faults, quoted for a shell.
+fn example_measure(plan: &Plan) -> String {
+    const HANDOVER: &str = "command -> promotion";
+
+    let has_failover = plan.steps.iter().any(|planned| planned.step.performs(Operation::Failover));
+    if has_failover && Measure::parse(HANDOVER, plan).is_ok() {
+        return format!("\"{HANDOVER}\"");
+    }
+    "slot-seconds".to_owned()
 }
 
 /// Parses and validates `--measure`.

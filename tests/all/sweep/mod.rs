@@ -1,6 +1,8 @@
 //! End-to-end tests for `sim sweep`: output formats, determinism across threads and argument
 //! errors.
 
+mod first_fault;
+
 use std::path::{Path, PathBuf};
 use std::process::Output;
 

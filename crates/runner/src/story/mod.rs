@@ -10,7 +10,7 @@
 //! run. Layout, colours and files belong to the reports.
 
 pub mod account;
-mod causes;
+pub(crate) mod causes;
 pub mod clients;
 mod commands;
 pub mod contents;

@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 
 use smallvec::{SmallVec, smallvec};
 
+use crate::story::causes::is_repair;
 use crate::sweep::event::{MeasuredAction, NodeChange};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::observe::Fault;
 use sim_engine::world::{RecordPayload, View};
 use sim_node::effect::Notice;
+use sim_scenario::step::{Operation, StepKind};
 use sim_store::id::NodeIx;
 use sim_store::resp::Args;
 
@@ -71,6 +73,36 @@ pub(super) fn changes(before: &View, what: &RecordPayload<'_>) -> Changes {
         }
         _ => Changes::new(),
     }
+}
+
+/// Returns the `shutdown` and `fault` actions that a record represents.
+pub(super) fn disruptions(
+    what: &RecordPayload<'_>,
+) -> SmallVec<[(MeasuredAction, Option<NodeNo>); 2]> {
+    const FAULT: (MeasuredAction, Option<NodeNo>) = (MeasuredAction::Fault, None);
+
+    match *what {
+        RecordPayload::Fault(fault) if is_disruptive(fault) => smallvec![FAULT],
+        // A crash point only takes effect when it is reached.
+        RecordPayload::Crashed { .. } => smallvec![FAULT],
+        RecordPayload::Command { node, args, .. } => {
+            let words = args.iter().take(2).map(|word| String::from_utf8_lossy(word).into_owned());
+            match StepKind::of_command(&Vec::from_iter(words)) {
+                StepKind::Operation(Operation::Stop) => {
+                    smallvec![(MeasuredAction::Shutdown, Some(node)), FAULT]
+                }
+                StepKind::Fault => smallvec![FAULT],
+                _ => SmallVec::new(),
+            }
+        }
+        _ => SmallVec::new(),
+    }
+}
+
+/// Returns false for a repair, and for the preparation of a later fault.
+pub(super) fn is_disruptive(fault: &Fault) -> bool {
+    use Fault::{Arm, Disarm, Resume, Snapshot, Start};
+    !is_repair(fault) && !matches!(fault, Start(_) | Resume(_) | Arm(..) | Disarm(_) | Snapshot(_))
 }
 
 /// Returns the measurable actions that a fault counts as. A kill also counts as a crash.

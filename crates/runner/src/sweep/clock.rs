@@ -3,7 +3,7 @@
 //! This is the only module that defines when a measured event occurs. It relies solely on the
 //! records that the world sends to observers.
 
-use crate::sweep::change::{DeadPaths, Measurable, changes, is_in_effect, knows_all};
+use crate::sweep::change::{DeadPaths, Measurable, changes, disruptions, is_in_effect, knows_all};
 use crate::sweep::event::{Event, MeasuredAction, NodeChange, Who};
 use crate::sweep::measure::{TimedInterval, Victim};
 use sim_engine::network::NodeNo;
@@ -17,11 +17,13 @@ pub(super) struct Clocks {
     view: View,
     dead_paths: DeadPaths,
     clocks: Vec<Clock>,
+    needs_disruptions: bool,
 }
 
 impl Observer for Clocks {
     fn wants(&self) -> Wants {
-        let commands = self.clocks.iter().any(|clock| clock.is_about(MeasuredAction::Meet));
+        let commands = self.needs_disruptions
+            || self.clocks.iter().any(|clock| clock.is_about(MeasuredAction::Meet));
         let beliefs = self.clocks.iter().any(|clock| clock.is_about(MeasuredAction::Command));
         Wants { commands, beliefs, ..View::BRIEF }
     }
@@ -37,15 +39,30 @@ impl Observer for Clocks {
                 clock.observe(change, &self.view, record.at);
             }
         }
+
+        if !self.needs_disruptions {
+            return;
+        }
+        // Any change can complete a `last` event, so the other clocks must not see these.
+        for (action, node) in disruptions(&record.what) {
+            for clock in self.clocks.iter_mut().filter(|clock| clock.is_about(action)) {
+                clock.observe(Measurable::Action(action, node), &self.view, record.at);
+            }
+        }
     }
 }
 
 impl Clocks {
     pub(super) fn new(intervals: impl Iterator<Item = TimedInterval>) -> Clocks {
+        let clocks: Vec<Clock> = intervals.map(Clock::new).collect();
+        let needs_disruptions = clocks.iter().any(|clock| {
+            clock.is_about(MeasuredAction::Shutdown) || clock.is_about(MeasuredAction::Fault)
+        });
         Clocks {
             view: View::default(),
             dead_paths: DeadPaths::default(),
-            clocks: intervals.map(Clock::new).collect(),
+            clocks,
+            needs_disruptions,
         }
     }
 
@@ -144,6 +161,7 @@ impl Clock {
 
     fn is_about(&self, action: MeasuredAction) -> bool {
         [self.interval.from, self.interval.to].contains(&Event::Deed(action))
+            || self.interval.victim == Victim::First(action)
     }
 }
 

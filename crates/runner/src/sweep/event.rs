@@ -43,6 +43,17 @@ pub enum MeasuredAction {
     /// A node receives CLUSTER MEET. If this happens more than once, the measurement starts at the
     /// last occurrence.
     Meet,
+    /// A node receives SHUTDOWN.
+    Shutdown,
+    /// A fault of any kind begins, or a node receives SHUTDOWN or DEBUG SLEEP.
+    Fault,
+}
+
+impl MeasuredAction {
+    pub(super) fn keyword(self) -> &'static str {
+        let entry = ACTIONS.iter().find(|(_, action)| *action == self);
+        entry.expect("each action has a keyword").0
+    }
 }
 
 /// A state change on a node.
@@ -78,7 +89,7 @@ pub enum Who {
 }
 
 /// The keyword for each action.
-pub const ACTIONS: [(&str, MeasuredAction); 11] = [
+pub const ACTIONS: [(&str, MeasuredAction); 13] = [
     ("crash", MeasuredAction::Crash),
     ("kill", MeasuredAction::Kill),
     ("segfault", MeasuredAction::Segfault),
@@ -90,6 +101,8 @@ pub const ACTIONS: [(&str, MeasuredAction); 11] = [
     ("heal", MeasuredAction::Heal),
     ("command", MeasuredAction::Command),
     ("meet", MeasuredAction::Meet),
+    ("shutdown", MeasuredAction::Shutdown),
+    ("fault", MeasuredAction::Fault),
 ];
 
 /// The keyword for each state change, with its default node selector.

@@ -85,6 +85,23 @@ impl BadMeasure {
         BadMeasure::not_one_of("event", word, &event::words().collect::<Vec<_>>())
     }
 
+    /// Reports an action that the script lacks, and suggests another way to time the event `to`.
+    fn impossible(name: &str, missing: MeasuredAction, to: &str, plan: &Plan) -> BadMeasure {
+        let (problem, fix) = missing_action_error(missing);
+        let message = format!("`{name}`: {problem} in this scenario");
+
+        let other_start = MeasuredScript { plan }.main_fault().map(MeasuredAction::keyword);
+        let is_possible = |from: &&str| {
+            TimedInterval::parse(from, to, plan)
+                .is_ok_and(|other| other.missing_action(plan).is_none())
+        };
+        let hint = match other_start.filter(is_possible) {
+            Some(from) => format!("{fix}; or measure `{from} -> {to}`"),
+            None => fix.to_owned(),
+        };
+        BadMeasure { message, hint }
+    }
+
     fn not_one_of(what: &str, word: &str, all: &[&str]) -> BadMeasure {
         let near = suggest::nearest(word, all.iter().copied());
         let near = near.map_or_else(String::new, |near| format!("did you mean `{near}`? "));
@@ -113,7 +130,9 @@ impl Measure {
             return Err(BadMeasure::unknown(&name));
         };
         let interval = TimedInterval::parse(from.trim(), to.trim(), plan)?;
-        interval.check_possible(&name, plan)?;
+        if let Some(action) = interval.missing_action(plan) {
+            return Err(BadMeasure::impossible(&name, action, to.trim(), plan));
+        }
         Ok(Measure { name, quantity: Quantity::Time(interval) })
     }
 
@@ -132,7 +151,7 @@ impl Measure {
         let Some(action) = event::action_with_victim(from.trim()) else {
             return Err(BadMeasure {
                 message: format!("`{}`: expected a process fault after `each`", text.trim()),
-                hint: "for example `each kill -> fail last`".to_owned(),
+                hint: "one of: `crash`, `kill`, `segfault`, `stop`, `pause`".to_owned(),
             });
         };
 
@@ -154,10 +173,31 @@ impl Measure {
         Ok(measures)
     }
 
-    /// Returns all predefined measures that can occur in a scenario.
+    /// Returns the predefined measures that can occur in a scenario. Without a crash, that is at
+    /// most `known`.
     #[must_use]
     pub fn all_of(plan: &Plan) -> Vec<Measure> {
-        NAMED.iter().filter_map(|(name, _)| Measure::parse(name, plan).ok()).collect()
+        let has_crash = MeasuredScript { plan }.contains(MeasuredAction::Crash);
+        let named = NAMED.iter().filter(|(_, spelled)| has_crash || !is_about_failure(spelled));
+        named.filter_map(|(name, _)| Measure::parse(name, plan).ok()).collect()
+    }
+
+    /// Returns the measures of a failure for a scenario without a crash. They start at its first
+    /// fault, and are spelled out so that each name shows its start.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_other_fault(plan: &Plan) -> Vec<Measure> {
+        let fault = MeasuredScript { plan }.main_fault();
+        let Some(fault) = fault.filter(|&fault| fault != MeasuredAction::Crash) else {
+            return Vec::new();
+        };
+
+        let mut measures = Vec::new();
+        for (_, spelled) in NAMED.iter().filter(|(_, spelled)| is_about_failure(spelled)) {
+            let text = spelled.replace(MeasuredAction::Crash.keyword(), fault.keyword());
+            measures.extend(Measure::parse(&text, plan));
+        }
+        measures
     }
 
     /// Returns the unit of the measure's values.
@@ -170,14 +210,21 @@ impl Measure {
     }
 }
 
+/// Returns true if the definition of a predefined measure concerns a failure or the recovery from it.
+fn is_about_failure(spelled: &str) -> bool {
+    !spelled.ends_with(event::KNOWN)
+}
+
 /// Returns the victim of an interval whose start event names no node.
 fn implied_victim(start: Event, plan: &Plan) -> Victim {
-    use MeasuredAction::{Crash, Kill, Pause, Restart, Resume, Segfault, Stop};
+    use MeasuredAction::{Crash, Kill, Pause, Restart, Resume, Segfault, Shutdown, Stop};
     match start {
-        Event::Deed(fault @ (Crash | Kill | Segfault | Stop | Pause)) => Victim::First(fault),
+        Event::Deed(fault @ (Crash | Kill | Segfault | Stop | Shutdown | Pause)) => {
+            Victim::First(fault)
+        }
         // A recovery concerns the victim of the fault that it ends.
         Event::Deed(Resume) => Victim::First(Pause),
-        Event::Deed(Restart) => Victim::First(Crash),
+        Event::Deed(Restart) => Victim::First(MeasuredScript { plan }.exit()),
         _ if MeasuredScript { plan }.contains(Crash) => Victim::First(Crash),
         _ => Victim::Suspect,
     }
@@ -201,19 +248,12 @@ impl TimedInterval {
         Ok(TimedInterval { from, to, victim: implied_victim(from, plan) })
     }
 
-    /// Fails if the script lacks an action that one of the two events depends on.
-    fn check_possible(&self, name: &str, plan: &Plan) -> Result<(), BadMeasure> {
+    /// Returns an action that one of the two events depends on, and that the script lacks.
+    fn missing_action(&self, plan: &Plan) -> Option<MeasuredAction> {
         let script = MeasuredScript { plan };
-        for event in [self.from, self.to] {
-            if let Some(action) = self.required_action(event)
-                && !script.contains(action)
-            {
-                let (problem, hint) = missing_action_error(action);
-                let message = format!("`{name}`: {problem} in this scenario");
-                return Err(BadMeasure { message, hint: hint.to_owned() });
-            }
-        }
-        Ok(())
+        let mut required =
+            [self.from, self.to].into_iter().filter_map(|event| self.required_action(event));
+        required.find(|&action| !script.contains(action))
     }
 
     fn required_action(&self, event: Event) -> Option<MeasuredAction> {

@@ -1,26 +1,26 @@
 //! Scans a script for the actions that can be measured.
 
-use crate::sweep::change::TOTAL_LOSS;
+use crate::sweep::change::{TOTAL_LOSS, is_disruptive};
 use crate::sweep::event::MeasuredAction;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_engine::world::interception::Interception;
 use sim_engine::world::points::DeathKind;
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::step::{Command, ProcessAction, Step};
+use sim_scenario::step::{Command, Operation, ProcessAction, Step, StepKind};
 
 /// Returns the error message and hint for an action that never occurs in a scenario.
 pub(super) fn missing_action_error(action: MeasuredAction) -> (&'static str, &'static str) {
     match action {
         MeasuredAction::Crash => ("nothing crashes", "a crash is a `kill` or a `segfault` step"),
-        MeasuredAction::Kill => ("nothing is killed", "add a `kill` step, or measure from `crash`"),
-        MeasuredAction::Segfault => {
-            ("nothing gets a SIGSEGV", "add a `segfault` step, or measure from `crash`")
-        }
+        MeasuredAction::Kill => ("nothing is killed", "add a `kill` step"),
+        MeasuredAction::Segfault => ("nothing gets a SIGSEGV", "add a `segfault` step"),
         MeasuredAction::Stop => ("nothing is stopped", "add a `stop` step"),
         MeasuredAction::Pause => ("nothing is paused", "add a `pause` step"),
         MeasuredAction::Resume => ("nothing is resumed", "add a `resume` step"),
-        MeasuredAction::Restart => ("no crashed node is started again", "add a `restart` step"),
+        MeasuredAction::Restart => {
+            ("no crashed or stopped node is started again", "add a `restart` step")
+        }
         MeasuredAction::Partition => {
             ("the network is never cut", "add a `partition` or a `cut` step")
         }
@@ -33,6 +33,10 @@ pub(super) fn missing_action_error(action: MeasuredAction) -> (&'static str, &'s
         MeasuredAction::Meet => {
             ("no node meets another", "add a `redis-cli … cluster meet …` step")
         }
+        MeasuredAction::Shutdown => {
+            ("no node receives SHUTDOWN", "add a `redis-cli … shutdown` step")
+        }
+        MeasuredAction::Fault => ("there is no fault", "add one, such as a `kill` step"),
     }
 }
 
@@ -84,12 +88,43 @@ impl MeasuredScript<'_> {
         victims
     }
 
+    /// Returns the fault that a failover is timed from: a crash, or else the first fault that takes
+    /// down a node or a path, or else one of any kind.
+    pub(super) fn main_fault(&self) -> Option<MeasuredAction> {
+        use MeasuredAction::{Crash, Fault, Partition, Pause, Shutdown, Stop};
+
+        if self.contains(Crash) {
+            return Some(Crash);
+        }
+        let outage = self.first_of(&[Stop, Shutdown, Pause, Partition]);
+        outage.or_else(|| self.first_of(&[Fault]))
+    }
+
+    /// Returns the action whose victim a `restart` event refers to.
+    pub(super) fn exit(&self) -> MeasuredAction {
+        use MeasuredAction::{Crash, Shutdown, Stop};
+
+        if self.contains(Crash) {
+            return Crash;
+        }
+        self.first_of(&[Stop, Shutdown]).unwrap_or(Crash)
+    }
+
+    fn first_of(&self, actions: &[MeasuredAction]) -> Option<MeasuredAction> {
+        let mut steps = self.plan.steps.iter();
+        steps.find_map(|step| actions.iter().copied().find(|&action| performs(step, action)))
+    }
+
     /// Returns true if any step appears to perform this action.
     pub(super) fn contains(&self, action: MeasuredAction) -> bool {
         let steps = &self.plan.steps;
         if action == MeasuredAction::Restart {
-            let crash = steps.iter().position(|step| performs(step, MeasuredAction::Crash));
-            return crash.is_some_and(|at| steps[at..].iter().any(starts));
+            let exit = self.exit();
+            let Some(first) = steps.iter().position(|step| performs(step, exit)) else {
+                return false;
+            };
+            let includes_start = exit == MeasuredAction::Stop && stops_and_starts(&steps[first]);
+            return includes_start || steps[first..].iter().any(starts);
         }
         if action == MeasuredAction::Heal && self.lowers_total_loss() {
             return true;
@@ -134,9 +169,29 @@ fn starts(step: &PlannedStep) -> bool {
     ) || performs_on_expiry(step, MeasuredAction::Restart)
 }
 
+/// Returns true if a step that stops a node also starts it again.
+fn stops_and_starts(step: &PlannedStep) -> bool {
+    step.lasts.is_some()
+        || matches!(step.step, Step::Pods(_) | Step::Process(ProcessAction::Reboot, _))
+}
+
+fn is_fault(step: &PlannedStep) -> bool {
+    use MeasuredAction::{Crash, Pause, Shutdown, Stop};
+
+    if [Crash, Pause, Shutdown, Stop].into_iter().any(|action| performs(step, action)) {
+        return true;
+    }
+    match &step.step {
+        Step::Process(..) => false,
+        Step::Disturb(faults) => faults.iter().any(is_disruptive),
+        other => other.kind() == StepKind::Fault,
+    }
+}
+
 /// Returns true if a step appears to perform the action when it starts.
 fn performs(step: &PlannedStep, action: MeasuredAction) -> bool {
     match &step.step {
+        _ if action == MeasuredAction::Fault => is_fault(step),
         Step::Process(process_action, _) => process_action_is(*process_action, action),
         Step::Disturb(faults) => faults.iter().any(|fault| fault_is(fault, action)),
         Step::Pattern(_) => matches!(action, MeasuredAction::Partition | MeasuredAction::Heal),
@@ -147,6 +202,7 @@ fn performs(step: &PlannedStep, action: MeasuredAction) -> bool {
             }
             MeasuredAction::Meet => mentions(step, &["meet", "create", "add-node"]),
             MeasuredAction::Command => mentions(step, &CHANGES),
+            MeasuredAction::Shutdown => step.step.performs(Operation::Stop),
             _ => false,
         },
         _ => false,

@@ -210,7 +210,7 @@ pub(in crate::story) fn is_impairment(fault: &Fault) -> bool {
 }
 
 /// Returns true if a fault only reverts an earlier one.
-pub(in crate::story) fn is_repair(fault: &Fault) -> bool {
+pub(crate) fn is_repair(fault: &Fault) -> bool {
     match *fault {
         Fault::Heal | Fault::Mend(_) | Fault::Release(..) => true,
         Fault::Delay(_, _, delay) => delay == Delay::NONE,

@@ -15,7 +15,8 @@ mod views;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) use connectivity::silent_since;
-pub(super) use facts::{is_impairment, is_repair};
+pub(super) use facts::is_impairment;
+pub(crate) use facts::is_repair;
 pub use impairments::Silence;
 pub(super) use impairments::{Impairment, Impairments, QUEUED_FSYNCS, ReplyWait};
 
