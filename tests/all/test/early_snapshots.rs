@@ -305,3 +305,32 @@ fn early_listings_in_a_long_script_are_not_called_random() {
     let finished = sim(&project, "test a.toml --update --seeds 0..9 --as redis-8.10");
     finished.assert(1, &["Waiting removes the difference"]).assert_lacks("random");
 }
+
+#[test]
+fn a_listing_between_forgets_gets_no_note() {
+    let first =
+        "stop 7005; wait until cluster settles; on 7000 cluster forget {7005.id}; cluster nodes";
+    let run = |script: &str| sim(&project(1, script), "run a.toml");
+    run(first).assert(0, &["7005 becomes known there"]);
+    run(&format!("{first}; on 7001 7002 7003 7004 cluster forget {{7005.id}}"))
+        .assert(0, &[])
+        .assert_lacks("note:");
+}
+
+#[test]
+fn no_wait_is_suggested_if_a_later_step_would_fail_with_it() {
+    let run = |script: &str| sim(&project(1, script), "run a.toml");
+    let restart = "kill 7002; cluster nodes; restart 7002; wait until cluster settles";
+    run(&format!("{restart}; expect cluster is ok")).assert(0, &["would change"]);
+    run(&format!("{restart}; expect 7002 is master")).assert(0, &[]).assert_lacks("would change");
+}
+
+#[test]
+fn one_wait_is_suggested_if_auto_wait_would_break_another_step() {
+    let run = |script: &str| sim(&project(1, script), "run a.toml");
+    let quick_restart =
+        "kill 7001; restart 7001; wait until cluster settles; expect 7001 is master";
+    let listing = "kill 7002; cluster nodes; restart 7002; wait 5s";
+    run(listing).assert(0, &["auto-wait"]);
+    run(&format!("{quick_restart}; {listing}")).assert(0, &[CURE]).assert_lacks("auto-wait");
+}

@@ -1,11 +1,11 @@
 //! Finds a command that directly followed a fault or an operation, and that needed a wait.
 
 use super::AUTO_WAIT_CURE;
-use super::replay::{Outcome, Replay, StepResults};
+use super::replay::{Outcome, Replay, StepResults, enable_auto_wait};
 use crate::runner::interpreter::{RunNote, short_name};
 use crate::runner::record::Silence;
 use crate::runner::simulator::Runner;
-use sim_scenario::plan::{auto_wait, checks_output};
+use sim_scenario::plan::checks_output;
 use sim_scenario::step::{CliRunMode, Command, Step};
 
 impl Runner<'_> {
@@ -29,9 +29,7 @@ impl Runner<'_> {
         let &(last, _) = suspects.last().filter(|_| !self.plan.test.auto_wait)?;
 
         let mut plan = self.plan.clone();
-        auto_wait::enable(&mut plan);
-        let mut positions = Vec::from_iter(0..plan.steps.len());
-        positions.retain(|&position| !plan.steps[position].is_auto_wait());
+        let positions = enable_auto_wait(&mut plan);
         let replay = Replay::new(&plan, self.script.seed, positions[last], &[]);
         let (_, replayed) = replay.run(&mut Silence);
 

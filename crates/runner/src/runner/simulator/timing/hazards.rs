@@ -1,5 +1,7 @@
 //! Finds the automatic waits that can change the question that a script asks.
 
+use std::collections::BTreeSet;
+
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::{PlannedStep, auto_wait};
 use sim_scenario::step::{Operation, Step, StepKind};
@@ -79,6 +81,14 @@ pub(super) fn between_forgets(steps: &[PlannedStep], first: usize) -> Option<Ris
         skipped.push(last);
     }
     (!skipped.is_empty()).then_some(RiskyPart { hazard: Hazard::Forget, first, last, skipped })
+}
+
+/// Returns true if the steps before and after `index` forget the same node. A wait there can outlast
+/// the ban, so that gossip brings the node back (§2.9).
+pub(super) fn is_amid_forgets(steps: &[PlannedStep], index: usize) -> bool {
+    let forgotten: BTreeSet<String> = steps[..index].iter().filter_map(forgotten_node).collect();
+    !forgotten.is_empty()
+        && steps[index..].iter().filter_map(forgotten_node).any(|node| forgotten.contains(&node))
 }
 
 /// Returns the fault or operation that the automatic wait at `wait` belongs to.

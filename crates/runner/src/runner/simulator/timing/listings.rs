@@ -6,7 +6,8 @@
 use std::ops::ControlFlow;
 
 use super::AUTO_WAIT_CURE;
-use super::replay::{OtherWaits, Replay};
+use super::hazards::{has_result, is_amid_forgets};
+use super::replay::{OtherWaits, Outcome, Replay, StepResults, enable_auto_wait};
 use crate::runner::interpreter::{ListingSample, RunNote, WatchedCondition};
 use crate::runner::record::{Ending, Silence};
 use crate::runner::simulator::Runner;
@@ -16,9 +17,10 @@ use sim_engine::admin::tools::{Status, ToolNo};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::{NEVER, Stage};
 use sim_scenario::condition::{Condition, PeerStatus, State};
-use sim_scenario::plan::{PlannedStep, StepOrigin};
+use sim_scenario::plan::{Plan, PlannedStep, StepOrigin};
+use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{RedisCli, Step};
-use sim_scenario::units::human;
+use sim_scenario::units::{SpanRange, human};
 use sim_store::time::{Span, Time};
 
 const CURE: &str = "To store the final state, add `wait until cluster settles` before it";
@@ -39,14 +41,30 @@ pub(crate) struct ListingReview {
     /// The listing that redis-cli is fetching, and the time of the node's last command.
     fetched: Option<(ListingSample, Time)>,
     replayed_events: u64,
-    pub(super) note: Option<RunNote>,
+    early: Option<EarlyListing>,
+}
+
+/// A listing that changes without another step.
+struct EarlyListing {
+    index: usize,
+    span: ByteSpan,
+    finding: String,
+    /// The edits that would store the later state, each with its advice. The best comes first.
+    cures: Vec<(Cure, String)>,
+}
+
+#[derive(Clone, Copy)]
+enum Cure {
+    AutoWait,
+    Settle,
+    Wait(Span),
 }
 
 impl Runner<'_> {
     /// Prepares the review of the listing that `cli` is about to print, if it is one.
     pub(crate) fn expect_listing(&mut self, cli: &RedisCli) {
         self.listings.fetched = None;
-        if self.listings.lead.is_none() || self.listings.note.is_some() {
+        if self.listings.lead.is_none() || self.listings.early.is_some() {
             return;
         }
         let Some(node) = self.interpreter().target_of(cli) else { return };
@@ -74,10 +92,14 @@ impl Runner<'_> {
         outcome.map(drop)
     }
 
-    /// Keeps a note if the listing that redis-cli has just printed will change without another step.
+    /// Remembers the listing that redis-cli has just printed, if it will change without another step.
     pub(crate) fn review_listing(&mut self, has_failed: bool) {
         let fetched = self.listings.fetched.take().filter(|_| !has_failed);
         let Some((printed, printed_at)) = fetched else { return };
+        let Some((index, _)) = self.script.current_step else { return };
+        if is_amid_forgets(&self.plan.steps, index) {
+            return;
+        }
 
         // A script that goes on may have more to do before its timed faults end.
         let is_at_end = self.remaining_steps().iter().all(PlannedStep::is_passive);
@@ -87,23 +109,80 @@ impl Runner<'_> {
         let about = if self.stage.crew.is_idle() { "" } else { "about " };
         // The script's next fault can prevent the change.
         let verb = if is_at_end || self.waits_again() { "changes" } else { "would change" };
-        let mut text = format!(
-            "`cluster {}` on {} {verb} {about}{} later: {change} there.\n",
+        let delay = at.since(printed_at);
+        let finding = format!(
+            "`cluster {}` on {} {verb} {about}{} later: {change} there.",
             printed.subcommand,
             self.plan.name(printed.node),
-            human(at.since(printed_at)),
+            human(delay),
         );
-        let has_wait = self.listings.lead.as_ref().is_some_and(Step::is_wait);
-        let cure = if has_wait || self.plan.test.auto_wait { CURE } else { AUTO_WAIT_CURE };
-        text += &match self.script.timers.pending_step() {
-            None => format!("{cure}."),
-            Some(step) if is_at_end => format!("{cure}.\nThat also waits until `{step}` is over."),
-            Some(step) => format!(
-                "To store the later state, add a `wait DURATION` before it; `wait until cluster \
-                 settles` would also wait until `{step}` is over."
-            ),
+        let cures = self.cures(delay, is_at_end);
+        let span = self.script.span.clone();
+        self.listings.early = Some(EarlyListing { index, span, finding, cures });
+    }
+
+    /// Returns the cures for the current listing, which changes after `delay`.
+    fn cures(&self, delay: Span, is_at_end: bool) -> Vec<(Cure, String)> {
+        let side_effect = match self.script.timers.pending_step() {
+            None => String::new(),
+            Some(step) if is_at_end => format!("\nThat also waits until `{step}` is over."),
+            Some(step) => {
+                let advice = format!(
+                    "To store the later state, add a `wait DURATION` before it; `wait until cluster \
+                     settles` would also wait until `{step}` is over."
+                );
+                return vec![(Cure::Wait(delay), advice)];
+            }
         };
-        self.listings.note = Some(RunNote { span: self.script.span.clone(), text });
+
+        let mut cures = Vec::new();
+        let has_wait = self.listings.lead.as_ref().is_some_and(Step::is_wait);
+        if !has_wait && !self.plan.test.auto_wait {
+            cures.push((Cure::AutoWait, format!("{AUTO_WAIT_CURE}.{side_effect}")));
+        }
+        cures.push((Cure::Settle, format!("{CURE}.{side_effect}")));
+        cures
+    }
+
+    /// Returns the note about an early listing, unless the script depends on not waiting there.
+    pub(super) fn listing_note(&mut self, results: &StepResults) -> Option<RunNote> {
+        let EarlyListing { index, span, finding, cures } = self.listings.early.take()?;
+        let (_, advice) =
+            cures.into_iter().find(|&(cure, _)| !self.breaks_script(cure, index, results))?;
+        Some(RunNote { span, text: format!("{finding}\n{advice}") })
+    }
+
+    /// Returns true if a step that has succeeded fails with a cure for the listing at `listing`.
+    fn breaks_script(&self, cure: Cure, listing: usize, results: &StepResults) -> bool {
+        let steps = &self.plan.steps;
+        let first_affected = if matches!(cure, Cure::AutoWait) { 0 } else { listing };
+        let mut at_risk = Vec::new();
+        for (&index, result) in results.range(first_affected..) {
+            let can_fail = has_result(&steps[index]) || steps[index].at.is_some();
+            if can_fail && result.outcome != Outcome::Failed {
+                at_risk.push(index);
+            }
+        }
+        let Some(&last) = at_risk.last() else { return false };
+
+        // A replay that exhausts its budget is judged by the steps that it has reached.
+        let budget = FREE_EVENTS + 2 * self.stage.world.stats().events;
+        let mut limit = |Stage { world, .. }: &mut Stage| {
+            let is_spent = world.stats().events > budget;
+            if is_spent { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        };
+        let (plan, positions) = cure.apply(self.plan, listing);
+        let settles_before = if matches!(cure, Cure::Settle) { &[listing][..] } else { &[] };
+        let replay = Replay {
+            pacer: Some(&mut limit),
+            ..Replay::new(&plan, self.script.seed, positions[last], settles_before)
+        };
+        let (finished, replayed) = replay.run(&mut Silence);
+
+        at_risk.iter().any(|&index| match replayed.get(&positions[index]) {
+            Some(result) => result.outcome == Outcome::Failed,
+            None => finished.summary.ending != Ending::CANCELLED,
+        })
     }
 
     fn remaining_steps(&self) -> &[PlannedStep] {
@@ -188,6 +267,28 @@ impl Runner<'_> {
         };
         printed.clone().update(plan, &view)?;
         change.filter(|_| !never_settles && self.listings.lead.as_ref().is_some_and(has_lasted))
+    }
+}
+
+impl Cure {
+    /// Returns the edited plan, and the position in it of each original step. A [`Replay`] adds the
+    /// wait of [`Cure::Settle`] itself.
+    fn apply(self, original: &Plan, listing: usize) -> (Plan, Vec<usize>) {
+        let mut plan = original.clone();
+        let mut positions = Vec::from_iter(0..plan.steps.len());
+        match self {
+            Cure::Settle => {}
+            Cure::AutoWait => positions = enable_auto_wait(&mut plan),
+            Cure::Wait(span) => {
+                let step = Step::Wait(SpanRange { low: span, high: span });
+                let wait = PlannedStep { step, ..plan.steps[listing].settling_wait() };
+                plan.steps.insert(listing, wait);
+                for position in &mut positions[listing..] {
+                    *position += 1;
+                }
+            }
+        }
+        (plan, positions)
     }
 }
 

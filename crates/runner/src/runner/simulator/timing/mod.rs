@@ -51,7 +51,8 @@ impl Runner<'_> {
         self.interpreter().end_steps();
 
         // The first early step usually causes the others.
-        let early_step = self.early_command(&hasty_steps, &results).or(self.listings.note.take());
+        let early_step =
+            self.early_command(&hasty_steps, &results).or_else(|| self.listing_note(&results));
         self.script.add_notes(early_step);
         outcome
     }

@@ -41,6 +41,12 @@ pub(crate) struct OtherWaits {
     pub(super) settles_at_end: bool,
 }
 
+/// Inserts the automatic waits into a plan that has none, and returns the new index of each step.
+pub(super) fn enable_auto_wait(plan: &mut Plan) -> Vec<usize> {
+    auto_wait::enable(plan);
+    (0..plan.steps.len()).filter(|&index| !plan.steps[index].is_auto_wait()).collect()
+}
+
 pub(super) struct Replay<'a> {
     pub(super) plan: &'a Plan,
     pub(super) seed: Seed,
@@ -64,7 +70,7 @@ impl<'a> Replay<'a> {
         let options = Options { seed: Some(seed), ..Options::default() };
         let mut results = StepResults::new();
         let Some(copy) = copy else {
-            let mut runner = Runner::new(plan, &options, sink);
+            let mut runner = Runner::new(plan, &options, sink).with_pacer(pacer);
             let mut outcome = runner.run_from_start(steps.end, &waits, &mut results);
             if outcome.is_ok() && steps.end == plan.steps.len() {
                 outcome = runner.end_script();
@@ -72,18 +78,22 @@ impl<'a> Replay<'a> {
             return (runner.finish(outcome), results);
         };
 
-        let mut runner = copy.resume(plan, &options, sink);
-        if let Some(pacer) = pacer {
-            runner.pacer = Some(pacer);
-            // Any pace keeps the events from running in batches.
-            runner.pace = Some(Span::secs(1));
-        }
+        let mut runner = copy.resume(plan, &options, sink).with_pacer(pacer);
         let outcome = runner.run_with_waits(steps, &waits, &mut results);
         (runner.finish(outcome), results)
     }
 }
 
-impl Runner<'_> {
+impl<'a> Runner<'a> {
+    fn with_pacer<'p: 'a>(mut self, pacer: Option<Pacer<'p>>) -> Self {
+        if let Some(pacer) = pacer {
+            self.pacer = Some(pacer);
+            // Any pace keeps the events from running in batches.
+            self.pace = Some(Span::secs(1));
+        }
+        self
+    }
+
     /// Starts the cluster, and executes the steps before `end`.
     pub(in crate::runner::simulator) fn run_from_start(
         &mut self,
