@@ -12,6 +12,7 @@ use crate::cli::servers::RealServers;
 use crate::cli::test::discover::display_name;
 use crate::cli::test::layout::SnapshotPath;
 use crate::cli::test::outcome::{CaseOutcome, CaseResult};
+use crate::cli::test::pod_logs;
 use crate::cli::test::real;
 use crate::cli::test::seeds;
 use crate::cli::test::snap_file::{self, StoredSnapshot};
@@ -352,6 +353,7 @@ fn read_snapshot(
         return Err(shared_snapshot(&path.source, &stored.source, path));
     }
 
+    stored.text = pod_logs::migrate(stored.text, stored.revision, plan);
     if plan.test.is_stable {
         let migrated = snapshot::migrate_stable_form(&stored.text, stored.revision);
         stored.text = snap_file::normalise(&migrated);

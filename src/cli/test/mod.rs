@@ -7,6 +7,7 @@ mod failure;
 pub(super) mod junit;
 mod layout;
 mod outcome;
+mod pod_logs;
 mod print;
 mod real;
 mod seeds;

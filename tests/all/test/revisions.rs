@@ -1,8 +1,8 @@
 //! Tests of snapshots and recordings from other revisions of the model.
 //!
 //! The snapshots in `tests/data/revisions` must not be regenerated. Revision 1 stored `pause.snap`,
-//! revision 2 `stable.snap`, revision 3 `failover.snap`, revision 4 `fix.snap`, and revision 7
-//! `containers.snap`.
+//! revision 2 `stable.snap`, revision 3 `failover.snap`, revision 4 `fix.snap`, revision 6
+//! `log-of-pod.snap`, and revision 7 `containers.snap`.
 
 use std::fs;
 
@@ -84,6 +84,40 @@ fn an_exact_snapshot_of_revision_3_passes_and_is_left_alone() {
 #[test]
 fn an_exact_snapshot_of_a_pasted_runbook_passes() {
     stored("containers").sim("test containers.toml").assert(0, &["... ok"]);
+}
+
+#[test]
+fn a_snapshot_that_counts_in_the_log_of_a_pod_passes() {
+    stored("log-of-pod").sim("test log-of-pod.toml").assert(0, &["... ok"]);
+}
+
+#[test]
+fn the_log_of_a_pod_is_labelled_only_up_to_revision_6() {
+    const FILE: &str = "snapshots/log-of-pod.snap";
+
+    for form in ["stable = true", "stable = false"] {
+        let project = stored("log-of-pod");
+        let scenario = project.read("log-of-pod.toml").replace("stable = true", form);
+        let scenario = scenario.replace("\"kill cache-2\", \"wait 30s\", ", "");
+        project.write("log-of-pod.toml", &scenario.replace("-c FAIL", "Ready"));
+        project.sim("test log-of-pod.toml --update").assert(0, &[]);
+
+        let current = project.read(FILE);
+        let (head, output) = current.split_once("$ cat cache-0/redis.log | grep Ready\n").unwrap();
+        assert!(output.ends_with("Ready to accept connections\n"), "{output}");
+        let test = |revision: u32, body: &str| {
+            let head = head
+                .replace(&format!("revision: {MODEL_REVISION}"), &format!("revision: {revision}"));
+            project.write(FILE, &format!("{head}{body}"));
+            project.sim("test log-of-pod.toml")
+        };
+
+        let labelled = format!("$ log cache-0 | grep Ready\n10.1.0.11:6379: {output}");
+        test(6, &labelled).assert(0, &["... ok"]);
+        test(6, &labelled.replace("accept", "refuse")).assert(1, &["refuse"]);
+        test(7, &labelled).assert(1, &["-$ log cache-0"]);
+        test(7, &format!("$ cat cache-0/redis.log | grep Ready\n{output}")).assert(0, &["... ok"]);
+    }
 }
 
 #[test]
