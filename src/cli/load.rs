@@ -205,12 +205,29 @@ pub(super) fn text(path: &Path) -> CliResult<Vec<u8>> {
     match examples::at(path) {
         Some(example) => example.map(<[u8]>::to_vec),
         None => read(path).map_err(|error| {
-            let hint = examples::suggest_built_in(path).unwrap_or_else(|| {
+            let hint = pipe_hint(path).or_else(|| examples::suggest_built_in(path));
+            let hint = hint.unwrap_or_else(|| {
                 "expected a scenario file in TOML format (see `sim help scenario`)".to_owned()
             });
             CliError::Read { name: name(path), error, hint }
         }),
     }
+}
+
+/// Returns a hint for steps that were given in place of a file name. A single word, such as
+/// `restart`, is more likely a mistyped name.
+pub(super) fn pipe_hint(path: &Path) -> Option<String> {
+    let text = path.to_str()?;
+    let is_file_name = path.extension().is_some_and(|end| end == "toml" || end == "txt");
+    let has_words = text.trim().contains(char::is_whitespace);
+    if path.exists() || is_file_name || !has_words || !steps_only::starts_with_verb(text) {
+        return None;
+    }
+
+    // The `echo` of some shells interprets backslashes.
+    let printer = if text.contains('\\') { "printf '%s\\n'" } else { "echo" };
+    let steps = shell::quote(text);
+    Some(format!("steps are read from a file or standard input: `{printer} {steps} | sim run -`"))
 }
 
 /// Reads CLUSTER NODES output from a file or standard input.

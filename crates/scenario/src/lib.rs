@@ -232,6 +232,9 @@ fn read(
     let form =
         FileKind { schema: &schema::SCHEMA, description: "the scenario", if_empty: Some(empty) };
     let source = steps_only::detect(decode_source(name, bytes, &form)?);
+    if let Some(error) = steps_only::misplaced_line(&source) {
+        return Err(Box::new(Rejected { source, diagnostics: vec![error] }));
+    }
     normalised_tables(source, overrides, &form, aliases::normalise)
 }
 

@@ -315,6 +315,13 @@ fn missing_key(key: &str, schema: &Json, span: &ByteSpan, table_name: &str) -> D
         .maybe_hint(description_hint(key, &schema["properties"][key]))
 }
 
+/// Returns true if a top-level table of a schema, or each table of an array, has this key.
+pub(super) fn table_has_key(root: &Json, table: &str, key: &str) -> bool {
+    let shape = Shape { root, errors: Vec::new() };
+    let schema = &root["properties"][table];
+    shape.allows_key(schema, key) || shape.allows_key(&schema["items"], key)
+}
+
 /// Finds a directive by name, accepting underscores and a missing `cluster-` prefix.
 pub(super) fn config_directive(key: &str) -> Option<&'static str> {
     let key = key.replace('_', "-");

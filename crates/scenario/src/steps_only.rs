@@ -1,5 +1,7 @@
 //! Input that consists only of steps, which run on a default cluster.
 
+mod mixed;
+
 use toml::Spanned;
 use toml::de::DeValue;
 
@@ -11,6 +13,7 @@ use crate::step::{canonical_verb, clean_line, redis_prompt, verbs};
 use crate::step_lines;
 use crate::tree::{self, TreeTable};
 use crate::words::Line;
+pub(super) use mixed::misplaced_line;
 
 /// The scenario that the steps complete. It is stable, because the input cannot set that key, and
 /// `sim test` needs it for `--seeds` and `--server`.
@@ -40,23 +43,27 @@ pub fn matches(text: &str) -> bool {
 
 /// Marks a source as steps, unless it is TOML or an attempt at TOML.
 pub(super) fn detect(source: Source) -> Source {
-    let file = source.file();
-    let lines = file.toml.lines().map(str::trim);
+    let text = &source.file().toml;
+    if looks_like_toml(text) && mixed::first_bare_step(text).is_none() {
+        return source;
+    }
+    source.into_steps_only()
+}
+
+fn looks_like_toml(text: &str) -> bool {
+    let lines = text.lines().map(str::trim);
     let mut lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
-    let Some(first) = lines.next() else { return source };
+    let Some(first) = lines.next() else { return true };
 
     // A shell's variables are in capitals, and get a better hint from the parser of steps.
     let starts_as_toml = leading_key(first).is_some_and(|key| key.contains(char::is_lowercase));
     if starts_as_toml || is_json(first) {
-        return source;
+        return true;
     }
 
     // The first line may be the mistake. The code blocks of a Markdown page can have any keys.
     let has_keys = std::iter::once(first).chain(lines).any(sets_scenario_key);
-    if has_keys && !has_fence(&file.toml) {
-        return source;
-    }
-    source.into_steps_only()
+    has_keys && !has_fence(text)
 }
 
 /// Returns the key of a line such as `a.b = 1` or `[a.b]`. The closing bracket may be missing.
@@ -187,6 +194,8 @@ fn has_prompt(line: &str) -> bool {
     line.find(program).is_some_and(|start| line[..start].contains(['$', '#', '%', '>', '❯']))
 }
 
-fn starts_with_verb(line: &str) -> bool {
+/// Returns true if a line begins like a step, although the rest of it may be invalid.
+#[must_use]
+pub fn starts_with_verb(line: &str) -> bool {
     canonical_verb(line).is_some_and(|verb| verbs().any(|known| known == verb))
 }

@@ -8,6 +8,7 @@ use walkdir::{DirEntry, WalkDir};
 
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::input;
+use crate::cli::load::pipe_hint;
 use crate::cli::test::layout::{SCENARIOS, SNAPSHOTS};
 
 /// The scenario files found under the paths given on the command line.
@@ -38,7 +39,8 @@ pub(in crate::cli) fn scenarios(paths: &[PathBuf]) -> CliResult<Discovered> {
             }
             Ok(metadata) if metadata.is_file() => found.files.push(path.clone()),
             Err(error) if !input::is_stdin(path) && !name.starts_with('@') => {
-                return Err(CliError::Read { name, error, hint: HINT.to_owned() });
+                let hint = pipe_hint(path).unwrap_or_else(|| HINT.to_owned());
+                return Err(CliError::Read { name, error, hint });
             }
             // Standard input, a built-in scenario, a pipe or a device.
             _ => {

@@ -111,3 +111,93 @@ fn logs_listings_and_typos_are_not_documents() {
         run(text).assert(2, &[error]).assert_lacks("keep only");
     }
 }
+
+/// Returns the line, message and hint of the only error in `text`.
+#[track_caller]
+fn only_error(text: &str) -> (usize, String, String) {
+    let rejected = load("a", text.as_bytes(), &[]).unwrap_err();
+    let [error] = &rejected.diagnostics[..] else { panic!("{text}: {:#?}", rejected.diagnostics) };
+    let line = rejected.source.location(error.span.start).line;
+    (line, error.message.clone(), error.hint.clone().unwrap_or_default())
+}
+
+#[test]
+fn a_setting_among_steps_gets_one_error() {
+    let settings = [
+        ("cluster-node-timeout = 3000", "--set config.cluster-node-timeout=VALUE"),
+        ("[config]\nappendonly = true", "--set config.appendonly=VALUE"),
+        ("config.appendonly=true", "--set config.appendonly=VALUE"),
+        ("seed = 5", "--set seed=VALUE"),
+        ("seed=5", "--set seed=VALUE"),
+        ("masters = 4", "--set cluster.masters=VALUE"),
+        ("cluster = { masters = 4 }", "each setting with `--set`"),
+        ("[[node]]\nport = 7010", "each setting with `--set`"),
+    ];
+    for (setting, fix) in settings {
+        for (before, line) in [("", 1), ("kill 7002\n", 2)] {
+            let (found, message, hint) =
+                only_error(&format!("{before}{setting}\ncluster nodes\nping"));
+            assert_eq!((found, message.as_str()), (line, "a setting among steps"), "{setting}");
+            assert!(hint.contains(fix) && hint.contains("`[script] steps`"), "{setting}: {hint}");
+        }
+    }
+}
+
+#[test]
+fn a_variable_among_steps_gets_one_error() {
+    for variable in ["HOST=a", "host=127.0.0.1", "node=7000", "port=7000", "start=$SECONDS"] {
+        for (before, line) in [("", 1), ("kill 7002\n", 2)] {
+            let (found, _, hint) =
+                only_error(&format!("{before}{variable}\ndocker stop 7001\nping"));
+            assert_eq!(found, line, "{variable}");
+            assert!(hint.starts_with("variables are not supported"), "{variable}: {hint}");
+        }
+    }
+}
+
+#[test]
+fn bare_steps_below_script_get_one_error() {
+    let settings = "cluster = { masters = 3, formed = true }\n[script]\nauto-wait = true\n";
+    let steps = "kill 7002\ncluster nodes\n";
+    let (line, _, hint) = only_error(&format!("{settings}{steps}"));
+    assert!(line == 4 && hint.contains("`steps = '''`"), "{line}: {hint}");
+    load("a", format!("{settings}steps = '''\n{steps}'''").as_bytes(), &[]).unwrap();
+}
+
+#[test]
+fn a_key_that_is_also_a_verb_is_not_taken_for_a_step() {
+    let toml = [
+        "[config]\nsave 60 1",
+        "seed = 1\nstart 2021-05-27",
+        "[[workload]]\nwait 1",
+        "seed = 1\ncluster { masters = 3 }",
+        "[script]\nsteps = [\nkill 7000,\n]",
+        "[script]\nsteps '''\nkill 7000\n'''",
+        "[script]\nstpes = '''\nkill 7000\n'''\nstrict",
+    ];
+    for text in toml {
+        let errors = load("a", text.as_bytes(), &[]).unwrap_err().diagnostics;
+        assert!(errors.iter().any(|error| error.message.starts_with("invalid TOML")), "{text}");
+    }
+}
+
+#[test]
+fn a_step_with_an_equals_sign_is_not_taken_for_a_setting() {
+    for steps in ["echo === first ===\nping", "ping\necho === next ===", "expect get a = (nil)"] {
+        assert!(load("a", steps.as_bytes(), &[]).is_ok(), "{steps}");
+    }
+}
+
+#[test]
+fn steps_in_place_of_a_file_name_are_told_to_use_a_pipe() {
+    let project = Project::with(&[]);
+    let sim = |command: &str, name: &str| Finished::of(project.command(command).arg(name));
+    for command in ["run", "check", "timeline", "test", "fuzz", "sweep --seeds 1"] {
+        sim(command, "segfault 7002, restart")
+            .assert(2, &["`echo 'segfault 7002, restart' | sim run -`"]);
+    }
+    sim("run", "set a \"it's\"").assert(2, &[r#"echo "set a \"it's\"" |"#]);
+    for name in ["restart", "kill master.toml", "my scenario"] {
+        sim("run", name).assert(2, &["cannot read"]).assert_lacks("| sim run");
+    }
+}
