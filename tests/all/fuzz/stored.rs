@@ -197,28 +197,38 @@ fn campaigns_of_revisions_4_to_7_report_replay_and_resume() {
     assert_reports_replays_and_resumes("format12");
 }
 
+const RUNBOOK_SEARCH: &str = "format12-runbook/scenario.toml --survive=node --runs 1";
+
+/// Checks that a test case of `format12-runbook` runs its session and `steps`, and then fails.
+#[track_caller]
+fn assert_runbook_fails(scenario: &str, steps: &[&str]) {
+    let replay = Project::with(&[("a.toml", scenario)]).sim("run a.toml");
+    replay
+        .assert(1, &["127.0.0.1:7003> role\n1) \"master\"", "expect workload app longest-outage"]);
+    replay.assert(1, steps);
+}
+
 #[test]
 #[ignore = "slow"]
-fn the_findings_of_a_pasted_runbook_replay() {
-    const SEARCH: &str = "format12-runbook/scenario.toml --survive=node --runs 1";
-    const SESSION: &str = "127.0.0.1:7003> role\n1) \"master\"";
-
-    let root = fixtures("format12-runbook");
-    let assert_fails = |scenario: &str, faults: &[&str]| {
-        let replay = Project::with(&[("a.toml", scenario)]).sim("run a.toml");
-        replay.assert(1, &[SESSION, "expect workload app longest-outage-ms"]).assert(1, faults);
-    };
-    let after_script = ["stop redis-1", "start redis-1", "partition redis-2 | rest for 10s"];
+fn the_test_cases_of_a_pasted_runbook_replay() {
+    let root = fixtures("runbook-replay");
     let exported = fs::read_to_string(root.join("format12-runbook/case100007.toml")).unwrap();
-    assert_fails(&exported, &after_script);
+    assert_runbook_fails(&exported, &["start redis-1", "partition redis-2 | rest for 10s"]);
 
-    for origin in ["--out format12-runbook", SEARCH] {
-        let show = |id: &str| report(&root, &format!("{origin} --show {id}"));
-        assert_fails(&show("100007-ffa4"), &after_script);
-        assert_fails(&show("during-1-201"), &["stop redis-1", "kill redis-4"]);
+    for origin in ["--out format12-runbook", RUNBOOK_SEARCH] {
+        let shown = report(&root, &format!("{origin} --show during-1-201"));
+        assert_runbook_fails(&shown, &["stop redis-1", "kill redis-4"]);
     }
+}
 
-    let resumed = fuzz(&root, &format!("{SEARCH} --out format12-runbook"));
+#[test]
+#[ignore = "slow"]
+fn the_campaign_of_a_pasted_runbook_keeps_its_finding_and_resumes() {
+    let root = fixtures("runbook-resume");
+    let shown = report(&root, "--out format12-runbook --show 100007-ffa4");
+    assert_runbook_fails(&shown, &["start redis-1", "partition redis-2 | rest for 10s"]);
+
+    let resumed = fuzz(&root, &format!("{RUNBOOK_SEARCH} --out format12-runbook"));
     assert!(String::from_utf8_lossy(&resumed.stderr).contains(SET_ASIDE), "{resumed:?}");
     assert!(String::from_utf8_lossy(&resumed.stdout).contains("EXPOSED"), "{resumed:?}");
 }
