@@ -127,6 +127,7 @@ const INTERNALS: &[Page] = pages![
     "internals/virtual-time",
     "internals/fuzzer",
     "internals/advice",
+    "internals/pasted-commands",
     "internals/records",
     "internals/methods",
 ];

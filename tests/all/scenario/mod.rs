@@ -9,6 +9,7 @@ mod docker;
 mod errors;
 mod faults;
 mod interrupted_cli;
+mod laws;
 mod names;
 mod pasted;
 mod phrasings;

@@ -8,7 +8,7 @@ use sim_store::rng::{Purpose, Seed, SmallStream};
 
 /// Steps are separated by `; `. `N` and `M` are two nodes, `R` is a replica if there is one, and `P`
 /// is its master. `D` is a duration around the node timeout, and `[…]` is present half of the time.
-const FAULTS: &[&str] = &[
+pub const FAULTS: &[&str] = &[
     "kill N[ for D]",
     "stop N[ for D]",
     "segfault N[ for D]",
@@ -111,7 +111,8 @@ impl RandomFaults {
         )
     }
 
-    fn add(&mut self, template: &str, random: &mut SmallStream) {
+    /// Appends the steps of `template`, which has the syntax of [`FAULTS`].
+    pub fn add(&mut self, template: &str, random: &mut SmallStream) {
         let nodes = self.masters * (1 + self.replicas_each);
         let one = random.below(nodes);
         let other = (one + 1 + random.below(nodes - 1)) % nodes;
@@ -143,7 +144,7 @@ impl RandomFaults {
     }
 }
 
-fn pick<T: Copy>(random: &mut SmallStream, choices: &[T]) -> T {
+pub fn pick<T: Copy>(random: &mut SmallStream, choices: &[T]) -> T {
     choices[random.below(choices.len() as u32) as usize]
 }
 
