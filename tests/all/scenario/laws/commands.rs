@@ -28,7 +28,11 @@ fn served_case(random: &mut Random) -> Case {
     let mut case = case(random);
     let action = [match random.below(3) {
         0 => Action::Commands { node: 1, commands: vec!["cluster myid".to_owned()] },
-        1 => Action::Manager { node: 1, arguments: format!("check {}", case.original.address(2)) },
+        1 => Action::Manager {
+            node: 1,
+            arguments: format!("check {}", case.original.address(2)),
+            is_checked: false,
+        },
         _ => Action::Process { verb: "restart", node: 1 },
     }];
     loop {

@@ -21,6 +21,8 @@ pub enum Action {
     Manager {
         node: usize,
         arguments: String,
+        /// Whether `expect output` follows.
+        is_checked: bool,
     },
     /// `start`, `stop`, `kill`, `restart`, `pause`, `resume` or `log`.
     Process {
@@ -178,9 +180,6 @@ impl Generator<'_> {
             ),
         };
         self.manager(node, arguments);
-        if self.random.one_in(3) {
-            self.step("expect not output contains Unrecognized");
-        }
         self.settle();
     }
 
@@ -268,7 +267,8 @@ impl Generator<'_> {
     }
 
     fn manager(&mut self, node: usize, arguments: String) {
-        self.actions.push(Action::Manager { node, arguments });
+        let is_checked = self.random.one_in(3);
+        self.actions.push(Action::Manager { node, arguments, is_checked });
     }
 }
 

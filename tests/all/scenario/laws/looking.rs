@@ -2,7 +2,7 @@
 
 use super::meaning::{Effect, Meaning, require_same_effects, require_same_meaning};
 use super::outcome::require_same_outcome;
-use super::paste::{self, Line, Reader};
+use super::paste::{self, Reader};
 use super::setup::Setup;
 use super::{Case, LOADED, Part, RUN, Random, Verdict, check};
 
@@ -24,13 +24,9 @@ fn case_with(looks: &[&str], random: &mut Random) -> Case {
         places.extend((1..=lines.len()).map(|index| (action, index)));
     }
     let (action, index) = random.pick(&places);
-    let following: Vec<&Line> =
-        script[action][index..].iter().chain(script[action + 1..].iter().flatten()).collect();
-
-    // `expect output` reads the previous command, even if that is only an `echo`.
-    let is_read = following.iter().take(3).any(|line| line.text.contains("output contains"));
-    let needs_previous = following.first().is_some_and(|line| line.reader == Reader::PreviousLine);
-    let mut look = random.pick(if is_read || needs_previous { COMMENTS } else { looks });
+    let next = script[action].get(index);
+    let needs_previous = next.is_some_and(|line| line.reader == Reader::PreviousLine);
+    let mut look = random.pick(if needs_previous { COMMENTS } else { looks });
 
     // In a session, a bare `echo` is the Redis command.
     let has_session = script.iter().flatten().any(|line| line.reader != Reader::Shell);

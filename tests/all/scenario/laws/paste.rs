@@ -4,19 +4,22 @@ use super::Random;
 use super::generate::{self, Action};
 use super::setup::{Addresses, Layout, PASSWORD, Setup};
 
+const OUTPUT_CHECK: &str = "expect not output contains Unrecognized";
+
 #[derive(Clone)]
 pub struct Line {
     pub text: String,
     pub reader: Reader,
 }
 
-/// The program that reads a line, which limits the steps that can be inserted before it.
+/// The context that a line needs, which limits the steps that can be inserted before it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Reader {
     Shell,
     /// A session, which is reopened for this line after any other step.
     Session,
-    /// The redis-cli of the previous line. Only a comment can come between them.
+    /// The line is input for the previous command, or checks its output. Only a comment can come
+    /// between them.
     PreviousLine,
 }
 
@@ -49,11 +52,14 @@ pub fn plain(action: &Action, setup: &Setup) -> Vec<String> {
             let options = required_options(setup, commands);
             commands.iter().map(|it| join(&["redis-cli", &address, &options, it])).collect()
         }
-        Action::Manager { arguments, .. } => {
+        Action::Manager { arguments, is_checked, .. } => {
             let options = required_options(setup, &[]);
             let mut lines = vec![join(&["redis-cli", &options, "--cluster", arguments])];
             if prompts(arguments) {
                 lines.push("> yes".to_owned());
+            }
+            if *is_checked {
+                lines.push(OUTPUT_CHECK.to_owned());
             }
             lines
         }
@@ -92,7 +98,7 @@ fn join(words: &[&str]) -> String {
     words.join(" ")
 }
 
-fn input(text: &str) -> Line {
+fn attached(text: &str) -> Line {
     Line { text: text.to_owned(), reader: Reader::PreviousLine }
 }
 
@@ -128,7 +134,9 @@ impl Writer<'_> {
         match action {
             Action::Step(text) => vec![Line { text: text.clone(), reader: Reader::Shell }],
             Action::Commands { node, commands } => self.commands(*node, commands),
-            Action::Manager { node, arguments } => self.manager(*node, arguments),
+            Action::Manager { node, arguments, is_checked } => {
+                self.manager(*node, arguments, *is_checked)
+            }
             Action::Line { prefix, actions } => {
                 let steps: Vec<String> = actions.iter().map(|it| self.one_step(it)).collect();
                 vec![Line { text: format!("{prefix}{}", steps.join(", ")), reader: Reader::Shell }]
@@ -353,7 +361,7 @@ impl Writer<'_> {
         lines
     }
 
-    fn manager(&mut self, node: usize, arguments: &str) -> Vec<Line> {
+    fn manager(&mut self, node: usize, arguments: &str, is_checked: bool) -> Vec<Line> {
         let place = self.place();
         let mut command =
             join(&["redis-cli", &required_options(self.setup, &[]), "--cluster", arguments]);
@@ -392,7 +400,10 @@ impl Writer<'_> {
 
         let mut lines = vec![self.shell_line(&launch)];
         if answer.ends_with("yes") {
-            lines.push(input(answer));
+            lines.push(attached(answer));
+        }
+        if is_checked {
+            lines.push(attached(OUTPUT_CHECK));
         }
         self.within(node, place, lines)
     }
