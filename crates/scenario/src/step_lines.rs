@@ -5,7 +5,8 @@ use toml::de::{DeArray, DeValue};
 
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::located::Located;
-use crate::pasted::pipeline::has_comment;
+use crate::pasted::pipeline::{ends_with_escape, has_comment};
+use crate::pasted::prompt::without_prompt;
 use crate::source::{ByteSpan, Source};
 use crate::tree::TreeTable;
 use crate::words::Line;
@@ -38,7 +39,8 @@ pub fn split(text: &str) -> Vec<Located<String>> {
         let is_input = if step.value.is_empty() { piece } else { &step.value }.starts_with('>');
         let mut continues = !is_comment && is_continued(piece);
         if continues && !is_input {
-            continues = !has_comment(piece, &mut open_quote);
+            let command = if step.value.is_empty() { without_prompt(piece) } else { piece };
+            continues = !has_comment(command, &mut open_quote);
         }
         let backslash_len = usize::from(continues);
         step.value.push_str(&piece[..piece.len() - backslash_len]);
@@ -62,8 +64,7 @@ pub fn split(text: &str) -> Vec<Located<String>> {
 /// Returns true if a line ends with a backslash that is not itself escaped.
 #[must_use]
 pub fn is_continued(line: &str) -> bool {
-    let backslashes = line.trim_end().bytes().rev().take_while(|&byte| byte == b'\\');
-    backslashes.count() % 2 == 1
+    ends_with_escape(line.trim_end())
 }
 
 /// Replaces each `steps` string of a scenario with an array. Returns the errors of the lines that

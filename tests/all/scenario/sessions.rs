@@ -64,6 +64,25 @@ fn a_prompt_keeps_the_options_of_its_session() {
 }
 
 #[test]
+fn a_prompt_continues_a_session_that_was_opened_with_a_uri() {
+    let steps = ["redis-cli -u redis://127.0.0.1:7002 -a secret", "127.0.0.1:7002> role"];
+    assert_eq!(plan(UNNAMED, &steps).steps.len(), 1);
+}
+
+#[test]
+fn a_live_session_remembers_that_a_node_was_stopped() {
+    let load = |text: &str| sim_scenario::load("a.toml", text.as_bytes(), &[]);
+    for stop in ["stop 7003", "redis-cli -p 7003 shutdown"] {
+        let scenario = text(UNNAMED, &[stop, "redis-server 7003/redis.conf"]);
+        let file = sim_scenario::parse("a.toml", scenario.as_bytes(), &[]).unwrap();
+        let mut session = LiveSession::begin(&file, &load).unwrap();
+        for step in [stop, "redis-server 7003/redis.conf", "redis-cli -p 7000 ping"] {
+            session.step(step).unwrap();
+        }
+    }
+}
+
+#[test]
 fn a_command_with_a_key_needs_the_session_only_for_its_state() {
     let last =
         |opener: &str, first| lines(NAMED, &[opener, first, "sleep 1", "get a"]).split_off(3);

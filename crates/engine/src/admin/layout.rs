@@ -2,7 +2,7 @@
 //! (cli §2.1, cli §2.3).
 //!
 //! The layout is the same for every release. An option that a release lacks is rejected when its
-//! value is [interpreted](super::options).
+//! value is interpreted.
 
 use std::ops::Range;
 

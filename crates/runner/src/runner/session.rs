@@ -34,7 +34,7 @@ use sim_scenario::durations;
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 use sim_scenario::located::Located;
 use sim_scenario::plan::{ExtraStep, Plan, ScriptBuilder};
-use sim_scenario::step::{CliRunMode, Command, ProcessAction, Sequence, Step};
+use sim_scenario::step::{CliRunMode, Command, Operation, Sequence, Step, StepKind};
 use sim_scenario::template::BoundValue;
 use sim_scenario::words::Line;
 use sim_store::id::NodeId;
@@ -595,7 +595,7 @@ fn seconds(time: Time) -> String {
 }
 
 /// Returns true if later steps may depend on this one. That is the case if it defines a variable or
-/// an address, or starts a node, a listener, a workload or a background redis-cli.
+/// an address, starts or stops a node, or starts a listener, a workload or a background redis-cli.
 pub(super) fn is_context(step: &Step) -> bool {
     let assigns_address = step.moves().next().is_some();
     if assigns_address {
@@ -603,11 +603,15 @@ pub(super) fn is_context(step: &Step) -> bool {
     }
 
     match step {
-        Step::Command(Command::RedisCli(cli)) => cli.manner == CliRunMode::Background,
+        Step::Command(Command::RedisCli(cli)) => {
+            let may_stop_node =
+                matches!(step.kind(), StepKind::Fault | StepKind::Operation(Operation::Stop));
+            may_stop_node || cli.manner == CliRunMode::Background
+        }
         Step::Let(..)
         | Step::WaitForTool(_)
         | Step::Pods(_)
-        | Step::Process(ProcessAction::Start | ProcessAction::Restart, _)
+        | Step::Process(..)
         | Step::Command(Command::Server(_) | Command::Password(_))
         | Step::Listen(_)
         | Step::StartWorkload(_)

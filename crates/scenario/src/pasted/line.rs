@@ -10,10 +10,9 @@ use crate::pasted::prompt::without_sudo;
 use crate::pasted::tool::ToolCommand;
 use crate::words::{Line, Word, offset_in, written_words};
 
-/// The commands that are piped into `redis-cli --cluster` to confirm its prompt. Plain `yes` prints
-/// `y`, which redis-cli does not accept.
-const CONFIRMATIONS: [&str; 6] =
-    ["echo yes", "echo \"yes\"", "echo 'yes'", "yes yes", "yes \"yes\"", "yes 'yes'"];
+/// The programs that pipe their argument `yes` into `redis-cli --cluster` to confirm its prompt. Plain
+/// `yes` prints `y`, which redis-cli does not accept.
+const PRINTERS: [&str; 2] = ["echo", "yes"];
 
 /// The facts outside a line on which its reading depends.
 #[derive(Debug, Clone, Copy)]
@@ -103,7 +102,9 @@ impl ShellLine {
 /// Returns the `--cluster` command after `echo yes |`.
 fn after_confirmation(text: &str) -> Option<&str> {
     let (producer, command) = text.split_once('|')?;
-    let is_confirmation = CONFIRMATIONS.contains(&producer.trim());
+    let (program, answer) = producer.trim().split_once(char::is_whitespace)?;
+    let is_confirmation =
+        PRINTERS.contains(&program) && matches!(answer.trim(), "yes" | "\"yes\"" | "'yes'");
     let may_prompt = command.contains("--cluster ") || command.contains("redis-trib");
     (is_confirmation && may_prompt).then(|| without_directory(without_sudo(command.trim_start())))
 }

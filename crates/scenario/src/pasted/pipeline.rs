@@ -308,7 +308,8 @@ fn operator_at(text: &str, offset: usize, comments: Comments) -> Option<&'static
         "$" => after.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_' || c == '{'),
         "`" => starts_word || after.contains('`'),
         "#" => {
-            starts_word && (ends_word || (comments == Comments::All && !before.ends_with("\\ ")))
+            let follows_escaped_space = before.strip_suffix(' ').is_some_and(ends_with_escape);
+            starts_word && (ends_word || (comments == Comments::All && !follows_escaped_space))
         }
         // Matches redirections such as `2>&1`, `&>file`, `>>file` and `nodes>nodes.txt`.
         ">" => {
@@ -318,6 +319,11 @@ fn operator_at(text: &str, offset: usize, comments: Comments) -> Option<&'static
         _ => starts_word || ends_word || is_program(after),
     };
     is_operator.then_some(operator)
+}
+
+/// Returns true if `text` ends with a backslash that is not itself escaped.
+pub(crate) fn ends_with_escape(text: &str) -> bool {
+    text.bytes().rev().take_while(|&byte| byte == b'\\').count() % 2 == 1
 }
 
 fn is_file(behind: &str) -> bool {
@@ -366,6 +372,12 @@ mod tests {
         ] {
             assert_eq!(read_text(text), Ok((text.to_owned(), 0)), "{text}");
         }
+    }
+
+    #[test]
+    fn only_an_escaped_space_hides_a_comment() {
+        assert_eq!(comment_start(r"echo \\ #done", Comments::All), Some(8));
+        assert_eq!(comment_start(r"echo \ #done", Comments::All), None);
     }
 
     #[test]

@@ -139,6 +139,12 @@ fn prompt_address(prompt: &str) -> Option<(String, u16)> {
     Some((host.to_owned(), port))
 }
 
+/// Skips the prompt before a shell command, so that its `#` is not taken for a comment.
+pub(crate) fn without_prompt(text: &str) -> &str {
+    let vocabulary = Vocabulary { is_verb: is_program, opens_phrase: |_| false };
+    &text[shell_prompt(text, vocabulary).unwrap_or(0)..]
+}
+
 /// Returns the offset of the command after a shell's prompt, if there is one.
 fn shell_prompt(text: &str, vocabulary: Vocabulary) -> Option<usize> {
     let mut words = text.split_whitespace();

@@ -103,7 +103,7 @@ impl<'a> ToolCommand<'a> {
 /// pod step. Like a prompt, they have no meaning in a scenario.
 pub(crate) fn without_kubectl_scope(mut line: Line) -> Line {
     let is_kubectl = from_verb(&line.text).next().and_then(tool_named) == Some(Tool::Kubectl);
-    if !is_kubectl || !from_verb(&line.text).nth(1).is_some_and(|word| word.starts_with('-')) {
+    if !is_kubectl || !line.text.contains(" -") {
         return line;
     }
     let Ok(words) = line.words() else { return line };
@@ -112,15 +112,24 @@ pub(crate) fn without_kubectl_scope(mut line: Line) -> Line {
     };
     let Ok(Some(command)) = ToolCommand::read(&words[program..]) else { return line };
 
-    let flags = &words[program + 1..];
+    if command.subcommand.text == "rollout" {
+        drop_flags(&mut line, command.rest, |name| SCOPES.contains(&name));
+    }
     let is_pod_step = POD_STEPS.contains(&command.subcommand.text.as_str());
-    let mut kept = flags;
-    let mut rest = flags;
+    drop_flags(&mut line, &words[program + 1..], |name| is_pod_step || SCOPES.contains(&name));
+    line
+}
+
+/// Drops the flags at the start of `words` from their line, unless nothing follows them.
+fn drop_flags(line: &mut Line, words: &[Word], is_dropped: impl Fn(&str) -> bool) {
+    let mut kept = words;
+    let mut rest = words;
     while let Ok(flags) = flags::KUBECTL_EXEC.read_one(&mut rest)
-        && flags.first().is_some_and(|flag| is_pod_step || SCOPES.contains(&flag.name))
+        && flags.first().is_some_and(|flag| is_dropped(flag.name))
     {
         kept = rest;
     }
-    line.replace(flags[0].at..kept[0].at, "");
-    line
+    if let Some(first_kept) = kept.first() {
+        line.replace(words[0].at..first_kept.at, "");
+    }
 }

@@ -5,7 +5,7 @@
 //! ones. Only a wait between two commands of a session is left to the interpreter.
 
 use crate::plan::{Plan, PlannedStep, StepOrigin};
-use crate::step::{CliRunMode, Command, Operation, Step, StepKind};
+use crate::step::{CliRunMode, Command, Operation, RedisCli, Step, StepKind, TypedLine};
 
 /// The step that is inserted.
 pub const WAIT: &str = "wait until cluster settles";
@@ -27,9 +27,10 @@ enum Role {
     /// A fault or operation that the script waits for.
     Change(StepKind),
     Wait,
-    /// A check that has to come before the wait: it reads a command's output, watches the
-    /// transition, or asks for a prediction.
-    EarlyCheck,
+    /// A check of the previous command's output.
+    OutputCheck,
+    /// A step that has to come before the wait: it watches the transition, or asks for a prediction.
+    Watch,
     Comment,
     /// A line that does not involve the cluster, such as `echo`, `docker ps` or `exit`.
     Inert,
@@ -142,8 +143,9 @@ fn role_of(planned: &PlannedStep) -> Role {
         Step::Command(Command::RedisCli(cli)) if cli.manner == CliRunMode::Background => {
             Role::Other
         }
-        Step::Expect(condition) if condition.reads_output() => Role::EarlyCheck,
-        Step::ExpectAlways(_) | Step::Ask => Role::EarlyCheck,
+        Step::Command(Command::RedisCli(cli)) if only_quits(cli) => Role::Inert,
+        Step::Expect(condition) if condition.reads_output() => Role::OutputCheck,
+        Step::ExpectAlways(_) | Step::Ask => Role::Watch,
         Step::Note(_) => Role::Comment,
         Step::Command(Command::Nothing | Command::Password(_) | Command::Version) => Role::Inert,
         step if step.kind().changes_cluster() => Role::Change(step.kind()),
@@ -151,10 +153,14 @@ fn role_of(planned: &PlannedStep) -> Role {
     }
 }
 
+fn only_quits(cli: &RedisCli) -> bool {
+    cli.is_session() && cli.typed.first().is_some_and(TypedLine::is_quit)
+}
+
 fn find_places(actions: &[Action], mut has_cluster: bool) -> Vec<Place> {
     let mut places = Vec::new();
     let mut unsettled_change = None;
-    let precedes_wait = find_written_waits(actions);
+    let is_too_early = find_early_places(actions);
     for (index, action) in actions.iter().enumerate() {
         let following = &actions[index + 1..];
         if action.is_scheduled || action.role == Role::Wait {
@@ -169,7 +175,7 @@ fn find_places(actions: &[Action], mut has_cluster: bool) -> Vec<Place> {
 
         if let Some(change) = unsettled_change
             && action.role != Role::Comment
-            && !precedes_wait[index]
+            && !is_too_early[index]
             && !postpones_wait(following)
         {
             places.push(Place { after: index, change });
@@ -179,16 +185,17 @@ fn find_places(actions: &[Action], mut has_cluster: bool) -> Vec<Place> {
     places
 }
 
-/// Returns, for each action, whether the script says how long to wait before it next involves the
-/// cluster.
-fn find_written_waits(actions: &[Action]) -> Vec<bool> {
-    let mut precedes_wait = vec![false; actions.len()];
+/// Returns, for each action, whether the script says how long to wait, or starts to watch, before it
+/// next involves the cluster.
+fn find_early_places(actions: &[Action]) -> Vec<bool> {
+    let mut is_early = vec![false; actions.len()];
     for (index, next) in actions.iter().enumerate().skip(1).rev() {
-        let is_skipped = matches!(next.role, Role::Comment | Role::Inert | Role::EarlyCheck);
-        precedes_wait[index - 1] =
-            next.is_scheduled || next.role == Role::Wait || (is_skipped && precedes_wait[index]);
+        let is_skipped = matches!(next.role, Role::Comment | Role::Inert | Role::OutputCheck);
+        is_early[index - 1] = next.is_scheduled
+            || matches!(next.role, Role::Wait | Role::Watch)
+            || (is_skipped && is_early[index]);
     }
-    precedes_wait
+    is_early
 }
 
 fn forms_cluster(kind: StepKind) -> bool {
@@ -205,7 +212,7 @@ fn forgets_next(following: &[Action]) -> bool {
 /// Returns true if the automatic wait must not come before the next action. Comments are skipped.
 fn postpones_wait(following: &[Action]) -> bool {
     let next = following.iter().find(|next| next.role != Role::Comment);
-    next.is_some_and(|next| next.continues_line || next.role == Role::EarlyCheck)
+    next.is_some_and(|next| next.continues_line || next.role == Role::OutputCheck)
 }
 
 #[cfg(test)]
@@ -287,6 +294,7 @@ mod tests {
     fn leaving_a_session_causes_no_wait() {
         check(FORMED, "redis-cli -p 7002; > shutdown; > exit; sleep 2");
         check(FORMED, "redis-cli -p 7002; > shutdown; *; > exit; cluster nodes");
+        check(FORMED, "kill 7002; redis-cli -p 7000; > quit; sleep 2");
     }
 
     #[test]
@@ -309,6 +317,7 @@ mod tests {
 
     #[test]
     fn checks_of_the_output_and_standing_checks_come_first() {
+        check(FORMED, "restart 7002; docker ps; expect always cluster is ok; *; cluster nodes");
         check(FORMED, "failover 7003; expect output contains OK; *; cluster nodes");
         check(FORMED, "failover 7003; expect output contains OK; wait 0s; cluster nodes");
         check(FORMED, "kill 7003; expect always cluster is ok; *; cluster nodes");

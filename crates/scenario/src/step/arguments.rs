@@ -84,7 +84,8 @@ impl RedisCli {
     /// redirection.
     #[must_use]
     pub fn can_be_at(&self, port: u16) -> bool {
-        self.is_session() && (self.follows_redirections() || self.port() == port)
+        let own_port = self.server_address().map_or(self.port(), |address| address.port());
+        self.is_session() && (self.follows_redirections() || own_port == port)
     }
 
     pub(crate) fn follows_redirections(&self) -> bool {

@@ -3,7 +3,7 @@
 use crate::diagnostic::Diagnostic;
 use crate::pasted::pipeline::has_comment;
 use crate::pasted::programs::program_name;
-use crate::pasted::prompt::{self, ShellPrompt, Vocabulary};
+use crate::pasted::prompt::{self, ShellPrompt, Vocabulary, without_prompt};
 use crate::pasted::tool::without_kubectl_scope;
 use crate::pasted::typography::{straighten_quotes, with_hyphens};
 use crate::roster::Roster;
@@ -76,7 +76,8 @@ fn join_lines(line: &mut Line) {
         let Some(continued) = text.strip_suffix('\r').unwrap_or(text).strip_suffix('\\') else {
             return;
         };
-        if !is_free_text && has_comment(continued, &mut open_quote) {
+        let command = if start == 0 { without_prompt(continued) } else { continued };
+        if !is_free_text && has_comment(command, &mut open_quote) {
             return;
         }
         let end = start + continued.len();
@@ -204,6 +205,8 @@ mod tests {
             ("at +5s power–off 7000", "at +5s power-off 7000"),
             ("./src/redis-cli -p 7000 ping", "redis-cli -p 7000 ping"),
             ("redis-cli -p 7000 \\\n  ping", "redis-cli -p 7000   ping"),
+            ("/data # redis-cli -p 7000 \\\nping", "redis-cli -p 7000 ping"),
+            ("kubectl rollout -n shop restart sts/cache", "rolling restart sts/cache"),
             ("in background: redis-cli –p 7000", "in background: redis-cli -p 7000"),
         ] {
             assert_eq!(typed(pasted), plain);
