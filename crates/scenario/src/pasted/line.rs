@@ -7,7 +7,7 @@ use crate::pasted::lifecycle::Lifecycle;
 use crate::pasted::pipeline::{Comments, Pipeline, Pipes};
 use crate::pasted::programs::{is_redis_cli, is_shell, is_tool, is_trib, only_prints};
 use crate::pasted::prompt::without_sudo;
-use crate::pasted::tool::ToolCommand;
+use crate::pasted::tool::{ToolCommand, without_kubectl_scope};
 use crate::words::{Line, Word, offset_in, written_words};
 
 /// The programs that pipe their argument `yes` into `redis-cli --cluster` to confirm its prompt. Plain
@@ -83,7 +83,10 @@ impl ShellLine {
 
         let comments =
             if surroundings.is_pasted(is_tool) { Comments::All } else { Comments::Spaced };
-        let command = line.part(offset_in(&line.text, text)..line.text.len());
+        let mut command = line.part(offset_in(&line.text, text)..line.text.len());
+        if confirmed.is_some() {
+            command = without_kubectl_scope(command);
+        }
         let Pipeline { command, pipes } = Pipeline::split(&command, comments)?;
         let words = command.command_words()?;
         let mut shell_line = match ToolCommand::read(&words)? {

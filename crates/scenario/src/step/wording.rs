@@ -207,6 +207,10 @@ mod tests {
             ("redis-cli -p 7000 \\\n  ping", "redis-cli -p 7000   ping"),
             ("/data # redis-cli -p 7000 \\\nping", "redis-cli -p 7000 ping"),
             ("kubectl rollout -n shop restart sts/cache", "rolling restart sts/cache"),
+            (
+                "echo  yes | kubectl -n shop exec a -- redis-cli --cluster fix",
+                "kubectl exec a -- redis-cli --cluster fix",
+            ),
             ("in background: redis-cli –p 7000", "in background: redis-cli -p 7000"),
         ] {
             assert_eq!(typed(pasted), plain);
