@@ -15,6 +15,9 @@ _VARIABLES = ("REDIS_URL", "SIM_PORT", "SIM_TLS_CA")
 # ends with this process even if this process is killed.
 _KEEPER = ["sh", "-c", "printf '%s\\n' " + " ".join(f'"${name}"' for name in _VARIABLES) + "; read _; exit 0"]
 
+# The start of the note about a step that has failed.
+_FAILED_STEP = "note: the step `"
+
 # The start of the error with which `sim serve` refuses to move a scenario that names ports.
 _NAMES_PORTS = "`--port` cannot be combined with"
 
@@ -80,6 +83,7 @@ class Cluster:
     def _start(self, words: "list[str]") -> None:
         program = os.environ.get("SIM_PROGRAM") or _find_program()
         self._errors = tempfile.TemporaryFile()
+        self._noted_bytes = 0
         try:
             # A separate session keeps Ctrl-C from stopping the cluster before the tests have cleaned up.
             self._process = subprocess.Popen(
@@ -113,6 +117,17 @@ class Cluster:
         host, _, port = self(f"node {name}").rpartition(":")
         return Address(host.strip("[]"), int(port))
 
+    def take_failed_steps(self) -> "list[str]":
+        """Returns the notes about the steps that have failed since the last call."""
+        if self._errors.closed:
+            return []
+        # `sim serve` shares the file's position, so it must not move.
+        descriptor = self._errors.fileno()
+        unread = os.pread(descriptor, os.fstat(descriptor).st_size - self._noted_bytes, self._noted_bytes)
+        whole_lines = unread[: unread.rfind(b"\n") + 1]
+        self._noted_bytes += len(whole_lines)
+        return [line for line in whole_lines.decode(errors="replace").splitlines() if line.startswith(_FAILED_STEP)]
+
     def close(self):
         """Stops the cluster, and returns its warnings and errors, such as the list of unmodelled requests."""
         if self._errors.closed:
@@ -127,7 +142,7 @@ class Cluster:
             self._unlock()
             self._errors.seek(0)
             lines = self._errors.read().decode(errors="replace").splitlines()
-        return "\n".join(line for line in lines if not line.startswith(("ready: ", "TLS: ")))
+        return "\n".join(line for line in lines if not line.startswith(("ready: ", "TLS: ", _FAILED_STEP)))
 
     def __enter__(self):
         return self

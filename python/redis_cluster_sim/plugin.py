@@ -121,6 +121,19 @@ def pytest_runtest_makereport(item):
     report = (yield).get_result()
     if report.failed and _IN_USE in item.stash:
         report.sections.append(("sim timeline", _explain(*item.stash[_IN_USE])))
+    if _IN_USE in item.stash:
+        # An attribute of a report also reaches the main process of pytest-xdist.
+        report.sim_notes = item.stash[_IN_USE][0].take_failed_steps()
+
+
+def pytest_terminal_summary(terminalreporter: "pytest.TerminalReporter") -> None:
+    """Lists the steps that have failed. They are not warnings, which `-W error` would turn into failures."""
+    reports = [report for group in terminalreporter.stats.values() for report in group]
+    notes = [(report.nodeid, note) for report in reports for note in getattr(report, "sim_notes", [])]
+    if notes:
+        terminalreporter.section("sim: failed steps", yellow=True)
+    for test, note in sorted(notes, key=lambda entry: entry[0]):
+        terminalreporter.line(f"{test}: {note}")
 
 
 def _explain(cluster, tmp_path_factory):

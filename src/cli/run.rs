@@ -21,7 +21,7 @@ use sim_runner::report::transcript::Transcript;
 use sim_runner::runner::record::{Ending, Silence, Sink};
 use sim_runner::runner::stopwatch::Stopwatch;
 use sim_runner::runner::warnings::ScenarioWarnings;
-use sim_runner::runner::warnings::{collect, collect_with_notes};
+use sim_runner::runner::warnings::{collect_all, collect_with_notes};
 use sim_runner::runner::{self, Finished, LiveLogs, Options};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
@@ -222,7 +222,17 @@ fn execute<T>(
     let progress = &Progress::of_run(plan, options.until);
     let out = progress.above(out);
     if args.quiet {
-        return Ok(collect(&mut ProgressSink { sink: Silence, progress }, run));
+        // The other notes need replays, and are about the transcript.
+        let mut failures = Vec::new();
+        let finished = collect_all(
+            &mut ProgressSink { sink: Silence, progress },
+            None,
+            Some(&mut failures),
+            run,
+        );
+        failures.retain(|failure| !failure.has_warning);
+        notes.extend(failures.iter().map(|failure| failure.note(plan, "")));
+        return Ok(finished);
     }
 
     match args.format {

@@ -14,7 +14,9 @@ use crate::cli::servers::{RealServers, replay_command, run_error};
 use crate::cli::signal::Signals;
 use crate::cli::vary::{varied, without_each};
 use crate::cli::versions::keep_only_invariant_checks;
+use crate::cli::warnings::print_run_notes;
 use sim_runner::report::sweep::{SweepReport, VariedCase, VariedReport};
+use sim_runner::runner::failed_step::FailureTally;
 use sim_runner::runner::record::Ending;
 use sim_runner::story::narration::count;
 use sim_runner::sweep::{BadMeasure, Measure, Results, Seeds, Sweep};
@@ -46,9 +48,18 @@ pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::W
 
     let signals = Signals::watch();
     let mut results = Vec::new();
-    for LoadedSweep { plan, measures, replay } in &sweeps {
+    let mut notes = Vec::new();
+    for (LoadedSweep { plan, measures, replay }, (value, _)) in sweeps.iter().zip(&comparison.cases)
+    {
         let sweep = Sweep { plan, measures, seeds: args.seeds };
-        results.push(run_sweep(&sweep, jobs::count(&args.jobs), &signals, replay)?);
+        let tally = FailureTally::default();
+        results.push(run_sweep(&sweep, jobs::count(&args.jobs), &signals, replay, &tally)?);
+        let case = if value.is_empty() {
+            String::new()
+        } else {
+            format!("with {} {value}: ", comparison.key)
+        };
+        notes.extend(tally.notes(plan).into_iter().map(|note| (case.clone(), note)));
     }
     let finished_runs: usize = results.iter().map(|sweep| sweep.runs.len()).sum();
     let total_runs = args.seeds.count() * sweeps.len();
@@ -68,6 +79,8 @@ pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::W
         }
         out.flush()?;
     }
+
+    print_failed_steps(&notes, sweeps.len());
 
     // With `--without-each`, most cases fail in the same way, so only print the first failure. The
     // table already shows the failure counts.
@@ -90,6 +103,16 @@ pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::W
     // Among failures, the lowest exit code is the most severe.
     let failures = results.iter().map(outcome).filter(|status| *status != ExitStatus::Success);
     Ok(failures.min().unwrap_or(ExitStatus::Success))
+}
+
+/// Prints each note once. It names its cases, unless all `cases` have it.
+fn print_failed_steps(notes: &[(String, String)], cases: usize) {
+    let is_common =
+        |note: &String| notes.iter().filter(|(_, other)| other == note).count() == cases;
+    let labelled = notes
+        .iter()
+        .map(|(case, note)| if is_common(note) { note.clone() } else { format!("{case}{note}") });
+    print_run_notes(&Vec::from_iter(labelled));
 }
 
 /// One case of a [`Comparison`], ready to run.
@@ -259,6 +282,7 @@ fn run_sweep(
     threads: NonZeroUsize,
     signals: &Signals,
     replay: &ReplayOptions<'_>,
+    tally: &FailureTally,
 ) -> CliResult<Results> {
     let total = sweep.seeds.count();
     note_slow_build_for(total);
@@ -268,10 +292,13 @@ fn run_sweep(
 
     let Some(real) = replay.real else {
         let should_continue = || !token.is_cancelled();
-        return sweep.run_while(threads, &should_continue, &after_run).map_err(jobs::no_threads);
+        return sweep
+            .run_tallied(threads, &should_continue, &after_run, Some(tally))
+            .map_err(jobs::no_threads);
     };
 
-    let results = virtual_time::sweep(sweep, real.servers(), threads, &token, &after_run);
+    let results =
+        virtual_time::tallied_sweep(sweep, real.servers(), threads, &token, &after_run, tally);
     results.map_err(|error| match error {
         SweepError::Threads(error) => jobs::no_threads(error),
         SweepError::Run { error: error @ RunError::Refused(_), .. } => run_error(sweep.plan, error),

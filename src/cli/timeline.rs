@@ -122,9 +122,13 @@ pub(super) fn record_real<'a>(
 ) -> CliResult<Story<'a>> {
     let mut script = ScriptLog::new(sink);
     let RealFinished { summary, began, ended, trace, .. } = real.run(plan, options, &mut script)?;
-    let mut story = ObservedStory::with_script(plan, script.into_script());
-    trace.add_to(plan, &mut story);
-    Ok(story.finish(real.servers().builds(plan), summary, began, ended))
+    let failed_steps = std::mem::take(&mut script.failed_steps);
+
+    let mut observed = ObservedStory::with_script(plan, script.into_script());
+    trace.add_to(plan, &mut observed);
+    let mut story = observed.finish(real.servers().builds(plan), summary, began, ended);
+    story.failed_steps = failed_steps;
+    Ok(story)
 }
 
 /// Runs a plan and also records whether each message was delivered, which diagrams need.

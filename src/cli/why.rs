@@ -11,8 +11,9 @@ use sim_runner::report::phases;
 use sim_runner::report::why::{PromptsReport, WhyReport};
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Ending;
+use sim_runner::story::narration::Names;
 use sim_runner::story::why::{Answer, NoAnswer, Query, prompts, zero};
-use sim_runner::story::{RecordingOptions, Story};
+use sim_runner::story::{RecordingOptions, Story, account};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 
@@ -38,6 +39,9 @@ pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
     }
     let Explained { story, query, answer } = explained;
     let status = report_failure(&story, &plan, err);
+    if args.format == WhyFormat::Text {
+        write_failed_steps(&story, out)?;
+    }
     let answer = answer.map_err(|NoAnswer { message, hint }| CliError::Usage { message, hint })?;
 
     let report = WhyReport { question: text, answer: &answer };
@@ -50,6 +54,15 @@ pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
         WhyFormat::Dot => report.dot(out)?,
     }
     Ok(status)
+}
+
+/// Opens the output with the steps that have failed, which the question may take for granted.
+fn write_failed_steps(story: &Story<'_>, out: &mut dyn io::Write) -> io::Result<()> {
+    if story.failed_steps.is_empty() {
+        return Ok(());
+    }
+    let sentences = account::failed_steps(story, &Names::in_full(&story.plan.roster));
+    writeln!(out, "{}", width().paragraph(&sentences))
 }
 
 /// Prints the error that has ended a run, because an answer only covers the time until then.
@@ -123,7 +136,10 @@ fn suggest_questions(
     let report = PromptsReport { scenario: &scenario, zero: zero(&story), prompts: &prompts };
     match args.format {
         WhyFormat::Json => report.json(out)?,
-        _ => report.text_with_options(&args.scenario.options(), out)?,
+        _ => {
+            write_failed_steps(&story, out)?;
+            report.text_with_options(&args.scenario.options(), out)?;
+        }
     }
     Ok(report_failure(&story, plan, err))
 }

@@ -112,8 +112,8 @@ pub struct LiveCluster<'a> {
     earlier_unmodelled: UnmodelledRequests,
     /// The elapsed wall-clock time at which all connections are next compared with the simulation.
     next_sweep: Duration,
-    /// Receives the note that sockets cannot be silenced. It is `None` once that has been checked.
     on_note: Option<fn(&str)>,
+    has_checked_silence: bool,
     is_over: bool,
 }
 
@@ -183,6 +183,7 @@ impl<'a> LiveCluster<'a> {
             earlier_unmodelled: UnmodelledRequests::default(),
             next_sweep: Duration::ZERO,
             on_note: None,
+            has_checked_silence: false,
             is_over: false,
         };
         server.session.listen();
@@ -190,7 +191,8 @@ impl<'a> LiveCluster<'a> {
         Ok(server)
     }
 
-    /// Sets the function that reports a fault that this system cannot fully apply to real sockets.
+    /// Sets the function that reports a failed step, or a fault that this system cannot fully apply to
+    /// real sockets.
     pub fn on_note(&mut self, report: fn(&str)) {
         self.on_note = Some(report);
     }
@@ -249,6 +251,7 @@ impl<'a> LiveCluster<'a> {
     ) -> Result<(), ServerError> {
         let mut events = Events::with_capacity(1024);
         while !self.is_over && control() != ServeControl::Stop {
+            self.note_failed_steps();
             let before = self.session.fingerprint();
             if drive(&mut self.session).is_break() {
                 break;
@@ -262,6 +265,7 @@ impl<'a> LiveCluster<'a> {
             self.run_steps(&mut events, &mut control)?;
             self.write_all()?;
         }
+        self.note_failed_steps();
         Ok(())
     }
 

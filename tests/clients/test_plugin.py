@@ -38,6 +38,20 @@ def test_cluster_is_reused_and_reset(run):
     run(source).assert_outcomes(passed=3)
 
 
+def test_a_failed_step_is_listed_with_its_test(run):
+    source = """
+        def test_refused(sim):
+            assert "ERR" in sim("failover master of key cart:2")
+
+        def test_accepted(sim):
+            sim("failover replica of key cart:2")
+    """
+    result = run(source, "-W", "error")
+    result.assert_outcomes(passed=2)
+    result.stdout.fnmatch_lines(["*sim: failed steps*", "*test_refused: note: the step `cluster failover` failed*"])
+    result.stdout.no_fnmatch_line("*test_accepted: note*")
+
+
 def test_each_worker_has_its_own_cluster(run, pytester):
     source = """
         import os, pathlib

@@ -5,6 +5,8 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::remote::{RemoteEvent, RemoteLink};
 use sim_engine::world::{ClientEvent, View};
 use sim_scenario::plan::Plan;
+use sim_scenario::source::ByteSpan;
+use sim_scenario::step::RedisCli;
 use sim_store::id::NodeIx;
 use sim_store::renamed_methods;
 use sim_store::time::{EventId, Time};
@@ -12,6 +14,7 @@ use std::collections::BTreeMap;
 
 use crate::report::width::Width;
 use crate::runner::Options;
+use crate::runner::interpreter::ScriptState;
 use crate::runner::record::Sink;
 use crate::runner::session::{LiveSession, SessionCondition, StepError};
 use crate::story::deliveries::{Deliveries, Half};
@@ -21,6 +24,21 @@ use crate::story::{Act, RecordingOptions, Story, StoryEvent};
 
 impl Act {
     renamed_methods! { fn show_to(self: &Self, view: &mut View) = apply_to; }
+}
+
+impl ScriptState {
+    #[doc(hidden)]
+    pub fn review_delayed_cli(
+        &mut self,
+        span: ByteSpan,
+        cli: RedisCli,
+        shown: String,
+        piped: &str,
+        exit_code: u8,
+    ) {
+        let at = self.current_step.map_or(Time::ZERO, |(_, began)| began);
+        self.record_unawaited_cli(at, span, cli, shown, piped, exit_code);
+    }
 }
 
 impl Deliveries {

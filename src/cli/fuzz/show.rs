@@ -95,7 +95,8 @@ fn earlier_campaigns(campaign: &Campaign, args: &SearchArgs) -> impl Iterator<It
 /// Returns the test case that earlier releases had under a number below those of a procedure.
 fn before_first_stop(campaign: &Campaign, args: &SearchArgs, seed: Seed) -> Option<String> {
     let numbers = exhaustive::numbers(campaign).filter(|numbers| seed.0 < *numbers.start())?;
-    let earlier = earlier_campaigns(campaign, args).next()?;
+    let earlier =
+        earlier_campaigns(campaign, args).find(|earlier| !earlier.profile.has_sixth_generator())?;
     exhaustive::numbers(&earlier).filter(|numbers| numbers.contains(&seed.0))?;
     input::note(&format!(
         "this is a test case of earlier releases; the current ones are {} to {}",

@@ -31,10 +31,8 @@ pub(super) fn activity(activity: &CampaignActivity) -> String {
         CampaignActivity::ShrinkingCounterexample => {
             "shrinking the first counterexample".to_owned()
         }
-        CampaignActivity::SearchingBeforeStop(progress) => {
-            phase("before the first stop", progress, "test case")
-        }
-        CampaignActivity::SearchingScript(progress) => {
+        CampaignActivity::SearchingScript(progress)
+        | CampaignActivity::SearchingBeforeStop(progress) => {
             phase("during the script", progress, "fault")
         }
         CampaignActivity::TestingRemedies(progress) => {

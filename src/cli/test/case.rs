@@ -19,6 +19,7 @@ use crate::cli::test::snap_file::{self, StoredSnapshot};
 use crate::cli::test::update::UpdateMode;
 use crate::cli::warnings::WarningArgs;
 use sim_runner::report::snapshot::{self, SnapshotRun};
+use sim_runner::runner::failed_step::FailureTally;
 use sim_runner::runner::stopwatch::Stopwatch;
 use sim_runner::runner::warnings::ScenarioWarnings;
 use sim_runner::runner::{self, Options, warnings};
@@ -71,6 +72,7 @@ struct ReadyCase {
     warnings: Mutex<ScenarioWarnings>,
     /// The notes about the output that is to be stored.
     notes: OnceLock<Vec<String>>,
+    failures: FailureTally,
 }
 
 impl<'a> TestCase<'a> {
@@ -126,7 +128,7 @@ impl<'a> TestCase<'a> {
             denial_note: ready.and_then(|ready| self.denial_note(ready, &outcome)),
             outcome,
             warnings: ready.map_or(Vec::new(), |ready| ready.warnings().render(&ready.plan)),
-            notes: ready.and_then(|ready| ready.notes.get().cloned()).unwrap_or_default(),
+            notes: ready.map(ReadyCase::notes).unwrap_or_default(),
             elapsed: stopwatch.elapsed(),
         }
     }
@@ -227,14 +229,17 @@ impl<'a> TestCase<'a> {
         let plan = &ready.plan;
         let options = Options { seed: Some(seed), ..Options::default() };
         let mut notes = Vec::new();
+        let mut failures = Vec::new();
         let is_stored =
             seed == plan.header.seed && (ready.output.is_some() || ready.stored.is_none());
         let SnapshotRun { text, summary, unused_phrases } = snapshot::capture(plan, |sink| {
             let notes = is_stored.then_some(&mut notes);
             let (summary, warnings) =
-                warnings::collect_with_notes(sink, notes, |sink| match self.mode.real {
-                    Some(servers) => real::run(servers, plan, &options, sink),
-                    None => Ok(runner::run(plan, &options, sink).summary),
+                warnings::collect_all(sink, notes, Some(&mut failures), |sink| {
+                    match self.mode.real {
+                        Some(servers) => real::run(servers, plan, &options, sink),
+                        None => Ok(runner::run(plan, &options, sink).summary),
+                    }
                 });
             ready.warnings().add_run(seed, warnings);
             summary
@@ -242,6 +247,7 @@ impl<'a> TestCase<'a> {
         if is_stored {
             ready.notes.get_or_init(|| notes);
         }
+        ready.failures.add_run(seed, failures);
 
         let expected = plan.test.exit_code;
         let actual = ExitStatus::from(summary.ending);
@@ -309,6 +315,7 @@ impl ReadyCase {
             output: None,
             warnings,
             notes: OnceLock::new(),
+            failures: FailureTally::default(),
         };
         if !mode.uses_snapshot(&ready.plan) {
             return Ok(ready);
@@ -333,6 +340,12 @@ impl ReadyCase {
 
     fn warnings(&self) -> MutexGuard<'_, ScenarioWarnings> {
         self.warnings.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the notes of the stored run. Without any, returns those about failed steps.
+    fn notes(&self) -> Vec<String> {
+        let stored = self.notes.get().filter(|notes| !notes.is_empty());
+        stored.cloned().unwrap_or_else(|| self.failures.notes(&self.plan))
     }
 
     fn revision_note(&self) -> Option<String> {

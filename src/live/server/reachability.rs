@@ -53,8 +53,11 @@ impl LiveCluster<'_> {
 
     fn note_missing_silence(&mut self) {
         let mut nodes = self.session.plan().roster.all();
-        if nodes.any(|node| !self.session.is_reachable(node))
-            && let Some(report) = self.on_note.take()
+        if self.has_checked_silence || nodes.all(|node| self.session.is_reachable(node)) {
+            return;
+        }
+        self.has_checked_silence = true;
+        if let Some(report) = self.on_note
             && !silence::is_available()
         {
             report(STILL_ACKNOWLEDGES);

@@ -11,6 +11,7 @@ use crate::live::server::commands::{FAST_FORWARDS, step_reply};
 use crate::live::server::{LiveCluster, ServeControl, ServerError};
 use sim_runner::runner::session::{ParsedStep, StepError, StepResult};
 use sim_scenario::step::{Command, Step};
+use sim_scenario::visible::Visible;
 use sim_store::resp::Reply;
 use sim_store::time::Span;
 
@@ -172,7 +173,18 @@ impl LiveCluster<'_> {
         let outcome = self.session.finish_step(finished);
         self.clock.set(self.session.now(), self.launched.elapsed());
         poll_result?;
+        self.note_failed_steps();
         Ok(outcome)
+    }
+
+    /// Reports each failed step on one line. A client may check the step's reply itself, so the reply
+    /// stays as it is.
+    pub(super) fn note_failed_steps(&mut self) {
+        let Some(report) = self.on_note else { return };
+        for failure in self.session.take_failed_steps() {
+            let note = format!("the step `{}` failed. {}", failure.name, failure.evidence());
+            report(&Visible(&note).to_string());
+        }
     }
 
     /// Returns true if fast-forwarding a step would hide a slot migration from connected clients.

@@ -4,9 +4,12 @@ use serde_json::Value;
 
 use crate::fuzz::single_faults::{project, summary};
 use crate::support::project::{Finished, Project, unwrapped};
+use crate::support::size::extended;
 
 const HEADER: &str = "cluster = { masters = 3, replicas-per-master = 1, formed = true, version = 'redis-7.2' }\n\
                       config = { cluster-node-timeout = 1000, appendonly = true }\n";
+
+const REMOVE_7003: &str = "redis-cli --cluster del-node 127.0.0.1:7001 {7003.id}";
 
 fn script(steps: &[&str]) -> Project {
     Project::with(&[("a.toml", &format!("{HEADER}script.steps = {steps:?}"))])
@@ -55,33 +58,166 @@ fn a_step_that_fails_as_written_fails_the_search() {
 
 #[test]
 #[ignore = "slow"]
-fn a_loss_that_a_stop_makes_fatal_is_exposure_after_the_script() {
+fn a_cluster_that_is_left_without_a_replica_fails_in_any_order() {
+    let failed = "FAILED: after the script, the cluster does not survive the loss of node 7000";
     let project = project("left_without_replica");
-    let headline = "EXPOSED after the script: the cluster does not survive the loss of node 7000";
     let finished = search(&project, "");
-    finished.assert(0, &[headline, "after it: 5 nodes 1 fails", "Before line 4"]);
+    finished.assert(1, &[failed, "after it: 5 nodes 1 fails"]);
     assert_replays_fail(&project, &finished);
-    search(&project, "=script").assert(1, &[headline]);
 
-    let summary = summary(&project, "--runs 1 --junit a.xml");
-    assert_eq!(summary["verdict"], "passed");
-    assert_eq!(summary["procedure"]["exposed_after"], true);
-    assert!(!project.read("a.xml").contains("<failure"));
-
-    // Each shard and their merge keep the exit code.
-    for shard in 0..2 {
-        search(&project, &format!(" --shard {shard}/2 --out part{shard}")).assert(0, &[]);
-    }
-    unwrapped(project.sim("fuzz merge part0 part1")).assert(0, &[headline]);
+    search(&script(&[REMOVE_7003, "restart 7004"]), "").assert(1, &[failed]);
+    search(&script(&["restart 7004", "wait 10s", REMOVE_7003]), "").assert(1, &[failed]);
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_loss_that_is_fatal_without_the_restart_still_fails() {
-    let remove = "redis-cli --cluster del-node 127.0.0.1:7001 {7003.id}";
-    let failed = "FAILED: after the script, the cluster does not survive the loss of node 7000";
-    search(&script(&[remove, "restart 7004"]), "").assert(1, &[failed]);
-    search(&script(&["restart 7004", "wait 10s", remove]), "").assert(0, &["EXPOSED after"]);
+fn a_script_that_erases_keys_says_so_first() {
+    let project = script(&["send 30 times via 7000 set key:{n} v", "wait 1s", "restart 7000"]);
+    let cache = " --set config.appendonly=false --set config.save=";
+    let texts = [
+        "LOSES DATA without any fault: the script erases 14 keys",
+        "14 keys lost",
+        "3 restart 7000",
+    ];
+    search(&project, cache).assert(0, &texts);
+    search(&project, &format!("=script{cache}")).assert(1, &texts);
+    search(&project, "").assert(0, &["no write lost"]).assert_lacks("LOSES DATA");
+
+    let deletes = script(&["set b 1", "on 7000 flushall", "restart 7003"]);
+    search(&deletes, "").assert_lacks("LOSES DATA");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_refused_command_is_named_first() {
+    let project = script(&[REMOVE_7003]);
+    let password = "--set config.requirepass=pw --set config.masterauth=pw";
+    let finished = search(&project, &format!("=script {password}"));
+    finished.assert(0, &["NOAUTH"]);
+    assert!(finished.stdout.starts_with("Line 3 failed, so this search"), "{finished:?}");
+    assert_eq!(summary(&project, &format!("--runs 1 {password}"))["failed_step"]["line"], 3);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_check_of_the_nodes_is_not_repeated_after_a_fault() {
+    let project = script(&["failover 7003", "wait 2s", "expect 7003 is master"]);
+    search(&project, "").assert(0, &["expect 7003 is master checked only where the script has it"]);
+
+    // The previous generator repeats it, and its IDs still open.
+    project.write("earlier.toml", "generator = 6");
+    let earlier = search(&project, " --profile earlier.toml");
+    let mut words = earlier.assert(1, &[]).stdout.split_whitespace();
+    words.find(|word| *word == "--show");
+    search(&project, &format!(" --show {}", words.next().unwrap())).assert(0, &["kill 7003"]);
+}
+
+/// A sound procedure and a flawed one, each with the start of its report.
+const PAIRS: [[(&str, &str); 2]; 10] = [
+    [
+        (
+            "start 7006; ADD_7006 AS_REPLICA {7000.id}; expect 7006 is replica of 7000; REMOVE_7003",
+            "PASSED",
+        ),
+        ("start 7006; ADD_7006; expect 7006 is master; REMOVE_7003", "FAILED: after the script"),
+    ],
+    [
+        ("failover 7003; expect 7003 is master; expect 7000 is replica of 7003", "PASSED"),
+        ("failover 7000; expect 7000 is master", "Line 6 failed"),
+    ],
+    [
+        ("set b 1; restart 7003; failover 7003; restart 7000; expect get b = 1", "EXPOSED during"),
+        (
+            "set b 1; on 7000 7003 config set appendonly no; on 7000 7003 config set save ''; on 7000 7003 config rewrite; restart 7000; expect cluster is ok",
+            "LOSES DATA",
+        ),
+    ],
+    [
+        (
+            "start 7006 7007; ADD_7006; ADD_7007 AS_REPLICA {7006.id}; RESHARD; expect slot 0 owner 7006",
+            "EXPOSED during",
+        ),
+        ("start 7006; ADD_7006; RESHARD; expect slot 0 owner 7006", "FAILED: after the script"),
+    ],
+    [
+        ("CALL config set maxmemory 100mb; expect cluster is ok", "PASSED"),
+        ("CALL config set max-memory 100mb; expect cluster is ok", "Line 6 failed"),
+    ],
+    [
+        (
+            "start 7006; ADD_7006 AS_REPLICA {7000.id}; on 7003 cluster replicate {7001.id}; expect 7003 is replica of 7001",
+            "PASSED",
+        ),
+        (
+            "on all config set cluster-allow-replica-migration no; on 7003 cluster replicate {7001.id}; expect 7003 is replica of 7001",
+            "FAILED: after the script",
+        ),
+    ],
+    [
+        ("stop 7003; start 7003; expect 7003 is replica of 7000", "EXPOSED during"),
+        ("stop 7003; expect cluster is ok", "FAILED: after the script"),
+    ],
+    [
+        (
+            "kill 7000; CALL cluster forget {7000.id}; start 7006; ADD_7006 AS_REPLICA {7003.id}; expect 7006 is replica of 7003",
+            "PASSED in steady state, but EXPOSED during",
+        ),
+        (
+            "kill 7000; CALL cluster forget {7000.id}; start 7006; ADD_7006; expect 7003 is master",
+            "EXPOSED after the script",
+        ),
+    ],
+    [
+        (
+            "on 7003 config set cluster-replica-no-failover yes; on 7003 save; on 7003 config set cluster-replica-no-failover no; expect cluster is ok",
+            "EXPOSED during",
+        ),
+        (
+            "on 7003 config set cluster-replica-no-failover yes; on 7003 save; expect cluster is ok",
+            "FAILED: after the script",
+        ),
+    ],
+    [
+        (
+            "on 7003 cluster reset; on 7003 cluster meet 127.0.0.1 7000; on 7003 cluster replicate {7000.id}; expect 7003 is replica of 7000",
+            "EXPOSED during",
+        ),
+        (
+            "on 7003 cluster reset; on 7003 cluster meet 127.0.0.1 7000; expect 7003 knows 6",
+            "FAILED: after the script",
+        ),
+    ],
+];
+
+#[test]
+#[ignore = "slow"]
+fn the_first_line_tells_a_sound_procedure_from_a_flawed_one() {
+    let abbreviations = [
+        ("REMOVE_7003", REMOVE_7003),
+        ("ADD_7006", "redis-cli --cluster add-node 127.0.0.1:7006 127.0.0.1:7001"),
+        ("ADD_7007", "redis-cli --cluster add-node 127.0.0.1:7007 127.0.0.1:7001"),
+        ("AS_REPLICA", "--cluster-slave --cluster-master-id"),
+        ("CALL", "redis-cli --cluster call 127.0.0.1:7001"),
+        (
+            "RESHARD",
+            "redis-cli --cluster reshard 127.0.0.1:7001 --cluster-from {7000.id} --cluster-to {7006.id} --cluster-slots 2 --cluster-yes",
+        ),
+    ];
+    let mut differences = Vec::new();
+    for (steps, verdict) in extended(&PAIRS[1..2], &PAIRS).concat() {
+        let mut lines = steps.replace("; ", "\n");
+        for (short, long) in abbreviations {
+            lines = lines.replace(short, long);
+        }
+        let settings = "node = [{ port = 7006 }, { port = 7007 }]\nscript.auto-wait = true";
+        let text = format!("{HEADER}{settings}\nscript.steps = '''\n{lines}\n'''");
+
+        let screen = search(&Project::with(&[("a.toml", &text)]), "").stdout;
+        if !screen.starts_with(verdict) {
+            differences.push(format!("{steps}: {screen}"));
+        }
+    }
+    assert!(differences.is_empty(), "{}", differences.join("\n\n"));
 }
 
 #[test]
@@ -102,7 +238,7 @@ fn host_maintenance_is_exposed_only_while_it_lasts() {
 fn a_reboot_is_an_operation() {
     let project = project("reboot_hosts");
     let finished = search(&project, "=script");
-    finished.assert(1, &["EXPOSED after", "Host h2 has 2 of the 3 masters", "7002 has no synced"]);
+    finished.assert(1, &["FAILED: after the script", "Host h2 has 2 of the 3 masters"]);
     assert_replays_fail(&project, &finished);
 }
 

@@ -40,7 +40,7 @@ fn results(scenario: &str, profile: Profile) -> Value {
         Value::from_iter(fields.map(|field| window[field].clone()))
     };
     let windows = exposure["windows"].as_array().into_iter().flatten();
-    json!([format!("{status:?}"), tally.safe_before_line, Value::from_iter(windows.map(extent))])
+    json!([format!("{status:?}"), Value::from_iter(windows.map(extent))])
 }
 
 #[test]

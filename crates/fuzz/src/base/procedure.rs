@@ -1,6 +1,6 @@
 //! A procedure: a script that has operations and no faults. `--survive` runs all of it before a fault.
 
-use crate::base::promises::{concerns_data, concerns_service};
+use crate::base::promises::{concerns_data, concerns_service, is_about_clients};
 use crate::base::rehearsal::{FinalCluster, Rehearsal};
 use crate::base::script::{LineRole, UserScript};
 use crate::trial::promise::{is_operation, is_promise};
@@ -108,6 +108,16 @@ impl UserScript {
             lines.push(auto_wait::WAIT.to_owned());
         }
         self.procedure_lines = Some(lines);
+    }
+
+    /// Keeps a check such as `expect 7006 is replica of 7000` from being repeated after a fault. It
+    /// describes the run as written, and a correct failover makes it false.
+    pub(crate) fn confine_checks_of_nodes(&mut self) {
+        for line in self.lines.iter_mut().filter(|line| line.role == LineRole::Promise) {
+            if line.is(|step| !is_about_clients(step)) {
+                line.role = LineRole::ScriptOnly;
+            }
+        }
     }
 }
 

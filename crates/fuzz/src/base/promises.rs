@@ -200,6 +200,20 @@ pub(crate) fn concerns_service(promise: &Step) -> bool {
     }
 }
 
+/// Returns true if a promise only checks service or data, whichever nodes provide them.
+pub(crate) fn is_about_clients(promise: &Step) -> bool {
+    use Condition::{Cluster, Healthy, Key, Output, Served};
+
+    match promise {
+        Step::Expect(condition) | Step::ExpectAlways(condition) => {
+            let mut parts = condition.elementary_parts().into_iter();
+            parts.all(|part| matches!(part, Cluster(_) | Healthy | Served | Key(..) | Output(_)))
+        }
+        Step::ExpectReply(query) => query.key().is_some(),
+        _ => true,
+    }
+}
+
 /// Returns true for `expect slots are served`.
 pub(crate) fn is_promise_of_service(step: &Step) -> bool {
     matches!(step, Step::Expect(Condition::Served))

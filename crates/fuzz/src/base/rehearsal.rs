@@ -1,18 +1,25 @@
 //! Runs a procedure as written, and records the layouts through which it takes the cluster.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::ops::{ControlFlow, RangeInclusive};
+use std::rc::Rc;
 
 use crate::base::layout::{ClusterState, Layout};
 use crate::base::topology::Topology;
 use crate::trial;
 use crate::trial::promise::failed_step;
 use sim_engine::network::NodeNo;
+use sim_engine::service::ServiceLog;
 use sim_engine::stage::Stage;
+use sim_engine::workload::Workload;
 use sim_engine::world::World;
+use sim_engine::world::data::DataEvidence;
 use sim_engine::world::observe::{self, Observer, Wants};
 use sim_node::config::Config;
+use sim_runner::runner::failed_step::FailedStep;
 use sim_runner::runner::interpreter::ClusterView;
-use sim_runner::runner::record::{Record, Sink, StepProgress, Summary};
+use sim_runner::runner::record::{Record, RecordEvent, Sink, StepProgress, Summary};
 use sim_runner::runner::{self, Options, Sampler, WorldView};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::roster::Roster;
@@ -32,6 +39,18 @@ pub(crate) struct Rehearsal {
     pub(crate) failed_step: Option<usize>,
     pub(crate) states: Vec<LastingState>,
     pub(crate) end: FinalCluster,
+    pub(crate) harm: RunHarm,
+    pub(crate) unchecked_failures: Vec<FailedStep>,
+}
+
+/// The harm that one run does to its clients.
+#[derive(Debug)]
+pub(crate) struct RunHarm {
+    pub(crate) longest_outage: Span,
+    pub(crate) has_keys: bool,
+    pub(crate) lost_keys: usize,
+    /// The acknowledged writes that workloads have lost.
+    pub(crate) lost_writes: usize,
 }
 
 #[derive(Debug)]
@@ -90,10 +109,17 @@ impl FinalCluster {
 impl Rehearsal {
     pub(crate) fn run(plan: &Plan, seed: u64) -> Rehearsal {
         let options = Options { seed: Some(Seed(seed)), without_logs: true, ..Options::default() };
-        let mut clock = OperationClock::default();
+        let mut log = RunLog::default();
+        let service = Rc::new(RefCell::new(ServiceAndData::default()));
         let mut sampler = StateSampler { roster: &plan.roster, due: Time::ZERO, seen: Vec::new() };
-        let finished =
-            runner::run_sampled(plan, &options, &mut clock, Box::new(Unobserved), &mut sampler);
+        let finished = runner::run_sampled(
+            plan,
+            &options,
+            &mut log,
+            Box::new(Rc::clone(&service)),
+            &mut sampler,
+        );
+        let RunLog { clock, lost_writes, failed_steps } = log;
         trial::count_events(&finished.summary);
 
         let mut states = Vec::new();
@@ -104,8 +130,28 @@ impl Rehearsal {
             }
         }
 
-        let end = FinalCluster::of(&finished.world, plan);
-        Rehearsal { seed, failed_step: failed_index(plan, &finished.summary), states, end }
+        let downtime = service.borrow().0.clients(finished.world.now()).downtime();
+        let outages = downtime.filter(|period| period.service.served_by.is_none()).intervals();
+        let data = finished.world.data_record();
+        let harm = RunHarm {
+            longest_outage: outages
+                .iter()
+                .map(|&(from, to)| to.since(from))
+                .max()
+                .unwrap_or_default(),
+            has_keys: data.evidence != DataEvidence::NoKeys,
+            lost_keys: data.lost().len(),
+            lost_writes: lost_writes.values().sum(),
+        };
+
+        Rehearsal {
+            seed,
+            failed_step: failed_index(plan, &finished.summary),
+            states,
+            end: FinalCluster::of(&finished.world, plan),
+            harm,
+            unchecked_failures: failed_steps,
+        }
     }
 }
 
@@ -145,6 +191,37 @@ impl Sink for OperationClock {
     }
 }
 
+/// A sink that collects what the script of a rehearsal has done.
+#[derive(Default)]
+struct RunLog {
+    clock: OperationClock,
+    /// The number for each workload.
+    lost_writes: BTreeMap<String, usize>,
+    failed_steps: Vec<FailedStep>,
+}
+
+impl Sink for RunLog {
+    fn record(&mut self, record: &Record) -> ControlFlow<()> {
+        if let RecordEvent::Workload(outcome) = &record.what {
+            self.lost_writes.insert(outcome.summary.name.clone(), outcome.summary.losses.len());
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn look_at_unfinished(&mut self, workload: &Workload, world: &World) {
+        let summary = workload.summary(world);
+        self.lost_writes.insert(summary.name, summary.losses.len());
+    }
+
+    fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
+        self.clock.step_progress(at, step, progress);
+    }
+
+    fn failed_steps(&mut self) -> Option<&mut Vec<FailedStep>> {
+        Some(&mut self.failed_steps)
+    }
+}
+
 struct StateSampler<'a> {
     roster: &'a Roster,
     due: Time,
@@ -181,12 +258,20 @@ impl Sampler for StateSampler<'_> {
     }
 }
 
-struct Unobserved;
+/// An observer of the service, which also makes the world follow the keys.
+#[derive(Default)]
+struct ServiceAndData(ServiceLog);
 
-impl Observer for Unobserved {
+impl Observer for ServiceAndData {
     fn wants(&self) -> Wants {
-        Wants::default()
+        self.0.wants()
     }
 
-    fn record(&mut self, _: &observe::Record<'_>, _: &Ids) {}
+    fn wants_data_record(&self) -> bool {
+        true
+    }
+
+    fn record(&mut self, record: &observe::Record<'_>, ids: &Ids) {
+        self.0.record(record, ids);
+    }
 }

@@ -6,6 +6,8 @@
 pub(crate) mod dedup;
 pub mod effects;
 pub mod exposure;
+pub mod failed_step;
+pub(crate) mod own_harm;
 pub mod procedure;
 pub mod script;
 pub mod search;
@@ -204,6 +206,7 @@ impl Campaign {
             return false;
         }
         let last_relevant = match &self.ground {
+            Some(base) if base.procedure.is_some() => 7,
             Some(base) if self.profile.is_survival() && base.has_line(LineRole::Setup) => 5,
             Some(base) if base.measures_outages(&self.profile) => 4,
             _ => 3,

@@ -1,21 +1,14 @@
-//! The results of a procedure that need no fault during it: whether it works as written, and
-//! whether the cluster was safe before its first stop or restart.
+//! Whether a procedure works as written, without any fault.
 
-use std::collections::BTreeSet;
-
-use rayon::prelude::*;
 use serde::{Deserialize, Serialize};
 
-use crate::base::BaseScenario;
 use crate::base::promises::concerns_service;
 use crate::base::rehearsal::{OperationClock, failed_index};
 use crate::campaign::Campaign;
-use crate::campaign::tally::Tally;
-use crate::exhaustive::survival::LossKind;
-use crate::trial::promise::{is_fault, is_promise};
-use crate::trial::{self, PhaseProgress};
-use sim_runner::runner::{self, cancellation};
-use sim_store::rng::Seed;
+use crate::campaign::own_harm::OwnHarm;
+use crate::trial;
+use crate::trial::promise::is_promise;
+use sim_runner::runner;
 
 /// The results of a procedure without any fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +18,9 @@ pub struct WrittenRuns {
     pub(crate) failure: Option<WrittenFailure>,
     /// Another failure, which only some seeds have.
     pub(crate) unfinished: Option<FailedLine>,
+    /// `None` if there is a `failure`, and in older campaigns.
+    #[serde(default)]
+    pub(crate) harm: Option<OwnHarm>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,18 +61,20 @@ impl Campaign {
             let line = lines.get(*line).copied().unwrap_or_default();
             FailedLine { seed, seeds, line, step: planned.text.clone() }
         };
-        let mut runs = WrittenRuns { seeds: rehearsals.len(), failure: None, unfinished: None };
+        let mut runs =
+            WrittenRuns { seeds: rehearsals.len(), failure: None, unfinished: None, harm: None };
+        let plan = trial::load(&self.script()?).ok()?;
 
         let failures = base.failed_rehearsals();
         let Some(first) = failures.first() else {
             let failed = rehearsals.iter().filter_map(|run| Some((run.seed, run.failed_step?)));
             let failed = Vec::from_iter(failed);
             runs.unfinished = failed.first().map(|&(seed, index)| place(seed, failed.len(), index));
+            runs.harm = Some(OwnHarm::of(&plan, rehearsals, place));
             return Some(runs);
         };
 
         // Run it again with the checker, which records the outages.
-        let plan = trial::load(&self.script()?).ok()?;
         let mut clock = OperationClock::default();
         let finished = runner::run(&plan, &trial::full_run_options(), &mut clock);
         let index = failed_index(&plan, &finished.summary)?;
@@ -94,49 +92,5 @@ impl Campaign {
             is_down,
         });
         Some(runs)
-    }
-
-    /// Returns the index of the line with a procedure's first stop or restart, if only the part from
-    /// there on makes the losses in `tally` fatal. Earlier releases ended the script there, so their
-    /// test cases decide this, on the current rayon pool.
-    pub(crate) fn last_safe_line(&self, tally: &Tally, progress: &PhaseProgress) -> Option<usize> {
-        let base = self.ground.as_ref().filter(|base| base.procedure.is_some())?;
-        let lines = &base.script.as_ref()?.lines;
-        let first_stop = lines.iter().position(|line| line.step.as_ref().is_some_and(is_fault))?;
-
-        let space = self.profile.exhaustive.as_ref()?;
-        let ground = Some(BaseScenario::of(base.file.clone()).ok()?);
-        let earlier = Campaign { profile: self.profile.with_generators_up_to(5), ground };
-        let earlier = earlier.exhaustive(space.bounds().clone()).ok()?;
-
-        let failures = self.failures_by_kind(tally);
-        let survival = earlier.profile.survival()?;
-        let numbers = earlier.profile.exhaustive.as_ref()?.numbers();
-        let mut seeds = Vec::from_iter(numbers.map(Seed));
-        seeds.retain(|&seed| failures.iter().any(|(kind, _)| *kind == survival.loss(seed).kind));
-        progress.add_work(seeds.len());
-
-        let fails_too = |seed| {
-            if cancellation::is_cancelled() {
-                return true;
-            }
-            let Ok(tally) = earlier.run_one(seed) else { return true };
-            progress.advance();
-            !earlier.failures_by_kind(&tally).is_disjoint(&failures)
-        };
-        let is_safe = !seeds.into_par_iter().any(fails_too);
-        is_safe.then_some(first_stop)
-    }
-
-    /// Returns each kind of loss with the promises that it has broken.
-    fn failures_by_kind(&self, tally: &Tally) -> BTreeSet<(LossKind, String)> {
-        let mut failures = BTreeSet::new();
-        let Some(survival) = self.profile.survival() else { return failures };
-        for (&seed, case) in &tally.cases {
-            for (promise, _) in case.promises.iter().filter(|(_, count)| count.failed > 0) {
-                failures.insert((survival.loss(Seed(seed)).kind, promise.clone()));
-            }
-        }
-        failures
     }
 }

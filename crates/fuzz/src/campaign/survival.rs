@@ -58,7 +58,7 @@ impl Campaign {
 
         // A promise may hold before the first stop of a procedure, but not at its end.
         let needs_promise = base.needs_default_promise()
-            || (is_procedure && base.with_whole_setup().needs_default_promise());
+            || (is_procedure && base.with_whole_setup(&profile).needs_default_promise());
         let base = if needs_promise { with_promise(&base)? } else { base };
 
         let campaign = search(base.clone())?;

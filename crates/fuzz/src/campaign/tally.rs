@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::campaign::exposure::Exposure;
+use crate::campaign::failed_step::UncheckedFailure;
+use crate::campaign::own_harm::OwnLoss;
 use crate::campaign::procedure::WrittenRuns;
 pub use crate::causes::hits::Hits;
 use crate::causes::triage::FailureIndex;
@@ -76,9 +78,12 @@ pub struct Tally {
     /// The results of a procedure as written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub written: Option<WrittenRuns>,
-    /// The line of a procedure's first stop or restart, if the cluster survives the failing test
-    /// cases before it.
+    /// The first step of the script that fails without a check.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_step: Option<UncheckedFailure>,
+    /// Always `None`. The order of a procedure's steps does not excuse the cluster that it leaves.
+    #[doc(hidden)]
+    #[serde(skip)]
     pub safe_before_line: Option<usize>,
 }
 
@@ -135,6 +140,11 @@ fn add_counts<K: Copy + Ord>(totals: &mut BTreeMap<K, u64>, counts: &BTreeMap<K,
 }
 
 impl Tally {
+    /// Returns the data that a procedure loses without any fault.
+    pub(crate) fn own_loss(&self) -> Option<&OwnLoss> {
+        self.written.as_ref()?.harm.as_ref()?.loss.as_ref()
+    }
+
     /// Records the result of one test case.
     pub fn add(&mut self, seed: Seed, kinds: Kinds, verdict: &TrialResult) {
         let report = &verdict.report;
@@ -199,8 +209,7 @@ impl Tally {
         self.cases.extend(other.cases.clone());
         self.exposure = self.exposure.take().or_else(|| other.exposure.clone());
         self.written = self.written.take().or_else(|| other.written.clone());
-        // Further test cases may fail in a way that the earlier cluster does too.
-        self.safe_before_line = None;
+        self.failed_step = self.failed_step.take().or_else(|| other.failed_step.clone());
         self.incomplete.extend(other.incomplete.clone());
         self.failing += other.failing;
         self.breaking_promises += other.breaking_promises;

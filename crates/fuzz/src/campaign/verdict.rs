@@ -22,8 +22,8 @@ pub enum FailOn {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CampaignStatus {
     BrokenPromise,
-    /// A fault during the script breaks a promise, or one that only a stop or restart has made fatal.
-    /// The search was asked to fail for that.
+    /// A fault during the script breaks a promise, or the script itself loses data. The search was
+    /// asked to fail for that.
     Exposed,
     /// The search was asked to judge the faults during the script, but could not judge them all.
     UntestedScript,
@@ -47,8 +47,6 @@ pub struct PromiseResult {
     pub(crate) promise: Promise,
     pub count: PromiseCount,
     pub fails_in_script: bool,
-    /// Whether its failures only count as exposure after the script.
-    pub(crate) is_only_exposed: bool,
 }
 
 impl PromiseResult {
@@ -59,7 +57,7 @@ impl PromiseResult {
 
     #[must_use]
     pub fn is_broken(&self) -> bool {
-        (self.count.failed > 0 && !self.is_only_exposed) || self.fails_in_script
+        self.count.failed > 0 || self.fails_in_script
     }
 
     /// Returns false if the step only applies to the script as written.
@@ -87,8 +85,6 @@ pub struct CampaignVerdict {
     pub promises: Vec<PromiseResult>,
     /// The failures that break a promise.
     pub broken: Vec<Signature>,
-    /// The failures that only count as exposure after the script.
-    pub(crate) exposed: Vec<Signature>,
     /// The shortest time between the end of the faults and the final checks.
     pub(crate) recovery: Span,
     /// A kind of fault that the profile lists, but that no test case has.
@@ -106,9 +102,6 @@ impl CampaignVerdict {
         verdict
             .broken
             .extend(tally.broken.keys().filter(|signature| campaign.promises(signature)).cloned());
-        if tally.safe_before_line.is_some() {
-            verdict.exposed.extend(verdict.broken.extract_if(.., |failure| !failure.is_crash()));
-        }
         if let Some(ScriptResult::Failed(failure)) = &script
             && !verdict.broken.contains(failure)
         {
@@ -135,7 +128,6 @@ impl CampaignVerdict {
             verdict.promises.push(PromiseResult {
                 count: tally.promises.get(&promise.text).copied().unwrap_or_default(),
                 fails_in_script: matches!(&script, Some(ScriptResult::Failed(failure)) if promise.is_broken_by(failure)),
-                is_only_exposed: tally.safe_before_line.is_some(),
                 promise,
             });
         }
@@ -147,9 +139,8 @@ impl CampaignVerdict {
         if !self.broken.is_empty() {
             return CampaignStatus::BrokenPromise;
         }
-        let is_exposed =
-            !self.exposed.is_empty() || tally.exposure.as_ref().is_some_and(Exposure::is_exposed);
-        if self.fails_on_exposure && is_exposed {
+        let is_exposed = tally.exposure.as_ref().is_some_and(Exposure::is_exposed);
+        if self.fails_on_exposure && (is_exposed || tally.own_loss().is_some()) {
             return CampaignStatus::Exposed;
         }
         if let Some(failure) = self.invariant_failure(tally, findings) {
@@ -176,7 +167,6 @@ impl CampaignVerdict {
 
         let is_examined = |signature| {
             self.dismissed.contains(signature)
-                || self.exposed.contains(signature)
                 || findings.iter().any(|finding| finding.covers(signature))
         };
         if self.fail_on == FailOn::New && !tally.broken.keys().all(is_examined) {
@@ -189,9 +179,7 @@ impl CampaignVerdict {
         match self.fail_on {
             FailOn::Promises => None,
             FailOn::New => {
-                let new = findings.iter().filter(|finding| {
-                    finding.cause.is_new() && !self.exposed.contains(&finding.signature)
-                });
+                let new = findings.iter().filter(|finding| finding.cause.is_new());
                 new.map(|finding| finding.signature.invariant.kind())
                     .min()
                     .map(CampaignStatus::NewFinding)
@@ -199,7 +187,6 @@ impl CampaignVerdict {
             FailOn::Any => tally
                 .broken
                 .keys()
-                .filter(|signature| !self.exposed.contains(signature))
                 .map(|signature| signature.invariant.kind())
                 .min()
                 .map(CampaignStatus::Violation),

@@ -79,7 +79,6 @@ impl CampaignDir {
             state.script_lines = initial.script_lines;
             state.tally.exposure = None;
             state.tally.written = None;
-            state.tally.safe_before_line = None;
         }
         for (saved_seeds, requested_seeds) in state.tried.iter_mut().zip(&initial.tried) {
             saved_seeds.last = requested_seeds.last;

@@ -57,7 +57,8 @@ pub enum CampaignActivity {
     Shrinking(Arc<ShrinkPhase>),
     ShrinkingCounterexample,
     TestingRemedies(Arc<PhaseProgress>),
-    /// Repeats the failing kinds of fault before the first stop or restart of a procedure.
+    /// No campaign has this activity.
+    #[doc(hidden)]
     SearchingBeforeStop(Arc<PhaseProgress>),
     SearchingScript(Arc<PhaseProgress>),
     RerunningFindings(Arc<PhaseProgress>),

@@ -184,8 +184,7 @@ impl CampaignRun {
         observer: &mut dyn CampaignObserver,
     ) -> CampaignResult<Option<UnfinishedWork>> {
         // No setting repairs the steps of a procedure.
-        let is_fault_of_script =
-            self.campaign.has_failing_procedure() || self.state.tally.safe_before_line.is_some();
+        let is_fault_of_script = self.campaign.has_failing_procedure();
         if self.first_broken_promise().is_none() || self.is_fault_of_layout() || is_fault_of_script
         {
             return Ok(None);

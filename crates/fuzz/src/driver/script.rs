@@ -9,11 +9,15 @@ use crate::driver::error::CampaignResult;
 use crate::driver::observer::{CampaignActivity, CampaignObserver};
 use crate::driver::search::{CampaignRun, UnfinishedWork};
 use crate::report::reason_for_promise;
-use crate::trial::PhaseProgress;
+use crate::trial::{self, PhaseProgress};
+use sim_runner::runner::record::Sink;
+use sim_runner::runner::{self, Options};
+use sim_scenario::plan::Plan;
 
 impl CampaignRun {
     /// Runs the base scenario's script as written, unless its result is known.
     pub(super) fn run_script(&mut self) -> CampaignResult<()> {
+        self.find_failed_step();
         if self.state.tally.written.is_none() {
             self.state.tally.written = self.campaign.written_runs(&self.state.script_lines);
         }
@@ -44,32 +48,28 @@ impl CampaignRun {
         Ok(())
     }
 
-    /// Finds out whether the failures after a procedure are due to its stops and restarts. The exit
-    /// code depends on that, so no time limit applies.
-    pub(super) fn search_before_stop(
-        &mut self,
-        observer: &mut dyn CampaignObserver,
-    ) -> CampaignResult<()> {
-        let tally = &self.state.tally;
-        if tally.written.is_none()
-            || tally.breaking_promises == 0
-            || tally.safe_before_line.is_some()
-        {
-            return Ok(());
+    /// Looks for a failed step, unless a stored campaign has done so and the user's file is not at hand.
+    fn find_failed_step(&mut self) {
+        let Some(base) = &self.campaign.ground else { return };
+        if base.source().is_none() && self.state.script.is_some() {
+            return;
         }
+        let lines = match &self.state.script_lines[..] {
+            [] => base.line_numbers(),
+            stored => stored.to_vec(),
+        };
 
-        let progress = Arc::new(PhaseProgress::default());
-        let activity = observer.begin(CampaignActivity::SearchingBeforeStop(Arc::clone(&progress)));
-        let line =
-            self.token.apply_in(&self.jobs, || self.campaign.last_safe_line(tally, &progress));
-        drop(activity);
-        if self.token.is_cancelled() {
-            return Ok(());
-        }
-
-        let number = line.and_then(|index| self.state.script_lines.get(index));
-        self.state.tally.safe_before_line = number.copied();
-        self.save()
+        let run = |plan: &Plan, sink: &mut dyn Sink| match &self.server {
+            // A real server may not support the script's faults. It then has no failed step.
+            Some(server) => drop(server.run_as_written(plan, sink)),
+            None => {
+                let options = Options { without_logs: true, ..Options::default() };
+                trial::count_events(&runner::run(plan, &options, sink).summary);
+            }
+        };
+        let failure =
+            self.token.apply_in(&self.jobs, || self.campaign.unchecked_failure(&lines, run));
+        self.state.tally.failed_step = failure;
     }
 
     /// Injects faults during the script, once all other test cases have run. Returns unfinished work

@@ -43,7 +43,6 @@ impl CampaignRun {
     ) -> CampaignResult<CampaignOutcome> {
         let watch = Stopwatch::start();
 
-        self.search_before_stop(observer)?;
         let unfinished_script = self.search_script(lacks_shards, limit, observer)?;
 
         // Leave at least a quarter of the time for shrinking.

@@ -270,11 +270,6 @@ fn broken_in_other_rows(
     loss: &ScriptLoss,
     tally: &Tally,
 ) -> BTreeSet<usize> {
-    // The windows then show which step has made the loss fatal.
-    if tally.safe_before_line.is_some() {
-        return BTreeSet::new();
-    }
-
     let survival = procedure.survival;
     let shards = procedure.campaign.ground.iter().flat_map(|base| &base.topology.shards);
     let masters =

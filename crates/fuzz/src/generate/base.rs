@@ -45,10 +45,15 @@ impl BaseScenario {
     /// # Errors
     /// Fails if that generator does not support the scenario.
     pub fn for_generator(&self, profile: &Profile) -> Result<BaseScenario, InvalidBaseScenario> {
-        let Some(input) = self.input.as_deref().filter(|_| !profile.has_sixth_generator()) else {
+        let Some(input) = self.input.as_deref().filter(|_| !profile.has_seventh_generator()) else {
             return Ok(self.clone());
         };
-        let base = BaseScenario::with_waits(input.clone(), sim_scenario::with_reopened_sessions)?;
+        let write_waits = if profile.has_sixth_generator() {
+            sim_scenario::with_written_waits
+        } else {
+            sim_scenario::with_reopened_sessions
+        };
+        let base = BaseScenario::with_waits(input.clone(), write_waits)?;
         Ok(base.derived_from(self))
     }
 

@@ -461,7 +461,7 @@ mod tests {
             ("failovers-together = 101", "must be between 0 and 100"),
             ("permanent-cuts = 101", "must be between 0 and 100"),
             ("longest-cut = 3", "must be between 4 and 300"),
-            ("generator = 7", "must be between 1 and 6"),
+            ("generator = 8", "must be between 1 and 7"),
             ("dead-for-good = 1000", "must be between 0 and 100"),
             ("[settings]\nappendonyl = [\"no\"]", "did you mean `appendonly`?"),
             ("[settings]\nappendonly = [\"no\", \"maybe\"]", "invalid value `maybe`"),

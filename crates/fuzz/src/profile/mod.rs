@@ -16,7 +16,7 @@ use sim_store::rules::Defect;
 use sim_store::time::Span;
 
 /// The current revision of the generator.
-const GENERATOR: u32 = 6;
+const GENERATOR: u32 = 7;
 
 /// The longest ordinary fault, in node timeouts.
 pub(crate) const ORDINARY_TIMEOUTS: u32 = 4;
@@ -208,6 +208,11 @@ impl Profile {
     #[must_use]
     pub fn has_sixth_generator(&self) -> bool {
         self.generator >= 6
+    }
+
+    /// Returns true if the faults after a procedure only repeat its checks of service and data.
+    pub(crate) fn has_seventh_generator(&self) -> bool {
+        self.generator >= 7
     }
 
     /// Returns a profile whose search of a procedure tries every fault at every point, merges no

@@ -62,6 +62,7 @@ pub(super) fn write(
 /// Returns the verdict, the promises, the notes and the number of findings.
 pub(super) fn opening(report: &CampaignReport<'_>) -> Vec<String> {
     let mut lines = vec![report.headline()];
+    lines.extend(report.failed_step_lines());
     lines.extend(report.promise_lines().iter().map(|line| format!("  {line}")));
     lines.extend_from_slice(&report.context.notes);
     if SurvivalReport::of(report).is_some() {

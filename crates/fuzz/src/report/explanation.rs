@@ -2,6 +2,7 @@
 
 use std::io::{self, Write};
 
+use crate::base::promises::concerns_service;
 use crate::shrink::Shrunk;
 use crate::{Signature, trial};
 use sim_engine::workload::Figure;
@@ -15,6 +16,7 @@ use sim_runner::story::why::{self, Question, Reason, Subject};
 use sim_runner::story::{Act, Story, Timeline, account};
 use sim_scenario::condition::Condition;
 use sim_scenario::file::ScenarioFile;
+use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::Step;
 use sim_store::shared_sort::SharedSort;
 use sim_store::slot::Slot;
@@ -76,6 +78,13 @@ impl ViolationExplanation {
                 explanation.reason = outage_reason(&story, &answer);
             }
             explanation.why = answer_text(answer, broken, &story, timeline, story.ended);
+        }
+        let lacks_service = |planned: &PlannedStep| {
+            planned.step.condition().is_some() && concerns_service(&planned.step)
+        };
+        if promise.is_some_and(lacks_service) {
+            explanation.reason =
+                why::missing_failover(&story, None).as_ref().and_then(first_sentence);
         }
 
         let report = TimelineReport { story: &story, timeline, from: None, to: None };

@@ -112,6 +112,7 @@ pub fn results(report: &CampaignReport<'_>) -> Vec<Value> {
         "partial_cuts": SurvivalReport::of(report).map(|survival| survival.partial_cut_records()),
         "during_script": SurvivalReport::of(report).and_then(|survival| survival.exposure_record()),
         "procedure": SurvivalReport::of(report).and_then(|survival| survival.procedure_record()),
+        "failed_step": tally.failed_step.as_ref().map(|failure| json!({ "line": failure.line, "step": failure.step, "text": failure.evidence })),
         "script_passed": report.verdict.script.as_ref().map(|script| *script == ScriptResult::Passed),
         "complete": !report.verdict.lacks_cases,
         "findings": report.findings.len(),

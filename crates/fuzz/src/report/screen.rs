@@ -46,6 +46,7 @@ pub(super) fn lines(report: &CampaignReport<'_>) -> Vec<String> {
 /// Returns the verdict, the promises and the notes.
 fn head(report: &CampaignReport<'_>) -> Vec<String> {
     let mut lines = fitted(&report.headline());
+    lines.extend(report.failed_step_lines());
     lines.extend(report.promise_lines().iter().flat_map(|line| indented(line, "  ", "    ")));
 
     let mut notes: Vec<_> = report.context.notes.iter().flat_map(|note| fitted(note)).collect();

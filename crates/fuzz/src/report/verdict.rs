@@ -7,7 +7,8 @@ use crate::campaign::script::ScriptResult;
 use crate::campaign::tally::PromiseCount;
 use crate::campaign::verdict::{CampaignStatus, FailOn, PromiseResult};
 use crate::faults::kind::{FaultKind, FaultSource};
-use crate::report::survival::SurvivalReport;
+use crate::report::layout::indented;
+use crate::report::survival::{SurvivalReport, numbered_step};
 use crate::report::{CampaignReport, entry, list};
 use crate::trial::signature::Signature;
 use sim_runner::runner::interpreter::ALWAYS_PERIOD;
@@ -25,6 +26,31 @@ impl CampaignReport<'_> {
     /// Returns the verdict, with the number of failing test cases.
     #[must_use]
     pub fn headline(&self) -> String {
+        let verdict = self.verdict_line();
+        let Some(failure) = &self.tally.failed_step else { return verdict };
+
+        let line = failure.line;
+        let is_pass = self.status() == CampaignStatus::Passed && self.tally.own_loss().is_none();
+        match failure.other_seeds {
+            Some((seeds, all)) => {
+                format!("{verdict}; line {line} failed with {seeds} of {all} seeds")
+            }
+            None if is_pass && failure.is_in_setup => {
+                format!("Line {line} failed, so this search does not cover what the script means")
+            }
+            None => format!("{verdict}; line {line} failed in the script as written"),
+        }
+    }
+
+    /// Shows the step that has failed without a check, and its error.
+    pub(super) fn failed_step_lines(&self) -> Vec<String> {
+        let Some(failure) = &self.tally.failed_step else { return Vec::new() };
+        let mut lines = numbered_step(failure.line, &failure.step);
+        lines.extend(indented(&failure.evidence, "  ", "  "));
+        lines
+    }
+
+    fn verdict_line(&self) -> String {
         if let Some(headline) = SurvivalReport::of(self).and_then(|survival| survival.headline()) {
             return headline;
         }
@@ -168,7 +194,7 @@ impl CampaignReport<'_> {
         SurvivalReport::of(self)?.exposure_summary()
     }
 
-    /// Returns the fatal loss that only a stop or restart of the script has made possible.
+    /// Describes the fatal fault in a window that never closes.
     #[must_use]
     pub fn exposure_after_script(&self) -> Option<String> {
         SurvivalReport::of(self)?.exposure_after_script()

@@ -199,6 +199,8 @@ pub struct Bus {
     pub election: Election,
     /// Manual failover state (§8.5).
     pub manual_failover: ManualFailover,
+    /// The number of manual failovers that timed out on this replica. Only observers read it.
+    pub expired_failovers: u32,
     /// The cached replica counts of all masters, used for replica migration (§7.4.1).
     pub survey: ReplicaCountCache,
 
@@ -279,6 +281,7 @@ impl Bus {
             todo: Todo::NOTHING,
             election: Election::new(election_rng),
             manual_failover: ManualFailover::default(),
+            expired_failovers: 0,
             survey: ReplicaCountCache::default(),
             sent: [0; COUNTERS.len()],
             received: [0; COUNTERS.len()],

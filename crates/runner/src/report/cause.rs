@@ -6,7 +6,7 @@ use crate::report::why::WhyReport;
 use crate::report::width::Width;
 use crate::runner::record::{Ending, Silence, Sink};
 use crate::runner::{EarlyStep, FailedAssertion, Options, Outlook, Setback};
-use crate::story::why::{Answer, Question, Subject, answer, present_obstacle};
+use crate::story::why::{Answer, Question, Subject, answer, missing_failover, present_obstacle};
 use crate::story::{RecordingOptions, Story};
 use sim_engine::workload::Figure;
 use sim_scenario::condition::{Comparison, Condition, PeerStatus};
@@ -176,6 +176,15 @@ fn explain_obstacle(
     };
     let recording = question.recording_options();
     let story = Story::with_options(plan, options, &recording, &mut Silence);
+    // The error already says that the owner of the slots does not run.
+    let is_about_service =
+        |part: &Condition| matches!(part, Condition::Served | Condition::Healthy);
+    if let Condition::Running(owner, true) = *obstacle
+        && assertion.step.step.condition().is_some_and(|whole| whole.contains(&is_about_service))
+        && let Some(answer) = missing_failover(&story, Some(owner))
+    {
+        return Some(answer);
+    }
     if let Some(answer) = present_obstacle(&story, &question) {
         return Some(answer);
     }

@@ -61,7 +61,7 @@ impl PromptsReport<'_> {
     /// Like [`Self::text`], for a run that needs these command-line options to be repeated.
     pub fn text_with_options(&self, options: &[String], out: &mut dyn Write) -> io::Result<()> {
         if self.prompts.is_empty() {
-            let text = "Nothing happened in this run that needs explaining.";
+            let text = "Nothing happened in the cluster that needs explaining.";
             return writeln!(
                 out,
                 "{text}\nYou can still ask about any scenario condition (see `sim help conditions`)."

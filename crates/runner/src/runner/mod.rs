@@ -6,6 +6,7 @@
 //! a program, typing a line, starting a process or waiting.
 
 pub mod cancellation;
+pub mod failed_step;
 pub mod interpreter;
 pub mod open_run;
 pub mod record;

@@ -5,6 +5,7 @@
 
 use std::ops::ControlFlow;
 
+use crate::runner::failed_step::FailedStep;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{self, Cause, Loss};
 use sim_engine::world::{Stats, World};
@@ -90,6 +91,12 @@ pub trait Sink {
     /// without evidence. Warnings are not records, so they never appear in a transcript.
     #[doc(hidden)]
     fn warnings(&mut self) -> Option<&mut Vec<Diagnostic>> {
+        None
+    }
+
+    /// Returns the list to which the run, as it ends, adds the steps that have failed unchecked.
+    #[doc(hidden)]
+    fn failed_steps(&mut self) -> Option<&mut Vec<FailedStep>> {
         None
     }
 

@@ -19,6 +19,7 @@ pub use step::{DEFAULT_WAIT, FinishedStep, ParsedStep, RunningStep};
 pub use wait::{PendingWait, SessionWait, WaitProgress};
 
 use crate::runner::WorldView;
+use crate::runner::failed_step::FailedStep;
 use crate::runner::interpreter::WatchedCondition;
 use crate::runner::record::{Silence, Sink};
 use crate::runner::session::action_log::ActionLog;
@@ -171,6 +172,7 @@ impl<'a> LiveSession<'a> {
         let mut runner = Runner::new(&plan, &options, &mut silence);
         let log_files = Rc::new(RefCell::new(LogFiles::default()));
         runner.stage.world.observe(Box::new(Rc::clone(&log_files)));
+        runner.script.enable_outcomes();
 
         let failure = match run_script_and_recording(&mut runner, &plan.recording) {
             Ok(()) | Err(Halt::Cancelled) => None,
@@ -207,6 +209,16 @@ impl<'a> LiveSession<'a> {
             next_client,
             acted: None,
         })
+    }
+
+    /// Returns the steps that have failed since the last call. A manual failover fails some time after
+    /// its step, when it times out.
+    #[doc(hidden)]
+    pub fn take_failed_steps(&mut self) -> Vec<FailedStep> {
+        if self.run.as_ref().is_some_and(|run| run.script.awaits_failover()) {
+            self.with_runner(&mut Silence, |runner| runner.interpreter().poll_failovers());
+        }
+        self.run.as_mut().map(|run| run.script.take_failed_steps()).unwrap_or_default()
     }
 
     /// Returns the plan that describes the session's nodes.

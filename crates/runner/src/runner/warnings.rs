@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
+use crate::runner::failed_step::FailedStep;
 use crate::runner::interpreter::ENDS_UNDETECTED;
 use crate::runner::record::{CliStart, Record, Sink, StepProgress};
 use sim_engine::network::NodeNo;
@@ -115,7 +116,18 @@ pub fn collect_with_notes<'a, T>(
     notes: Option<&'a mut Vec<String>>,
     run: impl FnOnce(&mut dyn Sink) -> T,
 ) -> (T, Vec<Diagnostic>) {
-    let mut collector = Collector { sink, warnings: Vec::new(), notes };
+    collect_all(sink, notes, None, run)
+}
+
+/// Like [`collect_with_notes`], and adds the run's [failed steps](Sink::failed_steps) to
+/// `failed_steps`, if that is given.
+pub fn collect_all<'a, T>(
+    sink: &'a mut dyn Sink,
+    notes: Option<&'a mut Vec<String>>,
+    failed_steps: Option<&'a mut Vec<FailedStep>>,
+    run: impl FnOnce(&mut dyn Sink) -> T,
+) -> (T, Vec<Diagnostic>) {
+    let mut collector = Collector { sink, warnings: Vec::new(), notes, failed_steps };
     let result = run(&mut collector);
     (result, collector.warnings)
 }
@@ -124,6 +136,7 @@ struct Collector<'a> {
     sink: &'a mut dyn Sink,
     warnings: Vec<Diagnostic>,
     notes: Option<&'a mut Vec<String>>,
+    failed_steps: Option<&'a mut Vec<FailedStep>>,
 }
 
 #[warn(clippy::missing_trait_methods, reason = "every method must be forwarded")]
@@ -134,6 +147,10 @@ impl Sink for Collector<'_> {
 
     fn notes(&mut self) -> Option<&mut Vec<String>> {
         self.notes.as_deref_mut()
+    }
+
+    fn failed_steps(&mut self) -> Option<&mut Vec<FailedStep>> {
+        self.failed_steps.as_deref_mut().or(self.sink.failed_steps())
     }
 
     fn record(&mut self, record: &Record) -> ControlFlow<()> {

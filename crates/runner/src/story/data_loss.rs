@@ -103,6 +103,27 @@ pub(super) fn time_of_losses(story: &Story<'_>) -> Option<Time> {
     (last.since(first) <= TOGETHER && !follows_failover).then_some(last)
 }
 
+/// Returns the number of acknowledged writes that the script's steps and workloads have lost.
+#[must_use]
+pub fn lost_write_count(story: &Story<'_>) -> usize {
+    let of_workloads: usize = story.workloads.iter().map(|workload| workload.losses.len()).sum();
+    of_workloads + story.script_writes.lost.len()
+}
+
+/// Returns the time and the description of the first loss of keys, or else of writes.
+#[must_use]
+pub fn first_loss(story: &Story<'_>, names: &Names) -> Option<(Time, String)> {
+    if let Some((event, text)) = events(&story.data, names).min_by_key(|(event, _)| event.at) {
+        return Some((event.at, text));
+    }
+    if let Some(row) = write_rows(story, names).into_iter().next() {
+        return Some((row.at, row.text));
+    }
+    let events = story.workloads.iter().flat_map(|summary| &summary.events);
+    let first = events.filter(|event| event.lost > 0).map(|event| event.at).min();
+    Some((first.unwrap_or(story.ended), lost_writes(story, names)?))
+}
+
 /// Returns true if the run had acknowledged writes, and all of them are known to have survived.
 pub(super) fn has_kept_every_write(story: &Story<'_>) -> bool {
     let Story { script_writes, workloads, data, .. } = story;
@@ -120,14 +141,14 @@ pub(super) fn has_kept_every_write(story: &Story<'_>) -> bool {
 
 /// Counts the lost writes of workloads and steps, and explains the first of the latter.
 fn lost_writes(story: &Story<'_>, names: &Names) -> Option<String> {
-    let of_workloads: usize = story.workloads.iter().map(|workload| workload.losses.len()).sum();
-    let total = of_workloads + story.script_writes.lost.len();
+    let total = lost_write_count(story);
     if total == 0 {
         return None;
     }
 
     let steps = &story.script_writes.lost;
-    let state = if of_workloads == 0 && steps.iter().all(|write| is_on_old_master(story, write)) {
+    let state = if total == steps.len() && steps.iter().all(|write| is_on_old_master(story, write))
+    {
         format!("{} missing from the new master", verb(total, "is", "are"))
     } else {
         format!("{} lost", verb(total, "was", "were"))

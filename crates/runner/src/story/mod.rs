@@ -53,6 +53,7 @@ pub use crate::story::observation::{AbortStatus, Observation};
 pub use crate::story::rescheduling::Rescheduling;
 pub use crate::story::timeline::Timeline;
 
+use crate::runner::failed_step::FailedStep;
 use crate::runner::record::{Sink, Summary};
 use crate::runner::{self, Options};
 use crate::story::causes::Impairments;
@@ -114,6 +115,8 @@ pub struct Story<'a> {
     pub contents: Vec<KeySample>,
     /// The keys that were lost or stranded.
     pub data: DataRecord,
+    /// The steps that have failed without a check, in the order of the script.
+    pub failed_steps: Vec<FailedStep>,
     /// The view of every node before the first event.
     initial_view: View,
     /// Maps every ID that a node has ever had, in interned form, to that node.
@@ -236,6 +239,7 @@ impl<'a> Story<'a> {
             last_queried: None,
             changes: Vec::new(),
             keys: deliveries.is_some().then(KeyWatch::default),
+            failed_steps: Vec::new(),
         };
 
         // A run accepts only one observer, so combine them.
@@ -267,6 +271,7 @@ impl<'a> Story<'a> {
             witness_slots: report.witness_slots(),
             contents,
             data: finished.world.data_record(),
+            failed_steps: script_recorder.failed_steps,
             ..Story::recorded(plan, recorder, finished.summary, finished.began, ended)
         };
         (story, finished.world)
@@ -296,6 +301,7 @@ impl<'a> Story<'a> {
             deliveries: Deliveries::default(),
             contents: Vec::new(),
             data: DataRecord::default(),
+            failed_steps: Vec::new(),
             initial_view: recorder.initial_view,
             names: recorder.names,
             ids: recorder.ids,

@@ -6,6 +6,7 @@
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 
+use crate::runner::failed_step::FailedStep;
 use crate::runner::record::{CliStart, Record, RecordEvent, Sink, StepProgress, Summary};
 use crate::story::recorder::Recorder;
 use crate::story::{Act, Story};
@@ -21,12 +22,13 @@ use sim_store::time::{EventId, Time};
 /// A sink that keeps the script's commands and workload results, and forwards every record.
 pub struct ScriptLog<'s> {
     records: Vec<ScriptEntry>,
+    pub failed_steps: Vec<FailedStep>,
     sink: &'s mut dyn Sink,
 }
 
 impl<'s> ScriptLog<'s> {
     pub fn new(sink: &'s mut dyn Sink) -> ScriptLog<'s> {
-        ScriptLog { records: Vec::new(), sink }
+        ScriptLog { records: Vec::new(), failed_steps: Vec::new(), sink }
     }
 
     #[must_use]
@@ -57,6 +59,10 @@ impl Sink for ScriptLog<'_> {
 
     fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
         self.sink.step_progress(at, step, progress);
+    }
+
+    fn failed_steps(&mut self) -> Option<&mut Vec<FailedStep>> {
+        Some(&mut self.failed_steps)
     }
 
     fn cli_started(&mut self, start: &CliStart) {

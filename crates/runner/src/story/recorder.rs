@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use crate::runner;
+use crate::runner::failed_step::FailedStep;
 use crate::runner::record::{self, CliStart, Sink, StepProgress};
 use crate::story::commands::{CliExit, CliOutcome, RunningCommands, ScriptInputs};
 use crate::story::contents::KeyWatch;
@@ -313,6 +314,7 @@ pub(super) struct ScriptRecorder<'s> {
     pub(super) changes: Vec<Change>,
     /// Samples the values of keys used in commands, if sampling is enabled.
     pub(super) keys: Option<KeyWatch>,
+    pub(super) failed_steps: Vec<FailedStep>,
 }
 
 impl Sink for ScriptRecorder<'_> {
@@ -328,6 +330,10 @@ impl Sink for ScriptRecorder<'_> {
 
     fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
         self.sink.step_progress(at, step, progress);
+    }
+
+    fn failed_steps(&mut self) -> Option<&mut Vec<FailedStep>> {
+        Some(&mut self.failed_steps)
     }
 
     fn step_reply(&mut self, node: &str, reply: &Reply) {

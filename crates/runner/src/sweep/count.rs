@@ -1,6 +1,7 @@
 //! Measures that are counts rather than durations, such as lost writes, failovers, packets and slot
 //! downtime.
 
+use crate::runner::failed_step::FailedStep;
 use crate::runner::record::{Record, RecordEvent, Sink};
 use crate::sweep::measure::BadMeasure;
 use crate::sweep::service::ServedTime;
@@ -145,7 +146,7 @@ impl Count {
         service: &ServedTime,
         stats: &Stats,
     ) -> Option<u64> {
-        let WriteCounts(workloads) = writes;
+        let workloads = &writes.summaries;
         match self {
             Count::Total(Total::LostWrites) => {
                 Some(workloads.iter().map(|summary| summary.losses.len() as u64).sum())
@@ -167,13 +168,21 @@ impl Count {
 
 /// A sink that collects the summaries of a run's workloads.
 #[derive(Debug, Default)]
-pub struct WriteCounts(Vec<Summary>);
+pub struct WriteCounts {
+    summaries: Vec<Summary>,
+    /// The run only looks for failed steps if this is set.
+    pub failed_steps: Option<Vec<FailedStep>>,
+}
 
 impl Sink for WriteCounts {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         if let RecordEvent::Workload(outcome) = &record.what {
-            self.0.push(outcome.summary.clone());
+            self.summaries.push(outcome.summary.clone());
         }
         ControlFlow::Continue(())
+    }
+
+    fn failed_steps(&mut self) -> Option<&mut Vec<FailedStep>> {
+        self.failed_steps.as_mut()
     }
 }

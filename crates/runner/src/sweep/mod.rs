@@ -31,6 +31,7 @@ pub use crate::sweep::measure::{BadMeasure, Measure, NAMED, Quantity, TimedInter
 pub use crate::sweep::parallel::{NoThreads, in_parallel};
 pub use crate::sweep::seeds::{BadSeeds, Seeds};
 
+use crate::runner::failed_step::FailureTally;
 use crate::runner::record::Ending;
 use crate::runner::{self, Options, Pacer};
 pub use crate::sweep::count::WriteCounts;
@@ -100,12 +101,17 @@ impl Sweep<'_> {
     /// Runs the scenario with one seed. If `ends_at_rest` is true, the run may stop early once the
     /// cluster is quiescent.
     fn run_until(&self, seed: Seed, ends_at_rest: bool) -> Run {
-        self.run_paced(seed, ends_at_rest, None)
+        self.run_paced(seed, ends_at_rest, None, None)
     }
 
     /// Runs the scenario with one seed. Returns `None` if `should_continue` returns false before the run
     /// ends.
-    fn run_unless_cancelled(&self, seed: Seed, should_continue: &dyn Fn() -> bool) -> Option<Run> {
+    fn run_unless_cancelled(
+        &self,
+        seed: Seed,
+        should_continue: &dyn Fn() -> bool,
+        tally: Option<&FailureTally>,
+    ) -> Option<Run> {
         let mut next_check = Time::ZERO + CANCEL_CHECK;
         let mut pacer = |stage: &mut Stage| {
             if stage.now() < next_check {
@@ -115,12 +121,18 @@ impl Sweep<'_> {
             if should_continue() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         };
 
-        let run = self.run_paced(seed, true, Some(&mut pacer));
+        let run = self.run_paced(seed, true, Some(&mut pacer), tally);
         if run.ending == Ending::CANCELLED { None } else { Some(run) }
     }
 
     /// Runs the plan with one seed, and returns the value of each measure.
-    fn run_paced(&self, seed: Seed, may_end_early: bool, pacer: Option<Pacer<'_>>) -> Run {
+    fn run_paced(
+        &self,
+        seed: Seed,
+        may_end_early: bool,
+        pacer: Option<Pacer<'_>>,
+        tally: Option<&FailureTally>,
+    ) -> Run {
         // Counts cover the whole run, so they rule out an early end.
         let has_counts = self.measures.iter().any(|measure| measure.unit() != Unit::Time);
         let options = Options {
@@ -133,9 +145,13 @@ impl Sweep<'_> {
         let instruments = Rc::new(RefCell::new(Instruments::new(self.measures)));
         let observer = Box::new(Rc::clone(&instruments));
         let mut writes = WriteCounts::default();
+        writes.failed_steps = tally.map(|_| Vec::new());
         let finished = runner::run_paced(self.plan, &options, &mut writes, Some(observer), pacer);
 
         let summary = finished.summary;
+        if let Some(tally) = tally.filter(|_| summary.ending != Ending::CANCELLED) {
+            tally.add_run(seed, writes.failed_steps.take().unwrap_or_default());
+        }
         instruments.borrow_mut().data = finished.world.data_record();
         let values = instruments.borrow_mut().read(self.measures, &writes, &summary.stats);
         Run { seed, ending: summary.ending, failure: summary.failure.map(Box::new), values }
@@ -164,11 +180,23 @@ impl Sweep<'_> {
         should_continue: &(dyn Fn() -> bool + Sync),
         done: &(dyn Fn() + Sync),
     ) -> Result<Results, NoThreads> {
+        self.run_tallied(threads, should_continue, done, None)
+    }
+
+    /// Like [`Sweep::run_while`], and adds the failed steps of each run to `tally`.
+    #[doc(hidden)]
+    pub fn run_tallied(
+        &self,
+        threads: NonZeroUsize,
+        should_continue: &(dyn Fn() -> bool + Sync),
+        done: &(dyn Fn() + Sync),
+        tally: Option<&FailureTally>,
+    ) -> Result<Results, NoThreads> {
         let runs = in_parallel::<Run, NoThreads>(self.seeds.count(), threads, &|index| {
             if !should_continue() {
                 return Ok(None);
             }
-            let run = self.run_unless_cancelled(self.seeds.at(index), should_continue);
+            let run = self.run_unless_cancelled(self.seeds.at(index), should_continue, tally);
             if run.is_some() {
                 done();
             }

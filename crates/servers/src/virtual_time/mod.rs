@@ -41,7 +41,7 @@ pub use finished::{RealFinished, RunError};
 #[cfg(all(feature = "servers", target_os = "linux"))]
 pub use run::{run_coarse, run_unchecked, run_with_clients};
 pub use snapshot::NodeSnapshot;
-pub use sweep::{SweepError, sweep, unobservable};
+pub use sweep::{SweepError, sweep, tallied_sweep, unobservable};
 pub use trace::{ObservedService, Trace, TraceEvent};
 #[cfg(not(all(feature = "servers", target_os = "linux")))]
 pub use unavailable::{Servers, TurnRecording, preflight, run, run_variant, run_with_stop};

@@ -5,6 +5,7 @@ use std::num::NonZeroUsize;
 use crate::virtual_time::{RunError, Servers, run};
 use sim_runner::runner::Options;
 use sim_runner::runner::cancellation::CancellationToken;
+use sim_runner::runner::failed_step::FailureTally;
 use sim_runner::runner::record::Ending;
 use sim_runner::sweep::event::NodeChange;
 use sim_runner::sweep::{
@@ -57,8 +58,23 @@ pub fn sweep(
     token: &CancellationToken,
     done: &(dyn Fn() + Sync),
 ) -> Result<Results, SweepError> {
+    tallied_sweep(sweep, servers, threads, token, done, &FailureTally::default())
+}
+
+/// Like [`sweep`], and adds the failed steps of each run to `tally`.
+///
+/// # Errors
+/// Fails like [`sweep`].
+pub fn tallied_sweep(
+    sweep: &Sweep<'_>,
+    servers: &Servers,
+    threads: NonZeroUsize,
+    token: &CancellationToken,
+    done: &(dyn Fn() + Sync),
+    tally: &FailureTally,
+) -> Result<Results, SweepError> {
     let runs = in_parallel(sweep.seeds.count(), threads, &|index| {
-        let run = measure_seed(sweep, servers, sweep.seeds.at(index), token)?;
+        let run = measure_seed(sweep, servers, sweep.seeds.at(index), token, tally)?;
         if run.is_some() {
             done();
         }
@@ -73,12 +89,14 @@ fn measure_seed(
     servers: &Servers,
     seed: Seed,
     token: &CancellationToken,
+    tally: &FailureTally,
 ) -> Result<Option<Run>, SweepError> {
     if token.is_cancelled() {
         return Ok(None);
     }
 
     let mut writes = WriteCounts::default();
+    writes.failed_steps = Some(Vec::new());
     let options = Options { seed: Some(seed), ..Options::default() };
     let finished = token
         .apply(|| run(sweep.plan, servers, &options, &mut writes))
@@ -88,6 +106,8 @@ fn measure_seed(
     if was_cancelled {
         return Ok(None);
     }
+
+    tally.add_run(seed, writes.failed_steps.take().unwrap_or_default());
 
     let mut instruments = Instruments::new(sweep.measures);
     finished.trace.replay(sweep.plan, &mut instruments);

@@ -174,7 +174,8 @@ impl<'a, 's> RealRun<'a, 's> {
         let FinishedCli { cli, text, piped, code } = terminal.finish(&self.cluster.addresses)?;
 
         if matches!(job, Job::Beside(_)) {
-            self.script.review_delayed_cli(span, cli, text.clone(), &piped, code);
+            let now = self.now();
+            self.script.record_unawaited_cli(now, span, cli, text.clone(), &piped, code);
         } else {
             self.script.set_cli_output(cli, text.clone(), &piped, code);
         }

@@ -36,8 +36,10 @@ impl SearchScope {
         }
 
         let has_window = tally.exposure.as_ref().is_some_and(Exposure::is_exposed);
-        if (has_window || tally.safe_before_line.is_some()) && !space.bounds().fails_on_exposure {
-            scope.remarks.push("To fail for exposure, use `--survive=script`.".to_owned());
+        let loses_data = tally.own_loss().is_some();
+        if (has_window || loses_data) && !space.bounds().fails_on_exposure {
+            let harm = if loses_data { "the script's own losses" } else { "exposure" };
+            scope.remarks.push(format!("To fail for {harm}, use `--survive=script`."));
         }
         scope
     }
@@ -87,7 +89,8 @@ impl SearchScope {
 
     /// Adds remarks on the harm that the setup steps have done.
     fn add_earlier_harm(&mut self, tally: &Tally) {
-        if tally.cases.values().any(|case| case.has_earlier_harm) {
+        // A procedure has a row with these figures.
+        if tally.written.is_none() && tally.cases.values().any(|case| case.has_earlier_harm) {
             let remark =
                 "The figures leave out the lost writes and finished outages from before the fault.";
             self.remarks.push(remark.to_owned());

@@ -1,6 +1,6 @@
 //! The first line of the report. For a procedure, it answers the first of three questions whose answer
-//! is bad: whether the script works as written, whether the cluster that it leaves survives each loss,
-//! and whether it survives a loss at each point.
+//! is bad: whether the script works and keeps its data as written, whether the cluster that it leaves
+//! survives each loss, and whether it survives a loss at each point.
 
 use crate::campaign::exposure::{Example, Exposure};
 use crate::campaign::verdict::CampaignStatus;
@@ -21,14 +21,20 @@ impl SurvivalReport<'_> {
 
         let is_procedure = self.written().is_some();
         let is_exposed = self.exposure().is_some_and(Exposure::is_exposed);
+        let stays_exposed = self.exposure_after_script().is_some();
         let status = self.report.status();
         let verdict = match status {
             CampaignStatus::BrokenPromise => {
                 let when = if is_procedure { "after the script, " } else { "" };
-                return Some(format!("FAILED: {when}{}", self.first_failure()?));
+                let own_loss = self.own_loss().map(|loss| format!("; without any fault, {loss}"));
+                let own_loss = own_loss.unwrap_or_default();
+                return Some(format!("FAILED: {when}{}{own_loss}", self.first_failure()?));
             }
             CampaignStatus::Exposed | CampaignStatus::Passed if is_procedure => {
                 self.verdict_on_procedure()
+            }
+            CampaignStatus::Exposed | CampaignStatus::Passed if stays_exposed => {
+                format!("EXPOSED after the script: {}", self.exposure_after_script()?)
             }
             CampaignStatus::Passed if is_exposed => {
                 "PASSED in steady state, but EXPOSED during the script".to_owned()
@@ -40,6 +46,9 @@ impl SurvivalReport<'_> {
     }
 
     fn verdict_on_procedure(&self) -> String {
+        if let Some(loss) = self.own_loss() {
+            return format!("LOSES DATA without any fault: {loss}");
+        }
         if let Some(failure) = self.exposure_after_script() {
             return format!("EXPOSED after the script: {failure}");
         }
@@ -60,22 +69,20 @@ impl SurvivalReport<'_> {
         format!("{} {when} the script", self.pass())
     }
 
-    /// Describes the fatal loss that only a stop or restart, or another seed, has made possible.
+    /// Describes a window that never closes, unless a test case has already failed. The test cases miss
+    /// it if it needs the script's own faults, or another seed.
     pub(in crate::report) fn exposure_after_script(&self) -> Option<String> {
-        self.written()?;
         if self.report.status() == CampaignStatus::BrokenPromise {
             return None;
         }
-        if self.report.tally.safe_before_line.is_some() {
-            return self.first_failure().or_else(|| Some("a fault breaks a promise".to_owned()));
-        }
         let window = self.exposure()?.windows.iter().find(|window| window.stays_open())?;
         let Example { domain, id, .. } = &window.example;
-        let seeds = match window.seeds {
-            Some(seeds) => format!("{seeds} of {} seeds", self.written()?.seeds),
-            None => format!("seed {}", id.seed?),
+        let seeds = match (self.written(), window.seeds) {
+            (None, _) => String::new(),
+            (Some(written), Some(seeds)) => format!("with {seeds} of {} seeds, ", written.seeds),
+            (Some(_), None) => format!("with seed {}, ", id.seed?),
         };
-        Some(format!("with {seeds}, it leaves a cluster in which a fault of {domain} is fatal"))
+        Some(format!("{seeds}it leaves a cluster in which a fault of {domain} is fatal"))
     }
 
     fn first_failure(&self) -> Option<String> {

@@ -84,10 +84,14 @@ impl SurvivalReport<'_> {
         let written = self.written()?;
         let failure = written.failure.as_ref().map(|failure| &failure.place);
         let failure = failure.or(written.unfinished.as_ref());
+        let loss = self.report.tally.own_loss();
         Some(json!({
             "seeds": written.seeds,
             "failed_seeds": failure.map_or(0, |failure| failure.seeds),
             "failed_line": failure.map(|failure| failure.line),
+            "longest_outage_ms": written.harm.as_ref().map(|harm| harm.longest_outage_us.div_ceil(1_000)),
+            "lost_keys": written.harm.as_ref().map(|_| loss.map_or(0, |loss| loss.keys)),
+            "lost_writes": written.harm.as_ref().map(|_| loss.map_or(0, |loss| loss.writes)),
             "exposed_after": self.exposure_after_script().is_some(),
         }))
     }

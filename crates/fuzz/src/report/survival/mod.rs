@@ -86,6 +86,10 @@ impl<'a> SurvivalReport<'a> {
 
         let mut lines = wrapped(&self.report.headline());
         lines.push(String::new());
+        if self.report.tally.failed_step.is_some() {
+            lines.extend(self.report.failed_step_lines());
+            lines.push(String::new());
+        }
         if let Some(paragraph) = self.written_paragraph() {
             lines.extend(paragraph);
             return Some(lines);
@@ -98,7 +102,7 @@ impl<'a> SurvivalReport<'a> {
             None => self.unpromised_outages(),
         };
         let remedy = self.report.remedy.map(remedy::brief).unwrap_or_default();
-        let mut paragraphs = vec![details, remedy];
+        let mut paragraphs = vec![self.own_loss_paragraph(), details, remedy];
         paragraphs.extend(self.brief_windows());
         paragraphs.extend([self.outage_during_script(), self.hang(), self.tolerated_outage()]);
         for paragraph in paragraphs {
@@ -121,6 +125,7 @@ impl<'a> SurvivalReport<'a> {
     /// Returns the paragraphs that the full report adds to the findings.
     pub(super) fn full_paragraphs(&self) -> Vec<Vec<String>> {
         let mut paragraphs = Vec::from_iter(self.written_paragraph());
+        paragraphs.push(self.own_loss_paragraph());
         paragraphs.extend(self.all_windows());
         paragraphs.extend([self.outage_during_script(), self.hang(), self.tolerated_outage()]);
         paragraphs.retain(|paragraph| !paragraph.is_empty());
@@ -201,9 +206,6 @@ impl<'a> SurvivalReport<'a> {
             let tested = self.cases_of(loss);
             let seeds = plural(tested.cases.len(), "seed");
             sentences.push(format!("Fails with {} of {seeds}.", tested.failures(step)));
-        }
-        if let Some(line) = self.report.tally.safe_before_line {
-            sentences.push(format!("Before line {line}, no such fault breaks the promise."));
         }
 
         let mut lines = self.steps(&finding.shrunk.file);
@@ -306,7 +308,7 @@ fn held(case: &CaseOutcome, step: &str) -> bool {
 }
 
 /// Shows a step after the number of its line.
-fn numbered_step(line: usize, step: &str) -> Vec<String> {
+pub(super) fn numbered_step(line: usize, step: &str) -> Vec<String> {
     let number = format!("  {line}  ");
     indented(step, &number, &" ".repeat(number.len() + 2))
 }

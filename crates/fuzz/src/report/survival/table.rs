@@ -12,6 +12,7 @@ use crate::report::shortened;
 use crate::report::survival::{OutageMeasure, SurvivalReport, Tested, held};
 use sim_scenario::units::plural;
 use sim_store::rng::Seed;
+use sim_store::shared_sort::SharedSort;
 use sim_store::time::Span;
 
 const BOTH_SIDES: &str = " (clients on both sides)";
@@ -40,7 +41,8 @@ impl RowResult {
 }
 
 impl<'a> SurvivalReport<'a> {
-    /// Returns the promises with their tables. Promises with the same results share one.
+    /// Returns the promises with their tables. Promises with the same results share one, and those that
+    /// fail come first.
     pub(super) fn tables(&self) -> Vec<String> {
         let promises = &self.report.verdict.promises;
         let mut tables = Vec::new();
@@ -55,6 +57,12 @@ impl<'a> SurvivalReport<'a> {
                 }
             }
         }
+
+        tables.shared_sort_by_key(|&(promise, _)| {
+            let is_broken = promises.iter().any(|one| one.step() == promise && one.is_broken());
+            let mut windows = self.exposure().into_iter().flat_map(|exposure| &exposure.windows);
+            (!is_broken, !windows.any(|window| window.promises.contains(promise)))
+        });
 
         let mut lines = Vec::new();
         while let Some((_, table)) = tables.first().cloned() {

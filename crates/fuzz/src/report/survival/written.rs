@@ -1,14 +1,17 @@
 //! Reports the runs of a procedure without any fault.
 
+use crate::campaign::own_harm::{OwnHarm, OwnLoss};
 use crate::campaign::procedure::{FailedLine, WrittenFailure, WrittenRuns};
 use crate::report::command::timeline_lines;
 use crate::report::explanation::longest_outage_reason;
+use crate::report::harm::rounded;
 use crate::report::layout::{COLUMNS, indented};
 use crate::report::shortened;
 use crate::report::survival::table::RowResult;
 use crate::report::survival::{SurvivalReport, numbered_step};
 use sim_runner::story::narration::the_slots;
 use sim_scenario::units::plural;
+use sim_store::time::Span;
 
 impl<'a> SurvivalReport<'a> {
     /// Returns `None` unless the script is a procedure.
@@ -21,16 +24,43 @@ impl<'a> SurvivalReport<'a> {
     }
 
     pub(super) fn written_row(&self) -> Option<(String, RowResult)> {
-        let WrittenRuns { seeds, unfinished, .. } = self.written()?;
-        let result = match unfinished {
-            None => RowResult::new("ok", plural(*seeds, "seed")),
-            Some(failed) => {
-                let finished = seeds - failed.seeds;
-                let failure = format!("with seed {}, line {} fails", failed.seed, failed.line);
-                RowResult::new("ok", format!("{finished} of {seeds} seeds; {failure}"))
-            }
+        let WrittenRuns { seeds, unfinished, harm, .. } = self.written()?;
+        let mut details = match unfinished {
+            None => plural(*seeds, "seed"),
+            Some(failed) => format!("{} of {seeds} seeds", seeds - failed.seeds),
         };
-        Some(("as written".to_owned(), result))
+        if let Some(harm) = harm {
+            details += &format!(", {}, {}", describe_outage(harm), describe_losses(harm));
+        }
+        if let Some(failed) = unfinished {
+            details += &format!("; with seed {}, line {} fails", failed.seed, failed.line);
+        }
+        Some(("as written".to_owned(), RowResult::new("ok", details)))
+    }
+
+    /// Returns a clause on the data that the script loses without any fault.
+    pub(super) fn own_loss(&self) -> Option<String> {
+        let OwnLoss { keys, writes, .. } = self.report.tally.own_loss()?;
+        Some(match keys {
+            0 => format!("the script loses {}", plural(*writes, "acknowledged write")),
+            _ => format!("the script erases {}", plural(*keys, "key")),
+        })
+    }
+
+    pub(super) fn own_loss_paragraph(&self) -> Vec<String> {
+        let (Some(written), Some(loss)) = (self.written(), self.report.tally.own_loss()) else {
+            return Vec::new();
+        };
+        let FailedLine { seed, seeds, line, step } = &loss.place;
+        let mut text = loss.reason.clone();
+        if *seeds > 0 {
+            text += &format!(" Data is lost with {seeds} of {} seeds.", written.seeds);
+        }
+
+        let mut lines = numbered_step(*line, step);
+        lines.extend(indented(&text, "  ", "  "));
+        lines.extend(timeline_lines(self.report.base_args, *seed, COLUMNS));
+        lines
     }
 
     fn reason_for_outage(&self) -> Option<String> {
@@ -70,5 +100,21 @@ impl<'a> SurvivalReport<'a> {
         lines.extend(indented(&sentences.join(" "), "  ", "  "));
         lines.extend(timeline_lines(self.report.base_args, *seed, COLUMNS));
         Some(lines)
+    }
+}
+
+fn describe_outage(harm: &OwnHarm) -> String {
+    match harm.longest_outage_us {
+        0 => "no outage".to_owned(),
+        micros => format!("longest outage {}", rounded(Span::millis(micros.div_ceil(1_000)))),
+    }
+}
+
+fn describe_losses(harm: &OwnHarm) -> String {
+    match &harm.loss {
+        None if harm.has_keys => "no write lost".to_owned(),
+        None => "no data to lose".to_owned(),
+        Some(OwnLoss { keys: 0, writes, .. }) => format!("{} lost", plural(*writes, "write")),
+        Some(OwnLoss { keys, .. }) => format!("{} lost", plural(*keys, "key")),
     }
 }

@@ -234,6 +234,7 @@ impl Bus {
     pub(super) fn time_out_manual_failover(&mut self, ctx: &mut BusCtx<'_>) {
         if self.manual_failover.in_progress() && self.manual_failover.end < ctx.now.millis() {
             self.log(ctx, BusLine::FailoverTimedOut);
+            self.expired_failovers += u32::from(!self.is_master());
             observe::manual_failover_expired(self, ctx);
             self.reset_manual_failover(ctx);
         }

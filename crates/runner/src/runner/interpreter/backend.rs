@@ -99,6 +99,17 @@ pub trait Backend<'p> {
     fn view(&self) -> Box<dyn ClusterView + '_>;
     /// Returns the text of a node's file, if it exists.
     fn file(&self, node: NodeNo, file: NodeFile) -> Option<String>;
+    /// Returns the number of manual failovers that have timed out on a node while it was a replica.
+    /// The count may start again with each process.
+    fn expired_failovers(&self, node: NodeNo) -> usize {
+        let log = self.file(node, NodeFile::Log).unwrap_or_default();
+        let is_of_replica =
+            |line: &&str| line.split(' ').next().is_some_and(|pid| pid.ends_with(":S"));
+        log.lines()
+            .filter(is_of_replica)
+            .filter(|line| line.contains("Manual failover timed out"))
+            .count()
+    }
     /// Announces that `last_log_line` may be called until the current process jobs are complete.
     fn keep_last_log_lines(&mut self) {}
     /// Returns the last line that a node has logged.

@@ -41,6 +41,7 @@ impl dyn Backend<'_> + '_ {
             Command::RedisCli(cli) => {
                 self.announce_cli(cli, None);
                 self.watch_pods(cli, false);
+                self.watch_failover_of(cli);
                 self.run_redis_cli(&self.with_password(cli))
             }
             Command::Version => self.print(Channel::Stdout, &self.server_version()),

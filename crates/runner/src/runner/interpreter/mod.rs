@@ -16,6 +16,7 @@ mod faults;
 mod listeners;
 mod machines;
 mod names;
+mod outcomes;
 mod output_check;
 mod patterns;
 mod pods;
@@ -52,6 +53,9 @@ pub(crate) use conditions::{
 pub use machines::MachineSteps;
 pub use names::resolve;
 pub(crate) use names::{in_shard, resolve_in};
+pub(crate) use outcomes::{
+    FORGET_BAN, LAST_SLOT_CURE, SETSLOT_ON_REPLICA, short_name, unknown_node_in,
+};
 pub(crate) use output_check::CheckedOutput;
 pub use queries::{InquiryResult, Patience, QueryVerdict, Redirections};
 pub use reasons::Observed;
@@ -62,10 +66,7 @@ pub(crate) use view::peers;
 pub use view::{ClusterView, KeyValue, PeerEntry, info_field};
 pub use waits::WaitGoal;
 pub use warnings::Doubt;
-pub(crate) use warnings::{
-    ENDS_UNDETECTED, FORGET_BAN, LAST_SLOT_CURE, RunNote, SETSLOT_ON_REPLICA, short_name,
-    unknown_node_in,
-};
+pub(crate) use warnings::{ENDS_UNDETECTED, RunNote};
 
 use crate::runner::record::{Ending, LogLine, RecordEvent, StepDuration, StepProgress};
 use crate::runner::{Halt, RunResult};
@@ -73,6 +74,7 @@ use active_faults::ActiveFaults;
 use always::StandingChecks;
 use containers::Selection;
 use listeners::Subscriber;
+use outcomes::Outcomes;
 use output_check::OutputSource;
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
@@ -138,6 +140,7 @@ pub struct ScriptState {
     pub(crate) password: Option<String>,
     /// The state of a `wait until cluster settles` that has failed, from which a replay can go on.
     pub(crate) failed_settling: Option<SettlingWatch>,
+    outcomes: Outcomes,
     warnings: Warnings,
 }
 
@@ -174,6 +177,7 @@ impl ScriptState {
             current_step: None,
             password: None,
             failed_settling: None,
+            outcomes: Outcomes::default(),
             warnings: Warnings::default(),
         }
     }
@@ -192,7 +196,7 @@ impl ScriptState {
         }
     }
 
-    /// Copies everything that later steps depend on. The warnings so far are left out.
+    /// Copies everything that later steps depend on. The outcomes and warnings so far are left out.
     pub(crate) fn duplicate(&self) -> ScriptState {
         ScriptState {
             span: self.span.clone(),
@@ -207,6 +211,7 @@ impl ScriptState {
             pods: self.pods.clone(),
             password: self.password.clone(),
             failed_settling: None,
+            outcomes: Outcomes::default(),
             warnings: Warnings::default(),
             ..*self
         }
@@ -433,13 +438,16 @@ impl dyn Backend<'_> + '_ {
         self.notify(ScriptEvent::Starting)?;
         if let Some(after) = step.after {
             self.schedule_step(after, number, step);
-            return Ok(());
+        } else {
+            self.watch_failover_in(&step.step);
+            match self.select_containers(step) {
+                Selection::Whole => self.execute(number, step)?,
+                Selection::Part(part) => self.execute(number, &part)?,
+                Selection::Nothing(report) => self.emit(report)?,
+            }
         }
-        match self.select_containers(step) {
-            Selection::Whole => self.execute(number, step),
-            Selection::Part(part) => self.execute(number, &part),
-            Selection::Nothing(report) => self.emit(report),
-        }
+        self.record_outcome(step);
+        Ok(())
     }
 
     /// Executes a step now, and waits until it is complete.

@@ -251,13 +251,23 @@ impl<'a> CheckedOutput<'a> {
         }
     }
 
-    /// Returns the error that shows that the command has not had its effect.
-    pub(super) fn operation_error(self) -> Option<&'a str> {
+    /// Returns the reason why a `--cluster` command has changed no node, or has given up.
+    pub(super) fn manager_error(self) -> Option<&'a str> {
         let OutputSource::RedisCli(output) = self.source else { return None };
-        if output.cli.is_cluster_manager() {
-            return output.manager_error.as_deref();
-        }
+        output.manager_error.as_deref()
+    }
+
+    pub(super) fn first_error(self) -> Option<&'a str> {
         self.errors().next()
+    }
+
+    /// Returns the last line of a redis-cli that has exited with an error instead of sending its
+    /// commands, as it does for an unknown option.
+    pub(super) fn rejection(self) -> Option<&'a str> {
+        let OutputSource::RedisCli(output) = self.source else { return None };
+        let has_commands = !output.cli.command().is_empty() || !output.cli.typed.is_empty();
+        let last_line = self.text.lines().rfind(|line| !line.trim().is_empty());
+        last_line.filter(|_| output.has_failed && has_commands)
     }
 
     /// Returns the errors that redis-cli has shown, and then the first one that it has piped.
@@ -291,16 +301,6 @@ impl<'a> CheckedOutput<'a> {
             }
         }
         typed
-    }
-
-    /// Returns the last line of a `--cluster` command that has failed to change the cluster.
-    pub(super) fn failed_operation(self) -> Option<&'a str> {
-        let OutputSource::RedisCli(output) = self.source else { return None };
-        if !output.has_failed || matches!(output.cli.cluster_command()?, "check" | "info" | "help")
-        {
-            return None;
-        }
-        self.text.lines().map(str::trim).rfind(|line| !line.is_empty())
     }
 
     fn lines(self, cli: &RedisCli) -> Vec<Line> {

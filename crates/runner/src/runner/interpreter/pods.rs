@@ -565,6 +565,9 @@ impl dyn Backend<'_> + '_ {
     /// Emits an event, and makes it visible to `expect output`.
     fn report_pod(&mut self, node: NodeNo, change: PodChange, text: &str) -> RunResult {
         let text = self.add_pod_output(node, text);
+        if matches!(change, PodChange::Stalled { .. }) {
+            self.record_stall(&text);
+        }
         self.emit_from_timer(RecordEvent::Pod(PodEvent { node, change, text }))
     }
 

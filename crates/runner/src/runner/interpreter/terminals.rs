@@ -345,7 +345,8 @@ impl dyn TerminalHost<'_> + '_ {
 
         if let Status::Ended(ExitCode(code)) = self.tools().status(terminal.tool) {
             let Terminal { span, cli, output, piped, .. } = terminal;
-            self.script_mut().review_delayed_cli(span, cli, output, &piped, code);
+            let now = self.now();
+            self.script_mut().record_unawaited_cli(now, span, cli, output, &piped, code);
         }
         Ok(())
     }
@@ -429,7 +430,8 @@ impl dyn TerminalHost<'_> + '_ {
         // `expect output` refers to the script's last command, not to that of a timer.
         let Terminal { span, cli, output, piped, .. } = terminal;
         if matches!(terminal.job, Job::Beside(_)) {
-            self.script_mut().review_delayed_cli(span, cli, output, &piped, exit_code);
+            let now = self.now();
+            self.script_mut().record_unawaited_cli(now, span, cli, output, &piped, exit_code);
         } else {
             self.script_mut().set_cli_output(cli, output, &piped, exit_code);
         }

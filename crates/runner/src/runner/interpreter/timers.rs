@@ -354,7 +354,8 @@ impl dyn Backend<'_> + '_ {
                 Channel::Stderr,
                 error.clone(),
             ))?;
-            self.script_mut().review_delayed_cli(span, cli.clone(), error, "", 1);
+            let now = self.now();
+            self.script_mut().record_unawaited_cli(now, span, cli.clone(), error, "", 1);
             return Ok(());
         }
         if let Some(connected) = self.connect_direct(cli) {
@@ -363,6 +364,7 @@ impl dyn Backend<'_> + '_ {
         self.emit_from_timer(RecordEvent::Step(text.to_owned(), StepDuration::default()))?;
         self.announce_cli(cli, Some(text));
         self.watch_pods(cli, true);
+        self.watch_failover_of(cli);
         self.spawn_redis_cli(&self.with_password(cli))
     }
 

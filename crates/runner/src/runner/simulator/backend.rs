@@ -121,6 +121,11 @@ impl<'a> Backend<'a> for Runner<'a> {
         Box::new(WorldView(&self.stage.world))
     }
 
+    fn expired_failovers(&self, node: NodeNo) -> usize {
+        let bus = self.stage.world.node(node).and_then(|node| node.cluster());
+        bus.map_or(0, |bus| bus.expired_failovers as usize)
+    }
+
     fn file(&self, node: NodeNo, file: NodeFile) -> Option<String> {
         match file {
             NodeFile::Config => {

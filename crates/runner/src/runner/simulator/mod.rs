@@ -123,9 +123,7 @@ impl<'a> Runner<'a> {
         let seed = options.seed.unwrap_or(plan.header.seed);
         let stage = Stage::new(setup::of(plan, seed));
         let mut script = ScriptState::new(plan, seed, options.until);
-        if sink.warnings().is_some() {
-            script.enable_warnings();
-        }
+        script.enable_reports_for(sink);
         let mut runner = Runner::on(stage, script, plan, options, sink);
 
         // Attach the observers.
@@ -238,6 +236,7 @@ impl<'a> Runner<'a> {
     fn finish(mut self, result: RunResult) -> Finished {
         if !matches!(result, Err(Halt::Cancelled)) {
             self.terminal_host().show_rest_of_background();
+            self.interpreter().poll_failovers();
             self.script.report_notes(self.plan, self.sink);
         }
         let (ending, failure) = self.script.ending(self.plan, result);

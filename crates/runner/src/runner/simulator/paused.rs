@@ -149,9 +149,7 @@ impl PausedRun {
     ) -> Runner<'a> {
         let PausedRun { stage, mut script, began, terminals, faults, judge } = self;
         script.horizon = Time::ZERO + plan.header.limit;
-        if sink.warnings().is_some() {
-            script.enable_warnings();
-        }
+        script.enable_reports_for(sink);
         Runner { began, terminals, faults, judge, ..Runner::on(stage, script, plan, options, sink) }
     }
 }

@@ -1,5 +1,6 @@
 //! The facts that an account consists of.
 
+use crate::runner::failed_step::FailedStep;
 use crate::story::Story;
 use crate::story::operations::{ClusterChange, NodeChange, Unfinished};
 use crate::story::shard::{FailoverKind, Tally, Wait};
@@ -48,6 +49,8 @@ pub(super) enum Fact<'s> {
     // Operations.
     Changed(Vec<NodeNo>, NodeChange),
     Cluster(&'s ClusterChange),
+    StepFailed(&'s FailedStep),
+    MoreStepsFailed(usize),
 
     // The cluster's response.
     Suspected {
@@ -191,7 +194,7 @@ impl Fact<'_> {
     pub(super) fn shows_time(&self) -> bool {
         match self {
             Fact::Changed(_, NodeChange::Stopped | NodeChange::Started(_)) => true,
-            Fact::Cluster(ClusterChange::Merged(..)) => true,
+            Fact::Cluster(ClusterChange::Merged(..)) | Fact::StepFailed(_) => true,
             Fact::FailedWithoutSlots { .. } | Fact::Recovered(_) | Fact::Service(_) => true,
             _ => self.is_fault(),
         }

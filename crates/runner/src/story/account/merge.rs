@@ -1,9 +1,11 @@
 //! Shortens a list of facts that is in time order.
 
+use crate::runner::failed_step::{FailedStep, FailureCause};
 use crate::story::account::fact::{Fact, LinkEvent, Timed};
-use crate::story::operations::NodeChange;
+use crate::story::operations::{ClusterChange, FailoverFailure, NodeChange};
 use crate::story::shard::Wait;
 use sim_engine::network::NodeNo;
+use sim_scenario::step::{Operation, StepKind};
 use sim_store::time::Span;
 
 /// The most facts among which there is room for details.
@@ -98,6 +100,43 @@ pub(super) fn abridge<'s>(facts: &[Timed<'s>], limit: usize) -> Vec<Timed<'s>> {
         kept.extend_from_slice(&facts[shown]);
     }
     kept
+}
+
+/// Adds a failed step to an abridged list, in which an operation may already stand for it.
+pub(super) fn add_failure<'s>(facts: &mut Vec<Timed<'s>>, failure: &Timed<'s>) {
+    if let Fact::StepFailed(step) = failure.fact {
+        let same = facts.iter().rposition(|timed| is_failure_of(timed, step));
+        match same {
+            // The operation has the time of the timeout, rather than that of the request.
+            Some(_) if step.cause == FailureCause::FailoverExpired => return,
+            Some(index) if facts[index].occurrences == 1 => drop(facts.remove(index)),
+            _ => {}
+        }
+    }
+
+    // The step after the failed one begins at the same time.
+    let is_earlier = |timed: &Timed<'_>| {
+        timed.at < failure.at || timed.at == failure.at && !timed.fact.is_change()
+    };
+    let position = facts.iter().rposition(is_earlier).map_or(0, |index| index + 1);
+    facts.insert(position, failure.clone());
+}
+
+fn is_failure_of(timed: &Timed<'_>, step: &FailedStep) -> bool {
+    let Fact::Cluster(change) = timed.fact else { return false };
+    let is_failover = step.kind == StepKind::Operation(Operation::Failover);
+    match (change, step.cause) {
+        (ClusterChange::FailedFailover(_, FailoverFailure::TimedOut), cause) => {
+            cause == FailureCause::FailoverExpired && timed.at >= step.at
+        }
+        (ClusterChange::FailedFailover(..), FailureCause::ErrorReply) => {
+            is_failover && timed.at <= step.at
+        }
+        (ClusterChange::FailedCommand(name), FailureCause::GaveUp) => {
+            step.name.ends_with(name) && timed.at <= step.at
+        }
+        _ => false,
+    }
 }
 
 fn is_implied_by_failover(fact: &Fact<'_>) -> bool {

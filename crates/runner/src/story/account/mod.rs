@@ -32,6 +32,7 @@ const FACTS_MAX: usize = 16;
 /// About eleven lines, which leaves room for the phases on the first screen.
 const CHARS_MAX: usize = 820;
 const UNFINISHED_MAX: usize = 2;
+const FAILED_STEPS_MAX: usize = 2;
 
 /// Formats the length of an outage or a phase. A single unit lets readers add the phases up.
 #[must_use]
@@ -46,12 +47,16 @@ pub fn opening(story: &Story<'_>, outages: &[Outage], names: &Names) -> String {
     let conditions = conditions(story);
     let events = events(story, outages);
     let results = results(story, outages, &events);
+    let failures = failures(story);
     let lost_at = data_loss::time_of_losses(story);
 
     let printer = sentences::Printer::new(story, names);
     let mut limit = events.len().clamp(FACTS_MIN, FACTS_MAX);
     loop {
         let mut facts = merge::abridge(&events, limit);
+        for failure in &failures {
+            merge::add_failure(&mut facts, failure);
+        }
         for fact in &results {
             let at = lost_at.filter(|_| *fact == Fact::FateOfKeys).unwrap_or(story.ended);
             let position = facts.iter().rposition(|timed| timed.at <= at).map_or(0, |it| it + 1);
@@ -75,6 +80,26 @@ pub fn describe(story: &Story<'_>, outage: &Outage, names: &Names) -> String {
     let unheard = service::unheard_promotion(story).filter(|_| outage.is_ongoing);
     facts.extend(unheard.map(|fact| Timed::new(story, usize::MAX, fact)));
     sentences::Printer::new(story, names).print(&[], &facts)
+}
+
+/// Returns the sentences on the steps that have failed unchecked. They are empty if there are none.
+#[must_use]
+pub fn failed_steps(story: &Story<'_>, names: &Names) -> String {
+    sentences::Printer::new(story, names).print(&[], &failures(story))
+}
+
+/// Returns the first few failed steps. No account leaves them out, however long it is.
+fn failures<'s>(story: &'s Story<'_>) -> Vec<Timed<'s>> {
+    let mut steps = Vec::from_iter(&story.failed_steps);
+    steps.shared_sort_by_key(|step| step.at);
+    let timed = |at, fact| Timed { at, ..Timed::new(story, usize::MAX, fact) };
+
+    let shown = steps.iter().take(FAILED_STEPS_MAX);
+    let mut facts = Vec::from_iter(shown.map(|step| timed(step.at, Fact::StepFailed(step))));
+    if let Some(next) = steps.get(FAILED_STEPS_MAX) {
+        facts.push(timed(next.at, Fact::MoreStepsFailed(steps.len() - FAILED_STEPS_MAX)));
+    }
+    facts
 }
 
 /// Returns the facts that hold from the start of the run.

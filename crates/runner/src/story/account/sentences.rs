@@ -142,6 +142,8 @@ impl<'a> Printer<'a> {
                 return about(nodes, phrases::node_change(change, nodes.len(), names) + when);
             }
             Fact::Cluster(change) => return timed(phrases::cluster_change(change, names)),
+            Fact::StepFailed(step) => return Text::Shared(Some(step.sentence(when))),
+            Fact::MoreStepsFailed(more) => format!("{} failed", plural(*more, "more step")),
 
             Fact::Suspected { nodes, peak } => {
                 format!("{} {} flagged as PFAIL{}", names.list(nodes), was(nodes), shortfall(*peak))

@@ -47,6 +47,7 @@ use crate::story::why::target::{
 use crate::story::{Act, Causes, Story, service_text};
 use sim_engine::invariants::Violation;
 use sim_engine::network::NodeNo;
+use sim_engine::service::{Access, Obstacle};
 use sim_node::effect::notice::NodeRole;
 use sim_scenario::condition::{Condition, PeerStatus, State};
 use sim_scenario::durations::seconds;
@@ -178,6 +179,22 @@ pub(crate) fn present_obstacle(story: &Story<'_>, question: &Question) -> Option
 
     let (claim, blocker) = explainer.later_blocker(subject, &interval)?;
     Some(explainer.blocked(claim, blocker))
+}
+
+/// Explains why no replica has replaced a master whose slots are down at the end of the run, because
+/// it does not run. Without `master`, it is the first such one.
+#[must_use]
+pub fn missing_failover(story: &Story<'_>, master: Option<NodeNo>) -> Option<Answer> {
+    let downtime = story.service.clients.downtime();
+    let periods = downtime.periods().iter();
+    let master = periods
+        .filter(|period| period.lasts && period.service.access == Access::Down(Obstacle::Stopped))
+        .filter_map(|period| period.service.node)
+        .find(|&node| master.is_none_or(|master| master == node))?;
+
+    let explainer = Explainer::new(story);
+    let (claim, blocker) = explainer.why_not_replaced(master, story.turns.len());
+    Some(explainer.blocked(claim, blocker)).filter(|answer| answer.because.is_some())
 }
 
 fn suggest_violations(story: &Story<'_>) -> String {

@@ -215,6 +215,7 @@ impl<'a> VirtualRun<'a> {
         // Looking for warnings can query the servers, so it must not depend on the sink.
         self.script.enable_warnings();
         let result = self.run_script();
+        self.interpreter().poll_failovers();
         self.script.report_notes(self.plan, self.sink);
         self.script.report_warnings(self.sink);
 

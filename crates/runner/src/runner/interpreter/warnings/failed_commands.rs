@@ -1,36 +1,21 @@
-//! Finds commands that were meant to change the cluster, but failed without the script noticing.
+//! Chooses the failed commands that get a warning rather than a note.
 //!
-//! A scenario may run such a command just to show its error, so it only becomes a warning once an
-//! assertion could rely on its effect.
+//! A scenario may run a command just to show its error, so a failure only becomes a warning once an
+//! assertion could rely on the command's effect.
 
-use std::net::IpAddr;
-
+use crate::runner::failed_step::FailureCause;
+use crate::runner::interpreter::ScriptState;
 use crate::runner::interpreter::error_match::name_of_error;
-use crate::runner::interpreter::output_check::{CheckedOutput, StoredOutput};
-use crate::runner::interpreter::terminals::{PASSWORD_HINT, needless_password_hint};
-use crate::runner::interpreter::warnings::{last_slot, pending_meets, unknown_ids};
-use crate::runner::interpreter::{Backend, ScriptState};
+use crate::runner::interpreter::outcomes::{CommandError, CommandOutcome, check_for};
 use sim_scenario::condition::Condition;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::inquiry::{ClientQuery, QueryTarget, ReplyCheck};
-use sim_scenario::roster::DEFAULT_IP;
-use sim_scenario::source::ByteSpan;
-use sim_scenario::step::{CliRunMode, RedisCli, Step, StepKind, trib_option_hint};
-use sim_store::time::Span;
+use sim_scenario::inquiry::ReplyCheck;
+use sim_scenario::step::Step;
 
-pub(super) const UNCHECKED_FAILURE: &str = "this command failed, and no step checks for that";
+const UNCHECKED_FAILURE: &str = "this command failed, and no step checks for that";
 
 /// The errors that show a mistake in the command, rather than the state of the cluster.
 const MISTAKES: [&str; 4] = ["ERR", "MOVED", "CROSSSLOT", "WRONGTYPE"];
-
-/// The error of CLUSTER MEET for a name, which `redis-cli --cluster` passes on before Redis 7.0.
-const UNRESOLVED_NAME: &str = "Invalid node address specified: ";
-
-/// The start of redis-cli's error for an unknown option.
-const UNKNOWN_OPTION: &str = "Unrecognized option or bad number of args for: ";
-
-/// The time for which CLUSTER FORGET keeps a node from being learned again.
-pub(crate) const FORGET_BAN: Span = Span::secs(60);
 
 pub(super) struct FailedCommand {
     warning: Diagnostic,
@@ -43,7 +28,7 @@ pub(super) struct FailedCommand {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Origin {
+pub(in crate::runner::interpreter) enum Origin {
     /// The command that `expect output` refers to.
     Latest,
     Earlier,
@@ -51,198 +36,69 @@ enum Origin {
     Timer,
 }
 
-/// A command that was meant to change the cluster.
-struct Write {
-    span: ByteSpan,
-    key: Option<String>,
-    is_operation: bool,
-    failure: Option<Failure>,
-}
-
-enum Failure {
-    Mistake(String),
-    Refusal(String),
-    /// The cause is known, so the hint names a fix instead of a check.
-    Explained {
-        error: String,
-        hint: String,
-    },
-}
-
-impl Write {
-    /// Returns the writes of the redis-cli that the step at `span` has started.
-    fn all_of(output: CheckedOutput<'_>, span: ByteSpan) -> Vec<Write> {
-        if let Some(error) = output.failed_operation() {
-            return vec![Write {
-                span,
-                key: None,
-                is_operation: true,
-                failure: Some(Failure::Mistake(error.to_owned())),
-            }];
-        }
+impl FailedCommand {
+    /// Returns `None` unless the failure of a command can become a warning.
+    fn of(outcome: CommandOutcome, origin: Origin) -> Option<FailedCommand> {
+        let CommandError { cause, text, fix } = outcome.error?;
+        let is_manager = cause == FailureCause::GaveUp;
+        let is_mistake = is_manager || MISTAKES.contains(&name_of_error(&text).as_str());
         // A command in the background may have succeeded many times before its error.
-        let Some(cli) = output.cli().filter(|cli| cli.manner != CliRunMode::Background) else {
-            return Vec::new();
-        };
-
-        let mut writes = Vec::new();
-        writes.extend(Write::new(cli.command().to_vec(), output.unexpected_error(), span));
-        for (line, error) in output.typed_lines() {
-            writes.extend(Write::new(line.words(), error, line.span.clone()));
-        }
-        writes
-    }
-
-    /// Returns `None` if the command is a read.
-    fn new(words: Vec<String>, error: Option<&str>, span: ByteSpan) -> Option<Write> {
-        let is_operation = StepKind::of_command(&words).changes_cluster();
-        let query = ClientQuery::new(QueryTarget::AnyNode, words);
-        if query.command.is_empty() || query.is_read_only() {
+        if outcome.is_read || (!is_manager && (outcome.is_in_background || !outcome.has_own_error))
+        {
             return None;
         }
-        let failure = error.map(|error| {
-            if MISTAKES.contains(&name_of_error(error).as_str()) {
-                Failure::Mistake(error.to_owned())
-            } else {
-                Failure::Refusal(error.to_owned())
+        let refused_key = if is_mistake { None } else { Some(outcome.key?) };
+
+        let check = check_for(&text);
+        let hint = match fix.filter(|_| is_mistake) {
+            Some(fix) => fix,
+            None if origin == Origin::Timer => {
+                format!("if it is meant to fail, run it without `after`, and add {check}")
             }
-        });
-        Some(Write { span, key: query.key(), is_operation, failure })
-    }
-
-    fn into_failed_command(self, origin: Origin) -> Option<FailedCommand> {
-        let (error, refused_key, fix) = match self.failure? {
-            Failure::Mistake(error) => (error, None, None),
-            Failure::Refusal(error) => (error, Some(self.key?), None),
-            Failure::Explained { error, hint } => (error, None, Some(hint)),
+            None => format!("if it is meant to fail, add {check} after it"),
         };
-
-        let check = format!("add `expect output contains {}`", name_of_error(&error));
-        let hint = if let Some(fix) = fix {
-            fix
-        } else if origin == Origin::Timer {
-            format!("if it is meant to fail, run it without `after`, and {check}")
-        } else {
-            format!("if it is meant to fail, {check} after it")
-        };
-        let warning = Diagnostic::new(UNCHECKED_FAILURE, self.span, error).hint(hint);
         Some(FailedCommand {
-            warning,
+            warning: Diagnostic::new(UNCHECKED_FAILURE, outcome.span, text).hint(hint),
             refused_key,
             origin,
-            is_operation: self.is_operation,
+            is_operation: is_manager || outcome.kind.changes_cluster(),
             is_in_batch: origin == Origin::Latest,
         })
     }
 }
 
-impl dyn Backend<'_> + '_ {
-    /// Remembers the last command if it has failed.
-    pub(super) fn review_command(&mut self) {
-        let script = self.script();
-        let mut writes = Write::all_of(script.checked_output(), script.span.clone());
-        for write in &mut writes {
-            if let Some(Failure::Mistake(error)) = &write.failure
-                && let Some(hint) = self.known_fix(error)
-            {
-                write.failure = Some(Failure::Explained { error: error.clone(), hint });
-            }
+impl ScriptState {
+    /// Remembers the failures of a redis-cli on which an assertion might come to rely.
+    pub(in crate::runner::interpreter) fn review_commands(
+        &mut self,
+        outcomes: Vec<CommandOutcome>,
+        origin: Origin,
+    ) {
+        if !self.warnings.is_enabled {
+            return;
         }
-
-        let script = self.script_mut();
-        for command in &mut script.warnings.failed_commands {
-            if command.origin == Origin::Latest {
+        let commands = &mut self.warnings.failed_commands;
+        for command in commands.iter_mut() {
+            if origin == Origin::Latest && command.origin == Origin::Latest {
                 command.origin = Origin::Earlier;
             }
         }
-        script.review_writes(writes, Origin::Latest);
-    }
 
-    /// Returns a hint for the last command's error, if its cause is known.
-    pub(super) fn known_fix(&self, error: &str) -> Option<String> {
-        if let Some((_, address)) = error.split_once(UNRESOLVED_NAME)
-            && let Some((name, _)) = address.split_once(':')
-            && let Some(ip) = self.ip_of(name)
-        {
-            return Some(format!(
-                "CLUSTER MEET needs an IP address; write `{ip}` instead of `{name}`"
-            ));
-        }
-        if error.strip_prefix(UNKNOWN_OPTION).is_some_and(|option| option.trim() == "'--tls'") {
-            return Some(
-                "remove `--tls` and the options for certificates; the simulated nodes need none"
-                    .to_owned(),
-            );
-        }
-        if let Some(option) = error.strip_prefix(UNKNOWN_OPTION)
-            && self.script().checked_output().cli().is_some_and(RedisCli::is_cluster_manager)
-        {
-            return trib_option_hint(option.trim().trim_matches('\''));
-        }
-        if error.starts_with("[ERR] Node") && error.contains("NOAUTH") {
-            return Some(PASSWORD_HINT.to_owned());
-        }
-        if let Some(hint) = needless_password_hint(error) {
-            return Some(hint.to_owned());
-        }
-        if let Some(reason) = self.pending_meet(error) {
-            return Some(format!("{reason}; add `wait until cluster settles` before this step"));
-        }
-        if let Some(hint) = unknown_ids::hint(self.plan(), &*self.view(), error) {
-            return Some(hint);
-        }
-        last_slot::hint(self.plan(), &*self.view(), &self.script().output)
-    }
-
-    /// Returns the IP address of `localhost`, or of the node with this name.
-    fn ip_of(&self, name: &str) -> Option<IpAddr> {
-        if name == "localhost" {
-            return Some(DEFAULT_IP);
-        }
-        let node = self.plan().roster.find(name).ok()?;
-        let is_name = name.starts_with(char::is_alphabetic);
-        is_name.then(|| self.view().address(node).ip())
-    }
-
-    /// Returns the reason for the last command's error, if gossip will remove it.
-    fn pending_meet(&self, error: &str) -> Option<String> {
-        let script = self.script();
-        // The node may be unknown because the script has removed it.
-        if script.warnings.last_removal.is_some_and(|at| self.now() < at + FORGET_BAN) {
-            return None;
-        }
-        pending_meets::describe(self.plan(), &*self.view(), script.checked_output().cli()?, error)
-    }
-}
-
-impl ScriptState {
-    /// Like [`ScriptState::set_cli_output`], for a redis-cli that the `after` step at `span` has
-    /// started. Its output only matters for warnings.
-    pub fn review_delayed_cli(
-        &mut self,
-        span: ByteSpan,
-        cli: RedisCli,
-        shown: String,
-        piped: &str,
-        exit_code: u8,
-    ) {
-        if self.warnings.is_enabled {
-            let output = StoredOutput::new(cli, shown, piped, exit_code);
-            self.note_unawaited_failures(output.checked(), span.clone());
-            self.review_writes(Write::all_of(output.checked(), span), Origin::Timer);
-        }
-    }
-
-    fn review_writes(&mut self, writes: Vec<Write>, origin: Origin) {
-        let commands = &mut self.warnings.failed_commands;
-        for write in writes {
+        for outcome in outcomes {
             // Another write to the key supersedes a refused one.
-            commands.retain(|command| write.key.is_none() || command.refused_key != write.key);
-            if let Some(failure) = write.into_failed_command(origin) {
+            if outcome.key.is_some() && !outcome.is_in_background {
+                commands.retain(|command| command.refused_key != outcome.key);
+            }
+            if let Some(failure) = FailedCommand::of(outcome, origin) {
                 commands.retain(|command| command.warning.span != failure.warning.span);
                 commands.push(failure);
             }
         }
+    }
+
+    fn warn_about(&mut self, command: FailedCommand) {
+        self.outcomes.mark_as_warned(&command.warning.span);
+        self.warnings.add(command.warning);
     }
 
     /// Returns true if a failed command has been reported, which may explain later failures.
@@ -261,7 +117,7 @@ impl ScriptState {
     pub(super) fn report_failed_operations(&mut self) {
         for command in std::mem::take(&mut self.warnings.failed_commands) {
             if command.is_operation {
-                self.warnings.add(command.warning);
+                self.warn_about(command);
             } else {
                 self.warnings.failed_commands.push(command);
             }
@@ -296,7 +152,7 @@ impl ScriptState {
                 || command.refused_key == loosely_checked_key
                 || (command.is_in_batch && checks_for_ok);
             if may_matter && !is_exempt {
-                self.warnings.add(command.warning);
+                self.warn_about(command);
             } else {
                 self.warnings.failed_commands.push(command);
             }

@@ -1,31 +1,24 @@
 //! Warnings about assertions that pass without showing what their author probably meant.
 
 mod failed_commands;
-mod failed_operations;
 mod fragments;
 mod known_differences;
-mod last_slot;
 mod negations;
 mod notes;
-mod pending_meets;
 mod pod_exits;
 mod stale_roles;
 mod undetected;
-mod unknown_ids;
 
 use crate::runner::interpreter::{Backend, ClusterView, ScriptState};
 use crate::runner::record::Sink;
-pub(crate) use failed_commands::FORGET_BAN;
 use failed_commands::FailedCommand;
-pub(crate) use failed_operations::short_name;
-pub(crate) use last_slot::{LAST_SLOT_CURE, SETSLOT_ON_REPLICA};
+pub(super) use failed_commands::Origin;
 pub(crate) use notes::RunNote;
 use notes::RunNotes;
-pub(crate) use pending_meets::unknown_node_in;
 use pod_exits::PodExits;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::step::{Operation, RedisCli, Step, quote_word};
+use sim_scenario::step::{RedisCli, Step, quote_word};
 use sim_store::time::Time;
 use stale_roles::StaleRole;
 pub(crate) use undetected::ENDS_UNDETECTED;
@@ -109,8 +102,6 @@ pub(super) struct Warnings {
     failed_commands: Vec<FailedCommand>,
     stale_roles: Vec<StaleRole>,
     last_action: LastAction,
-    /// The time of the last command that removed a node from a table.
-    last_removal: Option<Time>,
     reviewed_differences: usize,
     notes: RunNotes,
     pod_exits: PodExits,
@@ -129,6 +120,7 @@ impl ScriptState {
     /// Makes the run look for warnings, which takes time.
     pub fn enable_warnings(&mut self) {
         self.warnings.is_enabled = true;
+        self.enable_outcomes();
     }
 
     /// Passes the run's warnings to a sink, if it collects them.
@@ -180,20 +172,12 @@ impl dyn Backend<'_> + '_ {
             self.script_mut().warnings.last_action = action;
         }
         if step.after.is_none() {
-            self.review_outcome(step, begin);
-        }
-        if step.step.performs(Operation::Forget) || step.step.performs(Operation::RemoveNode) {
-            let due = self.now() + step.after.unwrap_or_default();
-            self.script_mut().warnings.last_removal = Some(due);
+            self.review_assertion(step, begin);
         }
     }
 
-    fn review_outcome(&mut self, step: &PlannedStep, begin: Time) {
+    fn review_assertion(&mut self, step: &PlannedStep, begin: Time) {
         match &step.step {
-            Step::Command(_) | Step::WaitForTool(_) => {
-                self.review_command();
-                self.note_failed_operations();
-            }
             Step::Ask => {}
             _ if step.is_auto_wait() => self.script_mut().report_failed_operations(),
             assertion if assertion.is_assertion() => {

@@ -18,9 +18,6 @@ pub(crate) struct RunNote {
 pub(super) struct RunNotes {
     about_timing: BTreeMap<usize, String>,
     about_input: BTreeMap<usize, String>,
-    pub(super) about_failures: BTreeMap<usize, String>,
-    /// The likely cause of the last redis-cli's failure, if the backend knew one before it ran.
-    pub(super) failure_hint: Option<String>,
 }
 
 impl ScriptState {
@@ -35,23 +32,18 @@ impl ScriptState {
         self.warnings.notes.about_input.entry(span.start).or_insert(text);
     }
 
-    pub(in crate::runner::interpreter) fn set_failure_hint(&mut self, hint: Option<String>) {
-        self.warnings.notes.failure_hint = hint;
-    }
-
-    /// Passes the run's notes to a sink, if it collects them. Call this before
-    /// [`report_warnings`](Self::report_warnings).
+    /// Passes the run's failed steps and notes to a sink, if it collects them.
     pub fn report_notes(&mut self, plan: &Plan, sink: &mut dyn Sink) {
+        if let Some(reported) = sink.failed_steps() {
+            reported.extend(self.failed_steps().cloned());
+        }
         let Some(reported) = sink.notes() else { return };
-        let RunNotes { about_timing, about_input, about_failures: mut notes, .. } =
-            std::mem::take(&mut self.warnings.notes);
+        let RunNotes { about_timing, about_input } = std::mem::take(&mut self.warnings.notes);
 
         // A warning or the timing says more than that a step has failed.
-        for warning in &self.warnings.found {
-            if warning.message == super::failed_commands::UNCHECKED_FAILURE {
-                notes.remove(&warning.span.start);
-            }
-        }
+        let failures = self.failed_steps().filter(|failure| !failure.has_warning);
+        let mut notes: BTreeMap<usize, String> =
+            failures.map(|failure| (failure.span.start, failure.describe(""))).collect();
         notes.extend(about_timing);
 
         let mut notes: BTreeSet<(usize, String)> = notes.into_iter().chain(about_input).collect();

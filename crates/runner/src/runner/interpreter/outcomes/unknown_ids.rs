@@ -1,7 +1,7 @@
 //! Recognises a command that failed because its node ID was copied from another cluster.
 
 use crate::runner::interpreter::ClusterView;
-use crate::runner::interpreter::warnings::pending_meets::unknown_node_in;
+use crate::runner::interpreter::outcomes::pending_meets::unknown_node_in;
 use sim_scenario::plan::{Plan, PlannedStep};
 
 /// Parts of the errors that are certain to be about a node ID, even if that is malformed.

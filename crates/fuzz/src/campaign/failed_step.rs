@@ -1,0 +1,80 @@
+//! The first step of the base scenario's script that fails without a check. A search then tests
+//! another script than its author meant.
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::BaseScenario;
+use crate::base::script::LineRole;
+use crate::campaign::Campaign;
+use crate::trial;
+use sim_runner::runner::failed_step::FailedStep;
+use sim_runner::runner::record::{Silence, Sink};
+use sim_runner::runner::warnings::collect_all;
+use sim_scenario::plan::Plan;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UncheckedFailure {
+    pub(crate) line: usize,
+    pub(crate) step: String,
+    /// A sentence with the error.
+    pub(crate) evidence: String,
+    /// The numbers of failing seeds and of all seeds, if the scenario's own seed is not among them.
+    pub(crate) other_seeds: Option<(usize, usize)>,
+    /// Whether the test cases run this step before their fault.
+    pub(crate) is_in_setup: bool,
+}
+
+impl Campaign {
+    /// Finds the first such step. `lines` has the number of each line of the script, which `run`
+    /// executes unless it has been rehearsed.
+    pub(crate) fn unchecked_failure(
+        &self,
+        lines: &[usize],
+        run: impl FnOnce(&Plan, &mut dyn Sink),
+    ) -> Option<UncheckedFailure> {
+        let base = self.ground.as_ref()?;
+        let plan = trial::load(&self.script()?).ok()?;
+        let Some(procedure) = &base.procedure else {
+            let mut failures = Vec::new();
+            collect_all(&mut Silence, None, Some(&mut failures), |sink| run(&plan, sink));
+            return UncheckedFailure::of(failures.first()?, &plan, base, lines);
+        };
+
+        let rehearsals = &procedure.rehearsals;
+        let first = rehearsals.iter().find_map(|run| run.unchecked_failures.first())?;
+        let mut failure = UncheckedFailure::of(first, &plan, base, lines)?;
+        if rehearsals[0].unchecked_failures.is_empty() {
+            let all = rehearsals.iter().flat_map(|run| &run.unchecked_failures);
+            let seeds = all.filter(|other| other.span == first.span).count();
+            failure.other_seeds = Some((seeds, rehearsals.len()));
+        }
+        Some(failure)
+    }
+}
+
+impl UncheckedFailure {
+    fn of(
+        failure: &FailedStep,
+        plan: &Plan,
+        base: &BaseScenario,
+        lines: &[usize],
+    ) -> Option<UncheckedFailure> {
+        let script = base.script.as_ref()?;
+        let start = failure.span.start;
+        let steps = plan.steps.iter().enumerate().filter(|(_, step)| step.span.start <= start);
+        let (index, planned) = steps.min_by_key(|(_, step)| start - step.span.start)?;
+
+        // The input of a session follows its step, with one entry on each line of the file.
+        let line_of = |offset| plan.source.location(offset).line;
+        let lines_after_step = line_of(start) - line_of(planned.span.start);
+        let step_line = script.executed.get(index)?.0;
+        Some(UncheckedFailure {
+            line: *lines.get(step_line + lines_after_step)?,
+            step: if lines_after_step == 0 { planned.text.clone() } else { failure.name.clone() },
+            evidence: failure.evidence(),
+            other_seeds: None,
+            is_in_setup: base.procedure.is_some()
+                || matches!(script.lines[step_line].role, LineRole::Setup | LineRole::Join),
+        })
+    }
+}

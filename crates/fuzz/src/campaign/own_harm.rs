@@ -1,0 +1,84 @@
+//! The outages and the losses that a procedure causes without any fault.
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::rehearsal::{OperationClock, Rehearsal};
+use crate::campaign::procedure::FailedLine;
+use crate::trial;
+use sim_runner::runner::Options;
+use sim_runner::story::narration::Names;
+use sim_runner::story::narrator::sentence;
+use sim_runner::story::{Story, data_loss};
+use sim_scenario::plan::Plan;
+use sim_store::rng::Seed;
+
+/// The worst results of a procedure's runs as written.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct OwnHarm {
+    pub(crate) longest_outage_us: u64,
+    /// Whether there were any keys to lose.
+    pub(crate) has_keys: bool,
+    pub(crate) loss: Option<OwnLoss>,
+}
+
+/// The acknowledged data that the worst run has lost.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct OwnLoss {
+    /// The last operation before the first loss. Its seeds are those with a loss of keys or of a
+    /// workload's writes.
+    pub(crate) place: FailedLine,
+    pub(crate) keys: usize,
+    pub(crate) writes: usize,
+    /// A sentence on the first loss.
+    pub(crate) reason: String,
+}
+
+impl OwnHarm {
+    /// Sums up the runs of `plan`. `place` makes a line from a seed, a number of seeds and the index of
+    /// a step.
+    pub(super) fn of(
+        plan: &Plan,
+        rehearsals: &[Rehearsal],
+        place: impl Fn(u64, usize, usize) -> FailedLine,
+    ) -> OwnHarm {
+        let outages = rehearsals.iter().map(|run| run.harm.longest_outage.0);
+        OwnHarm {
+            longest_outage_us: outages.max().unwrap_or_default(),
+            has_keys: rehearsals.iter().any(|run| run.harm.has_keys),
+            loss: worst_loss(plan, rehearsals, place),
+        }
+    }
+}
+
+fn worst_loss(
+    plan: &Plan,
+    rehearsals: &[Rehearsal],
+    place: impl Fn(u64, usize, usize) -> FailedLine,
+) -> Option<OwnLoss> {
+    // The order is reversed so that the scenario's own seed wins a tie.
+    let losses = |run: &Rehearsal| (run.harm.lost_keys, run.harm.lost_writes);
+    let worst = rehearsals.iter().rev().max_by_key(|run| losses(run))?;
+    let seeds = rehearsals.iter().filter(|run| losses(run) != (0, 0)).count();
+
+    // Only a story shows that a key has returned to an earlier value of the script's own.
+    let has_writes =
+        worst.harm.has_keys && plan.steps.iter().any(|planned| planned.step.may_write());
+    if seeds == 0 && !has_writes {
+        return None;
+    }
+    let options =
+        Options { seed: Some(Seed(worst.seed)), without_logs: true, ..Options::default() };
+    let mut clock = OperationClock::default();
+    let story = Story::of(plan, &options, &mut clock);
+    trial::count_events(&story.summary);
+
+    let names = Names::in_full(&plan.roster);
+    let (at, reason) = data_loss::first_loss(&story, &names)?;
+    let step = clock.begun_by(at).last().map_or(0, |&(_, index)| index);
+    Some(OwnLoss {
+        place: place(worst.seed, seeds, step),
+        keys: story.data.lost().len(),
+        writes: data_loss::lost_write_count(&story),
+        reason: sentence(&reason, &names),
+    })
+}

@@ -1,0 +1,137 @@
+//! Every command that runs a script reports each kind of failed step, and none for its twin.
+
+use sim_runner::runner::Options;
+use sim_runner::runner::record::Silence;
+use sim_runner::story::Story;
+
+use crate::common;
+use crate::support::project::{Project, unwrapped};
+use crate::support::size::sample;
+
+const HEADER: &str = "cluster = { masters = 3, replicas-per-master = 1, formed = true }\n\
+                      config = { cluster-node-timeout = 500, appendonly = true }\n\
+                      script.auto-wait = true\n";
+
+/// Each failing line, its harmless twin, and a text that every report has.
+const FAILURES: [(&str, &str, &str); 8] = [
+    ("redis-cli -p 7000 cluster forget abc", "redis-cli -p 7000 save", "Unknown node abc"),
+    ("redis-cli -p 7000 set foo 1", "redis-cli -c -p 7000 set foo 1", "MOVED 12182"),
+    ("stop 7004, on 7004 save, start 7004", "on 7004 save, stop 7004, start 7004", "refused"),
+    ("redis-cli -t 5 -p 7000 save", "redis-cli -n 0 -p 7000 save", "Unrecognized option"),
+    (
+        "redis-cli --cluster del-node 127.0.0.1:7000 {7001.id}",
+        "redis-cli --cluster rebalance 127.0.0.1:7000",
+        "is not empty",
+    ),
+    (
+        "redis-cli --cluster call 127.0.0.1:7000 config set nothing 1",
+        "redis-cli --cluster call 127.0.0.1:7000 config set maxclients 99",
+        "Unsupported CONFIG",
+    ),
+    (
+        "rolling restart 7004 7005 without volume readiness cluster-ok",
+        "rolling restart 7004 7005 readiness cluster-ok",
+        "does not become ready",
+    ),
+    (
+        "on 7003 client pause 5300 write, on 7000 incr bar, failover 7003, wait 6s",
+        "on 7000 incr bar, failover 7003, wait 6s",
+        "timed out",
+    ),
+];
+
+/// Sound scripts, as the lines before and after the place of the failure.
+const SCRIPTS: [(&[&str], &[&str]); 3] = [
+    (&[], &[]),
+    (&["set a 1", "restart 7005"], &["expect get a = 1"]),
+    (&["# prepare", "cluster nodes"], &["failover 7005", "expect slots are served"]),
+];
+
+const READERS: [&str; 9] = [
+    "run a.toml",
+    "run --quiet a.toml",
+    "test --update a.toml",
+    "sweep a.toml --seeds 1..2",
+    "timeline a.toml",
+    "why a.toml",
+    "page a.toml --output a.html",
+    "fuzz a.toml --seeds 0..0 --profile partitions",
+    "serve a.toml --port 0 -- true",
+];
+
+fn project(before: &[&str], line: &str, after: &[&str]) -> Project {
+    let steps = [before, &[line], after].concat().join("\n");
+    Project::with(&[("a.toml", &format!("{HEADER}script.steps = '''\n{steps}\n'''\n"))])
+}
+
+/// Returns what a command reports, without the transcript, which always has the error.
+fn report(project: &Project, reader: &str) -> String {
+    let finished = unwrapped(project.sim(reader));
+    match reader.split(' ').next() {
+        Some("run") => finished.stderr,
+        Some("page") => project.read("a.html"),
+        _ => finished.stdout + &finished.stderr,
+    }
+}
+
+fn reports_failure(report: &str) -> bool {
+    let phrases =
+        ["no step checks", "` failed", " failed in the script", " failed, so", "timed out"];
+    phrases.iter().any(|phrase| report.contains(phrase))
+}
+
+#[test]
+#[ignore = "slow"]
+fn each_kind_of_failure_is_in_every_report() {
+    for (index, (failing, sound, text)) in FAILURES.into_iter().enumerate() {
+        let scripts = SCRIPTS.into_iter().cycle().skip(index).take(SCRIPTS.len());
+        for (before, after) in sample(1, scripts) {
+            let (failing, sound) = (project(before, failing, after), project(before, sound, after));
+            for reader in READERS {
+                let found = report(&failing, reader);
+                let context = format!("`sim {reader}` on\n{}", failing.read("a.toml"));
+                assert!(reports_failure(&found) && found.contains(text), "{context}\n{found}");
+                if reader.starts_with("fuzz") {
+                    let line = format!("ine {} failed", 5 + before.len());
+                    assert!(found.contains(&line), "{context}\n{found}");
+                }
+
+                // The code of the page has these phrases too.
+                if !reader.starts_with("page") {
+                    let found = report(&sound, reader);
+                    assert!(!reports_failure(&found), "the twin of {context}\n{found}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn a_timeline_says_when_a_write_was_refused() {
+    let project = project(&["set b 1", "partition 7000 clients | rest"], "set b 2", &["heal"]);
+    let opening = unwrapped(project.sim("timeline a.toml")).stdout;
+    let position = |text| opening.find(text).unwrap_or_else(|| panic!("{opening}"));
+    assert!(position("was split") < position("`set b 2` failed a"));
+    assert!(position("CLUSTERDOWN The cluster is down.") < position("The partition healed"));
+}
+
+#[test]
+fn an_outage_is_explained_by_the_missing_failover() {
+    for (replica, master) in [("7003", "7000"), ("7004", "7001")] {
+        let steps = format!("stop {replica}, kill {master}, wait 100ms");
+        let project = project(&[], &steps, &["wait 5s", "expect slots are served"]);
+        let reason = format!("{replica}, the only replica of {master}, does not take over");
+        unwrapped(project.sim("run a.toml")).assert(1, &[&reason]).assert_lacks("is not running");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn no_shipped_scenario_has_a_failed_step() {
+    for (file, text) in common::files_below("scenarios", "toml") {
+        let Ok(plan) = sim_scenario::load("a.toml", text.as_bytes(), &[]) else { continue };
+        let options = Options { without_logs: true, ..Options::default() };
+        let failed = Story::of(&plan, &options, &mut Silence).failed_steps;
+        assert!(failed.is_empty(), "{}: {failed:?}", file.display());
+    }
+}
