@@ -109,7 +109,8 @@ fn a_check_of_the_nodes_is_not_repeated_after_a_fault() {
     let earlier = search(&project, " --profile earlier.toml");
     let mut words = earlier.assert(1, &[]).stdout.split_whitespace();
     words.find(|word| *word == "--show");
-    search(&project, &format!(" --show {}", words.next().unwrap())).assert(0, &["kill 7003"]);
+    search(&project, &format!(" --show {}", words.next().unwrap()))
+        .assert(0, &["Violation: expect 7003 is master"]);
 }
 
 /// A sound procedure and a flawed one, each with the start of its report.
@@ -122,7 +123,7 @@ const PAIRS: [[(&str, &str); 2]; 10] = [
         ("start 7006; ADD_7006; expect 7006 is master; REMOVE_7003", "FAILED: after the script"),
     ],
     [
-        ("failover 7003; expect 7003 is master; expect 7000 is replica of 7003", "PASSED"),
+        ("failover 7003; expect 7003 is master; expect 7000 is replica of 7003", "EXPOSED during"),
         ("failover 7000; expect 7000 is master", "Line 6 failed"),
     ],
     [

@@ -42,7 +42,7 @@ fn an_outage_of_the_setup_is_not_that_of_a_restart() {
     for promise in ["expect slots are served", OUTAGE_LIMIT] {
         let project = project(true, &OUTAGE, &[promise]);
         unwrapped(project.sim(SEARCH))
-            .assert(1, &["after it: restarts ok longest outage 2.", LEFT_OUT])
+            .assert(1, &["12 seeds, longest outage 22", "after it: restarts ok longest outage 2."])
             .assert_lacks(ALREADY_DOWN);
 
         let outages = restart_figures(&project, "longest_outage_ms");

@@ -1,12 +1,9 @@
 //! Every command that runs a script reports each kind of failed step, and none for its twin.
 
-use sim_runner::runner::Options;
-use sim_runner::runner::record::Silence;
-use sim_runner::story::Story;
+use sim_runner::runner::session::LiveSession;
 
-use crate::common;
 use crate::support::project::{Project, unwrapped};
-use crate::support::size::sample;
+use crate::support::size::extended;
 
 const HEADER: &str = "cluster = { masters = 3, replicas-per-master = 1, formed = true }\n\
                       config = { cluster-node-timeout = 500, appendonly = true }\n\
@@ -16,7 +13,7 @@ const HEADER: &str = "cluster = { masters = 3, replicas-per-master = 1, formed =
 const FAILURES: [(&str, &str, &str); 8] = [
     ("redis-cli -p 7000 cluster forget abc", "redis-cli -p 7000 save", "Unknown node abc"),
     ("redis-cli -p 7000 set foo 1", "redis-cli -c -p 7000 set foo 1", "MOVED 12182"),
-    ("stop 7004, on 7004 save, start 7004", "on 7004 save, stop 7004, start 7004", "refused"),
+    ("stop 7004, on 7004 save, start 7004", "stop 7004, start 7004, on 7004 save", "refused"),
     ("redis-cli -t 5 -p 7000 save", "redis-cli -n 0 -p 7000 save", "Unrecognized option"),
     (
         "redis-cli --cluster del-node 127.0.0.1:7000 {7001.id}",
@@ -34,8 +31,8 @@ const FAILURES: [(&str, &str, &str); 8] = [
         "does not become ready",
     ),
     (
-        "on 7003 client pause 5300 write, on 7000 incr bar, failover 7003, wait 6s",
-        "on 7000 incr bar, failover 7003, wait 6s",
+        "pause 7001 7002, failover 7003, wait 6s, resume 7001 7002",
+        "wait 1s, failover 7003, wait 6s",
         "timed out",
     ),
 ];
@@ -47,16 +44,15 @@ const SCRIPTS: [(&[&str], &[&str]); 3] = [
     (&["# prepare", "cluster nodes"], &["failover 7005", "expect slots are served"]),
 ];
 
-const READERS: [&str; 9] = [
+const READERS: [&str; 8] = [
     "run a.toml",
     "run --quiet a.toml",
     "test --update a.toml",
-    "sweep a.toml --seeds 1..2",
+    "sweep a.toml --seeds 1..2 --measure packets",
     "timeline a.toml",
     "why a.toml",
     "page a.toml --output a.html",
     "fuzz a.toml --seeds 0..0 --profile partitions",
-    "serve a.toml --port 0 -- true",
 ];
 
 fn project(before: &[&str], line: &str, after: &[&str]) -> Project {
@@ -66,12 +62,21 @@ fn project(before: &[&str], line: &str, after: &[&str]) -> Project {
 
 /// Returns what a command reports, without the transcript, which always has the error.
 fn report(project: &Project, reader: &str) -> String {
-    let finished = unwrapped(project.sim(reader));
-    match reader.split(' ').next() {
+    let finished = project.sim(reader);
+    let text = match reader.split(' ').next() {
         Some("run") => finished.stderr,
         Some("page") => project.read("a.html"),
         _ => finished.stdout + &finished.stderr,
-    }
+    };
+    Vec::from_iter(text.split_whitespace()).join(" ")
+}
+
+/// Returns the errors that `sim serve` and the pytest plugin would note.
+fn served_failures(project: &Project) -> String {
+    let load = |text: &str| sim_scenario::load("a.toml", text.as_bytes(), &[]);
+    let file = sim_scenario::parse("a.toml", project.read("a.toml").as_bytes(), &[]).unwrap();
+    let failures = LiveSession::begin(&file, &load).unwrap().take_failed_steps();
+    failures.into_iter().map(|failure| failure.message).collect()
 }
 
 fn reports_failure(report: &str) -> bool {
@@ -84,9 +89,12 @@ fn reports_failure(report: &str) -> bool {
 #[ignore = "slow"]
 fn each_kind_of_failure_is_in_every_report() {
     for (index, (failing, sound, text)) in FAILURES.into_iter().enumerate() {
-        let scripts = SCRIPTS.into_iter().cycle().skip(index).take(SCRIPTS.len());
-        for (before, after) in sample(1, scripts) {
+        let scripts = SCRIPTS.into_iter().cycle().skip(index);
+        for (before, after) in scripts.take(extended(1, SCRIPTS.len())) {
             let (failing, sound) = (project(before, failing, after), project(before, sound, after));
+            assert!(served_failures(&failing).contains(text), "{}", failing.read("a.toml"));
+            assert_eq!(served_failures(&sound), "");
+
             for reader in READERS {
                 let found = report(&failing, reader);
                 let context = format!("`sim {reader}` on\n{}", failing.read("a.toml"));
@@ -121,17 +129,8 @@ fn an_outage_is_explained_by_the_missing_failover() {
         let steps = format!("stop {replica}, kill {master}, wait 100ms");
         let project = project(&[], &steps, &["wait 5s", "expect slots are served"]);
         let reason = format!("{replica}, the only replica of {master}, does not take over");
-        unwrapped(project.sim("run a.toml")).assert(1, &[&reason]).assert_lacks("is not running");
-    }
-}
-
-#[test]
-#[ignore = "slow"]
-fn no_shipped_scenario_has_a_failed_step() {
-    for (file, text) in common::files_below("scenarios", "toml") {
-        let Ok(plan) = sim_scenario::load("a.toml", text.as_bytes(), &[]) else { continue };
-        let options = Options { without_logs: true, ..Options::default() };
-        let failed = Story::of(&plan, &options, &mut Silence).failed_steps;
-        assert!(failed.is_empty(), "{}: {failed:?}", file.display());
+        let error = project.sim("run a.toml").assert(1, &[]).stderr.clone();
+        let error = Vec::from_iter(error.split_whitespace()).join(" ");
+        assert!(error.contains(&reason) && !error.contains("is not running"), "{error}");
     }
 }

@@ -5,7 +5,8 @@ use crate::campaign::Campaign;
 use crate::causes::RuleChange;
 use crate::profile::Profile;
 use crate::trial::change::with_version;
-use sim_scenario::file::ScenarioFile;
+use sim_scenario::file::{ScenarioFile, ScriptStep};
+use sim_scenario::step::is_container_tool;
 use sim_store::rules::Version;
 use sim_store::rules::version::Release::{self, Redis, Valkey};
 
@@ -29,6 +30,9 @@ const FORMER_MODELS: [FormerModel; 10] = [
     FormerModel { series: Valkey(9, 0, 0), model_series: Valkey(9, 1, 0), last_format: 9 },
 ];
 
+/// The last format that stored a pasted command as the step that it stood for, such as `stop redis-1`.
+const LAST_WITH_REWRITTEN_COMMANDS: u32 = 12;
+
 /// Replaces each setting of `stored` that is the form in which `format` stored that of `requested`.
 pub(super) fn update(stored: &mut Campaign, format: u32, requested: &Campaign) {
     let mut new_version = None;
@@ -47,10 +51,27 @@ pub(super) fn update(stored: &mut Campaign, format: u32, requested: &Campaign) {
         if let Some(version) = new_version {
             file = with_version(file, version);
         }
+        if format <= LAST_WITH_REWRITTEN_COMMANDS && has_same_steps(&file, &base.file) {
+            file.script = base.file.script.clone();
+        }
         if file == base.file || earlier_file(base) == Some(file) {
             stored.ground = Some(base.clone());
         }
     }
+}
+
+/// Returns true if two scripts differ at most in the commands of container tools in `current`.
+fn has_same_steps(stored: &ScenarioFile, current: &ScenarioFile) -> bool {
+    let is_pasted = |step: &ScriptStep| {
+        let ScriptStep::Line(line) = step else { return false };
+        line.split_whitespace().any(is_container_tool)
+    };
+    let (stored, current) = (&stored.script.value.steps, &current.script.value.steps);
+    stored.len() == current.len()
+        && stored
+            .iter()
+            .zip(current)
+            .all(|(old, new)| old.value == new.value || is_pasted(&new.value))
 }
 
 /// Returns the stored and the requested model, if the first stood in for the second in `format`.

@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use crate::base::promises::{PROMISE_OF_SERVICE, is_promise_of_service};
+use crate::base::promises::{PROMISE_OF_SERVICE, is_about_clients, is_promise_of_service};
 use crate::base::scope::PromiseScope;
 use crate::base::script::{LineRole, UserScript};
 use crate::base::topology::Topology;
@@ -223,7 +223,14 @@ impl BaseScenario {
             return;
         }
 
-        let Ok(without_faults) = self.without_faults(&Profile::default()) else { return };
+        let Ok(without_faults) = self.without_faults(&Profile::default()) else {
+            // A check names a node that only the replaced steps start.
+            candidates.retain(|line| line.follows_fault && !line.is(is_about_clients));
+            for line in candidates {
+                line.role = LineRole::ScriptOnly;
+            }
+            return;
+        };
         let broken_without_faults = promise::broken_in_model(&without_faults);
         if broken_without_faults.is_empty() {
             return;

@@ -113,7 +113,7 @@ pub(crate) fn without_kubectl_scope(mut line: Line) -> Line {
     let Ok(Some(command)) = ToolCommand::read(&words[program..]) else { return line };
 
     if command.subcommand.text == "rollout" {
-        drop_flags(&mut line, command.rest, |name| SCOPES.contains(&name));
+        drop_flags(&mut line, command.rest, |_| true);
     }
     let is_pod_step = POD_STEPS.contains(&command.subcommand.text.as_str());
     drop_flags(&mut line, &words[program + 1..], |name| is_pod_step || SCOPES.contains(&name));

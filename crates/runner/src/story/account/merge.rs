@@ -10,6 +10,7 @@ use sim_store::time::Span;
 
 /// The most facts among which there is room for details.
 const DETAILED_MAX: usize = 11;
+const FAILOVER: StepKind = StepKind::Operation(Operation::Failover);
 
 /// Merges a fact into its predecessor. Returns false if they need separate sentences.
 pub(super) fn absorb<'s>(earlier: &mut Timed<'s>, next: &Timed<'s>) -> bool {
@@ -107,8 +108,8 @@ pub(super) fn add_failure<'s>(facts: &mut Vec<Timed<'s>>, failure: &Timed<'s>) {
     if let Fact::StepFailed(step) = failure.fact {
         let same = facts.iter().rposition(|timed| is_failure_of(timed, step));
         match same {
-            // The operation has the time of the timeout, rather than that of the request.
-            Some(_) if step.cause == FailureCause::FailoverExpired => return,
+            // The operation names the node, and has the time of a timeout.
+            Some(_) if step.kind == FAILOVER => return,
             Some(index) if facts[index].occurrences == 1 => drop(facts.remove(index)),
             _ => {}
         }
@@ -124,13 +125,12 @@ pub(super) fn add_failure<'s>(facts: &mut Vec<Timed<'s>>, failure: &Timed<'s>) {
 
 fn is_failure_of(timed: &Timed<'_>, step: &FailedStep) -> bool {
     let Fact::Cluster(change) = timed.fact else { return false };
-    let is_failover = step.kind == StepKind::Operation(Operation::Failover);
     match (change, step.cause) {
         (ClusterChange::FailedFailover(_, FailoverFailure::TimedOut), cause) => {
             cause == FailureCause::FailoverExpired && timed.at >= step.at
         }
         (ClusterChange::FailedFailover(..), FailureCause::ErrorReply) => {
-            is_failover && timed.at <= step.at
+            step.kind == FAILOVER && timed.at <= step.at
         }
         (ClusterChange::FailedCommand(name), FailureCause::GaveUp) => {
             step.name.ends_with(name) && timed.at <= step.at

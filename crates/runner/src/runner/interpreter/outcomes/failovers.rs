@@ -111,6 +111,9 @@ fn checks_role(planned: &PlannedStep, node: NodeNo) -> bool {
     };
     match &planned.step {
         Step::Expect(condition) => condition.contains(&is_about_role),
+        Step::ExpectReply(query) if !query.negated => {
+            query.role_condition().is_some_and(|role| is_about_role(&role))
+        }
         // A confirmed failover that never comes violates this invariant.
         Step::ExpectInvariants(named) => named[..] == [Invariant::MovedSlotsStayMoved],
         _ => false,
