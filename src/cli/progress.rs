@@ -60,6 +60,8 @@ pub(super) struct Progress {
     /// Whether stdout is also a terminal, in which case normal output can overwrite the progress
     /// line.
     shares_terminal: bool,
+    /// The time since the work began, which may have had earlier indicators.
+    clock: Stopwatch,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -109,11 +111,22 @@ impl Progress {
 
     /// Like [`Progress::start`], but logs occasional lines when stderr is not a terminal.
     pub(super) fn start_logged(describe: impl Fn(u64) -> String + Send + 'static) -> Progress {
-        if io::stderr().is_terminal() {
-            return Progress::start(describe);
-        }
+        Progress::continue_logged(Stopwatch::start(), describe)
+    }
+
+    /// Like [`Progress::start_logged`], for a phase of work that began on `clock`.
+    pub(super) fn continue_logged(
+        clock: Stopwatch,
+        describe: impl Fn(u64) -> String + Send + 'static,
+    ) -> Progress {
         let mut progress = Progress::on(Box::new(io::stderr()));
-        progress.log(FIRST_LINE, describe);
+        progress.clock = clock;
+        if io::stderr().is_terminal() {
+            progress.shares_terminal = io::stdout().is_terminal();
+            progress.draw(QUIET, describe);
+        } else {
+            progress.log(FIRST_LINE, describe);
+        }
         progress
     }
 
@@ -121,7 +134,8 @@ impl Progress {
         let quiet = Stopwatch::start();
         let state = ProgressState { terminal, quiet, shown: 0, mid_line: false, is_over: false };
         let line = Arc::new(ProgressLine { state: Mutex::new(state), end: Condvar::new() });
-        Progress { position: Arc::default(), line, shares_terminal: true, thread: None }
+        let clock = Stopwatch::start();
+        Progress { position: Arc::default(), line, shares_terminal: true, clock, thread: None }
     }
 
     /// Spawns the thread that draws the line. If spawning fails, no progress is shown.
@@ -144,7 +158,7 @@ impl Progress {
     /// Returns a function that formats the elapsed time and the current position.
     fn message<F: Fn(u64) -> String>(&self, describe: F) -> impl Fn() -> String + use<F> {
         let position = Arc::clone(&self.position);
-        let watch = Stopwatch::start();
+        let watch = self.clock;
         move || {
             let text = describe(position.load(Ordering::Relaxed));
             format!("running for {} s: {text}", watch.elapsed().as_secs())

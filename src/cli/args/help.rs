@@ -41,7 +41,8 @@ Exit codes:
        unknown
   101  internal error: a bug in sim
   130  interrupted by SIGINT (143: by SIGTERM)
-  `sim fuzz` fails for a new violation, but not for a known finding.
+  `sim fuzz` fails for a new violation, and if an `expect` step of its scenario
+  fails, even for a known cause. Other known findings give 0.
   `sim serve -- COMMAND` exits with COMMAND's exit code.";
 
 /// Returns the command-line definition with grouped help.

@@ -44,6 +44,7 @@ use sim_fuzz::profile::{Profile, VariedSetting};
 use sim_fuzz::report::{effects, replay};
 use sim_fuzz::shrink::Effort;
 use sim_fuzz::{BaseScenario, embed_files, shrink, trial};
+use sim_runner::runner::stopwatch::Stopwatch;
 use sim_scenario::units;
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
@@ -99,6 +100,10 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     choose_early_output(&mut run, args, &limits);
     show::note_unsaved_input(args);
     exhaustive::announce(&run, err)?;
+    if run.campaign.profile.exhaustive.is_none() {
+        // The message is only informational, so ignore write errors.
+        let _ = writeln!(err, "{}", status::announcement(&run, &limits));
+    }
     if limits.time.is_none_or(|time| time >= LONG_SEARCH) {
         note_slow_build();
     }
@@ -114,6 +119,7 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
         replay,
         base_args: show::base_args(args, &run.campaign),
         reports_early: run.reports_first,
+        clock: Stopwatch::start(),
     };
     let (CampaignOutcome { findings, unfinished }, throughput) =
         run.search(&limits, &mut printer)?;
@@ -401,6 +407,7 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
         replay,
         base_args: show::base_args_for_dir(dir, &run.campaign),
         reports_early: run.reports_first,
+        clock: Stopwatch::start(),
     };
 
     let gaps = run.state.gaps();

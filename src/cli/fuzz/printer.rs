@@ -10,6 +10,7 @@ use sim_fuzz::campaign::Finding;
 use sim_fuzz::driver::{ActivityGuard, CampaignActivity, CampaignObserver};
 use sim_fuzz::remedy::{PartialRemedy, RemedyReport};
 use sim_fuzz::report::{CampaignReport, ReplayCache, ReplayCommand, entry, json, remedy};
+use sim_runner::runner::stopwatch::Stopwatch;
 
 pub(super) struct ResultPrinter<'a> {
     pub(super) out: &'a mut dyn io::Write,
@@ -20,11 +21,13 @@ pub(super) struct ResultPrinter<'a> {
     pub(super) base_args: Vec<String>,
     /// Whether text is printed during the search. Otherwise, it all waits for the verdict.
     pub(super) reports_early: bool,
+    /// The time since the command began, which the progress of every phase shows.
+    pub(super) clock: Stopwatch,
 }
 
 impl CampaignObserver for ResultPrinter<'_> {
     fn begin(&mut self, activity: CampaignActivity) -> Option<ActivityGuard> {
-        Some(Box::new(Progress::start_logged(move |_| status::activity(&activity))))
+        Some(Box::new(Progress::continue_logged(self.clock, move |_| status::activity(&activity))))
     }
 
     fn counterexample(&mut self, first: &Finding, replays: &ReplayCache) -> io::Result<()> {

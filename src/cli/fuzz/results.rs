@@ -36,6 +36,7 @@ pub(super) fn publish(
     let CampaignRun { campaign, state, answer, replays, .. } = run;
     let mut verdict = state.verdict(campaign, run.fail_on);
     verdict.lacks_cases |= was_interrupted;
+    verdict.has_stopped_early = run.has_stopped_early();
     let mut context = ReportContext {
         replay: printer.replay.clone(),
         details: run.dir.as_ref().map(|dir| dir.path().join(TEXT_REPORT)),

@@ -6,11 +6,14 @@ use std::time::Duration;
 use crate::cli::error::CliError;
 use crate::cli::fuzz::INCOMPLETE;
 use crate::cli::signal::Signal;
+use sim_fuzz::BaseScenario;
 use sim_fuzz::campaign::ShrinkProgress;
-use sim_fuzz::driver::{CampaignActivity, SearchProgress, Throughput, UnfinishedWork};
+use sim_fuzz::driver::{
+    CampaignActivity, CampaignRun, Limits, SearchProgress, Throughput, UnfinishedWork,
+};
 use sim_fuzz::trial::PhaseProgress;
 use sim_scenario::durations::approx_duration;
-use sim_scenario::units::plural;
+use sim_scenario::units::{human, plural};
 use sim_store::time::Span;
 
 /// Where a campaign keeps its state. Only one with a directory can be resumed.
@@ -18,6 +21,29 @@ use sim_store::time::Span;
 pub(super) enum CampaignStorage {
     Directory,
     Memory,
+}
+
+/// States what a random search is about to run.
+pub(super) fn announcement(run: &CampaignRun, limits: &Limits) -> String {
+    let cases = plural(run.state.remaining(limits.last) as usize, "random test case");
+    let length = |time: Duration| human(Span(time.as_micros() as u64));
+    let work = match limits.time {
+        None => cases,
+        Some(time) if limits.last == u64::MAX => format!("random test cases for {}", length(time)),
+        Some(time) => format!("{cases}, for at most {}", length(time)),
+    };
+    let servers = if run.server.is_some() {
+        "a real server".to_owned()
+    } else {
+        format!("the model of {}", run.campaign.version())
+    };
+    let has_promises = run.campaign.ground.as_ref().is_some_and(BaseScenario::has_promises);
+    let end = if run.stops_at_counterexample && has_promises {
+        ", until a promise is broken"
+    } else {
+        ""
+    };
+    format!("running {work} on {servers}{end}")
 }
 
 pub(super) fn activity(activity: &CampaignActivity) -> String {

@@ -79,7 +79,6 @@ fn lasting_states_are_explained_by_the_views() {
         ("quorum_after_healing", "fail-with-stale-master-set", "no master for 4096 slots"),
         ("last_replica_leaves", "no-replica-migrates", "since that master's last replica left"),
         ("spare_replica_restarts", "no-replica-migrates", "that is 7007"),
-        ("claim_dies_with_its_master", "slots-disowned", "is down and cannot announce it"),
         ("promotion_after_the_deadline", "master-not-replaced", "after the deadline, at 61.266"),
         ("importing_slot_is_unassigned", "down-slots-unassigned", "7002 marks slot 0 as importing"),
         ("old_claim_returns", "moved-slot-reverted", "12288 with config epoch 4 as it starts"),

@@ -13,6 +13,7 @@ mod first_new;
 mod gate;
 mod generation;
 mod listings;
+mod new_findings;
 mod options;
 mod own_cluster;
 mod procedures;

@@ -236,8 +236,8 @@ fn reaching_the_time_limit_is_a_normal_end() {
     let project = Project::with(&[]);
     let finished = project.sim("fuzz --for 200ms --jobs 1 --out hunt");
     assert!(matches!(finished.code, Some(0 | 1 | 3)), "{finished:?}");
-    // A slow machine also logs its progress.
-    let messages = finished.stderr.lines().filter(|line| !line.starts_with("running for "));
+    // The search announces itself, and a slow machine also logs its progress.
+    let messages = finished.stderr.lines().filter(|line| !line.starts_with("running "));
     assert_eq!(messages.count(), 1, "{finished:?}");
     assert_fits(&finished.assert_lacks("error").stdout);
     assert!(project.has("hunt/report.txt") && project.has("hunt/report.html"));

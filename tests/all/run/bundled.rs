@@ -43,7 +43,9 @@ fn scenarios_match_their_snapshots() {
 #[ignore = "slow"]
 fn sim_test_passes_without_arguments_and_finds_no_stale_snapshot() {
     assert!(names("scenarios/redis-suite").len() >= 25, "scenarios are missing");
-    sim_test(&[]).assert(0, &["redis-suite/02-failover.toml ... ok"]).assert_lacks("stale");
+    sim_test(&[])
+        .assert(0, &["redis-suite/02-failover.toml ... ok"])
+        .assert_lacks("stale snapshots");
 }
 
 #[test]

@@ -73,8 +73,8 @@ invariants! {
     OwnedSlotsStayAssigned = "owned-slots-stay-assigned", Safety, None,
         "a node never unassigns a slot that a live master still owns";
     ReplicasFollowMasters = "replicas-follow-masters", Safety, Some(Convergence),
-        "once faults stop, every replica follows a master, never another replica or a \
-            replaced node";
+        "among nodes that reach each other, every replica comes to follow a master, never \
+            another replica or a replaced node";
     FailNeedsAMajority = "fail-requires-quorum" | "fail-needs-a-majority", Safety, None,
         "a node is marked as FAIL only after a majority of masters has reported it";
     MinoritiesStopServing = "minority-stops-serving" | "minorities-stop-serving",
@@ -108,22 +108,22 @@ invariants! {
         "a replica with the shard's data replaces a lost master if a majority of masters can \
             vote";
     NodesComeToAgree = "slot-maps-converge" | "nodes-come-to-agree", Liveness, Some(Convergence),
-        "once faults stop, all nodes agree on the owner of every slot";
+        "nodes that reach each other and the owner of a slot come to agree on that owner";
     ClustersComeBack = "cluster-state-recovers" | "clusters-come-back",
         Liveness, Some(Availability),
-        "once faults stop, every node reports cluster_state:ok if all slots have a live \
-            owner";
+        "a node that reaches a majority of masters comes to report cluster_state:ok if all \
+            slots have a live owner that it has heard from";
     OldMastersBecomeReplicas = "old-masters-become-replicas", Liveness, Some(Convergence),
         "a master that was replaced during an outage rejoins as a replica";
     EpochsComeToDiffer = "unique-config-epochs" | "epochs-come-to-differ",
         Liveness, Some(Convergence),
-        "once faults stop, no two masters with slots share a config epoch";
+        "two masters with slots that reach each other do not keep the same config epoch";
     OrphansGetReplicas = "orphans-get-replicas", Liveness, Some(Convergence),
         "an orphaned master gets a replica from a master that has one to spare";
     FailIsCleared = "fail-is-cleared", Liveness, Some(Convergence),
-        "once faults stop, no live node remains marked as FAIL";
+        "a node does not keep a failure flag on a live node that it reaches";
     MembershipIsMutual = "membership-is-mutual", Liveness, Some(Convergence),
-        "once faults stop, if node A knows node B, then B knows A";
+        "if two nodes reach each other and one knows the other, both come to know each other";
     MovedSlotsStayMoved = "no-ownership-rollback" | "moved-slots-stay-moved",
         Liveness, Some(Convergence),
         "a confirmed slot migration or failover is never reverted";
@@ -133,8 +133,8 @@ invariants! {
         "once a quorum and a copy of each shard are healthy and connected, their slots are \
             served within a bounded time";
     Convergence = "convergence", Liveness, Some(Convergence),
-        "once faults stop, roles and slot owners stop changing, the nodes agree, and \
-            replicas are in sync";
+        "among nodes that reach each other, roles and slot owners stop changing, the nodes \
+            agree, and replicas are in sync";
     SingleOwner = "single-owner", Safety, Some(SingleOwner),
         "two masters accept writes for the same slot only for a bounded time";
 }

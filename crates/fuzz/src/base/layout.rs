@@ -83,6 +83,21 @@ impl Layout {
         chains.find(|&(_, between)| self.master_of(between) == Some(master))
     }
 
+    /// Returns a replica that `master` had in the `earlier` layout, with the other master that it has now.
+    pub(crate) fn replica_that_left(
+        &self,
+        earlier: &Layout,
+        master: NodeNo,
+    ) -> Option<(NodeNo, NodeNo)> {
+        let mut replicas =
+            self.members().filter_map(|(node, _)| Some((node, self.master_of(node)?)));
+        replicas.find(|&(node, other)| {
+            earlier.master_of(node) == Some(master)
+                && other != master
+                && earlier.owners().any(|owner| owner == other)
+        })
+    }
+
     /// Returns true if a replica has the same master in both layouts.
     pub(crate) fn has_same_master(&self, other: &Layout, replica: NodeNo) -> bool {
         let master = |layout: &Layout| layout.members[replica.index()]?.master;

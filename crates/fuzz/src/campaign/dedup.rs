@@ -33,9 +33,15 @@ pub(crate) fn findings(
     shrink: &(dyn Fn(Seed, &Signature) -> ShrinkAttempt + Sync),
     should_continue: &dyn Fn(ShrinkProgress) -> bool,
 ) -> Vec<Finding> {
-    let mut queue = selection::sample(tally);
-    queue.retain(is_wanted);
-    shrink_missing(&queue, cache, shrink, should_continue);
+    // Each dismissed test case brings another one into the sample.
+    let queue = loop {
+        let mut queue = selection::sample(tally, cache);
+        queue.retain(is_wanted);
+        let is_complete = shrink_missing(&queue, cache, shrink, should_continue);
+        if !is_complete || !queue.iter().any(|hit| cache.is_dismissed(hit)) {
+            break queue;
+        }
+    };
 
     // The findings of an earlier pass stay, even if the sample has changed.
     let earlier = cache.found.iter().map(|(hit, _)| hit);
@@ -51,16 +57,18 @@ pub(crate) fn findings(
 
 /// Returns the findings that are already in `cache`, and whether they are all.
 pub(crate) fn cached_findings(tally: &Tally, cache: &mut ShrinkCache) -> (Vec<Finding>, bool) {
-    let is_complete = selection::sample(tally).iter().all(|hit| cache.shrunk.contains_key(hit));
+    let is_complete =
+        selection::sample(tally, cache).iter().all(|hit| cache.shrunk.contains_key(hit));
     (findings(tally, cache, &|_| true, &|_, _| Err(Postponed), &|_| false), is_complete)
 }
 
+/// Returns false if some test case is left to shrink.
 fn shrink_missing(
     queue: &[Hit],
     cache: &mut ShrinkCache,
     shrink: &(dyn Fn(Seed, &Signature) -> ShrinkAttempt + Sync),
     should_continue: &dyn Fn(ShrinkProgress) -> bool,
-) {
+) -> bool {
     let missing: Vec<&Hit> = queue.iter().filter(|hit| !cache.shrunk.contains_key(hit)).collect();
     let mut progress = ShrinkProgress { number: queue.len() - missing.len() + 1, of: queue.len() };
 
@@ -84,10 +92,11 @@ fn shrink_missing(
             cache.shrunk.insert(hit.clone(), shrunk);
         }
         if !is_complete {
-            return;
+            return false;
         }
         progress.number += admitted;
     }
+    true
 }
 
 /// Adds a finding, unless a better one has the same violation and the same kinds of faults.

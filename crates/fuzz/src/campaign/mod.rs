@@ -76,6 +76,11 @@ impl ShrinkCache {
         ShrinkCache::default()
     }
 
+    /// Returns true if a test case does not replay its violation, or has it only on another version.
+    pub(crate) fn is_dismissed(&self, hit: &Hit) -> bool {
+        self.shrunk.get(hit).is_some_and(Option::is_none)
+    }
+
     /// Discards results that depend on earlier findings. This keeps the outcome the same regardless
     /// of how the seeds were split across runs.
     pub fn reset_findings(&mut self) {

@@ -1,12 +1,13 @@
 //! Chooses the failing test cases to shrink.
 //!
-//! The choice depends only on the tally, and not on what other test cases shrink to, so all of them
-//! can be shrunk in parallel.
+//! The choice does not depend on what other test cases shrink to, so all of them can be shrunk in
+//! parallel. Only a test case that is dismissed, because it does not replay or belongs to another
+//! version, gives its place to the next one.
 
 use std::cmp::Reverse;
 
-use crate::campaign::Hit;
 use crate::campaign::tally::{Hits, Tally};
+use crate::campaign::{Hit, ShrinkCache};
 use crate::trial::signature::Signature;
 use crate::trigger::Triggers;
 use sim_store::shared_sort::SharedSort;
@@ -31,12 +32,13 @@ enum Reason {
 
 /// Returns a varied sample of the failures. Broken promises come first, and then the failures that
 /// may be new.
-pub(super) fn sample(tally: &Tally) -> Vec<Hit> {
+pub(crate) fn sample(tally: &Tally, cache: &ShrinkCache) -> Vec<Hit> {
     let mut ranked = Vec::new();
     for (signature, hits) in &tally.broken {
         let is_promise = signature.promise().is_some();
         let mut chosen = Vec::new();
-        for (reason, seed) in candidates(tally, signature, hits) {
+        let is_usable = |seed: &u64| !cache.is_dismissed(&(signature.clone(), *seed));
+        for (reason, seed) in candidates(tally, signature, hits, &is_usable) {
             if chosen.contains(&seed) {
                 continue;
             }
@@ -53,14 +55,20 @@ pub(super) fn sample(tally: &Tally) -> Vec<Hit> {
 
 /// Returns the start of the [`sample`], as far as its violations may need a planted bug.
 pub(crate) fn likely_planted(tally: &Tally) -> Vec<Hit> {
-    let hits = sample(tally).into_iter();
+    let hits = sample(tally, &ShrinkCache::new()).into_iter();
     hits.take_while(|(signature, _)| tally.altered.contains_key(signature))
         .take(PLANTED_MAX)
         .collect()
 }
 
 /// Returns the seeds to shrink for one violation, in the order of their reasons.
-fn candidates(tally: &Tally, signature: &Signature, hits: &Hits) -> Vec<(Reason, u64)> {
+fn candidates(
+    tally: &Tally,
+    signature: &Signature,
+    hits: &Hits,
+    is_usable: &dyn Fn(&u64) -> bool,
+) -> Vec<(Reason, u64)> {
+    let simplest = |hits: &Hits| seeds_of(hits).into_iter().filter(is_usable);
     let mut groups: Vec<(&Triggers, &Hits)> = Vec::new();
     for ((other, class), group) in &tally.failures.0 {
         if other == signature {
@@ -81,24 +89,29 @@ fn candidates(tally: &Tally, signature: &Signature, hits: &Hits) -> Vec<(Reason,
     for seed in unexplained.into_iter().flat_map(simplest).take(UNEXPLAINED_MAX) {
         candidates.push((Reason::HasNoTrigger, seed));
     }
-    candidates.extend(hits.first.map(|seed| (Reason::IsFirst, seed)));
+    let first =
+        hits.first.and_then(|first| [first].into_iter().chain(seeds_of(hits)).find(is_usable));
+    candidates.extend(first.map(|seed| (Reason::IsFirst, seed)));
     if signature.promise().is_some() {
-        candidates.extend(hits.worst.map(|worst| (Reason::IsWorst, worst.seed)));
+        let worst = hits.worst.map(|worst| worst.seed).filter(is_usable);
+        candidates.extend(worst.map(|seed| (Reason::IsWorst, seed)));
     }
 
     // Add the groups whose cause must differ from that of every group so far.
-    let of_first = groups.iter().find(|(_, group)| group.first == hits.first);
+    let of_first = groups.iter().find(|(_, group)| group.first == first);
     let mut covered = of_first.map(|(triggers, _)| (*triggers).clone()).unwrap_or_default();
     let limit = candidates.len() + EXPLAINED_MAX;
     for (triggers, group) in groups {
         if candidates.len() < limit && !triggers.is_empty() && triggers.is_disjoint(&covered) {
+            let Some(seed) = simplest(group).next() else { continue };
             covered.extend(triggers);
-            candidates.extend(simplest(group).next().map(|seed| (Reason::HasOtherTriggers, seed)));
+            candidates.push((Reason::HasOtherTriggers, seed));
         }
     }
     candidates
 }
 
-fn simplest(hits: &Hits) -> impl Iterator<Item = u64> + use<> {
-    hits.in_order().into_iter().map(|(_, seed)| seed.0)
+/// Returns the seeds that `hits` has kept, the simplest first.
+fn seeds_of(hits: &Hits) -> Vec<u64> {
+    hits.in_order().into_iter().map(|(_, seed)| seed.0).collect()
 }

@@ -80,7 +80,9 @@ impl Campaign {
         }
     }
 
-    pub(crate) fn version(&self) -> &str {
+    /// Returns the name of the version that the campaign tests.
+    #[must_use]
+    pub fn version(&self) -> &str {
         let given = self.profile.version;
         self.ground.as_ref().map_or(given.unwrap_or(OLDEST), |base| base.version(given))
     }

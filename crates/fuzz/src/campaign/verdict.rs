@@ -78,7 +78,9 @@ pub struct CampaignVerdict {
     pub fail_on: FailOn,
     /// Whether some of the planned test cases have no result.
     pub lacks_cases: bool,
-    /// The violations that were examined, but belong to another version or do not reproduce.
+    /// Whether the search has ended at its first counterexample.
+    pub has_stopped_early: bool,
+    /// The violations all of whose samples belong to another version or do not reproduce.
     pub(crate) dismissed: Vec<Signature>,
     /// `None` if the scenario's script was not run as written.
     pub script: Option<ScriptResult>,
@@ -132,6 +134,11 @@ impl CampaignVerdict {
             });
         }
         verdict
+    }
+
+    /// Returns true if the search does not shrink the failures that break no promise.
+    pub(crate) fn skips_other_failures(&self) -> bool {
+        self.has_stopped_early || self.fail_on == FailOn::Promises
     }
 
     #[must_use]

@@ -88,6 +88,8 @@ pub(super) struct FailingRun<'a> {
     pub(super) suspects: Vec<&'static Weakness>,
     /// The same for the other shards. They only count if an experiment confirms them.
     remote_suspects: Vec<&'static Weakness>,
+    /// The weaknesses whose entry lacks either the trigger or the invariant of this run.
+    half_matches: Vec<&'static Weakness>,
 }
 
 impl<'a> FailingRun<'a> {
@@ -112,8 +114,10 @@ impl<'a> FailingRun<'a> {
         let anywhere = log.triggers(plan.nodes.len(), until, in_any_shard);
         let mut remote_suspects = Weakness::suspects(&plan, target, &anywhere);
         remote_suspects.retain(|weakness| !suspects.contains(weakness));
+        let half_matches = Weakness::half_matches(&plan, target, &anywhere);
 
-        Some(FailingRun { experiment: Experiment::new(plan, target), suspects, remote_suspects })
+        let experiment = Experiment::new(plan, target);
+        Some(FailingRun { experiment, suspects, remote_suspects, half_matches })
     }
 
     /// Returns the known weakness, or the side effect of their fixes, that an experiment confirms.
@@ -121,7 +125,20 @@ impl<'a> FailingRun<'a> {
         if !self.suspects.is_empty() {
             return self.single_weakness(&self.suspects).or_else(|| self.several_weaknesses());
         }
-        self.single_weakness(&self.remote_suspects).or_else(|| self.side_effect())
+        self.single_weakness(&self.remote_suspects)
+            .or_else(|| self.side_effect())
+            .or_else(|| self.unlisted_symptom())
+    }
+
+    /// Returns a weakness whose fix ends the violation and its harm with every seed, although its entry
+    /// does not describe this run.
+    fn unlisted_symptom(&self) -> Option<ConfirmedCause> {
+        find_first(&self.half_matches, |&weakness| {
+            let change =
+                self.ending_change(&with_change(&self.experiment.plan, weakness.ends?)?)?;
+            let is_fix = change.effect == FixEffect::Fixed;
+            is_fix.then_some(ConfirmedCause { cause: ViolationCause::Known(weakness), change })
+        })
     }
 
     /// Returns the weakness that the run resembles most. One whose fix ends the violation in this

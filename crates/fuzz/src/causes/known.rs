@@ -113,6 +113,27 @@ impl Weakness {
         ALL.iter().filter(is_suspect).collect()
     }
 
+    /// Returns the fixable weaknesses that would be [suspects](Weakness::suspects) but for either their
+    /// triggers or their invariants. Those that were triggered come first.
+    pub(crate) fn half_matches(
+        plan: &Plan,
+        signature: &Signature,
+        triggers: &Triggers,
+    ) -> Vec<&'static Weakness> {
+        let property = property(plan, signature);
+        let is_triggered = |weakness: &Weakness| !weakness.triggers.is_disjoint(triggers);
+        // A timing rule can only make a violation rarer.
+        let is_testable =
+            |fix: RuleChange| fix.is_missing_from_release(plan) && !fix.rule.affects_only_timing();
+
+        let mut weaknesses = Vec::from_iter(ALL.iter().filter(|weakness| {
+            weakness.ends.is_some_and(is_testable)
+                && is_triggered(weakness) != weakness.can_cause(signature, property)
+        }));
+        weaknesses.shared_sort_by_key(|weakness| !is_triggered(weakness));
+        weaknesses
+    }
+
     /// Returns true if the weakness can cause `signature`, which belongs to `property`.
     pub(crate) fn can_cause(&self, signature: &Signature, property: Option<Invariant>) -> bool {
         let violated = &self.variant.violates;

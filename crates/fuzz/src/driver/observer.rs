@@ -64,12 +64,12 @@ pub enum CampaignActivity {
     RerunningFindings(Arc<PhaseProgress>),
 }
 
-/// The progress of one round of searching.
+/// The progress of the search, over all of its rounds.
 pub struct SearchProgress {
     pub watch: Stopwatch,
-    /// The time that the campaign had left when the round began.
+    /// The time limit of the search.
     pub time_limit: Option<Duration>,
-    /// The test cases that the campaign had left when the round began.
+    /// The test cases that the campaign had left when the search began.
     pub total_cases: u64,
     pub finished_cases: AtomicU64,
     /// The number of distinct violations in the whole campaign.

@@ -232,7 +232,8 @@ impl CampaignRun {
             let round_length = limits.budget(watch, search_time).map(TimeBudget::round);
             let round_watch = Stopwatch::start();
             let remaining = Limits { time: time_left(limits.time, watch), ..*limits };
-            let end = self.run_round(&remaining, round_length, observer)?;
+            let progress = self.progress(limits, watch, cases_before);
+            let end = self.run_round(&remaining, round_length, progress, observer)?;
             search_time += round_watch.elapsed();
 
             // Extending a campaign must give the same findings as running the full range at once,
@@ -319,11 +320,12 @@ impl CampaignRun {
         &mut self,
         limits: &Limits,
         round_length: Option<Duration>,
+        progress: SearchProgress,
         observer: &mut dyn CampaignObserver,
     ) -> CampaignResult<RoundEnd> {
         let watch = Stopwatch::start();
         let cases_before = self.state.tally.plans;
-        let progress = Arc::new(self.initial_progress(limits, watch));
+        let progress = Arc::new(progress);
         let activity = observer.begin(CampaignActivity::Searching(Arc::clone(&progress)));
         let mut since_save = Stopwatch::start();
         let checkpoint = self.checkpoint_after(cases_before, limits);
@@ -361,7 +363,7 @@ impl CampaignRun {
             let cases_per_second = size as f64 / took.as_secs_f64();
             next_batch_size = self.batch_size(cases_per_second, round_left.saturating_sub(took));
 
-            progress.finished_cases.store(self.state.tally.plans - cases_before, Ordering::Relaxed);
+            progress.finished_cases.fetch_add(size as u64, Ordering::Relaxed);
             progress.violations.store(self.state.tally.broken.len() as u64, Ordering::Relaxed);
             if since_save.elapsed() > SAVE_INTERVAL {
                 self.save()?;
@@ -402,12 +404,14 @@ impl CampaignRun {
         }
     }
 
-    fn initial_progress(&self, limits: &Limits, watch: Stopwatch) -> SearchProgress {
+    /// Returns the progress of a search that began on `watch`, when `cases_before` test cases had run.
+    fn progress(&self, limits: &Limits, watch: Stopwatch, cases_before: u64) -> SearchProgress {
+        let finished = self.state.tally.plans - cases_before;
         SearchProgress {
             watch,
             time_limit: limits.time,
-            total_cases: self.state.remaining(limits.last),
-            finished_cases: AtomicU64::new(0),
+            total_cases: self.state.remaining(limits.last).saturating_add(finished),
+            finished_cases: AtomicU64::new(finished),
             violations: AtomicU64::new(self.state.tally.broken.len() as u64),
             is_on_server: self.server.is_some(),
         }

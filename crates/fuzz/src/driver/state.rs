@@ -6,7 +6,7 @@ use crate::BaseScenario;
 use crate::campaign::script::{SCRIPT_SEED, ScriptResult};
 use crate::campaign::tally::Tally;
 use crate::campaign::verdict::{CampaignVerdict, FailOn};
-use crate::campaign::{Campaign, Finding, Hit, ShrinkCache, dedup};
+use crate::campaign::{Campaign, Finding, Hit, ShrinkCache, dedup, selection};
 use crate::causes::Evidence;
 use crate::driver::earlier;
 use crate::driver::format::VERSION;
@@ -152,10 +152,11 @@ impl CampaignState {
         let mut verdict = CampaignVerdict::of(campaign, &self.tally, self.script.clone());
         verdict.fail_on = fail_on;
         verdict.lacks_cases = !self.gaps().is_empty() || !self.tally.incomplete.is_empty();
-        let attempts = self.shrink_cache.shrunk.iter();
+        let sample = selection::sample(&self.tally, &self.shrink_cache);
+        let attempts = self.shrink_cache.shrunk.iter().filter(|(_, shrunk)| shrunk.is_none());
         verdict.dismissed = attempts
-            .filter(|(_, shrunk)| shrunk.is_none())
             .map(|((signature, _), _)| signature.clone())
+            .filter(|signature| sample.iter().all(|(other, _)| other != signature))
             .collect();
         if self.is_of_earlier_checker() {
             // These results are no evidence for today's promises, and may not have counted them.

@@ -10,6 +10,7 @@ use crate::exposure::points::{AFTER_SCRIPT, Point, Survey, Targets};
 use crate::exposure::procedure::Procedure;
 use crate::exposure::search::{Outcome, SearchResults};
 use crate::exposure::seeds;
+use sim_engine::network::NodeNo;
 use sim_scenario::step::{Operation, StepKind};
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Span;
@@ -275,7 +276,13 @@ impl Merger<'_> {
                     let is_unchanged = earlier.has_same_master(&state.layout, replica);
                     is_unchanged.then(|| (name(replica), name(between)))
                 });
-                Reason::NoReplica { master: name(master), synced: synced.map(name), misplaced }
+                let migrated = self.migrated_replica(master, outcome.point);
+                Reason::NoReplica {
+                    master: name(master),
+                    synced: synced.map(name),
+                    misplaced,
+                    migrated: migrated.map(|(replica, other)| (name(replica), name(other))),
+                }
             }
             Weakness::NoOtherReplica(master) => Reason::NoOtherReplica { master: name(master) },
             Weakness::LastReplica(replica) => Reason::LastReplica { replica: name(replica) },
@@ -286,6 +293,18 @@ impl Merger<'_> {
                 Reason::NoMajority { masters: total, down, lost, is_node }
             }
         })
+    }
+
+    /// Returns a replica that has migrated away from `master` before a point (§8.7), and its new master.
+    fn migrated_replica(&self, master: NodeNo, point: usize) -> Option<(NodeNo, NodeNo)> {
+        let Point { state, step: last_step, .. } = &self.points[point];
+        let (earlier, left) = self.points[..point].iter().rev().find_map(|earlier| {
+            Some((earlier, state.layout.replica_that_left(&earlier.state.layout, master)?))
+        })?;
+
+        let steps = self.procedure.plan.steps.get(earlier.step..=*last_step)?;
+        let is_reassigned = steps.iter().any(|planned| planned.step.performs(Operation::Replicate));
+        (!is_reassigned).then_some(left)
     }
 
     /// Returns the test cases that show a period best. While a command runs, a fault can be fatal for

@@ -29,6 +29,12 @@ pub(super) fn harm(report: &CampaignReport<'_>) -> Vec<String> {
     lines
 }
 
+/// Returns the line on the acknowledged writes that were lost without a violation, if there were any.
+pub(super) fn allowed_loss(report: &CampaignReport<'_>) -> Option<String> {
+    let kind = HarmKind::AllowedLoss;
+    Some(harm_line(report, kind, report.tally.harm.get(&kind)?))
+}
+
 fn harm_line(report: &CampaignReport<'_>, kind: HarmKind, count: &HarmCount) -> String {
     let HarmCount { cases, max, seed } = *count;
     let (label, worst) = match kind {

@@ -160,8 +160,11 @@ impl CampaignReport<'_> {
         screen::lines(self).iter().try_for_each(|line| writeln!(out, "{line}"))
     }
 
-    fn has_finding_for(&self, signature: &Signature) -> bool {
+    /// Returns true if a violation has a finding, or has turned out not to count.
+    fn is_examined(&self, signature: &Signature) -> bool {
         self.findings.iter().any(|finding| finding.covers(signature))
+            || self.verdict.dismissed.contains(signature)
+                && !self.verdict.broken.contains(signature)
     }
 
     fn aftermath_of_seed(&self, seed: u64) -> Aftermath {
@@ -191,10 +194,10 @@ fn summary(report: &CampaignReport<'_>) -> String {
         line += &format!(", {others} not attributed to a bug");
     }
 
-    let not_shrunk =
-        tally.broken.keys().filter(|signature| !report.has_finding_for(signature)).count();
-    if not_shrunk > 0 {
-        line += &format!("; {} not shrunk", plural(not_shrunk, "violation"));
+    let left = tally.broken.keys().filter(|signature| !report.is_examined(signature)).count();
+    if left > 0 {
+        let state = if report.verdict.skips_other_failures() { "skipped" } else { "not shrunk" };
+        line += &format!("; {} {state}", plural(left, "violation"));
     }
     line
 }

@@ -41,6 +41,8 @@ pub(super) struct RankedResult<'a> {
     pub(super) seed: u64,
     /// The harm of the whole run. Older campaigns lack it for a test case that was not shrunk.
     pub(super) harm: Option<Harm>,
+    /// Whether there is no finding because the search does not look at such violations.
+    is_skipped: bool,
 }
 
 /// Returns the results by section. Broken promises come first, and then the most harmful.
@@ -49,8 +51,10 @@ pub(super) fn ranked<'a>(report: &CampaignReport<'a>) -> Vec<RankedResult<'a>> {
     let mut results: Vec<_> =
         report.findings.iter().map(|finding| RankedResult::of(finding, broken)).collect();
     for (signature, hits) in &report.tally.broken {
-        if !report.has_finding_for(signature) {
-            results.extend(RankedResult::not_shrunk(signature, hits, broken));
+        if !report.is_examined(signature) {
+            let is_skipped = report.verdict.skips_other_failures();
+            let result = RankedResult::not_shrunk(signature, hits, broken);
+            results.extend(result.map(|result| RankedResult { is_skipped, ..result }));
         }
     }
     results.shared_sort_by_key(|result| {
@@ -115,7 +119,14 @@ impl<'a> RankedResult<'a> {
         };
         let signature = &finding.signature;
         let harm = Some(finding.shrunk.harm);
-        RankedResult { signature, finding: Some(finding), class, seed: finding.seed.0, harm }
+        RankedResult {
+            signature,
+            finding: Some(finding),
+            class,
+            seed: finding.seed.0,
+            harm,
+            is_skipped: false,
+        }
     }
 
     fn not_shrunk(
@@ -133,7 +144,7 @@ impl<'a> RankedResult<'a> {
         } else {
             ResultClass::NotShrunk
         };
-        Some(RankedResult { signature, finding: None, class, seed, harm })
+        Some(RankedResult { signature, finding: None, class, seed, harm, is_skipped: false })
     }
 
     /// Returns the argument of `--show`.
@@ -169,6 +180,7 @@ impl<'a> RankedResult<'a> {
         let label = match (self.class, self.finding) {
             (_, Some(finding)) if finding.is_script() => "The script fails: ",
             (ResultClass::FailedPromise, Some(_)) => "Counterexample: ",
+            (ResultClass::NotShrunk, None) if self.is_skipped => "Skipped: ",
             (_, None) => "Not shrunk: ",
             (ResultClass::New, _) => "NEW: ",
             _ => "",

@@ -82,6 +82,7 @@ fn tail(report: &CampaignReport<'_>) -> Vec<String> {
         lines.extend(remedy::brief(remedy));
         lines.push(String::new());
     }
+    lines.extend(figures::allowed_loss(report).iter().flat_map(|line| fitted(line)));
     if report.verdict.fail_on != FailOn::Promises {
         lines.extend(figures::untested_properties(report.tally));
     }

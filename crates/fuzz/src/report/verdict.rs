@@ -100,7 +100,7 @@ impl CampaignReport<'_> {
             CampaignStatus::Passed if self.tally.broken.is_empty() => {
                 return format!("PASSED: {}", self.violations());
             }
-            CampaignStatus::Passed if self.has_refuted_finding() => {
+            CampaignStatus::Passed if self.findings.is_empty() || self.has_refuted_finding() => {
                 return format!("PASSED: no new finding in {cases}");
             }
             CampaignStatus::Passed => {

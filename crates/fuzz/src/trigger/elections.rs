@@ -210,7 +210,7 @@ impl ElectionHistory {
         if self.requests.contains(&(voter, epoch)) {
             cluster.fire_everywhere(Trigger::CandidateVotes);
         }
-        if cluster.is_replaced(voter) {
+        if cluster.is_replaced(voter) || is_outranked_in_shard(cluster, voter) {
             cluster.fire_everywhere(Trigger::ReplacedMasterVotes);
         }
     }
@@ -544,8 +544,11 @@ fn has_stale_epoch_of(cluster: &ClusterState, peer: NodeNo, master: NodeNo) -> b
 fn keeps_a_replica(cluster: &ClusterState, replaced: NodeIx, winner: NodeNo) -> bool {
     let Some(old_master) = cluster.view.named(replaced) else { return false };
     for sibling in cluster.siblings(winner) {
+        // A sibling that does not hear of the election reconnects to the old master once it can.
+        let may_reconnect =
+            cluster.is_up(old_master) && cluster.is_up(sibling) && cluster.are_cut(winner, sibling);
         if cluster.master_of(sibling) == Some(replaced)
-            && cluster.are_connected(old_master, sibling)
+            && (may_reconnect || cluster.are_connected(old_master, sibling))
         {
             return true;
         }
@@ -556,6 +559,17 @@ fn keeps_a_replica(cluster: &ClusterState, replaced: NodeIx, winner: NodeNo) -> 
         cluster.node(predecessor).successor == Some(old_master)
             && cluster.are_connected(old_master, predecessor)
             && cluster.are_cut(winner, predecessor)
+    })
+}
+
+/// Returns true if a sibling of `master` has won a later election for the same slots. Each of the two has
+/// replaced their common predecessor.
+fn is_outranked_in_shard(cluster: &ClusterState, master: NodeNo) -> bool {
+    let epoch = |node| cluster.view.node(node).config_epoch();
+    cluster.all().any(|rival| {
+        cluster.shard(rival) == cluster.shard(master)
+            && cluster.claims_slots(rival)
+            && epoch(rival) > epoch(master)
     })
 }
 

@@ -36,10 +36,13 @@ struct MemberState {
     was_promoted: bool,
     was_powered_off: bool,
     has_moved: bool,
+    former_ids: BTreeSet<NodeIx>,
     /// The time at which the node removed each peer that an administrator wanted forgotten.
     forgotten: BTreeMap<NodeIx, Time>,
     /// The failed masters whose FAIL broadcast could not reach this node.
     missed_fails: BTreeSet<NodeIx>,
+    /// The peers that an earlier process had marked as FAIL when it ended.
+    earlier_fails: BTreeSet<NodeIx>,
 }
 
 pub(super) struct MemberHistory {
@@ -71,8 +74,9 @@ impl MemberHistory {
             }
             RecordPayload::Ended { node, .. } if cluster.node(node).has_initial_view => {
                 let view = cluster.view.node(node);
-                self.nodes[node.index()].before_restart =
-                    Some((view.slots().clone(), view.config_epoch()));
+                let state = &mut self.nodes[node.index()];
+                state.before_restart = Some((view.slots().clone(), view.config_epoch()));
+                state.earlier_fails.extend(view.known().filter(|&peer| view.marks_failed(peer)));
             }
             RecordPayload::Fault(fault) => self.on_fault(cluster, fault),
             _ => {}
@@ -111,6 +115,7 @@ impl MemberHistory {
 
         match *notice {
             Notice::Myself(id) if view.id().is_some_and(|old| old != id) => {
+                state.former_ids.extend(view.id());
                 state.before_restart = None;
                 state.forgotten.clear();
                 cluster.fire_everywhere(Trigger::IdChanges);
@@ -183,6 +188,11 @@ impl MemberHistory {
                 cluster.fire_everywhere(Trigger::SoleMasterSuspects);
             }
             Notice::Fail { about, by } => self.on_fail(cluster, node, about, by),
+            Notice::FailCleared(peer)
+                if cluster.master_of(node) == Some(peer) && is_in_minority(cluster, peer) =>
+            {
+                cluster.fire(Trigger::ReplicaClearsFail, node);
+            }
             Notice::Role { of, role } => self.on_role_change(cluster, node, of, role),
             Notice::ConfigEpoch { of, epoch } if epoch < view.config_epoch_of(of) => {
                 cluster.fire_everywhere(Trigger::StaleMessage);
@@ -191,9 +201,12 @@ impl MemberHistory {
         }
     }
 
-    /// Checks whether `node` has added a peer back that it had forgotten, and why.
+    /// Checks whether `node` has added itself, or a peer that it had forgotten, and why.
     fn on_peer_added(&mut self, cluster: &mut ClusterState, node: NodeNo, peer: NodeIx) {
         let state = &mut self.nodes[node.index()];
+        if state.former_ids.contains(&peer) && !state.has_moved {
+            cluster.fire_everywhere(Trigger::KnowsOwnFormerId);
+        }
         let Some(forgotten_at) = state.forgotten.remove(&peer) else { return };
 
         if !cluster.node(node).has_initial_view && state.was_powered_off {
@@ -262,8 +275,15 @@ impl MemberHistory {
     /// Checks for PFAIL and FAIL flags that are missing or stale at the end of the run.
     fn check_final_failure_flags(&self, cluster: &mut ClusterState, node: NodeNo) {
         let state = &self.nodes[node.index()];
-        if state.missed_fails.iter().any(|&failed| cluster.view.node(node).owns_slots(failed)) {
-            cluster.fire_everywhere(Trigger::MissedFail);
+        for &failed in &state.missed_fails {
+            let has_slots = cluster.view.node(node).owns_slots(failed);
+            let trigger =
+                if has_slots { Trigger::MissedFail } else { Trigger::MissedFailWithoutSlots };
+            cluster.fire_everywhere(trigger);
+        }
+        let view = cluster.view.node(node);
+        if state.earlier_fails.iter().any(|&peer| view.suspects(peer) && !view.owns_slots(peer)) {
+            cluster.fire_everywhere(Trigger::MissedFailWithoutSlots);
         }
         if state.was_powered_off
             && cluster.responsive().any(|peer| flags_as_failing(cluster, peer, node))
@@ -484,4 +504,12 @@ impl MemberHistory {
             }
         }
     }
+}
+
+/// Returns true if `master` has slots, and is cut off from a majority of the masters that have any.
+fn is_in_minority(cluster: &ClusterState, master: NodeIx) -> bool {
+    let Some(master) = cluster.view.named(master) else { return false };
+    let owners = cluster.owners();
+    let cut_off = owners.iter().filter(|&&owner| cluster.are_cut(master, owner)).count();
+    owners.contains(&master) && cut_off >= majority(owners.len())
 }

@@ -54,7 +54,7 @@ pub enum WeaknessTrigger {
     SiblingUnheard,
     /// A replica is elected although it knows of a sibling with a higher offset.
     LowerRankWins,
-    /// A replica is elected while the old master is running and still reaches another replica.
+    /// A replica is elected while the old master is running, and another replica can go on following that.
     LiveMasterReplaced,
     /// A replica is elected without an administrative command.
     AutomaticFailover,
@@ -193,4 +193,13 @@ pub enum WeaknessTrigger {
     OneSidedMembership,
     /// A running master has forgotten a master that is down and has not been replaced.
     DeadOwnerForgotten,
+    /// A node has not marked a node without slots as FAIL, after missing the broadcast or losing the flag in
+    /// a restart.
+    MissedFailWithoutSlots,
+    /// A replica clears the FAIL flag of its master, which is cut off from a majority of masters.
+    ReplicaClearsFail,
+    /// A master takes a slot that it is importing, without a command, from a node that still claims it.
+    StaleImportCompletes,
+    /// A node adds the ID that it had before a reset as a peer, at its own address.
+    KnowsOwnFormerId,
 }

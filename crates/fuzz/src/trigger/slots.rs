@@ -45,6 +45,8 @@ pub(super) struct MigrationHistory {
     bumped: BTreeSet<NodeNo>,
     /// The masters that each node has seen step down in its current batch of notices.
     demoted: BTreeSet<(NodeNo, NodeIx)>,
+    /// The nodes whose current batch of notices comes from a command or an atomic migration.
+    commanded: BTreeSet<NodeNo>,
     /// The slots that each master has lost to other nodes.
     lost: BTreeMap<NodeNo, SlotSet>,
 }
@@ -78,6 +80,7 @@ impl MigrationHistory {
     pub(super) fn notice(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: &Notice) {
         self.track_lost_slots(cluster, node, notice);
         self.track_demotions(cluster, node, notice);
+        self.track_stale_imports(cluster, node, notice);
 
         match *notice {
             Notice::Obeyed(command) => self.on_command(cluster, node, command),
@@ -99,6 +102,31 @@ impl MigrationHistory {
             }
             Notice::Slots { first, last, to: Some(owner), .. } => {
                 self.on_new_owner(cluster, first, last, owner);
+            }
+            _ => {}
+        }
+    }
+
+    /// Detects an importer that takes a slot of its own accord, although another master claims it.
+    fn track_stale_imports(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: &Notice) {
+        match *notice {
+            Notice::Ordered(_) | Notice::Imported { .. } | Notice::Promoted { .. } => {
+                self.commanded.insert(node);
+            }
+            Notice::AllTold => {
+                self.commanded.remove(&node);
+            }
+            Notice::Slots { first, last, to, .. } if to == cluster.view.node(node).id() => {
+                let is_claimed = |slot| {
+                    let mut others = cluster.owners().into_iter().filter(|&owner| owner != node);
+                    others.any(|owner| owner_seen_by(cluster, owner, slot) == Some(owner))
+                };
+                let mut imports = self.imports.range((first, NodeNo(0))..=(last, NodeNo(u32::MAX)));
+                let is_taken =
+                    imports.any(|&(slot, importer)| importer == node && is_claimed(slot));
+                if is_taken && !self.commanded.contains(&node) {
+                    cluster.fire_everywhere(Trigger::StaleImportCompletes);
+                }
             }
             _ => {}
         }

@@ -20,6 +20,7 @@ const WITHOUT_VIOLATION: &[&str] = &[
     "equal_offsets_differ",
     "failure_is_said_for_ever",
     "forgotten_node_comes_and_goes",
+    "new_replica_migrates_away",
     "old_self_takes_the_data",
     "replaced_master_gives_slots_away",
     "successor_dies_too_early",

@@ -2,7 +2,7 @@
 
 use crate::invariants::messages::ViolationKind;
 use crate::invariants::properties::core::{Core, Member};
-use crate::invariants::properties::handover_bound;
+use crate::invariants::properties::{handover_bound, recovery_bound};
 use crate::invariants::{Exemption, Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::view::NodeView;
@@ -54,7 +54,7 @@ fn has_working_master(core: &Core<'_>, run: &OwnedRun<NodeIx>) -> bool {
 
 /// Reports a slot range whose owner is lost and has not been replaced, unless it is exempt.
 fn report_lost_owner(core: &Core<'_>, run: &OwnedRun<NodeIx>, deadline: Time, report: &mut Report) {
-    let Some(candidate) = failover_candidate(core, run.owner) else {
+    let Some((candidate, copied_at)) = failover_candidate(core, run.owner) else {
         report.exempt(Exemption::NoCopy);
         return;
     };
@@ -69,17 +69,23 @@ fn report_lost_owner(core: &Core<'_>, run: &OwnedRun<NodeIx>, deadline: Time, re
     } else {
         ViolationKind::MasterNotReplaced
     };
+    let deadline = deadline.max(copied_at + recovery_bound(core.state.faults.timeout()));
     report.add_unserved(kind, deadline, vec![candidate.node], (run.first, run.last));
 }
 
-/// Returns a member that has the data of `master` and is allowed to fail over.
-fn failover_candidate<'a>(core: &Core<'a>, master: NodeIx) -> Option<Member<'a>> {
+/// Returns a member that has the data of `master` and is allowed to fail over, and the time since
+/// which some such member has had it.
+fn failover_candidate<'a>(core: &Core<'a>, master: NodeIx) -> Option<(Member<'a>, Time)> {
     let ownership = &core.state.ownership;
     let shard = ownership.shard(master)?;
-    core.members().find(|member| {
+    let mut candidates = core.members().filter(|member| {
         !member.view.settings().replica_no_failover
             && ownership.has_copy(member.node, shard, core.quiet_since)
-    })
+    });
+
+    let first = candidates.next()?;
+    let copied_at = |member: Member<'_>| ownership.copied_at(member.node, shard);
+    Some((first, candidates.map(copied_at).fold(copied_at(first), Time::min)))
 }
 
 /// Reports a slot range that no node claims, unless it is exempt.
@@ -123,7 +129,20 @@ fn check_state(core: &Core<'_>, member: Member<'_>, deadline: Time, report: &mut
     }
 
     let (kind, witness) = explain_down_state(view, &failing_runs);
+    if kind == ViolationKind::DownSlotsUnassigned && cannot_learn_missing_slots(core, member) {
+        return;
+    }
     report.add_for_slot(kind, state_deadline(core, node, deadline), vec![node], witness);
+}
+
+/// Returns true if a member lacks slots whose owner it is cut off from. No other node announces
+/// them (§5.8).
+fn cannot_learn_missing_slots(core: &Core<'_>, member: Member<'_>) -> bool {
+    let is_cut_off = |owner| {
+        let owner = core.state.view.named(owner);
+        owner.is_some_and(|owner| !core.state.faults.is_connected(member.node, owner))
+    };
+    gaps(member.view.slots()).into_iter().any(|gap| core.is_owned_by(gap, is_cut_off))
 }
 
 /// Returns the reason why a node is down, and a slot that shows it. `failing` lists the ranges

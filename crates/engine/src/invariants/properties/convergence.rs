@@ -37,6 +37,17 @@ fn check_slots(core: &Core<'_>, claims: &Owners<NodeIx>, deadline: Time, report:
             if claimant.is_none() && listed_owner.is_some_and(|id| !core.contains(id)) {
                 continue;
             }
+            // Only the new owner could correct the member, and it is outside the core too. A former
+            // owner that has become its replica announces that itself.
+            let slots = (mismatch.first, mismatch.last);
+            let listed = listed_owner.and_then(|id| core.member(id));
+            let lists_master = listed.is_some_and(|it| it.view.role() == NodeRole::Master);
+            if claimant.is_none()
+                && lists_master
+                && core.is_owned_by(slots, |owner| !core.contains(owner))
+            {
+                continue;
+            }
             if core.state.ownership.assigned().owner(mismatch.first).is_none() {
                 report.exempt(Exemption::UnassignedSlot);
                 continue;

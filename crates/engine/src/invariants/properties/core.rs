@@ -9,6 +9,7 @@ use crate::network::NodeNo;
 use crate::world::view::NodeView;
 use sim_store::id::NodeIx;
 use sim_store::rules::majority;
+use sim_store::slot::Slot;
 use sim_store::slot::owners::Owners;
 use sim_store::time::Time;
 
@@ -74,6 +75,15 @@ impl<'a> Core<'a> {
     pub(super) fn has_master_in_shard_of(&self, master: NodeIx) -> bool {
         let ownership = &self.state.ownership;
         self.masters.iter().any(|&id| self.contains(id) && ownership.is_same_shard(id, master))
+    }
+
+    /// Returns true if each slot of a range has an owner, and `is_included` accepts them all.
+    pub(super) fn is_owned_by(
+        &self,
+        (first, last): (Slot, Slot),
+        is_included: impl Fn(NodeIx) -> bool,
+    ) -> bool {
+        first.up_to(last).all(|slot| self.owners.owner(slot).is_some_and(&is_included))
     }
 
     pub(super) fn member(&self, id: NodeIx) -> Option<Member<'a>> {

@@ -231,7 +231,12 @@ impl PropertyChecker {
     /// Returns the time by which the current state is judged, provided that it does not change.
     pub(super) fn verdict_time(&self) -> Time {
         let lasting = self.service.changed_at() + handover_bound(self.state.faults.timeout());
-        self.last_deadline().max(lasting)
+        self.last_deadline().max(lasting).max(self.last_failover_deadline())
+    }
+
+    /// Returns the time by which even the replica that synced last must have replaced a lost master.
+    fn last_failover_deadline(&self) -> Time {
+        self.state.ownership.last_copy_at + recovery_bound(self.state.faults.timeout())
     }
 
     /// Returns the time of the last fault, or of the last change in any node's view.
@@ -287,7 +292,7 @@ impl PropertyChecker {
     /// Returns true if the cluster has recovered and converged, or if all deadlines have passed.
     #[must_use]
     pub fn is_settled(&self, now: Time) -> bool {
-        if self.last_deadline() <= now {
+        if self.last_deadline().max(self.last_failover_deadline()) <= now {
             return true;
         }
         let (_, is_pending) = self.check_state(now, false);

@@ -43,6 +43,8 @@ struct NodeData {
     has_aof: bool,
     /// The shard whose data the node holds.
     copy: Option<ShardNo>,
+    /// The time at which the node got that data.
+    copied_at: Time,
     /// The node's previous shard, and the time at which it migrated to another one (§8.7).
     previous_copy: Option<(ShardNo, Time)>,
     /// Whether an operator has told the node to follow another master since its last sync.
@@ -63,6 +65,8 @@ pub(crate) struct Ownership {
     last_claimants: Owners<NodeIx>,
     /// The representative of each node's cluster, indexed by `NodeIx`.
     clusters: Vec<NodeIx>,
+    /// The last time at which any node got the data of a shard.
+    pub(crate) last_copy_at: Time,
     /// Whether the last record connected two clusters.
     pub(crate) has_merged_clusters: bool,
 }
@@ -217,7 +221,9 @@ impl Ownership {
             _ => None,
         };
         data.copy = Some(shard);
+        data.copied_at = at;
         data.is_reassigned = false;
+        self.last_copy_at = at;
     }
 
     /// Replaces a node's claim if its slots or its config epoch have changed.
@@ -341,6 +347,12 @@ impl Ownership {
         let data = self.nodes.get(node);
         data.copy == Some(shard)
             || data.previous_copy.is_some_and(|(old, left_at)| old == shard && left_at > since)
+    }
+
+    /// Returns the time at which a node got the data of its present shard, or zero for an earlier shard.
+    pub(crate) fn copied_at(&self, node: NodeNo, shard: ShardNo) -> Time {
+        let data = self.nodes.get(node);
+        if data.copy == Some(shard) { data.copied_at } else { Time::ZERO }
     }
 
     /// Returns true if `winner` replaces `master` without its data, although a running node has it.

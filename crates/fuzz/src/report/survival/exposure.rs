@@ -211,6 +211,9 @@ fn line_range(first: usize, last: usize) -> String {
 /// Returns a clause on the weakness of the layout. `domain` is the one that the example loses.
 fn weakness(reason: &Reason, domain: &str) -> Option<String> {
     Some(match reason {
+        Reason::NoReplica { master, migrated: Some((replica, other)), .. } => {
+            format!("{master} has no synced replica, because {replica} has migrated to {other}")
+        }
         Reason::NoReplica { master, misplaced: Some((replica, between)), .. } => {
             format!("{master} has no synced replica, because {replica} still replicates {between}")
         }

@@ -123,7 +123,8 @@ impl CommandOutcome {
             && !code(message(text)).is_some_and(|code| FAILED_READS.contains(&code));
         // The command that has spoilt a transaction has an outcome of its own.
         let is_consequence = self.has_own_error && code(message(text)) == Some("EXECABORT");
-        if !(ends_process && is_disconnect) && !is_answer && !is_consequence {
+        let is_normal = is_answer || is_consequence || (ends_process && is_disconnect);
+        if !is_normal {
             self.error = Some(CommandError::new(cause, text));
         }
         self
