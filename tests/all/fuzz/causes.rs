@@ -54,8 +54,10 @@ fn every_collected_weakness_has_a_known_cause() {
 /// other weakness also ends the violation.
 const CAUSES: &[(&str, &str)] = &[
     ("all_nodes_move", "all-addresses-change"),
+    ("assignment_strands_a_replica", "assignment-without-epoch"),
     ("bump_during_a_manual_failover", "epoch-bump-beats-election"),
     ("clock_ends_a_pause", "clock-jumps"),
+    ("clock_hastens_an_election", "clock-jumps"),
     ("cut_replica_is_too_old", "replica-data-too-old"),
     ("data_ages_over_lost_elections", "replica-data-too-old"),
     ("data_of_another_node", "quick-restart-loses-data"),
@@ -78,10 +80,12 @@ const CAUSES: &[(&str, &str)] = &[
     ("manual_failover_is_never_heard", "stale-replica-offsets"),
     ("master_moves_behind_a_cut", "replica-keeps-old-address"),
     ("migrated_replica_is_elected", "migrated-replica-elected"),
+    ("offset_precedes_the_end_of_the_stream", "stale-replica-offsets"),
     ("old_master_has_the_greater_offset", "old-master-ranks-first"),
     ("old_message_and_a_clock", "clock-jumps"),
     ("old_message_from_another_shard", "stale-message-after-partition"),
     ("old_message_hides_a_master", "stale-demotion-accepted"),
+    ("old_message_lowers_an_epoch", "stale-message-after-partition"),
     ("old_votes_after_a_takeover", "stale-votes-reused"),
     ("own_messages", "node-receives-own-message"),
     ("owner_is_forgotten_before_its_claim", "master-forgotten-before-failover"),

@@ -5,6 +5,9 @@ use crate::support::project::{Finished, Project, unwrapped};
 const RESHARD: &str = "redis-cli --cluster reshard 127.0.0.1:7001 --cluster-from {7002.id} \
                        --cluster-to {7001.id} --cluster-slots 1 --cluster-yes";
 
+const WRITERS: &str =
+    "workload = [{ name = 'writers', clients = 2, rate = 10, keys = 100, started = true }]";
+
 /// A scenario that ends by checking one invariant.
 struct Case<'a> {
     seed: u64,
@@ -168,8 +171,7 @@ fn writes_that_reach_a_replica_after_the_failover_are_known() {
     let case = Case {
         seed: 4899,
         cluster: "masters = 3, replicas-per-master = 2",
-        settings: "network.latency = '1ms..5ms'\n\
-                   workload = [{ name = 'writers', clients = 2, rate = 10, keys = 100, started = true }]",
+        settings: &format!("network.latency = '1ms..5ms'\n{WRITERS}"),
         steps: &[
             "after 1s swizzle 7000 7005 7006 7008 every 1591ms",
             "wait 8s",
@@ -199,4 +201,116 @@ fn a_search_announces_itself_and_shows_the_losses_that_redis_allows() {
     // The only violation of this seed does not replay.
     finished.assert(0, &["write loss that Redis allows: 1 case"]);
     finished.assert_lacks("not shrunk").assert_lacks("only known weaknesses");
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_replica_of_a_forced_failover_need_not_be_the_best() {
+    let case = Case {
+        seed: 501_535,
+        timeout_ms: 1_000,
+        cluster: "masters = 3, replicas-per-master = 2, start = 'cold'",
+        settings: &format!("config.appendonly = true\nnetwork.latency = '200us..1ms'\n{WRITERS}"),
+        steps: &[
+            "after 1483ms segfault 7007 for 1455ms",
+            "after 1561ms power-off 7004 for 476ms",
+            "after 2688ms cut 7001 -> 7000 for 3548ms",
+            "after 3424ms partition 7000 7001 7004 7005 | 7002 7006 7007 7008 | 7003 for 1944ms",
+            "after 5846ms redis-cli -p 7007 cluster failover force",
+            "wait 18s",
+        ],
+        invariant: "best-replica-wins",
+    };
+    case.assert_holds();
+
+    // Without an operator, a replica with less data must still not win.
+    let clock_jump = Case {
+        seed: 501_639,
+        timeout_ms: 2_000,
+        cluster: "masters = 3, replicas-per-master = 2",
+        settings: WRITERS,
+        steps: &[
+            "after 1300ms partition 7007 | rest for 500ms",
+            "after 1700ms partition 7001 | rest for 7900ms",
+            "after 2400ms clock 7007 -2s for 5200ms",
+            "after 2800ms partition 7004 7007 | rest for 3800ms",
+            "wait 9s",
+            "stop workload writers",
+            "wait 20s",
+        ],
+        ..case
+    };
+    clock_jump.assert_violated();
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_window_says_that_the_new_replica_has_migrated() {
+    let text = "cluster = { masters = 10, replicas-per-master = 1, formed = true, version = 'redis-7.2' }
+        node = [{ port = 7100, id = '0000000000000000000000000000000000000001' }]
+        script.steps = [
+          'start 7100',
+          'redis-cli --cluster add-node 127.0.0.1:7100 127.0.0.1:7001 --cluster-slave --cluster-master-id {7000.id}',
+          'wait 25s',
+          'redis-cli --cluster del-node 127.0.0.1:7001 {7010.id}',
+          'wait 5s',
+          'expect slots are served',
+        ]";
+    let finished = unwrapped(Project::with(&[("a.toml", text)]).sim("fuzz a.toml --survive"));
+    assert!(finished.stdout.contains("7100 has migrated to"), "{finished:?}");
+}
+
+/// In a build with assertions, this checks the order of the effects of one packet.
+#[test]
+fn a_sub_replica_switches_its_master_before_it_saves_the_shard_of_a_peer() {
+    let case = Case {
+        seed: 961,
+        timeout_ms: 1_000,
+        cluster: "masters = 3, replicas-per-master = 2",
+        settings: &format!(
+            "config.repl-diskless-sync = true\nnetwork.latency = '200us..1ms'\n{WRITERS}"
+        ),
+        steps: &[
+            "upgrade 7000 7001 7002 7003 7004 7005 7006 7007 7008 to valkey-9.1",
+            "after 1947ms redis-cli -p 7006 cluster failover",
+            "after 2421ms redis-cli -p 7003 cluster failover",
+            "after 2572ms redis-cli -p 7000 cluster bumpepoch",
+            "after 2927ms restart 7003",
+            "after 2977ms restart 7004",
+            "after 3027ms restart 7005",
+            "after 3077ms restart 7006",
+            "after 3127ms restart 7007",
+            "after 3177ms restart 7008",
+            "after 3227ms redis-cli -p 7003 cluster failover",
+            "after 3277ms restart 7000",
+            "after 3327ms redis-cli -p 7004 cluster failover",
+            "wait 3376ms",
+            "log 7003 | grep sub-replica",
+        ],
+        invariant: "one-vote-per-epoch",
+    };
+    case.sim("run a.toml").assert(0, &["I'm a sub-replica!"]);
+}
+
+#[test]
+fn a_manual_failover_is_not_blamed_for_the_restart_before_it() {
+    let case = Case {
+        cluster: "masters = 4, replicas-per-master = 1, version = 'redis-7.0'",
+        settings: &format!("config.repl-diskless-sync-delay = 0\n{WRITERS}"),
+        // The old replica cannot load the RDB file of its master, but does so after its upgrade.
+        steps: &[
+            "upgrade 7002 7006 to redis-8.10",
+            "after 1900ms kill 7002 for 300ms",
+            "after 3500ms kill 7006 for 700ms",
+            "after 6300ms redis-cli -p 7006 cluster failover",
+            "wait 7s",
+            "stop workload writers",
+            "expect 7006 is master",
+            "expect workload writers lost > 0",
+            "expect workload writers lost-by-failover = 0",
+        ],
+        invariant: "lossless-manual-failover",
+        ..BASE
+    };
+    case.assert_holds();
 }

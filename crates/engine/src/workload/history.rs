@@ -387,9 +387,24 @@ impl WriteHistory {
             // The process has started with the data on its disk.
             DataChange::Serving => {
                 self.drop_copy(node);
+                self.register_id_from_master(changed);
                 let parent = self.lineages.on_disk(server).or(self.lineages.current(node));
                 self.record_replaced_data(changed, parent, Cause::Restart(node));
             }
+        }
+    }
+
+    /// Handles a replica that starts with its master's replication ID, although no resync has
+    /// registered that ID. A replica stores the RDB file of a full resync even if it cannot load it.
+    fn register_id_from_master(&mut self, replica: ChangedNode<'_>) {
+        let ChangedNode { world, server, bus, .. } = replica;
+        let Some(peer) = bus.my_master() else { return };
+        let Some((master, master_server)) = find_by_id(world, bus.table.node(peer)) else { return };
+
+        let has_same_id = server.replication.history.id == master_server.replication.history.id;
+        if has_same_id && self.lineages.lookup(master_server).is_none() {
+            let lineage = self.lineages.current_or_new(master);
+            self.lineages.register(master_server, lineage);
         }
     }
 

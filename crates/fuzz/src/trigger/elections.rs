@@ -132,6 +132,12 @@ impl ElectionHistory {
                 state.old_data_reason = Some(old_data_trigger(cluster, node))
             }
             Notice::MasterLink { up: true } => state.old_data_reason = None,
+            // The offset that the node has announced precedes the end of its master's stream.
+            Notice::MasterLink { up: false } => {
+                for sibling in cluster.siblings(node) {
+                    self.nodes[sibling.index()].heard_siblings.remove(&node);
+                }
+            }
             Notice::Obeyed(command @ (AdminCommand::FailOver | AdminCommand::ForceFailOver)) => {
                 self.on_failover_command(cluster, node, command);
             }

@@ -73,7 +73,7 @@ impl Bus {
         }
         // This must come after `follow_grandmaster`, which compares the old and new shards.
         if later::tracks_shards(self) {
-            self.adopt_shard(ctx, replica, master);
+            self.then(ctx, move |bus, ctx| bus.adopt_shard(ctx, replica, master));
         }
     }
 

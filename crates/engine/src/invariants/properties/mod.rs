@@ -68,6 +68,8 @@ pub struct PropertyChecker {
     last_change: Time,
     /// The last time at which any node changed a failure flag or its cluster state.
     last_flag_change: Time,
+    /// The last time at which a node added a peer to its table.
+    last_introduction: Time,
     /// The earliest time of the next availability check, or `None` if the current state is judged.
     next_availability_check: Option<Time>,
     /// The results that do not depend on the current state.
@@ -93,6 +95,7 @@ impl PropertyChecker {
             quiet_since: now,
             last_change: now,
             last_flag_change: now,
+            last_introduction: now,
             next_availability_check: Some(now),
             history: Report::default(),
         }
@@ -141,7 +144,10 @@ impl PropertyChecker {
             self.next_availability_check = report.defer_after(deadline);
             self.history.add_violations_of(report);
 
-            let undetected = self.run(convergence::check_failure_detection, deadline);
+            let detection = self.detection_deadline().max(deadline);
+            let mut undetected = self.run(convergence::check_failure_detection, detection);
+            let due = [self.next_availability_check, undetected.defer_after(deadline)];
+            self.next_availability_check = due.into_iter().flatten().min();
             self.history.add_violations_of(undetected);
         }
     }
@@ -160,6 +166,7 @@ impl PropertyChecker {
 
         match notice {
             Notice::Role { .. } | Notice::Slots { .. } => self.last_change = at,
+            Notice::Known(_) => self.last_introduction = at,
             Notice::Asleep(span) => {
                 self.quiet_since = self.quiet_since.max(at + span);
                 self.service.reset_overlap_timers(node, at + span);
@@ -202,6 +209,11 @@ impl PropertyChecker {
         self.quiet_since + recovery_bound(self.state.faults.timeout())
     }
 
+    /// A node can only time out on a peer once it has learned of it.
+    fn detection_deadline(&self) -> Time {
+        self.quiet_since.max(self.last_introduction) + recovery_bound(self.state.faults.timeout())
+    }
+
     fn convergence_deadline(&self) -> Time {
         let timeout = self.state.faults.timeout();
         // A FAIL flag lasts for 2 T, plus the T/2 until the next ping (§6.5). Each later change
@@ -218,7 +230,7 @@ impl PropertyChecker {
         [
             (service::check_minority_partitions, self.quiet_since + handover_bound(timeout)),
             (availability::check, self.recovery_deadline()),
-            (convergence::check_failure_detection, self.recovery_deadline()),
+            (convergence::check_failure_detection, self.detection_deadline()),
             (convergence::check, converged),
             (replicas::check, converged),
         ]

@@ -36,6 +36,8 @@ impl CandidateChecks {
                 self.schedule_election(ctx, node, delay, offset)
             }
             Notice::Election { delay, offset, .. } => self.start_election(ctx, node, delay, offset),
+            // The operator has chosen this replica, even if it had scheduled an election before.
+            Notice::ManualElection => *self.scheduled.of(node) = None,
             // A full resync replaces the offset with which the election was scheduled.
             Notice::Loaded => {
                 if let Some(scheduled) = self.scheduled.of(node) {
