@@ -1,12 +1,13 @@
 //! Decides whether a run reached the goal of a challenge, and at which moment.
 
-use crate::challenge::account::{describe_failure, describe_run};
+use crate::challenge::account::describe_failure;
 use crate::challenge::{AttemptResult, Challenge, ChallengeSolution};
 use sim_engine::invariants::{Invariant, Violation};
 use sim_engine::workload::Figure;
 use sim_node::effect::Notice;
 use sim_runner::runner::record::Ending;
-use sim_runner::story::{Act, Story, Timeline, moments};
+use sim_runner::story::phases::Outage;
+use sim_runner::story::{Act, Story, Timeline, account, moments};
 use sim_scenario::condition::{Comparison, Condition};
 use sim_scenario::step::{Step, WorkloadAssertion, WorkloadOperand};
 use sim_store::shared_sort::SharedSort;
@@ -35,13 +36,13 @@ pub(super) fn verdict(
     let violation = match check_goal(challenge, story, &timeline) {
         Ok(violation) => violation,
         Err(shortfall) => {
-            let mut sentences = if moves.is_empty() {
-                vec!["You made no move".to_owned()]
+            let opening = if moves.is_empty() {
+                "You made no move.".to_owned()
             } else {
-                describe_run(story, &timeline, first_move)
+                account::opening(story, &Outage::all(story), &timeline.names)
             };
-            sentences.push(shortfall);
-            return (AttemptResult::NotYet(sentences.join(". ")), story.ended, settled_at);
+            let result = AttemptResult::NotYet(format!("{opening} {shortfall}"));
+            return (result, story.ended, settled_at);
         }
     };
 

@@ -215,6 +215,10 @@ fn measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> {
     if !compares_violations {
         defaults.extend(Measure::of_other_fault(plan));
     }
+    // This measure comes last, because the values in JSON and CSV are identified by position.
+    if !compares_violations && !args.servers.is_given() {
+        defaults.extend(Measure::of_next_ping(plan));
+    }
 
     let mut measures = Vec::new();
     for measure in defaults {

@@ -30,11 +30,12 @@ pub(super) struct PageOutcome {
 
 impl PageOutcome {
     pub(super) fn of(story: &Story<'_>, outages: &[Outage], names: &Names) -> PageOutcome {
+        let phases = outages.iter().flat_map(|outage| &outage.phases);
         PageOutcome {
             downtime_us: story.service.clients.downtime().total().as_micros(),
             summary: account::opening(story, outages, names),
             details: service_text::details(&story.service, names),
-            phases: PhaseRecord::all(outages, names),
+            phases: phases.map(|phase| PhaseRecord::of(phase, names)).collect(),
             lanes: ServiceLanes::of(story, outages),
         }
     }

@@ -9,10 +9,10 @@
 mod challenge;
 mod edit;
 mod error;
-mod heartbeats;
 mod input;
 mod integer;
 pub(crate) mod limits;
+mod messages;
 mod run;
 mod step_list;
 mod tour;
@@ -27,6 +27,7 @@ use crate::playground::integer::JsInteger;
 use crate::playground::tradeoff::Disturbances;
 use crate::shipped::{BuiltIn, GLOSSARY, LessonStatistics};
 use crate::tradeoff::{RUNS_MAX, TradeoffSample};
+use sim_engine::network::NodeNo;
 use sim_runner::lesson::{self, GoalResult, prepare_figure};
 use sim_runner::sweep::{Seeds, Sweep};
 use sim_scenario::load;
@@ -34,7 +35,9 @@ use sim_scenario::plan::Plan;
 use sim_scenario::plan::lesson::{Check, Lesson};
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
-use sim_store::time::Span;
+use sim_store::time::{Span, Time};
+
+const SANDBOX: &str = include_str!("../../teaching/sandbox.toml");
 
 #[derive(Debug, Deserialize)]
 #[serde(tag = "ask", rename_all = "kebab-case", deny_unknown_fields)]
@@ -48,8 +51,10 @@ enum PageRequest {
     Open { name: String },
     /// Runs a scenario and returns its events.
     Run { name: String, text: String },
-    /// Returns the pings and pongs in the ten seconds starting at `from`.
-    Beats { text: String, from: JsInteger },
+    /// Returns the bus messages around a time, or only those of one node.
+    Messages { text: String, at: JsInteger, node: Option<u32> },
+    /// Returns the scenario of the sandbox.
+    Sandbox,
     /// Runs a scenario of the guided tour, optionally with another node timeout in milliseconds.
     Tour { scenario: tour::TourScenario, timeout: Option<u16> },
     /// Adds a step to the scenario. `at` is the time of the step and `lasts` is the current length
@@ -134,7 +139,10 @@ fn reply(request: PageRequest) -> Result<Vec<u8>, PageErrors> {
         PageRequest::Library => to_json(&library()),
         PageRequest::Open { name } => to_json(&open(&name)?),
         PageRequest::Run { name, text } => run::reply(&name, &text)?,
-        PageRequest::Beats { text, from } => to_json(&heartbeats::beats(&text, from.0)?),
+        PageRequest::Messages { text, at, node } => {
+            to_json(&messages::window(&text, Time(at.0), node.map(NodeNo))?)
+        }
+        PageRequest::Sandbox => to_json(&json!({ "text": SANDBOX })),
         PageRequest::Tour { scenario, timeout } => to_json(&tour::run(scenario, timeout)?),
         PageRequest::Act { text, at, step, lasts } => {
             to_json(&json!({ "text": edit::act(&text, at.0, &step, lasts.0)? }))

@@ -2,7 +2,7 @@
 
 import { contains, pathBetween } from "#web/picture/geometry.js";
 import { blocks } from "#web/picture/link.js";
-import { arrowhead, drawLabel, heading, shape } from "#web/picture/shapes.js";
+import { arrowhead, drawLabel, heading, shape, text } from "#web/picture/shapes.js";
 import { crossesBoundary, sideOf } from "#web/picture/sides.js";
 
 /** @import { Layout, Message, Picture, Point } from "./types.d.ts" */
@@ -13,6 +13,9 @@ const CUT_AT = 0.5;
 /** A small distance along a path. */
 const STEP = 0.01;
 const ARROW_SEGMENTS = 16;
+const DART = "M6 0L-5 -5L-2 0L-5 5Z";
+/** A disc with a tip, which has room for a sign. */
+const SIGNED_DART = "M15 0L6 -8A10 10 0 1 0 6 8Z";
 
 /**
  * Returns the part of its path that a message covers.
@@ -36,21 +39,32 @@ export function reachOf(layout, picture, message, path) {
 }
 
 /**
+ * Returns the centre of a dart, and a point just behind it.
+ * @param {Layout} layout
+ * @param {Picture} picture
+ * @param {Message} message
+ */
+export function dartPosition(layout, picture, message) {
+  const path = pathBetween(layout, message, 7);
+  const end = message.progress * reachOf(layout, picture, message, path);
+  return { ...path(end), behind: path(end - STEP) };
+}
+
+/**
  * @param {Layout} layout
  * @param {Picture} picture
  * @param {Message} message
  */
 function drawDart(layout, picture, message) {
-  const { kind, from, to, progress, isStuck } = message;
-  const path = pathBetween(layout, message, 7);
-  const end = progress * reachOf(layout, picture, message, path);
-  const attributes = {
-    class: "traffic",
-    d: "M6 0L-5 -5L-2 0L-5 5Z",
-    transform: heading(path(end - STEP), path(end)),
-    opacity: isStuck ? 1 - progress ** 3 : 1,
-  };
-  return shape("path", attributes, shape("title", {}, `${kind} from ${from} to ${to}`));
+  const { kind, from, to, progress, isStuck, tone, sign } = message;
+  const { behind, ...centre } = dartPosition(layout, picture, message);
+  const transform = heading(behind, centre);
+  const opacity = isStuck ? 1 - progress ** 3 : 1;
+  const title = shape("title", {}, `${kind} from ${from} to ${to}`);
+  if (!sign) return shape("path", { class: "traffic", d: DART, transform, opacity }, title);
+
+  const outline = shape("path", { d: SIGNED_DART, transform });
+  return shape("g", { class: `traffic signed ${tone}`, opacity }, title, outline, text("", centre, sign));
 }
 
 /**

@@ -99,6 +99,8 @@ export interface Message extends Detour {
   /** The label of the arrow, which may be empty. Without `lines`, the message is a small dart. */
   lines?: string[];
   tone?: Tone;
+  /** The character on a dart that is not routine. Only such a dart has the colour of `tone`. */
+  sign?: string;
 }
 
 export interface Side {

@@ -68,6 +68,12 @@ const BLANK_QUESTIONS = {
   "WORD": "Choose a word.",
 };
 
+// Returns the values for the next placeholder. A network fault cannot name the same node twice.
+function offeredValues(tool, values) {
+  const blank = tool.blanks[values.length];
+  return blank.values.filter((value) => blank.text !== "NODE" || !values.includes(value));
+}
+
 // Shows an unfinished step, with a button for each value of its next placeholder.
 function toolChooser(tool, values, choose) {
   const blank = tool.blanks[values.length];
@@ -77,13 +83,11 @@ function toolChooser(tool, values, choose) {
   ]);
   const isReceiver = isCommandTool(tool.words) && !values.length && blank.text === "NODE";
   const question = isReceiver ? "Choose the node that receives the command." : BLANK_QUESTIONS[blank.text];
-  // A network fault cannot name the same node twice.
-  const offered = blank.values.filter((value) => blank.text !== "NODE" || !values.includes(value));
   const choice = (value) => button(value.replace(/^\{(.*)\.id\}$/, "$1"), () => choose(tool, [...values, value]));
   return [
     element("p", { class: "challenge-draft" }, element("code", {}, ...preview)),
     paragraph(question),
-    challengeGroup("challenge-choices", question, offered.map(choice)),
+    challengeGroup("challenge-choices", question, offeredValues(tool, values).map(choice)),
   ];
 }
 

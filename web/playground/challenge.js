@@ -81,6 +81,16 @@ async function chooseChallengeStep(tool, values) {
   });
 }
 
+// Uses a node that was clicked as the value that the panel asks for. Returns false if it asks for none.
+function answerChallengeDraft(name) {
+  if (!challenge?.draft) return false;
+  const { tool, values } = challenge.draft;
+  const value = offeredValues(tool, values).find((value) => [name, `{${name}.id}`].includes(value));
+  if (value === undefined || !tool.blanks[values.length].text.includes("NODE")) return false;
+  chooseChallengeStep(tool, [...values, value]);
+  return true;
+}
+
 // Displays an attempt at time `at`. The run is the one that the engine judges: it has no ignored
 // steps and no edits to the cluster.
 async function showAttempt(text, at) {

@@ -108,6 +108,11 @@ TEXT.addEventListener("scroll", () => {
 // Rerun the scenario after a short pause in typing.
 let typing;
 let before = null;
+// True if the input since the last run has replaced the whole text, and so begins another scenario.
+let isReplaced = false;
+TEXT.addEventListener("beforeinput", ({ inputType }) => {
+  isReplaced ||= inputType.startsWith("insert") && TEXT.selectionEnd - TEXT.selectionStart === TEXT.value.length;
+});
 TEXT.addEventListener("input", () => {
   if (before !== null && !typing) HISTORY.push(before);
   drawUndo();
@@ -116,7 +121,9 @@ TEXT.addEventListener("input", () => {
   typing = setTimeout(() => {
     typing = null;
     before = TEXT.value;
-    run();
+    if (isReplaced) openEditedText();
+    else run();
+    isReplaced = false;
   }, 150);
 });
 TEXT.addEventListener("focus", () => (before = TEXT.value));

@@ -1,4 +1,4 @@
-// The playground screen: opens the lesson, challenge or scenario that the URL fragment names.
+// The playground screen: opens the sandbox, lesson, challenge or scenario that the URL fragment names.
 
 // The built-in lessons, challenges and scenarios. They are loaded when the screen is first shown.
 let LIBRARY = null;
@@ -16,13 +16,16 @@ let givenText = null;
 let runCount = 0;
 async function run() {
   const number = ++runCount;
-  const reply = await ENGINE.ask({ ask: "run", name: "scenario", text: TEXT.value });
+  const text = TEXT.value;
+  const reply = await ENGINE.ask({ ask: "run", name: "scenario", text });
   if (number !== runCount) return false;
   showErrors(reply.mistakes ?? (reply.failure ? [reply.failure] : []));
   document.body.classList.toggle("wrong", Boolean(reply.mistakes));
-  if (!lesson && !challenge) drawScenarioTask(reply);
+  if (openedHash === SANDBOX && !reply.mistakes && !reply.failure) drawSandboxTask(reply);
+  else if (!lesson && !challenge) drawScenarioTask(reply);
   if (reply.mistakes) return false;
   runResult = reply;
+  runText = text;
   drawNodeSelect();
   drawSettings();
   drawActions();
@@ -57,6 +60,35 @@ function drawScenarioTask(reply) {
     body: [paragraph(advice), problem ? paragraph(problem, { class: "verdict bad" }) : "", scriptPanel?.root ?? ""],
     actions: [button("Edit the scenario", () => showTool("script")), button("Settings", () => showTool("settings"))],
   });
+}
+
+const SANDBOX = "#sandbox";
+// At this speed, the sandbox's messages are slow enough to be drawn to scale.
+const SANDBOX_SPEED = 0.5;
+
+function drawSandboxTask({ page }) {
+  drawTask({
+    kicker: "Sandbox",
+    title: page.title || "Untitled",
+    body: [
+      paragraph("Click a node to kill it, or drag between two nodes to cut their link."),
+      paragraph("Each dart is a message, and one with `?` carries a suspicion. Stop the clock and click a dart to read it."),
+      paragraph("A node's sheet lists its last messages too.", { class: "aside" }),
+    ],
+    actions: [button("Start over", reopenPlayground), button("Settings", () => showTool("settings"))],
+  });
+}
+
+// Treats the editor's text as a new scenario, with its own title, clock and link.
+async function openEditedText() {
+  const text = TEXT.value;
+  closeLesson();
+  restrict(null);
+  if (openedHash === SANDBOX) setSpeed(1);
+  openedHash = null;
+  const running = begin(text);
+  openedHash = replaceHash(new URL(await urlOf(text)).hash);
+  await running;
 }
 
 // Opens a scenario's text. If it is invalid, the editor shows its errors beside a default cluster.
@@ -113,11 +145,14 @@ $("computing").addEventListener("click", () => ENGINE.cancel());
 
 async function loadPlayground() {
   ({ ScriptPanel } = await import("#web/playground/script-panel.js"));
+  const { MessageFeed } = await import("#web/playground/message-feed.js");
+  messageFeed = new MessageFeed(ENGINE, () => viewer.redraw());
   const replies = await Promise.all(["viewer", "library", "challenges"].map((ask) => ENGINE.ask({ ask })));
   const { html, scenarios, lessons, challenges, words, versions } = Object.assign({}, ...replies);
   LIBRARY = { lessons, challenges, scenarios: scenarios.filter(({ name }) => !name.startsWith("lessons/")) };
   const challengeEntry = ({ name, title, line }) => [`#challenge=1.${name}`, title ?? line];
   drawPicker([
+    { title: "Free play", entries: [[SANDBOX, "Sandbox"]] },
     { title: "Lessons", isNumbered: true, entries: lessons.map(({ title }, at) => [`#lesson=${at + 1}`, title]) },
     { title: "Challenges", isNumbered: true, entries: challenges.map(challengeEntry) },
     { title: "Scenarios", entries: LIBRARY.scenarios.map(({ name, title }) => [`#scenario=${name}`, title || name]) },
@@ -133,6 +168,10 @@ async function loadPlayground() {
 // link is invalid.
 const OPENERS = new Map(
   Object.entries({
+    async sandbox() {
+      setSpeed(SANDBOX_SPEED);
+      await begin((await ENGINE.ask({ ask: "sandbox" })).text);
+    },
     async lesson(number, session) {
       if (!/^\d+$/.test(number) || !LIBRARY.lessons[number - 1]) {
         return rejectLink(`There is no lesson ${number}: lessons are numbered from 1 to ${LIBRARY.lessons.length}.`);
@@ -159,7 +198,7 @@ function rejectLink(problem) {
 }
 
 async function openHash(hash, session) {
-  const [, kind, encoded] = /^#(\w+)=(.*)$/.exec(hash) ?? [];
+  const [, kind, encoded = ""] = /^#(\w+)(?:=(.*))?$/.exec(hash) ?? [];
   if (!OPENERS.has(kind)) return rejectLink("This link was created by a newer version of the playground.");
   let value;
   try {
@@ -182,7 +221,12 @@ async function openWanted() {
   if ($("playground-screen").hidden) return;
   // `#playground` returns to the content that was open last.
   const hash = location.hash === "#playground" ? replaceHash(openedHash ?? saved?.hash ?? "#lesson=1") : location.hash;
-  if (hash === openedHash) return;
+  if (hash !== openedHash) await openContent(hash, saved);
+  const isShown = !$("playground-screen").hidden && openedHash === SANDBOX;
+  if (isShown && !matchMedia("(prefers-reduced-motion: reduce)").matches) startTime();
+}
+
+async function openContent(hash, saved) {
   const session = saved?.hash === hash ? saved : null;
   await queue;
   closeLesson();
@@ -191,6 +235,8 @@ async function openWanted() {
   notice();
   showTool(null);
   showTerminal(false);
+  // Lessons are timed for real time.
+  if (openedHash === SANDBOX) setSpeed(1);
   openedHash = hash;
   if ((await openHash(hash, session)) === false) {
     openedHash = location.hash === hash ? replaceHash("#lesson=1") : "#lesson=1";

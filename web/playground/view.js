@@ -4,6 +4,10 @@
 const FRAME = $("view");
 // The engine's latest reply to a `run` request.
 let runResult = null;
+// The scenario text of that reply. The editor's may be newer, or invalid.
+let runText = null;
+// The source of bus messages, whose class is loaded with the library.
+let messageFeed = null;
 // The current time, in microseconds since the start of the run.
 let now = 0;
 let viewer = null;
@@ -55,12 +59,17 @@ function showResult() {
       else drawMoment();
     },
     toggle: toggleTime,
-    chosen: choose,
+    chosen: (name) => {
+      choose(name);
+      return answerChallengeDraft(name);
+    },
+    // A fast forward passes many windows of messages, and draws none of them.
+    messages: (at, chosen) =>
+      fastForward ? null : messageFeed.windowAt({ text: runText, at, nodes: runResult.page.nodes.length, chosen }),
     presentation: (isPresentation) => document.body.classList.toggle("presentation", isPresentation),
     actions: (node) => (restrictions?.actions ?? actionsFor)(node),
     toggleLink,
   });
-  if (heartbeats) viewer.setHeartbeats(heartbeats);
   // Restore keyboard focus to the node that had it.
   if (focused !== undefined) body.querySelector(`.node-button[data-node="${focused}"]`)?.focus({ preventScroll: true });
   drawMoment();
@@ -78,7 +87,6 @@ function seek(at, isBeforeActions = false) {
 function drawMoment() {
   drawClock();
   drawTerminal();
-  fetchHeartbeats();
   dispatchEvent(new Event("moment"));
 }
 
@@ -89,25 +97,6 @@ function drawClock() {
   if ($("live").textContent === text) return;
   $("live").textContent = text;
   $("live").setAttribute("aria-pressed", isPressed);
-}
-
-// Heartbeats are fetched in windows of this many microseconds. They are only drawn during playback,
-// and would hide the nodes of a large cluster.
-const HEARTBEAT_WINDOW = 10_000_000;
-const HEARTBEAT_NODES_MAX = 12;
-let heartbeats = null;
-let isFetching = false;
-
-async function fetchHeartbeats() {
-  const isKnown = heartbeats && heartbeats.text === TEXT.value && heartbeats.from <= now && now < heartbeats.from + HEARTBEAT_WINDOW - 1_000_000;
-  if (!viewer.isPlaying() || isKnown || isFetching || runResult.page.nodes.length > HEARTBEAT_NODES_MAX) return;
-  isFetching = true;
-  const [text, from] = [TEXT.value, now];
-  const reply = await ENGINE.ask({ ask: "beats", text, from });
-  isFetching = false;
-  if (reply.mistakes || text !== TEXT.value) return;
-  heartbeats = { ...reply, text, from };
-  viewer.setHeartbeats(heartbeats);
 }
 
 const isPlaying = () => fastForward !== null || (viewer?.isPlaying() ?? false);
@@ -173,6 +162,11 @@ function drawSpeed() {
   $("speed").setAttribute("aria-valuetext", text);
 }
 $("speed").addEventListener("input", drawSpeed);
+
+function setSpeed(speed) {
+  $("speed").value = SPEEDS.indexOf(speed);
+  drawSpeed();
+}
 drawSpeed();
 
 // Starts playback.

@@ -251,6 +251,6 @@ export const CLAIMS = {
     run.expect(from, `slot ${slotOfKey(run)} owner B`);
   },
   "This is what happens to your data"({ links }) {
-    assert.deepEqual(links, ["#lesson=1", "#experiment", "#playground"]);
+    assert.deepEqual(links, ["#lesson=1", "#experiment", "#sandbox"]);
   },
 };

@@ -15,7 +15,8 @@ const STYLES = /** @type {const} */ ([
 
 /**
  * Returns the tags of each node. A flag appears at the flagged node. The exception is a node that is cut off: its
- * suspicions of running nodes say more about itself, so they share one tag there.
+ * suspicions of running nodes say more about itself, so they share one tag there. Once the others have flagged it,
+ * it only shows their view, and its own is left to its panel.
  * @param {Context} context
  */
 export function flagTags({ state, sides, label, isBrief }) {
@@ -46,7 +47,7 @@ export function flagTags({ state, sides, label, isBrief }) {
       tags[about].push({ tone, isOpinion: false, text: `${sign} ${text}` });
     }
   }
-  return tags;
+  return tags.map((own) => (own.every((tag) => tag.isOpinion) ? own : own.filter((tag) => !tag.isOpinion)));
 }
 
 /**

@@ -161,9 +161,25 @@ export interface PackedRun extends Omit<RunData, "events" | "log"> {
   };
 }
 
-/** The playground's reply to a `beats` request. */
-export interface Heartbeats {
-  beats: [at: number, to: number, from: number, sent: number][];
-  answers: [at: number, to: number, from: number, sent: number][];
-  unheard: [sent: number, to: number, from: number][];
+/** The playground's reply to a `messages` request. */
+export interface MessageWindow {
+  from: number;
+  until: number;
+  latency: number;
+  messages: BusMessage[];
+}
+
+/** A `MessageRecord` of `src/playground/messages/mod.rs`. */
+export interface BusMessage {
+  id: number;
+  kind: string;
+  from: number;
+  to: number;
+  sent: number;
+  at: number | null;
+  is_lost: boolean;
+  claims: string[];
+  gossip: [node: string, flags: string][];
+  suspects: string[];
+  changes: string[];
 }

@@ -1,5 +1,7 @@
 // The interface through which the playground controls the viewer.
 
+import type { MessageWindow } from "./format.d.ts";
+
 export interface Host {
   /** The initial time, and the latest time that can be displayed. */
   at?: number;
@@ -14,7 +16,10 @@ export interface Host {
   ended(): void;
   /** Starts or stops playback. */
   toggle(): void;
-  chosen(name: string): void;
+  /** Called when the user selects a node. Returns true if that answers a question, so that no sheet opens. */
+  chosen(name: string): boolean;
+  /** Returns the bus messages around a time. If they are not known yet, the host calls `redraw` once they are. */
+  messages(at: number, chosen: number | null): MessageWindow | null;
   actions(node: { name: string; up: boolean; how: string; cut: string[]; others: string[] }): Action[];
   /** Called after a drag between two nodes. */
   toggleLink(one: string, other: string, isCut: boolean): void;

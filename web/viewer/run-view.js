@@ -4,16 +4,23 @@ import { element, find, isDetailed, part, setText } from "#web/viewer/dom.js";
 import { Inspector } from "#web/viewer/inspector.js";
 import { logLines } from "#web/viewer/log.js";
 import { MATRIX_MAX, drawMatrix } from "#web/viewer/matrix.js";
+import { MessageList } from "#web/viewer/message-list.js";
+import { MessageSheet } from "#web/viewer/message-sheet.js";
 import { Stage } from "#web/viewer/stage.js";
 import { State } from "#web/viewer/state.js";
 import { elapsedText } from "#web/viewer/util.js";
 
+/** @import { BusMessage } from "./format.d.ts" */
 /** @import { Narrator, Step } from "./headline.js" */
 /** @import { Viewer } from "./viewer.js" */
 
 export class RunView {
   /** @type {number | null} */
   chosen = null;
+  /** @type {BusMessage | null} The message whose sheet covers that of the node. */
+  opened = null;
+  /** @type {Element | null} The button that has opened the message. */
+  opener = null;
   /** @type {Step["series"]} */
   series;
 
@@ -30,11 +37,17 @@ export class RunView {
     this.viewer = viewer;
     this.state = new State(run);
     this.inspector = new Inspector(box, viewer.host, () => this.choose(null));
-    this.stage = new Stage(box, run, (node) => {
-      this.choose(node === this.chosen ? null : node);
-      this.inspector.root.focus({ preventScroll: true });
-    });
     const { host, signal } = viewer;
+    /** @param {number} node */
+    const select = (node) => {
+      this.choose(node === this.chosen && !this.opened ? null : node);
+      if (this.chosen !== null) this.inspector.root.focus({ preventScroll: true });
+    };
+    /** @param {BusMessage} message */
+    const open = (message) => this.openMessage(message);
+    this.stage = new Stage(box, run, select, open);
+    this.messageSheet = new MessageSheet(box, () => this.closeMessage());
+    this.messageList = new MessageList(part(box, ".recent"), { open, pause: () => viewer.isPlaying() && host?.toggle() });
     if (host) {
       this.stage.onDrag(
         (from, to) => host.toggleLink(run.name(from), run.name(to), !this.state.network.connects(from, to)),
@@ -78,13 +91,35 @@ export class RunView {
 
   /** @param {number | null} node */
   choose(node) {
-    if (node === this.chosen) return;
+    if (node === this.chosen && !this.opened) return;
     if (this.chosen !== null && this.inspector.root.contains(document.activeElement)) {
       this.stage.buttons.get(this.chosen)?.focus({ preventScroll: true });
     }
-    this.chosen = node;
-    if (node !== null) this.viewer.host?.chosen(this.run.name(node));
+    const isAnswer = node !== null && this.viewer.host?.chosen(this.run.name(node));
+    this.chosen = isAnswer ? null : node;
+    this.opened = null;
     this.viewer.redraw();
+  }
+
+  /** @param {BusMessage} message */
+  openMessage(message) {
+    this.opened = message;
+    this.opener = document.activeElement;
+    this.viewer.redraw();
+    this.messageSheet.root.focus({ preventScroll: true });
+  }
+
+  closeMessage() {
+    this.opened = null;
+    this.viewer.redraw();
+    if (this.opener instanceof HTMLElement) this.opener.focus({ preventScroll: true });
+  }
+
+  drawSheets() {
+    const { state, chosen, opened } = this;
+    this.inspector.draw(state, opened ? null : chosen);
+    this.messageSheet.draw(state, opened);
+    if (chosen !== null && !opened) this.messageList.draw(state, chosen, this.stage.traffic.window?.messages ?? []);
   }
 
   drawHeadline() {
@@ -139,10 +174,11 @@ export class RunView {
     // The stage comes last, because it gets the space that the other parts leave.
     const texts = this.drawHeadline();
     if (isDetailed() && this.run.members.length) this.drawDetails();
-    this.inspector.draw(state, chosen);
+    this.stage.traffic.window = this.viewer.host?.messages(at, chosen) ?? null;
+    this.drawSheets();
     const step = this.narrator.currentStep(state);
     this.stage.draw(state, { step: step?.at === at && !step.series ? step : undefined, chosen });
-    this.stage.animate(state, this.viewer.isPlaying());
+    this.stage.animate(state, { isPlaying: this.viewer.isPlaying(), opened: this.opened });
     return texts;
   }
 
@@ -169,6 +205,6 @@ export class RunView {
   animate(at) {
     this.state.time = at;
     this.drawHeadline();
-    this.stage.animate(this.state, this.viewer.isPlaying());
+    this.stage.animate(this.state, { isPlaying: this.viewer.isPlaying(), opened: this.opened });
   }
 }

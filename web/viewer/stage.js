@@ -6,12 +6,13 @@ import { drawPicture } from "#web/picture/draw.js";
 import { routeCall, routeLines } from "#web/picture/routes.js";
 import { line, shape } from "#web/picture/shapes.js";
 import { element, find, isPresentation, part } from "#web/viewer/dom.js";
-import { Traffic } from "#web/viewer/heartbeats.js";
 import { nodeLabels, sceneOf, timerOf } from "#web/viewer/scene.js";
 import { shardsOf } from "#web/viewer/sides.js";
+import { Traffic } from "#web/viewer/traffic.js";
 
 /** @import { Arrangement, Options, Scene } from "../picture/arrange.js" */
 /** @import { Size } from "../picture/types.d.ts" */
+/** @import { BusMessage } from "./format.d.ts" */
 /** @import { Run } from "./run.js" */
 /** @import { Form } from "./scene.js" */
 /** @import { State } from "./state.js" */
@@ -70,15 +71,17 @@ export class Stage {
    * @param {HTMLElement} box
    * @param {Run} run
    * @param {(node: number) => void} select
+   * @param {(message: BusMessage) => void} open
    */
-  constructor(box, run, select) {
+  constructor(box, run, select, open) {
     this.run = run;
     this.labels = nodeLabels(run);
     this.root = part(box, ".canvas");
     this.legend = part(box, ".legend");
     this.svg = find(box, ".scene", SVGElement);
     this.overlay = find(box, ".overlay", SVGElement);
-    this.traffic = new Traffic(find(box, ".darts", SVGElement), this.labels);
+    const layers = { darts: find(box, ".darts", SVGElement), buttons: part(box, ".flights") };
+    this.traffic = new Traffic(layers, this.labels, open);
 
     /**
      * The picture is replaced on every redraw, so clicks and the focus belong to buttons on top of it.
@@ -96,7 +99,8 @@ export class Stage {
       button.addEventListener("click", () => select(node));
       this.buttons.set(node, button);
     }
-    this.root.append(...this.buttons.values());
+    // Nodes precede messages in the order of the focus.
+    layers.buttons.before(...this.buttons.values());
   }
 
   /**
@@ -211,12 +215,12 @@ export class Stage {
   /**
    * Updates the parts that move between events.
    * @param {State} state
-   * @param {boolean} isPlaying
+   * @param {{ isPlaying: boolean, opened: BusMessage | null }} focus
    */
-  animate(state, isPlaying) {
+  animate(state, focus) {
     if (!this.drawn) return;
 
-    this.traffic.draw(this.drawn.layout, this.drawn.scene.picture, isPlaying);
+    this.traffic.draw({ layout: this.drawn.layout, picture: this.drawn.scene.picture }, state, focus);
     for (const arc of this.svg.querySelectorAll(".timer circle + circle")) {
       const node = this.labels.indexOf(arc.closest(".node")?.getAttribute("data-node") ?? "");
       arc.setAttribute("stroke-dasharray", `${timerOf(state, node) ?? 0} 1`);

@@ -13,7 +13,7 @@ import { Stops } from "#web/viewer/stops.js";
 import { Timeline } from "#web/viewer/timeline.js";
 import { duration, elapsedText } from "#web/viewer/util.js";
 
-/** @import { Heartbeats, PackedRun, RunData } from "./format.d.ts" */
+/** @import { PackedRun, RunData } from "./format.d.ts" */
 /** @import { Host } from "./host.d.ts" */
 /** @import { Moment } from "./stops.js" */
 /** @import { Marker } from "./timeline.js" */
@@ -250,11 +250,6 @@ export class Viewer {
   /** @param {KeyboardEvent} event */
   handleKey(event) {
     handleKey(this, event);
-  }
-
-  /** @param {Heartbeats} heartbeats */
-  setHeartbeats(heartbeats) {
-    for (const { stage } of this.views) stage.traffic.load(heartbeats);
   }
 }
 

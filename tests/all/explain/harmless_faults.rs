@@ -92,7 +92,9 @@ fn stated_cause(steps: &str) -> (String, String) {
 
     let mut silences = BTreeSet::new();
     for phase in Outage::all(&story).iter().flat_map(|outage| &outage.phases) {
-        if let Wait::NodeTimeout { silence: Some(silence), .. } = phase.wait {
+        if let Wait::NodeTimeout { silence: Some(silence), .. }
+        | Wait::PendingPing { silence: Some(silence), .. } = phase.wait
+        {
             silences.insert(variant(silence));
         }
     }

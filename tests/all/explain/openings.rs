@@ -204,12 +204,12 @@ fn an_outage_that_continues_is_always_explained() {
 fn a_long_series_is_counted_and_a_short_fault_names_the_timeout() {
     assert_opening(
         &["flap 7003 | rest every 1s for 6s", "wait 7s"],
-        &["healed at 5.00 s"],
+        &["7003 was cut off 3 times between 0.00 s and 5.00 s"],
         &["Not shown"],
     );
     assert_opening(
-        &["flap 7003 | rest every 1s for 30s", "wait 31s"],
-        &["Not shown here: 15 steps, all like those before."],
+        &["repeat 15 times: pause 7005, wait 1s, resume, wait 1s, restart 7003"],
+        &["Not shown here: 29 steps, all like those before."],
         &[],
     );
     assert_opening(&["restart 7003", "wait 1s"].repeat(3), &["7003 was restarted 3 times."], &[]);
@@ -289,7 +289,10 @@ fn the_obstacle_to_a_failover_is_named_where_it_arose() {
 fn a_step_at_the_instant_of_a_recovery_follows_it() {
     let steps = ["kill 7000", "wait until cluster recovers", "start 7000", "wait 1s"];
     let text = unwrapped(project(CLUSTER, &steps).sim("timeline a.toml")).stdout;
-    assert!(text.find("Service returned").unwrap() < text.find("came back").unwrap(), "{text}");
+    assert!(
+        text.find("Service returned").unwrap() < text.find("7000 was restarted").unwrap(),
+        "{text}"
+    );
 }
 
 #[test]
@@ -359,7 +362,7 @@ fn a_partial_outage_names_its_slots_and_its_masters() {
 fn a_longer_timeout_that_decides_is_named() {
     let steps = ["on 7002 config set cluster-node-timeout 15000", "kill 7000", "wait 30s"];
     assert_opening(&steps, &["the quorum needs 7002, whose own node timeout is longer"], &[]);
-    assert_opening(&steps[1..], &["a majority of masters must each wait 3 s"], &["longer"]);
+    assert_opening(&steps[1..], &["waits 3 s for a reply"], &["longer"]);
 }
 
 #[test]
@@ -402,6 +405,8 @@ fn why_explains_flags_epochs_delays_and_demotions() {
             ("why is 7000 pfail?", "got no reply from 7000 within the node timeout of 3 s"),
             ("why did the epoch change?", "because it won the election of epoch 7"),
             ("why did the failover take so long?", "of that went to the phase `node timeout`"),
+            ("why did the failover take 22 seconds?", "of that went to the phase `node timeout`"),
+            ("why did the failover take about 5s", "of that went to the phase `node timeout`"),
             (
                 "why did 7000 not become master again?",
                 "7003 owns the slots with a higher config epoch (7 against 1)",
@@ -414,4 +419,55 @@ fn why_explains_flags_epochs_delays_and_demotions() {
         ask(&failover).assert(0, &[answer]);
         ask(&calm).assert(2, &[]).assert_lacks(answer);
     }
+}
+
+#[test]
+fn a_master_that_restarts_before_the_election_comes_back_as_a_master() {
+    let steps = ["set b 1", "kill 7000", "wait until 7000 is fail", "restart 7000", "wait 10s"];
+    assert_opening(&steps, &["7000 was restarted", "resync"], &["came back as a replica"]);
+
+    let late = ["set b 1", "kill 7000", "wait until 7003 is master", "restart 7000", "wait 10s"];
+    assert_opening(&late, &["No keys were lost."], &["resync"]);
+}
+
+#[test]
+fn staggered_outages_give_the_longest_of_any_slot() {
+    let staggered = ["restart 7000", "wait 1s", "restart 7001", "wait 1s", "restart 7002"];
+    assert_opening(
+        &[&staggered[..], &["wait 10s"]].concat(),
+        &["No slot was unavailable for more"],
+        &[],
+    );
+    assert_opening(&["restart 7000", "wait 10s"], &[], &["No slot was unavailable for more"]);
+}
+
+#[test]
+fn a_near_miss_states_the_quorum_once() {
+    let settings = "cluster = { masters = 3, replicas-per-master = 1, formed = true }";
+    let project = project(settings, &["isolate 7000", "wait 20s", "heal", "wait 20s"]);
+    let text = Vec::from_iter(opening(&project, "a.toml").split_whitespace()).join(" ");
+    assert_eq!(text.matches("the quorum is 2").count(), 1, "{text}");
+    assert!(text.contains("7000 was flagged as PFAIL"), "{text}");
+}
+
+#[test]
+fn a_flap_is_one_fact() {
+    let steps = ["flap 7000 | rest every 500ms for 6s", "wait 10s"];
+    assert_opening(&steps, &["6 times"], &["more events", "healed after"]);
+}
+
+#[test]
+fn a_value_that_a_later_step_has_read_has_no_unknown_fate() {
+    let settings = format!("{CLUSTER}\nconfig.appendonly = true");
+    let steps = ["hset b f 1", "wait 2s", "power-off 7000", "start 7000", "wait 5s"];
+    let unread = opening(&project(&settings, &steps), "a.toml");
+    assert!(unread.contains("unknown"), "{unread}");
+
+    let read = opening(&project(&settings, &[&steps[..], &["hget b f"]].concat()), "a.toml");
+    assert!(!read.contains("unknown"), "{read}");
+
+    // The read proves nothing about a later power loss.
+    let again = [&steps[..], &["hget b f"], &steps[2..]].concat();
+    let again = opening(&project(&settings, &again), "a.toml");
+    assert!(again.contains("unknown"), "{again}");
 }

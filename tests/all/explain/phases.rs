@@ -43,7 +43,7 @@ fn millis(phases: &[Phase], name: &str) -> u64 {
 fn the_introductory_outages_have_the_expected_phases() {
     for (scenario, expected) in [
         ("node_down", "no replica, FAIL hold, next PONG"),
-        ("master_dies", "node timeout, quorum, election delay, votes, announcement"),
+        ("master_dies", "next ping, node timeout, quorum, election delay, votes, announcement"),
         ("partition", "no replica, next PONG, rejoin delay"),
     ] {
         let phases = phases(&common::load(&format!("scenarios/{scenario}.toml"), &[]));
@@ -126,8 +126,9 @@ fn a_slow_or_lossy_master_is_replaced_after_a_node_timeout() {
         sample(1, ["delay 7000 <-> rest 4s", "drop 90% 7000 <-> rest", "drop 100% 7000 <-> rest"])
     {
         let phases = phases(&plan(3_000, "", &[fault, "wait 30s"]));
-        assert_eq!((phases[0].from.0, phases[0].wait.name()), (0, "node timeout"), "{fault}");
-        assert!(phases[0].length().as_millis() >= 3_000, "{phases:?}");
+        assert_eq!(phases[0].from.0, 0, "{fault}");
+        assert!(["next ping", "node timeout"].contains(&phases[0].wait.name()), "{phases:?}");
+        assert!(millis(&phases, "node timeout") >= 3_000, "{phases:?}");
         assert!(phases.last().unwrap().to.0 < 15_000_000, "{phases:?}");
     }
 }
@@ -286,9 +287,39 @@ fn the_node_timeout_ends_when_a_majority_of_masters_has_timed_out() {
                 script.steps = ['kill 7000', 'wait 25s']";
     let project = Project::with(&[("a.toml", text)]);
     let finished = project.sim("timeline a.toml");
-    finished.assert(0, &["21.27 s  node timeout"]).assert_lacks("quorum:");
+    finished.assert(0, &["6.27 s  next ping", "15.00 s  node timeout"]).assert_lacks("quorum:");
     let row = finished.stdout.lines().find(|line| line.contains("and 7002 flag 7000")).unwrap();
     assert!(row.starts_with(" 21.274"), "{row}");
+
+    // Version 1 of the JSON output has one phase for both waits.
+    let json = project.sim("timeline a.toml --format json").stdout;
+    let header: serde_json::Value = serde_json::from_str(json.lines().next().unwrap()).unwrap();
+    let phase = &header["phases"][0];
+    let [from, to, next_ping] =
+        ["from_us", "to_us", "next_ping_us"].map(|field| phase[field].as_u64().unwrap());
+    assert_eq!(phase["name"], "node timeout");
+    assert_eq!((to - from - next_ping, next_ping / 10_000), (15_000_000, 627));
+}
+
+#[test]
+fn the_node_timeout_lasts_as_long_as_its_setting_whatever_silences_the_master() {
+    let faults = [
+        "kill 7000",
+        "pause 7000",
+        "isolate 7000",
+        "power-off 7000",
+        "segfault 7000",
+        "stop 7000",
+        "cut 7000 <-> 7001 7002",
+        "cut 7000 -> 7001 7002",
+        "drop 100% 7000 <-> rest",
+    ];
+    for (index, fault) in sample(3, faults.into_iter().enumerate()) {
+        let lead = format!("wait {}ms", 1 + 370 * index);
+        let phases = phases(&plan(3_000, "", &[&lead, fault, "wait 10s"]));
+        assert_eq!(millis(&phases, "node timeout"), 3_000, "{fault}: {phases:?}");
+        assert!(millis(&phases, "next ping") <= 1_750, "{fault}: {phases:?}");
+    }
 }
 
 #[test]

@@ -82,3 +82,14 @@ fn a_suggested_measure_has_a_value() {
         assert!(durations(steps, &["--measure", suggestion]).contains_key(suggestion), "{steps}");
     }
 }
+
+#[test]
+fn the_node_timeout_separates_the_next_ping_from_the_quorum() {
+    let durations = durations("wait 10s\nkill 7002\nwait 5s", &[]);
+    let timed_out = durations["next-ping"] + 500_000;
+    assert!(durations["next-ping"] < 450_000, "{durations:?}");
+    assert!(
+        durations["pfail"] <= timed_out && timed_out <= durations["fail-first"],
+        "{durations:?}"
+    );
+}

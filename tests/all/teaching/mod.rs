@@ -3,5 +3,6 @@
 mod challenges;
 mod exercises;
 pub mod lessons;
+mod messages;
 mod playground;
 mod tradeoff;

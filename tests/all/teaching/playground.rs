@@ -87,7 +87,7 @@ fn large_and_malformed_requests_are_refused() {
     let hungry = format!("memory-budget = '9gb'\n{CLUSTER}");
     let lesson = "lessons/04-ten-of-twelve";
     for (request, error) in [
-        (json!({ "ask": "beats", "text": large, "from": 0 }), "too many nodes"),
+        (json!({ "ask": "messages", "text": large, "at": 0 }), "too many nodes"),
         (json!({ "ask": "judge", "text": large, "lesson": lesson }), "too many nodes"),
         (json!({ "ask": "run", "name": "a", "text": hungry }), "memory-budget"),
         (

@@ -87,12 +87,20 @@ function nodeErrors({ name, isGone, role, tags, marks }, world) {
   ];
 }
 
-// Every flag of a running node must appear exactly once.
+// Every flag of a running node must appear exactly once. Only a node that is flagged itself may
+// leave its suspicions of running nodes to its sheet, and then it must leave all of them.
 function flagCountError(screen, { members, nodes, nodeOf }) {
   const lists = screen.nodes.flatMap(({ tags }) => tags.flatMap((tag) => FLAG_TAG.exec(tag)?.[2] ?? []));
   const shown = lists.reduce((sum, who) => sum + (nodeOf(who) === undefined ? parseInt(who) : 1), 0);
   const actual = members.reduce((sum, node) => sum + (nodes[node].up ? nodes[node].flags.size : 0), 0);
-  return screen.hasAllTags && shown !== actual && `${shown} flags are shown, but ${actual} are set`;
+  const isFlagged = (node) => members.some((other) => nodes[other].up && nodes[other].flags.has(node));
+  const ownViews = members
+    .filter((node) => nodes[node].up && isFlagged(node))
+    .map((node) => suspects({ nodes }, node).filter((about) => nodes[about].up).length);
+  const omissions = ownViews.reduce((sums, count) => new Set([...sums].flatMap((sum) => [sum, sum + count])), new Set([0]));
+  const isMixed = ({ tags }) => tags.some((tag) => /^suspects/.test(tag)) && tags.some((tag) => /^[?✕] P?FAIL/.test(tag));
+  if (screen.nodes.some(isMixed)) return "a node shows both its own view and that of others";
+  return screen.hasAllTags && !omissions.has(actual - shown) && `${shown} flags are shown, but ${actual} are set`;
 }
 
 function voters({ past }, candidate) {

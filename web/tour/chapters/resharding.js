@@ -95,7 +95,7 @@ export const RESHARDING = {
       links: [
         { href: "#lesson=1", label: "Take the lessons" },
         { href: "#experiment", label: "Experiment with the timeout" },
-        { href: "#playground", label: "Open the playground" },
+        { href: "#sandbox", label: "Open the playground" },
       ],
     },
   ],

@@ -252,8 +252,7 @@ impl Row {
         if let Some(setting) = wait.setting()
             && !text.contains(setting)
         {
-            let is_indirect = wait.grows_with_setting()
-                && !matches!(wait, Wait::NodeTimeout { .. } | Wait::LongerTimeout { .. });
+            let is_indirect = wait.grows_with_setting() && !wait.is_node_timeout();
             let relation = if is_indirect { "grows with " } else { "" };
             text += &format!(" ({relation}{setting})");
         }
@@ -298,21 +297,49 @@ pub struct PhaseRecord {
     name: &'static str,
     text: String,
     setting: Option<&'static str>,
+    /// The part of a node timeout that precedes the ping.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_ping_us: Option<u64>,
 }
 
 impl PhaseRecord {
-    /// Returns the phases of all outages.
+    /// Returns the phases of all outages. In version 1 of the JSON output, the wait for the next
+    /// ping is a part of its node timeout.
     #[must_use]
     pub fn all(outages: &[Outage], names: &Names) -> Vec<PhaseRecord> {
-        let phases = outages.iter().flat_map(|outage| &outage.phases);
-        phases
-            .map(|phase| PhaseRecord {
-                from_us: phase.from.0,
-                to_us: phase.to.0,
-                name: phase.wait.name(),
-                text: phase.wait.reason(names),
-                setting: phase.wait.setting(),
-            })
-            .collect()
+        let mut records = Vec::new();
+        let mut next_ping = None;
+        for &(mut phase) in outages.iter().flat_map(|outage| &outage.phases) {
+            match phase.wait {
+                Wait::NextPing { .. } => {
+                    next_ping = Some(phase);
+                    continue;
+                }
+                Wait::PendingPing { master, timeout, silence, .. } => {
+                    phase.wait = Wait::NodeTimeout { master, timeout, silence };
+                }
+                _ => {}
+            }
+
+            let mut record = PhaseRecord::of(&phase, names);
+            if let Some(ping) = next_ping.take() {
+                record.from_us = ping.from.0;
+                record.next_ping_us = Some(ping.length().0);
+            }
+            records.push(record);
+        }
+        records
+    }
+
+    #[must_use]
+    pub fn of(phase: &Phase, names: &Names) -> PhaseRecord {
+        PhaseRecord {
+            from_us: phase.from.0,
+            to_us: phase.to.0,
+            name: phase.wait.name(),
+            text: phase.wait.reason(names),
+            setting: phase.wait.setting(),
+            next_ping_us: None,
+        }
     }
 }

@@ -58,9 +58,7 @@ pub fn summary(story: &Story<'_>, names: &Names) -> Option<String> {
 
     // A key can survive with an older value, so "no keys were lost" alone would mislead.
     sentences.extend(lost_writes(story, names));
-    if story.failures.failovers.is_empty() {
-        sentences.extend(wiped_replica(&story.data, names));
-    }
+    sentences.extend(wiped_replica(story, names));
     sentences.extend(lost_by_real_clients(story));
     sentences.extend(undecided_writes(story));
     if !sentences.is_empty() {
@@ -218,9 +216,16 @@ fn contest_behind<'s>(story: &'s Story<'_>, write: &LostStep) -> Option<&'s Cont
 }
 
 /// Names the first replica that had the last copy of keys, and took its master's empty dataset.
-fn wiped_replica(data: &DataRecord, names: &Names) -> Option<String> {
-    let mut events = data.losses.iter().filter_map(|loss| loss.event);
-    let event = events.find(|event| event.cause == DropCause::FullResync && event.leaves_empty)?;
+fn wiped_replica(story: &Story<'_>, names: &Names) -> Option<String> {
+    // The failover already explains why a former master has dropped its keys.
+    let is_former_master = |event: &LossEvent| {
+        let mut failovers = story.failovers_in(Time::ZERO, event.at).iter();
+        failovers.any(|it| it.master == Some(event.node) && Some(it.winner) == event.master)
+    };
+    let mut events = story.data.losses.iter().filter_map(|loss| loss.event);
+    let event = events.find(|event| {
+        event.cause == DropCause::FullResync && event.leaves_empty && !is_former_master(event)
+    })?;
     Some(format!(
         "{} had the last copy, but loaded the empty dataset of {} in a full resync",
         names.of_node(event.node),

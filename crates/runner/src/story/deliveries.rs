@@ -7,6 +7,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use crate::story::in_flight::InFlight;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::{Observer, Record, RecordPayload, Wants};
 use sim_node::effect::notice::Suspicion;
@@ -25,7 +26,8 @@ const LATE: Span = Span::millis(150);
 /// disk write.
 const MAX_SAVE_DELAY: Span = Span::millis(100);
 
-/// A ping that is unanswered for longer than this is recorded as [`Unanswered`].
+/// A ping that is unanswered for longer than this, and than a round trip, is recorded as
+/// [`Unanswered`].
 const SILENCE: Span = Span::millis(500);
 
 /// Tracks the delivery of bus messages during a run.
@@ -35,9 +37,7 @@ pub struct Deliveries {
     late_threshold: Span,
     /// The time at which the run ended.
     ended: Time,
-    /// Messages that have not been read yet, keyed by the sender's end of the link and the sending
-    /// event.
-    in_flight: BTreeMap<(LinkId, EventId), Vec<SentMessage>>,
+    in_flight: InFlight<SentMessage>,
     /// The send times of late messages, keyed by the event in which they were read.
     late: BTreeMap<EventId, Time>,
     /// The send times and receivers of FAIL messages, vote requests and votes that arrived on time.
@@ -153,12 +153,12 @@ impl Deliveries {
         &self.silences
     }
 
-    /// Stops waiting for a pong, and records an `Unanswered` period if the wait exceeded `SILENCE`.
+    /// Stops waiting for a pong, and records an `Unanswered` period if the wait was long.
     fn answered(&mut self, (node, about): (NodeNo, NodeNo), to: Option<Time>, now: Time) {
         let Some(PendingPings { since: from, .. }) = self.pings.remove(&(node, about)) else {
             return;
         };
-        if now.since(from) > SILENCE {
+        if now.since(from) > SILENCE.max(self.late_threshold.times(2)) {
             self.silences.push(Unanswered { node, about, from, to });
         }
     }
@@ -168,30 +168,7 @@ impl Deliveries {
             let pending = PendingPings { since: message.sent, is_read: false };
             self.pings.entry((message.from, to)).or_insert(pending);
         }
-        self.in_flight.entry((link, event)).or_default().push(message);
-    }
-
-    /// Removes the oldest in-flight message of the given type from a link. If `event` is set, only
-    /// messages sent during that event are considered.
-    fn take(
-        &mut self,
-        link: LinkId,
-        event: Option<EventId>,
-        kind: MessageType,
-    ) -> Option<SentMessage> {
-        let min_event = event.unwrap_or(EventId(0));
-        let max_event = event.unwrap_or(EventId(u64::MAX));
-
-        for (&key, messages) in self.in_flight.range_mut((link, min_event)..=(link, max_event)) {
-            if let Some(index) = messages.iter().position(|message| message.kind == kind) {
-                let message = messages.remove(index);
-                if messages.is_empty() {
-                    self.in_flight.remove(&key);
-                }
-                return Some(message);
-            }
-        }
-        None
+        self.in_flight.send(link, event, message.kind, message);
     }
 
     /// Records that `receiver` has read a message, and whether it was late.
@@ -232,7 +209,7 @@ impl Deliveries {
     pub(super) fn end(&mut self, now: Time) {
         self.ended = now;
 
-        for message in std::mem::take(&mut self.in_flight).into_values().flatten() {
+        for message in std::mem::take(&mut self.in_flight).into_values() {
             if now.elapsed_since(message.sent) > self.late_threshold {
                 self.miss(message);
             }
@@ -272,14 +249,14 @@ impl Observer for Deliveries {
                 self.sent(link, event, message);
             }
             RecordPayload::Delivered { link, to, packet, .. } => {
-                // The message is stored under the sender's end of the link.
-                let message = self.take(link.other(), Some(record.cause), packet.kind);
+                let message = self.in_flight.deliver(link, record.cause, packet.kind);
                 if let Some(message) = message {
                     self.read(to, at, event, message);
                 }
             }
             RecordPayload::Lost { link, packet } => {
-                if let Some(message) = self.take(link, None, packet.kind) {
+                let message = self.in_flight.lose(link, event, packet.kind);
+                if let Some(message) = message {
                     self.miss(message);
                 }
             }

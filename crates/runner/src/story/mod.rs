@@ -20,6 +20,7 @@ pub mod data_loss;
 pub mod deliveries;
 mod event;
 mod hindrances;
+pub mod in_flight;
 mod moments;
 pub mod narration;
 pub mod narrator;

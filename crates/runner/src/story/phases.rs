@@ -67,6 +67,12 @@ impl Outage {
             }
             outages.push(outage);
         }
+
+        // The start of a timer is only known once the end of its phase is.
+        ledger.rewind();
+        for outage in &mut outages {
+            outage.separate_next_pings(&mut ledger);
+        }
         outages
     }
 
@@ -92,7 +98,13 @@ impl Outage {
         // Rounding the boundaries rather than the lengths keeps the sum exact.
         let mut from = self.from;
         for index in 0..steps.len() {
-            let end = steps.get(index + 1).map_or(self.to, |next| next.from).since(self.from).0;
+            // A shorter phase must not make a timer seem longer than its setting.
+            let end = match steps.get(index + 1) {
+                Some(_) if steps[index].wait.is_node_timeout() => steps[index].to,
+                Some(next) => next.from,
+                None => self.to,
+            };
+            let end = end.since(self.from).0;
             let to = self.from + Span(end - end % RESOLUTION.0);
             steps[index] = Phase { from, to, ..steps[index] };
             from = to;
@@ -130,12 +142,45 @@ impl Outage {
             now = to;
         }
     }
+
+    /// Splits each node timeout at the ping that starts the decisive timer.
+    fn separate_next_pings(&mut self, ledger: &mut Ledger<'_>) {
+        for phase in std::mem::take(&mut self.phases) {
+            match phase.split_at_ping(ledger) {
+                Some(parts) => self.phases.extend(parts),
+                None => self.phases.push(phase),
+            }
+        }
+    }
 }
 
 impl Phase {
     #[must_use]
     pub fn length(&self) -> Span {
         self.to.since(self.from)
+    }
+
+    fn split_at_ping(self, ledger: &mut Ledger<'_>) -> Option<[Phase; 2]> {
+        let (Wait::NodeTimeout { master, timeout, .. }
+        | Wait::LongerTimeout { master, timeout, .. }) = self.wait
+        else {
+            return None;
+        };
+        ledger.seek(self.from);
+        let ping = ledger.next_ping(master, self.to)?;
+        let voter = ping.voter;
+
+        let pending = match self.wait {
+            _ if self.to.since(ping.at) != timeout => return None,
+            Wait::NodeTimeout { silence, .. } => {
+                Wait::PendingPing { master, voter, timeout, silence }
+            }
+            longer => longer,
+        };
+        Some([
+            Phase { to: ping.at, wait: Wait::NextPing { master, voter }, ..self },
+            Phase { from: ping.at, wait: pending, ..self },
+        ])
     }
 
     /// Extends the phase by the next one and returns true, if at most the number of flags on a

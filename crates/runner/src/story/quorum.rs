@@ -1,5 +1,7 @@
 //! A node's progress towards a quorum, for the times between its recorded decisions.
 
+use sim_engine::network::NodeNo;
+use sim_engine::world::View;
 use sim_engine::world::view::NodeView;
 use sim_node::effect::notice::NodeRole;
 use sim_store::id::NodeIx;
@@ -35,6 +37,18 @@ impl Quorum {
         let needs_slots = view.settings().version.has(Rule::SlotOwnersReport);
         view.role() == NodeRole::Master
             && (!needs_slots || view.id().is_some_and(|id| view.owns_slots(id)))
+    }
+
+    /// Returns true if a majority of the masters flag `about`, now that `node` does.
+    pub(crate) fn is_completed_by(node: NodeNo, about: NodeIx, view: &View) -> bool {
+        let counts = |view: &NodeView| {
+            view.is_responsive() && view.suspects(about) && Quorum::counts_flags_of(view)
+        };
+        if !counts(view.node(node)) {
+            return false;
+        }
+        let flags = view.nodes().filter(|(_, view)| counts(view)).count();
+        flags >= majority(view.node(node).voters().len())
     }
 
     /// Returns the masters that the node counts against `about`, starting with the node itself.

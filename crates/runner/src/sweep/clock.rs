@@ -3,12 +3,15 @@
 //! This is the only module that defines when a measured event occurs. It relies solely on the
 //! records that the world sends to observers.
 
+use crate::story::causes::silent_since;
+use crate::story::quorum::Quorum;
 use crate::sweep::change::{DeadPaths, Measurable, changes, disruptions, is_in_effect, knows_all};
 use crate::sweep::event::{Event, MeasuredAction, NodeChange, Who};
 use crate::sweep::measure::{TimedInterval, Victim};
 use sim_engine::network::NodeNo;
-use sim_engine::world::{Observer, Record, View, Wants};
-use sim_store::id::Ids;
+use sim_engine::world::{Observer, Record, RecordPayload, View, Wants};
+use sim_node::effect::Notice;
+use sim_store::id::{Ids, NodeIx};
 use sim_store::time::{Span, Time};
 
 /// An observer that drives the stopwatches of all measured intervals.
@@ -24,7 +27,9 @@ impl Observer for Clocks {
     fn wants(&self) -> Wants {
         let commands = self.needs_disruptions
             || self.clocks.iter().any(|clock| clock.is_about(MeasuredAction::Meet));
-        let beliefs = self.clocks.iter().any(|clock| clock.is_about(MeasuredAction::Command));
+        let beliefs = self.clocks.iter().any(|clock| {
+            clock.is_about(MeasuredAction::Command) || clock.interval.to == Event::NextPing
+        });
         Wants { commands, beliefs, ..View::BRIEF }
     }
 
@@ -37,6 +42,11 @@ impl Observer for Clocks {
         for change in changes {
             for clock in &mut self.clocks {
                 clock.observe(change, &self.view, record.at);
+            }
+        }
+        if let RecordPayload::Notice { node, notice: Notice::Pfail { about, why } } = record.what {
+            for clock in &mut self.clocks {
+                clock.observe_flag(node, about, &self.view, silent_since(record.at, why));
             }
         }
 
@@ -155,6 +165,23 @@ impl Clock {
         }
     }
 
+    /// Stops a wait for the next ping at `pinged_at`, if the flag that `node` has set completes a
+    /// quorum.
+    fn observe_flag(&mut self, node: NodeNo, about: NodeIx, view: &View, pinged_at: Time) {
+        let Some(begun) = self.begun else { return };
+        if self.interval.to != Event::NextPing || self.ended.is_some() {
+            return;
+        }
+        let is_victim = match self.victim {
+            Some(victim) => view.node(victim).id() == Some(about),
+            None => self.interval.victim == Victim::Suspect,
+        };
+        if is_victim && Quorum::is_completed_by(node, about, view) {
+            // A ping that was already pending involves no wait.
+            self.ended = Some(pinged_at.max(begun));
+        }
+    }
+
     fn read(&self) -> Option<Span> {
         Some(self.ended?.since(self.begun?))
     }
@@ -217,6 +244,8 @@ impl EventWatch {
     fn observe(&mut self, change: Measurable, view: &View, victim: Option<NodeNo>) -> bool {
         match self.event {
             Event::Deed(action) => is_action(change, action, victim),
+            // This event is only recognised afterwards, by `Clock::observe_flag`.
+            Event::NextPing => false,
             Event::Known => self.holds_on_all(view, |node| knows_all(view, node)),
             Event::Turn(kind, selector) => {
                 let changed = changed_node(change, kind, view, victim);

@@ -14,6 +14,8 @@ pub enum Event {
     Turn(NodeChange, Who),
     /// Every running node knows every other, and no handshake is in progress.
     Known,
+    /// The timer starts that later completes a quorum of PFAIL flags on the victim.
+    NextPing,
 }
 
 /// An action applied to the cluster from outside. A node that is stopped or paused this way is
@@ -119,10 +121,13 @@ pub const NODE_CHANGES: [(&str, NodeChange, Who); 7] = [
 /// The keyword for [`Event::Known`].
 pub const KNOWN: &str = "known";
 
+/// The keyword for [`Event::NextPing`].
+pub const NEXT_PING: &str = "next-ping";
+
 /// Returns all keywords that an event can start with.
 pub fn words() -> impl Iterator<Item = &'static str> + Clone {
     let changes = NODE_CHANGES.iter().map(|(word, ..)| *word);
-    ACTIONS.iter().map(|(word, _)| *word).chain(changes).chain([KNOWN])
+    ACTIONS.iter().map(|(word, _)| *word).chain(changes).chain([KNOWN, NEXT_PING])
 }
 
 impl Event {
@@ -151,6 +156,7 @@ impl Event {
         let event = match ACTIONS.iter().find(|(word, _)| *word == keyword) {
             Some(&(_, action)) => Event::Deed(action),
             None if keyword == KNOWN => Event::Known,
+            None if keyword == NEXT_PING => Event::NextPing,
             None => return Err(BadMeasure::unknown_event(keyword)),
         };
         if !arguments.is_empty() {

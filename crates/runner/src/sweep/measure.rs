@@ -51,7 +51,7 @@ pub enum Victim {
 }
 
 /// The predefined measures and their expansions.
-pub const NAMED: [(&str, &str); 9] = [
+pub const NAMED: [(&str, &str); 10] = [
     ("pfail", "crash -> pfail first"),
     ("fail-first", "crash -> fail first"),
     ("fail-last", "crash -> fail last"),
@@ -61,6 +61,7 @@ pub const NAMED: [(&str, &str); 9] = [
     ("rejoin", "restart -> cleared last"),
     ("restart-ok", "restart -> ok self"),
     ("known", "meet -> known"),
+    (event::NEXT_PING, "crash -> next-ping"),
 ];
 
 /// The error for an invalid measure.
@@ -178,7 +179,7 @@ impl Measure {
     #[must_use]
     pub fn all_of(plan: &Plan) -> Vec<Measure> {
         let has_crash = MeasuredScript { plan }.contains(MeasuredAction::Crash);
-        let named = NAMED.iter().filter(|(_, spelled)| has_crash || !is_about_failure(spelled));
+        let named = of_any_backend().filter(|(_, spelled)| has_crash || !is_about_failure(spelled));
         named.filter_map(|(name, _)| Measure::parse(name, plan).ok()).collect()
     }
 
@@ -193,11 +194,22 @@ impl Measure {
         };
 
         let mut measures = Vec::new();
-        for (_, spelled) in NAMED.iter().filter(|(_, spelled)| is_about_failure(spelled)) {
+        for (_, spelled) in of_any_backend().filter(|(_, spelled)| is_about_failure(spelled)) {
             let text = spelled.replace(MeasuredAction::Crash.keyword(), fault.keyword());
             measures.extend(Measure::parse(&text, plan));
         }
         measures
+    }
+
+    /// Returns the wait for the next ping after the scenario's main fault, if it has one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_next_ping(plan: &Plan) -> Option<Measure> {
+        let text = match (MeasuredScript { plan }).main_fault()? {
+            MeasuredAction::Crash => event::NEXT_PING.to_owned(),
+            fault => format!("{} -> {}", fault.keyword(), event::NEXT_PING),
+        };
+        Measure::parse(&text, plan).ok()
     }
 
     /// Returns the unit of the measure's values.
@@ -208,6 +220,11 @@ impl Measure {
             Quantity::Count(count) => count.unit(),
         }
     }
+}
+
+/// Returns the predefined measures that can also be taken on real servers.
+fn of_any_backend() -> impl Iterator<Item = &'static (&'static str, &'static str)> {
+    NAMED.iter().filter(|(name, _)| *name != event::NEXT_PING)
 }
 
 /// Returns true if the definition of a predefined measure concerns a failure or the recovery from it.
@@ -233,6 +250,10 @@ fn implied_victim(start: Event, plan: &Plan) -> Victim {
 impl TimedInterval {
     fn parse(from: &str, to: &str, plan: &Plan) -> Result<TimedInterval, BadMeasure> {
         let to = Event::parse(to, &plan.roster)?;
+        if from == event::NEXT_PING {
+            let message = format!("`{from}` cannot start a measurement");
+            return Err(BadMeasure { message, hint: format!("measure `crash -> {from}`") });
+        }
 
         // The start event may name its victim by port or address, as in `kill 7000`.
         if let Some((word, node)) = from.split_once(' ')
@@ -266,6 +287,10 @@ impl TimedInterval {
                     _ => None,
                 }
             }
+            Event::NextPing => match self.victim {
+                Victim::First(action) => Some(action),
+                Victim::Node(_) | Victim::Suspect => None,
+            },
             Event::Known => None,
         }
     }

@@ -33,6 +33,9 @@ pub fn unobservable(measure: &Measure, plan: &Plan) -> Option<&'static str> {
             Some("the bus traffic of real servers is not counted")
         }
         Quantity::Count(_) => None,
+        Quantity::Time(interval) if interval.to == Event::NextPing => {
+            Some("the pings of real servers are not observed")
+        }
         Quantity::Time(interval) => {
             let needs_elections = [interval.from, interval.to]
                 .iter()

@@ -45,6 +45,7 @@ pub(super) enum Fact<'s> {
     Split(Split),
     StillSplit(Split),
     Healed,
+    Flap(Box<Flap<'s>>),
 
     // Operations.
     Changed(Vec<NodeNo>, NodeChange),
@@ -138,6 +139,17 @@ pub(super) enum LinkEvent {
     Released,
 }
 
+/// A cut that is made and repaired several times.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct Flap<'s> {
+    pub(super) cut: Fact<'s>,
+    pub(super) times: usize,
+    /// The times of the first cut and the last repair.
+    pub(super) from: Time,
+    pub(super) to: Time,
+    pub(super) longest: Span,
+}
+
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Split {
     /// The smallest side comes first.
@@ -168,6 +180,8 @@ pub(super) struct Service {
     pub(super) access: Access,
     pub(super) clients: Clients,
     pub(super) is_ongoing: bool,
+    /// The most downtime of any slot, if no slot was down for the whole outage.
+    pub(super) worst_slot: Option<Span>,
 }
 
 /// The clients that a fact is true for.
@@ -183,7 +197,8 @@ pub(super) enum Clients {
 impl Fact<'_> {
     /// Returns true for a fault or a repair.
     pub(super) fn is_fault(&self) -> bool {
-        matches!(self, Fact::Nodes(..) | Fact::Links(..) | Fact::Split(_) | Fact::Healed)
+        use Fact::{Flap, Healed, Links, Nodes, Split};
+        matches!(self, Nodes(..) | Links(..) | Split(_) | Healed | Flap(_))
     }
 
     pub(super) fn is_change(&self) -> bool {

@@ -5,6 +5,7 @@
 
 mod fact;
 mod faults;
+mod flaps;
 mod merge;
 mod operations;
 mod phrases;
@@ -120,7 +121,7 @@ fn events<'s>(story: &'s Story<'_>, outages: &[Outage]) -> Vec<Timed<'s>> {
     // Facts that precede an event come before the facts of that event.
     let mut facts: Vec<Timed<'s>> = service::collect(story, outages, &faults);
     facts.extend(operations::collect(story, outages));
-    facts.extend(faults);
+    facts.extend(flaps::merge(faults));
     facts.extend(service::failovers(story));
 
     // Real servers do not log all of their flags.

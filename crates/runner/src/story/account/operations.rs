@@ -13,7 +13,7 @@ pub(super) fn collect<'s>(story: &'s Story<'_>, outages: &[Outage]) -> Vec<Timed
             push(event, Fact::Cluster(change));
             continue;
         };
-        let NodeChange::Restarted(mut restart) = *change else {
+        let NodeChange::Restarted(restart) = *change else {
             push(event, Fact::Changed(vec![node], change.clone()));
             continue;
         };
@@ -37,8 +37,6 @@ pub(super) fn collect<'s>(story: &'s Story<'_>, outages: &[Outage]) -> Vec<Timed
             continue;
         }
 
-        // The sentence omits the role, so it must not keep restarts from merging.
-        restart.comeback.is_demoted = false;
         let next = outages.get(outages.partition_point(|outage| outage.to < from));
         let event = if next.is_some_and(|outage| outage.to < to) { start } else { stop };
         push(event, Fact::Changed(vec![node], NodeChange::Restarted(restart)));

@@ -111,9 +111,6 @@ pub(super) fn node_change(change: &NodeChange, nodes: usize, names: &Names) -> S
     match change {
         NodeChange::FirstStart => format!("{was} started"),
         NodeChange::Stopped => "shut down".into(),
-        NodeChange::Started(comeback) if comeback.is_demoted => {
-            format!("came back as {replica}{}", differences(comeback, nodes))
-        }
         NodeChange::Started(comeback) => format!("{was} restarted{}", differences(comeback, nodes)),
         NodeChange::Restarted(restart) => format!("{was} {}", restarted(restart, nodes)),
         NodeChange::Demoted => format!("stepped down and became {replica}"),

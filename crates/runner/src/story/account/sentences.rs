@@ -102,7 +102,9 @@ impl<'a> Printer<'a> {
         let later = events.iter().filter_map(|timed| self.time(timed)).filter(|time| *time != zero);
         events.first().is_some_and(|first| self.time(first).is_some_and(|time| time == zero))
             && later.count() <= RELATIVE_TIMES_MAX
-            && !events.iter().any(|timed| matches!(timed.fact, Fact::Omitted { .. }))
+            && !events
+                .iter()
+                .any(|timed| matches!(timed.fact, Fact::Omitted { .. } | Fact::Flap(_)))
     }
 
     /// Returns the words for a fact. `when` is the phrase for its time or its frequency.
@@ -137,6 +139,16 @@ impl<'a> Printer<'a> {
                 format!("the sides were now {}", phrases::sides(split, names))
             }
             Fact::Healed => format!("the partition healed{when}"),
+            Fact::Flap(flap) => {
+                let when = format!(
+                    " {} times between {} and {} (for up to {} each)",
+                    flap.times,
+                    length(flap.from.since(self.zero)),
+                    length(flap.to.since(self.zero)),
+                    length(flap.longest)
+                );
+                return self.text(&flap.cut, &when, None);
+            }
 
             Fact::Changed(nodes, change) => {
                 return about(nodes, phrases::node_change(change, nodes.len(), names) + when);
@@ -240,7 +252,10 @@ fn change_in_service(service: &Service, when: &str, downtime: Option<Span>) -> S
     };
     let noun = if let Access::WritesHeld(_) = service.access { "a delay" } else { "an outage" };
     let span = downtime.map(|span| format!(" ({noun} of {})", length(span)));
-    format!("{scope}{state}{end}{when}{}", span.unwrap_or_default())
+    let worst = service.worst_slot.map(|time| {
+        format!(". No slot was unavailable for more than {} of that time", length(time))
+    });
+    format!("{scope}{state}{end}{when}{}{}", span.unwrap_or_default(), worst.unwrap_or_default())
 }
 
 fn means(kind: FailoverKind) -> &'static str {

@@ -18,6 +18,9 @@ use sim_store::time::{Span, Time};
 /// A run ends at a promotion if it ends within this time of it.
 const ANNOUNCEMENT: Span = Span::secs(1);
 
+/// An outage is staggered if every slot was served for at least this much of it.
+const STAGGER: Span = Span::millis(500);
+
 pub(super) fn failovers(story: &Story<'_>) -> Vec<Timed<'static>> {
     let facts = story.failures.failovers.iter().map(|failover| {
         let masters = Vec::from_iter(failover.master);
@@ -80,7 +83,9 @@ fn spells(all: &Downtime, slots: &SlotSet, is_ongoing: bool) -> Vec<(Time, Time,
         let part = own.filter(|it| from <= it.from && it.to <= to && it.lasts == is_ongoing);
         let access = part.periods().iter().map(|period| period.service.access).max()?;
         let slots = slots.without(&slots.without(&part.slots()));
-        Some((from, to, Service { slots, access, clients: Clients::All, is_ongoing }))
+        let worst_slot = part.by_slots().first().map(|group| group.time);
+        let worst_slot = worst_slot.filter(|&time| !is_ongoing && time + STAGGER <= to.since(from));
+        Some((from, to, Service { slots, access, clients: Clients::All, is_ongoing, worst_slot }))
     };
     own.intervals().into_iter().filter_map(describe).collect()
 }

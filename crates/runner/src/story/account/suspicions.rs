@@ -2,7 +2,7 @@
 //! enough.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::story::Story;
 use crate::story::account::fact::{Fact, Timed};
@@ -33,9 +33,42 @@ pub(super) fn collect(story: &Story<'_>) -> Vec<Timed<'static>> {
     }
 
     let mut episodes = Vec::from_iter(closest.into_values());
+    let suspects = suspects_of_majority(story, &episodes);
+    if !suspects.is_empty() {
+        episodes.retain(|episode| episode.failure.is_some() || suspects.contains(&episode.node));
+    }
     episodes.shared_sort_by_key(|episode| Reverse(stage(episode)));
-    let groups = episodes.chunk_by(|one, other| stage(one) == stage(other));
-    groups.take(GROUPS_MAX).map(|group| of_group(story, group)).collect()
+
+    let mut facts = Vec::new();
+    for group in episodes.chunk_by(|one, other| stage(one) == stage(other)).take(GROUPS_MAX) {
+        facts.push(of_group(story, group));
+        // Only the nearest miss of the quorum matters.
+        if group[0].failure.is_none() {
+            break;
+        }
+    }
+    facts
+}
+
+/// Returns the nodes that were first or last flagged by a node that reached a quorum. A node that is
+/// cut off flags all others, which says more about itself.
+fn suspects_of_majority(story: &Story<'_>, episodes: &[&Episode]) -> BTreeSet<NodeNo> {
+    let mut flags = BTreeSet::new();
+    for episode in episodes {
+        let ends = [episode.suspicions.first(), episode.suspicions.last()];
+        flags.extend(ends.into_iter().flatten().map(|&event| (event, episode.node)));
+    }
+
+    let mut ledger = Ledger::new(story);
+    let mut suspects = BTreeSet::new();
+    for (event, suspect) in flags {
+        ledger.apply_until(event);
+        let observer = story.turns[event].act.node();
+        if observer.is_some_and(|node| ledger.reached(node).is_quorum()) {
+            suspects.insert(suspect);
+        }
+    }
+    suspects
 }
 
 /// Returns the fact for episodes that reached the same step.

@@ -209,7 +209,7 @@ impl Tracer<'_> {
 }
 
 /// Returns the time from which a node that flags a peer at `flagged_at` has had no reply.
-pub(in crate::story) fn silent_since(flagged_at: Time, why: Suspicion) -> Time {
+pub(crate) fn silent_since(flagged_at: Time, why: Suspicion) -> Time {
     match why {
         // The node's own measure can include a jump of its clock.
         Suspicion::Silent { allowed, .. } => Time(flagged_at.0.saturating_sub(allowed.span().0)),

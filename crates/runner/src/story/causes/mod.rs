@@ -14,7 +14,7 @@ mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) use connectivity::silent_since;
+pub(crate) use connectivity::silent_since;
 pub(super) use facts::is_impairment;
 pub(crate) use facts::is_repair;
 pub use impairments::Silence;

@@ -41,6 +41,12 @@ impl<'a> Narrator<'a> {
         Narrator { names, roster: &story.plan.roster, is_real: story.is_real() }
     }
 
+    /// Returns a narrator for a run on the model that has no recorded story.
+    #[must_use]
+    pub fn of_model(names: &'a Names, roster: &'a Roster) -> Narrator<'a> {
+        Narrator { names, roster, is_real: false }
+    }
+
     fn name(&self, node: NodeNo) -> &str {
         self.names.of_node(node)
     }

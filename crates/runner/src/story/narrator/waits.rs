@@ -15,7 +15,10 @@ impl Wait {
     #[must_use]
     pub fn name(&self) -> &'static str {
         match self {
-            Wait::NodeTimeout { .. } | Wait::LongerTimeout { .. } => "node timeout",
+            Wait::NextPing { .. } => "next ping",
+            Wait::NodeTimeout { .. } | Wait::PendingPing { .. } | Wait::LongerTimeout { .. } => {
+                "node timeout"
+            }
             Wait::Undetected { .. } | Wait::AddressLost { .. } | Wait::Forgotten { .. } => {
                 "undetected"
             }
@@ -50,7 +53,9 @@ impl Wait {
     #[must_use]
     pub fn setting(&self) -> Option<&'static str> {
         match *self {
-            Wait::NodeTimeout { .. }
+            Wait::NextPing { .. }
+            | Wait::NodeTimeout { .. }
+            | Wait::PendingPing { .. }
             | Wait::LongerTimeout { .. }
             | Wait::Quorum { .. }
             | Wait::FailHold { .. } => Some(NODE_TIMEOUT),
@@ -166,6 +171,19 @@ impl Wait {
                     }
                     Some(silence) => format!("{}, and {rule}", silence.clause(name(master))),
                     None => rule,
+                }
+            }
+            Wait::NextPing { master, voter } => format!(
+                "a timer starts only with a ping, and {} is the last of the quorum to ping {} \
+                 (up to about half of {NODE_TIMEOUT})",
+                name(voter),
+                name(master)
+            ),
+            Wait::PendingPing { master, voter, timeout, silence } => {
+                let wait = format!("{} waits {} for a reply", name(voter), duration(timeout));
+                match silence {
+                    Some(silence) => format!("{wait}, but {}", silence.clause(name(master))),
+                    None => wait,
                 }
             }
             Wait::LongerTimeout { master, voter, timeout } => format!(

@@ -65,7 +65,7 @@ pub(super) enum NodeChange {
     /// A start after a fault, or after a stop that other changes have followed.
     Started(Comeback),
     Restarted(Restart),
-    /// A running master has learnt that another one has taken its slots.
+    /// A master has learnt that another one has taken its slots.
     Demoted,
     /// The node and others that were alone have met.
     Formed,
@@ -94,8 +94,6 @@ pub(super) struct Comeback {
     /// The old and the new version.
     pub(super) upgrade: Option<(Version, Version)>,
     pub(super) has_new_id: bool,
-    /// True if a former master has found its slots taken.
-    pub(super) is_demoted: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

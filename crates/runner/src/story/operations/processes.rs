@@ -151,7 +151,6 @@ impl Processes {
         let had_slots = own.id().is_some_and(|id| own.owns_slots(id));
         if notice == Notice::MasterSwitched(SwitchCause::Claim)
             && had_slots
-            && !self.starts.contains_key(&node)
             && !has_handed_over(log, node)
         {
             log.push_for(node, NodeChange::Demoted);
@@ -178,11 +177,6 @@ impl Processes {
                 {
                     comeback.upgrade = Some((old, new));
                 }
-            }
-            Notice::MasterSwitched(SwitchCause::Claim) => comeback.is_demoted |= had_slots,
-            // Once the node has served or been promoted, a demotion is unrelated to its start.
-            Notice::State { ok: true, .. } | Notice::Promoted { .. } if !is_loading => {
-                self.starts.remove(&node);
             }
             _ => {}
         }

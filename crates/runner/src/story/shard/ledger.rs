@@ -17,7 +17,7 @@ use sim_store::slot::Slot;
 use sim_store::time::{Millis, Span, Time};
 
 /// The time that a node may need to act on a deadline: a few cron runs and a save of nodes.conf.
-const CRON_SLACK: Span = Span::millis(300);
+pub(super) const CRON_SLACK: Span = Span::millis(300);
 
 /// A series of related events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -97,7 +97,15 @@ impl<'s> Ledger<'s> {
                 index.entry(Series::Gains(node)).or_default().push(position);
             }
         }
+        Ledger::with_index(story, index)
+    }
 
+    /// Moves back to the start of the run.
+    pub(in crate::story) fn rewind(&mut self) {
+        *self = Ledger::with_index(self.story, std::mem::take(&mut self.index));
+    }
+
+    fn with_index(story: &'s Story<'s>, index: BTreeMap<Series, Vec<usize>>) -> Ledger<'s> {
         let mut timeouts: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
         let mut reporters = BTreeSet::new();
         for (node, view) in story.initial_view().nodes() {
@@ -190,12 +198,15 @@ impl<'s> Ledger<'s> {
         self.timeouts.get(&peer)?.get(&node).copied()
     }
 
+    /// Returns true if the flags of a node count towards the quorum.
+    pub(super) fn is_reporter(&self, node: NodeNo) -> bool {
+        self.reporters.contains(&node) && self.view.node(node).is_responsive()
+    }
+
     /// Returns the responsive masters that have timed out on a node.
     pub(super) fn timeouts_on(&self, id: NodeIx) -> impl Iterator<Item = (NodeNo, Timeout)> {
         let all = self.timeouts.get(&id).into_iter().flatten();
-        all.map(|(&node, &timeout)| (node, timeout)).filter(|(node, _)| {
-            self.reporters.contains(node) && self.view.node(*node).is_responsive()
-        })
+        all.map(|(&node, &timeout)| (node, timeout)).filter(|&(node, _)| self.is_reporter(node))
     }
 
     /// Counts the masters that have timed out on a node, out of those that `observer` knows.

@@ -11,6 +11,7 @@ mod failover;
 mod ledger;
 mod reachability;
 mod refusal;
+mod timers;
 
 pub(super) use episodes::{Episode, Failover, FailoverKind, Failures};
 pub(super) use ledger::Ledger;
@@ -35,6 +36,19 @@ pub enum Wait {
         master: NodeNo,
         timeout: Span,
         /// The reason for the missing replies, unless the master is plainly down or cut off.
+        silence: Option<Silence>,
+    },
+    /// The first part of a `NodeTimeout` or `LongerTimeout`: the master whose flag will complete the
+    /// quorum has no ping pending, so its timer is not running yet (§7.4.3).
+    NextPing {
+        master: NodeNo,
+        voter: NodeNo,
+    },
+    /// The rest of a `NodeTimeout` that began with `NextPing`.
+    PendingPing {
+        master: NodeNo,
+        voter: NodeNo,
+        timeout: Span,
         silence: Option<Silence>,
     },
     /// Like `NodeTimeout`, if the quorum needs a master whose timeout is longer than another's.
@@ -226,6 +240,14 @@ impl Wait {
             }
             _ => false,
         }
+    }
+
+    /// Returns true if the wait is a node timeout itself, rather than a time that depends on it.
+    pub(crate) fn is_node_timeout(self) -> bool {
+        matches!(
+            self,
+            Wait::NodeTimeout { .. } | Wait::PendingPing { .. } | Wait::LongerTimeout { .. }
+        )
     }
 
     pub(super) fn is_failover_pause(self) -> bool {

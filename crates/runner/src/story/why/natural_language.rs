@@ -115,6 +115,7 @@ pub(super) fn read(text: &str, roster: &Roster) -> Result<Query, NotUnderstood> 
 
     let mut words = normalised_words(text);
     let slot = take_slot(&mut words);
+    let has_duration = take_duration(&mut words);
 
     // Apart from fillers, each word must be a node, a negation or a keyword.
     let mut nodes = Vec::new();
@@ -152,6 +153,10 @@ pub(super) fn read(text: &str, roster: &Roster) -> Result<Query, NotUnderstood> 
     }
     if slot.is_some() {
         return Err(NotUnderstood::UnsupportedQuestion);
+    }
+    if has_duration {
+        topics.retain(|&topic| topic != QuestionTopic::Slowness);
+        topics.push(QuestionTopic::Slowness);
     }
     let query = question(&nodes, &topics, is_negated).map(Query::Question);
     query.or(further_query(&nodes, &topics, is_negated)).ok_or(NotUnderstood::UnsupportedQuestion)
@@ -199,6 +204,30 @@ fn take_slot(words: &mut Vec<String>) -> Option<Slot> {
     let slot = Slot::new(words.get(index)?.parse().ok()?)?;
     words.remove(index);
     Some(slot)
+}
+
+/// Removes a phrase such as "take 22 seconds" or "for 5s", and returns true if there is one. The
+/// answer states the actual duration.
+fn take_duration(words: &mut Vec<String>) -> bool {
+    const VERBS: &str = "take takes took last lasts lasted for";
+    const HEDGES: &str = "about around almost nearly";
+    const UNITS: &str = "ms milliseconds s sec secs second seconds m min minute minutes";
+
+    for verb in 0..words.len() {
+        let is_hedged = words.get(verb + 1).is_some_and(|word| is_in(HEDGES, word));
+        let number = verb + 1 + usize::from(is_hedged);
+        let Some(word) = words.get(number).filter(|_| is_in(VERBS, &words[verb])) else { continue };
+
+        let suffix = word.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
+        let unit = number + usize::from(suffix.is_empty());
+        let name =
+            if suffix.is_empty() { words.get(unit).map_or("", String::as_str) } else { suffix };
+        if suffix.len() < word.len() && is_in(UNITS, name) {
+            words.drain(verb..=unit);
+            return true;
+        }
+    }
+    false
 }
 
 fn is_about_outage(topics: &[QuestionTopic], is_negated: bool) -> bool {

@@ -157,6 +157,28 @@ impl HistoryTree {
         }
     }
 
+    /// Returns the place of a write in the dataset of `node`, which has returned its value at `at`.
+    pub(super) fn place_of_read(
+        &self,
+        write: AppliedWrite,
+        slot: Slot,
+        at: Time,
+        node: NodeNo,
+    ) -> Option<AppliedWrite> {
+        let history = self.current(node)?;
+        let has_migrated = self.imports.get(&slot).is_some_and(|&import| import >= write.at);
+        let offset = if has_migrated {
+            // The key may have arrived at any offset.
+            u64::MAX
+        } else if history == write.history {
+            write.offset
+        } else {
+            // The history has inherited the write.
+            0
+        };
+        Some(AppliedWrite { at, node, history, offset })
+    }
+
     /// Returns the first restart since a write that may have kept it from the dataset of `owner`.
     pub(super) fn doubtful_restart(
         &self,

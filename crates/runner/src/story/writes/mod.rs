@@ -6,6 +6,7 @@
 
 mod ancestry;
 mod layout;
+mod read_back;
 mod script;
 
 pub use ancestry::{AppliedWrite, HistoryFork, HistoryNo, HistoryTree, WriteFate};

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::story::clients::{ClientLoss, ClientTraffic};
+use crate::story::writes::read_back::WrittenValues;
 use crate::story::writes::{AppliedWrite, HistoryTree, ShardLayout, WriteFate};
 use sim_engine::network::{ClientNo, NodeNo};
 use sim_engine::workload::Cause;
@@ -61,6 +62,7 @@ pub(in crate::story) struct WriteLog {
     histories: HistoryTree,
     connections: BTreeMap<ClientNo, Connection>,
     writes: Vec<SentWrite>,
+    values: WrittenValues,
     /// The servers that are not in cluster mode. Their keys belong to no slot owner.
     standalone: BTreeSet<NodeNo>,
     has_keyless_write: bool,
@@ -70,10 +72,18 @@ pub(in crate::story) struct WriteLog {
 type WriteIndices = Vec<usize>;
 
 #[derive(Debug, Default)]
+struct SentCommand {
+    writes: WriteIndices,
+    /// The key of a read, if the script has written to it.
+    read_key: Option<Vec<u8>>,
+}
+
+#[derive(Debug, Default)]
 struct Connection {
-    unanswered: VecDeque<WriteIndices>,
-    /// The messages on their way to the client, each with the command that it answers.
-    in_flight: VecDeque<WriteIndices>,
+    unanswered: VecDeque<SentCommand>,
+    /// The messages on their way to the client, each with the command that it answers, and the
+    /// time and node of the answer.
+    in_flight: VecDeque<(SentCommand, Time, NodeNo)>,
     /// The writes since MULTI.
     transaction: Option<WriteIndices>,
 }
@@ -88,6 +98,8 @@ struct SentWrite {
     result: Option<KeyState>,
     applied: Option<AppliedWrite>,
     acknowledged_at: Option<Time>,
+    /// The write's place in the last dataset from which a step has read its value.
+    read_back: Option<AppliedWrite>,
 }
 
 #[derive(Debug)]
@@ -124,10 +136,10 @@ impl WriteLog {
             TrafficRecord::Opened { client, .. } | TrafficRecord::Closed(client) => {
                 self.connections.remove(&client);
             }
-            TrafficRecord::Answered { client, ends_command, .. } => {
+            TrafficRecord::Answered { node, client, ends_command } => {
                 let Some(connection) = self.connections.get_mut(&client) else { return };
                 let command = if ends_command { connection.unanswered.pop_front() } else { None };
-                connection.in_flight.push_back(command.unwrap_or_default());
+                connection.in_flight.push_back((command.unwrap_or_default(), at, node));
             }
             TrafficRecord::Wrote { node, client, offset } => {
                 let Some(connection) = self.connections.get(&client) else { return };
@@ -135,7 +147,9 @@ impl WriteLog {
                 if self.standalone.contains(&node) {
                     return;
                 }
-                for &index in connection.unanswered.front().into_iter().flatten() {
+                for &index in
+                    connection.unanswered.front().into_iter().flat_map(|sent| &sent.writes)
+                {
                     self.writes[index].applied = Some(AppliedWrite { at, node, history, offset });
                 }
             }
@@ -145,9 +159,10 @@ impl WriteLog {
 
     fn record_command(&mut self, client: ClientNo, args: &[Vec<u8>]) {
         let Some(connection) = self.connections.get_mut(&client) else { return };
-        let (name, _) = name_and_key(args).unwrap_or(("", None));
+        let (name, key) = name_and_key(args).unwrap_or(("", None));
 
         let mut indices = Vec::new();
+        let mut read_key = None;
         match name {
             // After CLIENT REPLY, replies can no longer be matched with commands.
             "client" if args.get(1).is_some_and(|word| word.eq_ignore_ascii_case(b"reply")) => {
@@ -162,16 +177,21 @@ impl WriteLog {
                 indices = connection.transaction.take().unwrap_or_default()
             }
             // MIGRATE moves data rather than changing it.
-            _ if name == "migrate" || !may_write(args) => {}
+            "migrate" => {}
+            _ if !may_write(args) => read_key = key.filter(|key| self.values.has_key(key)),
             _ => match SentWrite::of(name, args, connection.transaction.is_some()) {
                 Some(write) => {
                     connection.transaction.as_mut().unwrap_or(&mut indices).push(self.writes.len());
+                    if args.iter().all(|word| word.len() <= VALUE_MAX) {
+                        self.values.insert(self.writes.len(), name, args);
+                    }
                     self.writes.push(write);
                 }
                 None => self.has_keyless_write = true,
             },
         }
-        connection.unanswered.push_back(indices);
+        let read_key = read_key.map(<[u8]>::to_vec);
+        connection.unanswered.push_back(SentCommand { writes: indices, read_key });
     }
 
     fn record_reply(&mut self, at: Time, client: ClientNo, event: &ClientEvent) {
@@ -181,11 +201,20 @@ impl WriteLog {
             ClientEvent::Frame(frame) => &frame.reply.clone().into_resp2(),
             ClientEvent::Connected | ClientEvent::Refused | ClientEvent::Closed => return,
         };
-        let indices = connection.in_flight.pop_front().unwrap_or_default();
+        let Some((command, answered_at, node)) = connection.in_flight.pop_front() else { return };
         if reply.error().is_some() {
             return;
         }
-        for index in indices {
+
+        if let Some(key) = &command.read_key {
+            for index in self.values.found_in(key, reply) {
+                let write = &mut self.writes[index];
+                write.read_back = write.applied.and_then(|applied| {
+                    self.histories.place_of_read(applied, Slot::of_key(key), answered_at, node)
+                });
+            }
+        }
+        for index in command.writes {
             let write = &mut self.writes[index];
             write.acknowledged_at = Some(at);
 
@@ -220,7 +249,7 @@ impl WriteLog {
                     .shown
                     .is_some_and(|shown| shown < index && self.writes[shown].sets_string());
 
-            let fork = match self.histories.fate_of(applied, slot, &layout) {
+            let fork = match self.fate_of(applied, write.read_back, slot, &layout) {
                 WriteFate::Lost(fork) => fork,
                 WriteFate::Kept if !is_rolled_back => {
                     outcome.kept += 1;
@@ -252,6 +281,22 @@ impl WriteLog {
             });
         }
         outcome
+    }
+
+    /// A read of the write's value settles the doubts about everything before the read.
+    fn fate_of(
+        &self,
+        applied: AppliedWrite,
+        read_back: Option<AppliedWrite>,
+        slot: Slot,
+        layout: &ShardLayout,
+    ) -> WriteFate {
+        let fate = self.histories.fate_of(applied, slot, layout);
+        let since_read = read_back.map(|place| self.histories.fate_of(place, slot, layout));
+        match (fate, since_read) {
+            (WriteFate::Unknown, Some(WriteFate::Kept)) => WriteFate::Kept,
+            _ => fate,
+        }
     }
 
     fn final_values(&self, layout: &ShardLayout, world: &World) -> BTreeMap<&[u8], FinalValue> {
@@ -306,6 +351,7 @@ impl SentWrite {
             result,
             applied: None,
             acknowledged_at: None,
+            read_back: None,
         })
     }
 

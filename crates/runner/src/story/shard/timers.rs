@@ -1,0 +1,65 @@
+//! Finds when the timer began that completed a quorum of PFAIL flags (§6.1).
+
+use crate::story::causes::silent_since;
+use crate::story::shard::ledger::{CRON_SLACK, Ledger, Series};
+use crate::story::{Act, StoryEvent};
+use sim_engine::network::NodeNo;
+use sim_node::effect::Notice;
+use sim_node::effect::notice::Suspicion;
+use sim_store::id::NodeIx;
+use sim_store::time::{Span, Time};
+
+/// The ping with which a master starts to wait for a peer.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::story) struct TimerStart {
+    pub(in crate::story) voter: NodeNo,
+    pub(in crate::story) at: Time,
+}
+
+impl Ledger<'_> {
+    /// Returns the later ping whose timeout makes a voter flag `master` at `flagged_at`. Returns
+    /// `None` if that ping is already pending, or if something else may have started the timer.
+    pub(in crate::story) fn next_ping(
+        &self,
+        master: NodeNo,
+        flagged_at: Time,
+    ) -> Option<TimerStart> {
+        let events = &self.story.turns;
+        let later = &events[events.partition_point(|event| event.at < flagged_at)..];
+        let mut instant = later.iter().take_while(|event| event.at == flagged_at);
+        instant.find_map(|event| self.timer_start(master, event))
+    }
+
+    fn timer_start(&self, master: NodeNo, flag: &StoryEvent) -> Option<TimerStart> {
+        let Act::Notice(voter, Notice::Pfail { about, why }) = flag.act else { return None };
+        let Suspicion::Silent { unanswered, allowed } = why else { return None };
+        if self.story.node(about) != Some(master) || !self.is_reporter(voter) {
+            return None;
+        }
+
+        // A stall or a change of the clock hides the time of the ping.
+        let timeout = allowed.span();
+        let mut clock_changes = self.series(Series::ClockChanges(voter)).iter();
+        let has_changed_clock = clock_changes.any(|&event| self.story.turns[event].at <= flag.at);
+        if unanswered.span() > timeout + CRON_SLACK || has_changed_clock {
+            return None;
+        }
+
+        // Any packet from the master restarts the timer too, including one that is still in flight.
+        let last_packet = self.now + self.story.plan.header.network.latency_high;
+        let is_after_last_packet = last_packet + unanswered.span() < flag.at;
+        if !is_after_last_packet || !self.is_mute(master, about, voter, timeout) {
+            return None;
+        }
+
+        // A node pings a peer that has not replied for half the timeout (§7.4.3).
+        let at = silent_since(flag.at, why);
+        (at <= last_packet + timeout.half() + CRON_SLACK).then_some(TimerStart { voter, at })
+    }
+
+    /// Returns true if nothing that `master` sends from now on reaches `voter` within `timeout`.
+    fn is_mute(&self, master: NodeNo, id: NodeIx, voter: NodeNo, timeout: Span) -> bool {
+        let path = self.paths.between(master.into(), voter.into());
+        self.process_silence(id).is_some() || path.is_closed() || path.delay.low >= timeout
+    }
+}

@@ -1,0 +1,153 @@
+//! Describes what a bus message has changed on its receiver.
+
+use crate::playground::messages::PeerNames;
+use sim_engine::network::NodeNo;
+use sim_engine::world::view::NodeView;
+use sim_node::effect::Notice;
+use sim_node::effect::notice::{FailEvidence, NodeRole};
+use sim_runner::story::narration::{duration, the_slots};
+use sim_runner::story::narrator::Narrator;
+use sim_runner::story::quorum::Quorum;
+use sim_scenario::units::plural;
+use sim_store::id::NodeIx;
+use sim_store::rules::Defects;
+use sim_store::slot::SlotSet;
+
+/// In a mass failure, one heartbeat carries many reports.
+const SENTENCES_MAX: usize = 12;
+
+/// The notices that one message has caused, with the receiver's view after them.
+pub(super) struct Reception<'a> {
+    pub(super) receiver: NodeNo,
+    pub(super) view: &'a NodeView,
+    pub(super) defects: Defects,
+    pub(super) notices: &'a [Notice],
+    pub(super) names: PeerNames<'a>,
+    pub(super) narrator: Narrator<'a>,
+}
+
+impl Reception<'_> {
+    /// Returns a sentence for each change.
+    pub(super) fn changes(&self) -> Vec<String> {
+        let receiver = self.names.names.of_node(self.receiver);
+        let predicates = self.notices.iter().filter_map(|&notice| self.predicate(notice));
+        let mut sentences = Vec::from_iter(predicates.map(|text| format!("{receiver} {text}.")));
+        if sentences.len() > SENTENCES_MAX {
+            let omitted = sentences.split_off(SENTENCES_MAX - 1).len();
+            sentences.push(format!("There are {omitted} more changes."));
+        }
+        sentences
+    }
+
+    fn predicate(&self, notice: Notice) -> Option<String> {
+        let name = |id| self.names.of(id);
+        let is_own = |id| self.view.id() == Some(id);
+        Some(match notice {
+            // Failure detection.
+            Notice::Reported { about, .. } => return self.new_report(about),
+            Notice::ReportOver { about, by } => {
+                format!("drops the report of {} about {}", name(by), name(about))
+            }
+            Notice::Fail { about, by: FailEvidence::Majority { reporters, needed } } => {
+                let reports = progress(self.names.ids.group(reporters).len(), needed, "report");
+                format!("now has {reports} about {}, and marks it as FAIL", name(about))
+            }
+            Notice::Fail { about, .. } => {
+                format!("marks {} as FAIL, without counting reports", name(about))
+            }
+            Notice::Pfail { about, .. } => format!("flags {} as PFAIL", name(about)),
+            Notice::PfailCleared(about) => format!("clears PFAIL for {}", name(about)),
+            Notice::FailCleared(about) => format!("clears FAIL for {}", name(about)),
+            Notice::State { ok: true, .. } => "changes its cluster state to ok".to_owned(),
+            Notice::State { ok: false, .. } => "changes its cluster state to fail".to_owned(),
+
+            // Elections.
+            Notice::Candidate { delay, .. } => {
+                format!("schedules its election to start in {}", duration(delay.span()))
+            }
+            Notice::Election { epoch, .. } => format!("requests votes in epoch {epoch}"),
+            Notice::Vote { to, epoch } => format!("votes for {} in epoch {epoch}", name(to)),
+            Notice::VoteRefused { why, .. } => {
+                format!("does not vote: {}", self.narrator.denial(why, None, 1))
+            }
+            Notice::VoteReceived { votes, needed, .. } => {
+                format!("now has {}", progress(votes as usize, needed, "vote"))
+            }
+            Notice::Promoted { over, .. } => format!("replaces {}", name(over)),
+            Notice::Yields(replica) => {
+                format!("pauses writes for the manual failover of {}", name(replica))
+            }
+
+            // Roles, slots and epochs.
+            Notice::Role { of, role } if is_own(of) => format!("becomes {}", self.role(role)?),
+            Notice::Role { of, role } => format!("now sees {} as {}", name(of), self.role(role)?),
+            Notice::Slots { first, last, to, .. } => {
+                let slots = the_slots(&SlotSet::from_iter(first.up_to(last)));
+                match to {
+                    Some(owner) if is_own(owner) => format!("takes {slots}"),
+                    Some(owner) => format!("assigns {slots} to {}", name(owner)),
+                    None => format!("no longer has an owner for {slots}"),
+                }
+            }
+            Notice::ConfigEpoch { of, epoch } if is_own(of) => {
+                format!("takes config epoch {epoch}")
+            }
+            Notice::ConfigEpoch { of, epoch } => {
+                format!("records config epoch {epoch} for {}", name(of))
+            }
+            Notice::CurrentEpoch(epoch) => format!("raises its current epoch to {epoch}"),
+
+            // Membership. The temporary ID of a handshake means nothing to a reader.
+            Notice::Stranger(_) => "starts a handshake".to_owned(),
+            Notice::Known(id) => format!("adds {} to its table", name(id)),
+            Notice::Forgotten(id) if self.names.owners.contains_key(&id) => {
+                format!("removes {} from its table", name(id))
+            }
+            Notice::AddressLost { about, .. } => {
+                format!("flags {} as noaddr, because another ID has its address", name(about))
+            }
+            _ => return None,
+        })
+    }
+
+    /// Describes a new failure report, unless it completes the quorum, which has its own sentence.
+    fn new_report(&self, about: NodeIx) -> Option<String> {
+        let is_marked =
+            |notice: &Notice| matches!(*notice, Notice::Fail { about: it, .. } if it == about);
+        if self.notices.iter().any(is_marked) {
+            return None;
+        }
+
+        let name = self.names.of(about);
+        if self.view.marks_failed(about) {
+            return Some(format!(
+                "stores a report about {name}, which it has marked as FAIL already"
+            ));
+        }
+        let quorum = Quorum::of(self.view, self.defects);
+        let reports = progress(quorum.reporters(self.view, about).len(), quorum.needed, "report");
+        let doubt =
+            if self.view.suspects(about) { "" } else { ", but has not timed out on it itself" };
+        Some(format!("now has {reports} about {name}{doubt}"))
+    }
+
+    fn role(&self, role: NodeRole) -> Option<String> {
+        match role {
+            NodeRole::Master => Some("a master".to_owned()),
+            NodeRole::Replica(Some(master)) => {
+                Some(format!("a replica of {}", self.names.of(master)))
+            }
+            NodeRole::Replica(None) => Some("a replica".to_owned()),
+            NodeRole::Unknown => None,
+        }
+    }
+}
+
+/// Returns a phrase such as "1 of 2 reports".
+fn progress(count: usize, needed: u32, noun: &str) -> String {
+    let needed = needed as usize;
+    if count > needed {
+        return format!("{} (the quorum is {needed})", plural(count, noun));
+    }
+    format!("{count} of {}", plural(needed, noun))
+}

@@ -1,0 +1,261 @@
+//! Records bus messages, and the notices that each one causes on its receiver.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::playground::messages::PeerNames;
+use crate::playground::messages::changes::Reception;
+use sim_engine::network::{NodeNo, Site};
+use sim_engine::world::{Observer, Record, RecordPayload, View, Wants};
+use sim_node::effect::Notice;
+use sim_node::wire::flags::Flags;
+use sim_node::wire::packet::{Body, Epoch, MessageType, Packet};
+use sim_node::wire::section::Gossip;
+use sim_runner::story::in_flight::InFlight;
+use sim_runner::story::narration::Names;
+use sim_runner::story::narrator::Narrator;
+use sim_scenario::plan::Plan;
+use sim_scenario::roster::Roster;
+use sim_store::id::{Ids, NodeIx};
+use sim_store::rules::Defects;
+use sim_store::shared_sort::SharedSort;
+use sim_store::slot::SlotSet;
+use sim_store::time::{EventId, Time};
+
+/// The number of messages that each node has sent, and has read, that are kept from before the window.
+const RECENT: usize = 5;
+/// Old messages are discarded once there are this many more than twice those that were last kept.
+const SPARE_MESSAGES: usize = 1_024;
+
+#[derive(Debug)]
+pub(super) struct BusMessage {
+    pub(super) id: u64,
+    pub(super) kind: MessageType,
+    pub(super) from: NodeNo,
+    pub(super) to: NodeNo,
+    pub(super) sent: Time,
+    pub(super) fate: MessageFate,
+    pub(super) flags: Flags,
+    pub(super) master: Option<NodeIx>,
+    pub(super) current_epoch: Epoch,
+    pub(super) config_epoch: Epoch,
+    pub(super) slots: Arc<SlotSet>,
+    pub(super) gossip: Vec<Gossip>,
+    pub(super) body: Body,
+    pub(super) changes: Vec<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum MessageFate {
+    Pending,
+    Read(Time),
+    Lost,
+}
+
+impl BusMessage {
+    pub(super) fn read_at(&self) -> Option<Time> {
+        match self.fate {
+            MessageFate::Read(at) => Some(at),
+            MessageFate::Pending | MessageFate::Lost => None,
+        }
+    }
+}
+
+/// A message whose notices have not ended yet.
+struct OpenMessage {
+    id: u64,
+    event: EventId,
+    /// The end of a save of nodes.conf, which defers the remaining notices to a later event.
+    saved_at: Option<Time>,
+    notices: Vec<Notice>,
+}
+
+pub(super) struct MessageRecorder {
+    from: Time,
+    only: Option<NodeNo>,
+    names: Names,
+    roster: Roster,
+    defects: Vec<Defects>,
+    view: View,
+    /// The node that has or had each ID.
+    owners: BTreeMap<NodeIx, NodeNo>,
+    next_id: u64,
+    messages: BTreeMap<u64, BusMessage>,
+    /// The number of messages that remained when old ones were last discarded.
+    kept: usize,
+    in_flight: InFlight<u64>,
+    open: BTreeMap<NodeNo, OpenMessage>,
+}
+
+impl MessageRecorder {
+    /// Records the messages from `from` on. With `only`, ignores those between other nodes.
+    pub(super) fn new(plan: &Plan, from: Time, only: Option<NodeNo>) -> MessageRecorder {
+        MessageRecorder {
+            from,
+            only,
+            names: Names::of(&plan.roster),
+            roster: plan.roster.clone(),
+            defects: plan.nodes.iter().map(|node| node.config.defects).collect(),
+            view: View::default(),
+            owners: BTreeMap::new(),
+            next_id: 0,
+            messages: BTreeMap::new(),
+            kept: 0,
+            in_flight: InFlight::default(),
+            open: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn peer_names<'a>(&'a self, ids: &'a Ids) -> PeerNames<'a> {
+        PeerNames { names: &self.names, owners: &self.owners, ids }
+    }
+
+    /// Returns the messages in the order in which they were sent.
+    pub(super) fn finish(&mut self) -> Vec<BusMessage> {
+        self.discard_old();
+        std::mem::take(&mut self.messages).into_values().collect()
+    }
+
+    /// Returns the ID of the message if it is recorded.
+    fn send(&mut self, at: Time, from: NodeNo, to: NodeNo, packet: &Packet) -> Option<u64> {
+        // Publications take no part in the protocol, and a workload can send very many.
+        if matches!(packet.body, Body::Publish { .. }) {
+            return None;
+        }
+        let id = self.next_id;
+        self.next_id += 1;
+        if self.only.is_some_and(|node| node != from && node != to) {
+            return None;
+        }
+
+        if self.messages.len() >= 2 * self.kept + SPARE_MESSAGES {
+            self.discard_old();
+        }
+        let message = BusMessage {
+            id,
+            kind: packet.kind,
+            from,
+            to,
+            sent: at,
+            fate: MessageFate::Pending,
+            flags: packet.flags,
+            master: packet.replica_of,
+            current_epoch: packet.current_epoch,
+            config_epoch: packet.config_epoch,
+            slots: Arc::clone(&packet.slots),
+            gossip: packet.gossip.iter().collect(),
+            body: packet.body.clone(),
+            changes: Vec::new(),
+        };
+        self.messages.insert(id, message);
+        Some(id)
+    }
+
+    /// Discards the messages whose flight has ended before the window, except for the most recent.
+    fn discard_old(&mut self) {
+        let from = self.from;
+        let sent = self.messages.values().map(|it| (it.from, it.sent, it.id));
+        let read = self.messages.values().filter_map(|it| Some((it.to, it.read_at()?, it.id)));
+        let mut recent =
+            [last_before(from, sent.collect()), last_before(from, read.collect())].concat();
+        recent.sort_unstable();
+
+        self.messages.retain(|id, message| {
+            let is_current = match message.fate {
+                MessageFate::Pending => true,
+                MessageFate::Read(at) => at >= from,
+                MessageFate::Lost => message.sent >= from,
+            };
+            is_current || recent.binary_search(id).is_ok()
+        });
+        self.kept = self.messages.len();
+    }
+
+    fn set_fate(&mut self, id: Option<u64>, fate: MessageFate) {
+        if let Some(message) = id.and_then(|id| self.messages.get_mut(&id)) {
+            message.fate = fate;
+        }
+    }
+
+    /// Returns the message that `node` is processing in a record, if any.
+    fn open_message(&mut self, node: NodeNo, record: &Record<'_>) -> Option<&mut OpenMessage> {
+        let open = self.open.get_mut(&node)?;
+        (open.event == record.event || open.saved_at == Some(record.at)).then_some(open)
+    }
+
+    /// Describes the notices that the last message to `node` has caused.
+    fn close(&mut self, node: NodeNo, ids: &Ids) {
+        let Some(open) = self.open.remove(&node).filter(|open| !open.notices.is_empty()) else {
+            return;
+        };
+        let reception = Reception {
+            receiver: node,
+            view: self.view.node(node),
+            defects: self.defects[node.index()],
+            notices: &open.notices,
+            names: self.peer_names(ids),
+            narrator: Narrator::of_model(&self.names, &self.roster),
+        };
+        let changes = reception.changes();
+        if let Some(message) = self.messages.get_mut(&open.id) {
+            message.changes = changes;
+        }
+    }
+}
+
+/// Returns the IDs of each node's last entries before a time.
+fn last_before(time: Time, mut entries: Vec<(NodeNo, Time, u64)>) -> Vec<u64> {
+    entries.retain(|&(_, at, _)| at < time);
+    entries.shared_sort_by_key(|&entry| entry);
+    let of_nodes = entries.chunk_by(|one, other| one.0 == other.0);
+    of_nodes.flat_map(|own| own.iter().rev().take(RECENT)).map(|&(_, _, id)| id).collect()
+}
+
+impl Observer for MessageRecorder {
+    fn wants(&self) -> Wants {
+        Wants { packets: true, disk: true, ..View::FULL }
+    }
+
+    fn record(&mut self, record: &Record<'_>, ids: &Ids) {
+        self.view.absorb(&record.what);
+        match record.what {
+            RecordPayload::Sent { link, from, to: Some(Site::Node(to)), packet } => {
+                let sent = self.send(record.at, from, to, packet);
+                if let Some(id) = sent {
+                    self.in_flight.send(link, record.event, packet.kind, id);
+                }
+            }
+            RecordPayload::Lost { link, packet } => {
+                let id = self.in_flight.lose(link, record.event, packet.kind);
+                self.set_fate(id, MessageFate::Lost);
+            }
+            RecordPayload::Delivered { link, to, packet, .. } => {
+                self.close(to, ids);
+                let Some(id) = self.in_flight.deliver(link, record.cause, packet.kind) else {
+                    return;
+                };
+                self.set_fate(Some(id), MessageFate::Read(record.at));
+                let notices = Vec::new();
+                self.open
+                    .insert(to, OpenMessage { id, event: record.event, saved_at: None, notices });
+            }
+            RecordPayload::Saved { node, takes, .. } => {
+                if let Some(open) = self.open_message(node, record) {
+                    open.saved_at = Some(record.at + takes);
+                }
+            }
+            // The notices that follow state the node's whole view, and are no changes.
+            RecordPayload::Notice { node, notice: Notice::Myself(id) } => {
+                self.owners.insert(id, node);
+                self.open.remove(&node);
+            }
+            RecordPayload::Notice { node, notice: Notice::AllTold } => self.close(node, ids),
+            RecordPayload::Notice { node, notice } => {
+                if let Some(open) = self.open_message(node, record) {
+                    open.notices.push(notice);
+                }
+            }
+            _ => {}
+        }
+    }
+}
