@@ -162,10 +162,13 @@ fn read(args: &DiagnoseArgs) -> CliResult<(Option<LogReader>, Vec<NamedText>)> {
         listing_files.push((name(path), text));
     }
 
+    // The file of a node that did not answer may be empty.
+    if has_logs || listing_files.iter().any(|(_, text)| !text.trim_ascii().is_empty()) {
+        discard_empty(&mut listing_files);
+    }
     if !has_logs {
         return Ok((None, listing_files));
     }
-    discard_empty(&mut listing_files);
     add_remainders(&mut reader, remainders, &mut listing_files);
     Ok((Some(reader), listing_files))
 }

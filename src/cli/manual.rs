@@ -2,9 +2,11 @@
 //!
 //! The pages in `docs/` are embedded in the program. A topic is a whole page, a section of a page,
 //! or a selection of rows from the tables of steps in `docs/steps.md`. Any other word is looked up
-//! in the scenario keys, the glossary and the headings, and then in the index.
+//! in the scenario keys, the directives, the glossary and the headings, and then in the text.
 
+mod directives;
 mod keys;
+mod passages;
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
@@ -135,9 +137,6 @@ const INTERNALS: &[Page] = pages![
 const PARTS: [(&str, &[Page]); 4] =
     [("Guides", GUIDES), ("Reference", REFERENCE), ("Tables", TABLES), ("Internals", INTERNALS)];
 
-/// The index of the manual, which describes each page on the line that links to it.
-const INDEX: &str = include_str!("../../docs/README.md");
-
 /// The topic `changelog`. It is not in [`PARTS`], so that a search finds only the current manual.
 const CHANGELOG: &str = include_str!("../../CHANGELOG.md");
 
@@ -209,6 +208,9 @@ const TOPICS: &[(&[&str], &str, Option<&str>)] = &[
 const FAULT_HEADINGS: [&str; 4] =
     ["Processes", "Network and clocks", "Timed faults", "Crash points"];
 
+/// The pages whose tables define the names of phases and verdicts.
+const NAME_TABLES: [&str; 3] = ["phases", "problems", "client-faults"];
+
 /// Writes the completion script for a shell.
 pub(super) fn completions(shell: Shell, out: &mut dyn io::Write) -> CliResult {
     let mut text = Vec::new();
@@ -217,15 +219,16 @@ pub(super) fn completions(shell: Shell, out: &mut dyn io::Write) -> CliResult {
     Ok(ExitStatus::Success)
 }
 
-/// Rewrites `sim help TOPIC` to `sim man TOPIC`, unless the topic is also the name of a command.
+/// Rewrites `sim help TOPIC` to `sim man TOPIC`, unless the words name a command.
 pub(super) fn with_pages(mut args: Vec<OsString>) -> Vec<OsString> {
-    if let [_, subcommand, name, ..] = args.as_slice()
-        && subcommand == "help"
-        && let Some(name) = name.to_str()
-        && name != "help"
-        && !name.starts_with('-')
-        && command().find_subcommand(name).is_none()
-    {
+    let [_, subcommand, words @ ..] = args.as_slice() else { return args };
+    if subcommand != "help" || words.first().is_some_and(|word| word == "help") {
+        return args;
+    }
+
+    let root = command();
+    let mut words = words.iter().take_while(|word| !word.as_encoded_bytes().starts_with(b"-"));
+    if words.try_fold(&root, |parent, word| parent.find_subcommand(word)).is_none() {
         args[1] = "man".into();
         args.insert(2, "--read-only".into());
     }
@@ -256,7 +259,7 @@ pub(super) fn man(args: &ManArgs, out: &mut dyn io::Write) -> CliResult {
             print(&listed_text(name), out)?;
         }
         (None, [_]) if !topic(name).is_empty() => {
-            print(&[topic(name), keys::describe(name)].concat(), out)?;
+            print(&[topic(name), look_up(name)].concat(), out)?;
         }
         (None, [directory]) if !args.read_only && directory.is_dir() => {
             return write_man_pages(directory);
@@ -266,23 +269,42 @@ pub(super) fn man(args: &ManArgs, out: &mut dyn io::Write) -> CliResult {
     Ok(ExitStatus::Success)
 }
 
-/// Returns the scenario keys and the glossary's definitions of `query`, and the sections about it.
-/// If the manual has neither, lists the pages or sections that mention it.
+/// Returns the entries that `query` names, its definitions, and the sections about it. If there is
+/// no such definition or section, returns the passages that match it best.
 fn search(query: &str) -> Result<Vec<PageBlock>, CliError> {
-    let mut text = definitions(query);
-    text.extend(matching_sections(query));
-    if text.is_empty() {
-        text = list_headings(&matching_index_entries(query));
-    }
-    if text.is_empty() && query.chars().all(|c| c.is_ascii_uppercase()) {
-        text = list_headings(&sections_with_word(query));
-    }
-    text.splice(0..0, keys::describe(query));
+    // CLUSTER NODES shows PFAIL as `fail?`.
+    let is_flag = passages::subject(query).eq_ignore_ascii_case("fail?");
+    let query = if is_flag { "pfail" } else { query };
 
+    let named = look_up(query);
+    let mut found = definitions(query);
+    found.extend(matching_sections(query));
+    if found.is_empty() {
+        found = passages::search(query, &named);
+    }
+
+    let text = [named, found].concat();
     if text.is_empty() {
         return Err(unknown_page(query));
     }
     Ok(text)
+}
+
+/// Describes the scenario keys, the directive and the rows of [`NAME_TABLES`] that have this name.
+fn look_up(name: &str) -> Vec<PageBlock> {
+    let mut text = [keys::describe(name), directives::describe(name)].concat();
+    let is_wanted = |term: &str| passages::words(term) == passages::words(name);
+    for page in all_pages().filter(|page| NAME_TABLES.contains(&page.name())) {
+        for block in blocks(page.markdown) {
+            let PageBlock::Table(header, mut rows) = block else { continue };
+            rows.retain(|row| row[0].split(", ").any(is_wanted));
+            if !rows.is_empty() {
+                let source = format!("{} (`sim man {}`)", page.title(), page.name());
+                text.extend([PageBlock::Heading(2, source), PageBlock::Table(header, rows)]);
+            }
+        }
+    }
+    text
 }
 
 /// Returns the rows of the glossary whose term contains `query`, under a heading.
@@ -337,62 +359,13 @@ fn matching_headings(query: &str) -> Vec<HeadingMatch> {
     matches
 }
 
-/// Returns the titles of the pages whose description in the index contains `query`.
-fn matching_index_entries(query: &str) -> Vec<HeadingMatch> {
-    let mut matches = Vec::new();
-    for page in all_pages() {
-        let link = format!("]({}.md)", page.path);
-        let mut entries = INDEX.lines().filter_map(|line| line.split_once(link.as_str()));
-        if entries.any(|(_, description)| contains_words(description, query)) {
-            matches.push(HeadingMatch { page: page.name(), heading: page.title().to_owned() });
-        }
-    }
-    matches
-}
-
-/// Returns the headings of the sections that have exactly this word, such as a command or a reply.
-fn sections_with_word(word: &str) -> Vec<HeadingMatch> {
-    let has_word = |text: &String| {
-        !word.is_empty() && text.split(|c: char| !c.is_alphanumeric()).any(|other| other == word)
-    };
-
-    let mut matches = Vec::new();
-    for page in all_pages() {
-        // The heading is taken at the first match, so that each section is listed once.
-        let mut unlisted = None;
-        for block in blocks(page.markdown) {
-            let is_match = match block {
-                PageBlock::Heading(_, heading) => {
-                    unlisted = Some(heading);
-                    false
-                }
-                PageBlock::Paragraph(text)
-                | PageBlock::Item { text, .. }
-                | PageBlock::Code(text) => has_word(&text),
-                PageBlock::Table(_, rows) => rows.iter().flatten().any(has_word),
-            };
-            if is_match && let Some(heading) = unlisted.take() {
-                matches.push(HeadingMatch { page: page.name(), heading });
-            }
-        }
-    }
-    matches
-}
-
 /// Returns true if `query` has at least one word, and `text` contains its words consecutively.
 fn contains_words(text: &str, query: &str) -> bool {
-    let query = search_terms(query);
+    let query = passages::words(query);
     if query.is_empty() {
         return false;
     }
-    search_terms(text).windows(query.len()).any(|terms| terms == query)
-}
-
-/// Splits text into lowercase words, without punctuation or a plural `s`.
-fn search_terms(text: &str) -> Vec<String> {
-    let text = text.to_lowercase();
-    let words = text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
-    words.map(|word| word.strip_suffix('s').unwrap_or(word).to_owned()).collect()
+    passages::words(text).windows(query.len()).any(|terms| terms == query)
 }
 
 fn list_headings(matches: &[HeadingMatch]) -> Vec<PageBlock> {
@@ -411,11 +384,10 @@ fn list_headings(matches: &[HeadingMatch]) -> Vec<PageBlock> {
 fn unknown_page(name: &str) -> CliError {
     let pages: Vec<&str> = all_pages().map(Page::name).collect();
     let hint = format!(
-        "use a command, a step, a scenario key, `conditions`, `faults`, a glossary term, a word \
-         from a heading, or one of these pages: {}",
+        "try other words, or use a command, a step, `conditions`, `faults` or one of these pages: {}",
         pages.join(", ")
     );
-    CliError::Usage { message: format!("the manual has no page `{name}`"), hint }
+    CliError::Usage { message: format!("the manual has no page or passage about `{name}`"), hint }
 }
 
 fn write_man_pages(directory: &Path) -> CliResult {
@@ -459,8 +431,8 @@ fn front_page() -> Vec<PageBlock> {
     let mut front = page("install");
     front.extend(blocks(
         "# Contents\n\nRead a page with `sim man PAGE`. The name of a command, a step or a scenario \
-         key also works, as do `conditions`, `faults`, `changelog`, a glossary term and any word \
-         from a heading.",
+         key also works, as do `conditions`, `faults` and `changelog`. Other words, or a question, \
+         search the text.",
     ));
     for (title, pages) in PARTS {
         front.extend(contents(title, pages));

@@ -1,7 +1,7 @@
 //! The `sim` command line: argument parsing, file and terminal I/O, and exit codes.
 //!
-//! The library crates do no file or terminal I/O. Only the `real` and `live` modules use the system
-//! clock and sockets, and neither can affect a simulated run.
+//! The crates that simulate a cluster do no I/O. Only `sim_servers` and the servers of `sim serve` and
+//! `sim playground` use processes and sockets, and none of them can affect a simulated run.
 
 mod args;
 mod challenge;

@@ -359,7 +359,7 @@ fn manual_is_built_in_and_help_fits_80_columns() {
         assert!(longest.chars().count() <= 80, "{longest}");
     }
     assert_exits(&sim(&["help", "no-such-page"]), 2, "no-such-page");
-    assert_exits(&sim(&["man", "no-such-page"]), 2, "the manual has no page `no-such-page`");
+    assert_exits(&sim(&["man", "no-such-page"]), 2, "has no page or passage about `no-such-page`");
 }
 
 #[test]

@@ -103,3 +103,24 @@ fn replica_cycles_and_mixed_versions() {
     let mixed = mixed.replace("redis-7.0", "valkey-8.1").replace("7.2.0", "redis-8.2");
     assert_warns("secret-as-address", &mixed, ["redis-8.2", "redis-7.4"]);
 }
+
+#[test]
+fn a_migration_with_a_restricted_user_gets_a_note() {
+    let run = |permissions: &str, listed: &str| {
+        let text = format!(
+            "cluster = {{ version = 'valkey-9.1', masters = 3, formed = true }}\n\
+             test = {{ deny-warnings = true, unmodelled = [{listed}] }}\n\
+             script.steps = '''\n\
+             on all acl setuser repl on '>pw' {permissions}\n\
+             on all config set primaryuser repl primaryauth pw\n\
+             set b 1\n\
+             on 7000 cluster migrateslots slotsrange 3000 3400 node {{7001.id}}\n\
+             wait 2s\n'''"
+        );
+        Project::with(&[("a.toml", &text)]).sim("run a.toml")
+    };
+    let restricted = "-@all +psync +replconf +ping";
+    run(restricted, "").assert(0, &["note:", "NOPERM", "restricted-import"]);
+    run(restricted, "'restricted-import'").assert(0, &[]).assert_lacks("NOPERM");
+    run("+@all ~*", "").assert(0, &[]).assert_lacks("NOPERM");
+}

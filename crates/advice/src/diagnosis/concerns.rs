@@ -28,6 +28,8 @@ pub enum Concern {
     Gap(EvidenceGap),
     /// The settings keep these replicas from syncing, and no INFO shows their links up.
     Credentials(CredentialError, Vec<NodeId>),
+    /// The queried node lists itself at a private address, and all peers at public ones.
+    PrivateAddress(NodeId),
 }
 
 /// A reason why input without any sign of trouble still does not show a healthy cluster.
@@ -58,6 +60,8 @@ impl Diagnosis {
                 concerns.push(Concern::Credentials(error, replicas));
             }
         }
+        let private = self.ids(|node| node.facts.has_private_own_address);
+        concerns.extend(private.into_iter().map(Concern::PrivateAddress));
         concerns.extend(self.evidence_gaps(problems).into_iter().map(Concern::Gap));
         for (signal, count) in count_distinct(&self.signals) {
             if !self.is_explained(signal, problems) {

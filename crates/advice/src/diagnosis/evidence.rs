@@ -180,6 +180,11 @@ impl Diagnosis {
         }
     }
 
+    /// Returns the number of keys in the INFO of a node outside the cluster.
+    pub(crate) fn keys_of_outsider(&self, id: NodeId) -> Option<u64> {
+        self.outsiders.iter().find(|view| author(view) == Some(id))?.lone_info.as_ref()?.keys
+    }
+
     /// Returns the slots that a node outside the cluster claims.
     #[must_use]
     pub fn claims_of_outsider(&self, id: NodeId) -> Option<&SlotSet> {

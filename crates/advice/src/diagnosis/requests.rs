@@ -39,10 +39,20 @@ impl Diagnosis {
 
     /// Returns the command that collects INFO from all nodes, if the input has none.
     pub(crate) fn info_request(&self) -> Option<String> {
-        let via = self.entry_point()?;
         let lacks_info = self.cluster().nodes.iter().all(|node| node.facts.info.is_none());
-        (lacks_info && self.moved().is_empty())
-            .then(|| self.shell().manager("call", &[via], &argv!["info"], false))
+        self.call_on_all(&argv!["info"]).filter(|_| lacks_info)
+    }
+
+    /// Returns the commands that collect the listing and the INFO of every node.
+    pub(crate) fn full_check_requests(&self) -> Vec<String> {
+        let commands = [argv!["cluster", "nodes"].to_vec(), argv!["info"].to_vec()];
+        commands.iter().filter_map(|command| self.call_on_all(command)).collect()
+    }
+
+    fn call_on_all(&self, command: &[String]) -> Option<String> {
+        // `--cluster call` finds the nodes at the addresses that one of them lists.
+        let via = self.entry_point().filter(|_| self.moved().is_empty())?;
+        Some(self.shell().manager("call", &[via], command, false))
     }
 
     /// Returns true if every listing is known to lack lines or not to show the current state.

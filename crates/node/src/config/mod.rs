@@ -26,7 +26,7 @@ use std::sync::LazyLock;
 
 pub(crate) use crate::config::change::ChangeError;
 pub use crate::config::directive::Directive;
-pub use crate::config::newer_directives::{LaterDirective, later};
+pub use crate::config::newer_directives::{LaterDirective, later, later_directives};
 pub(crate) use crate::config::persistence::ShutdownFlags;
 use crate::config::setting::{AppendFsync, Mismatch, SavePoint};
 pub use crate::config::support::Support;

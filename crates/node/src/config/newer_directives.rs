@@ -343,7 +343,12 @@ const HIDDEN: &[LaterDirective] = later! {
 /// Looks up a post-6.2 directive by name, ignoring case.
 #[must_use]
 pub fn later(name: &str) -> Option<&'static LaterDirective> {
-    LISTED.iter().chain(HIDDEN).find(|later| later.name.eq_ignore_ascii_case(name))
+    later_directives().find(|later| later.name.eq_ignore_ascii_case(name))
+}
+
+/// Iterates over the post-6.2 directives of all releases.
+pub fn later_directives() -> impl Iterator<Item = &'static LaterDirective> {
+    LISTED.iter().chain(HIDDEN)
 }
 
 /// Iterates over the post-6.2 directives that `release` supports, except for the hidden ones.

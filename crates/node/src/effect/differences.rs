@@ -19,6 +19,7 @@ pub enum KnownDifference {
     CrashInMixedCluster,
     HangInReplicaCycle,
     SecretAsAddress,
+    RestrictedImport,
 }
 
 impl KnownDifference {
@@ -41,6 +42,7 @@ impl KnownDifference {
             KnownDifference::CrashInMixedCluster => "crash-in-mixed-cluster",
             KnownDifference::HangInReplicaCycle => "hang-in-replica-cycle",
             KnownDifference::SecretAsAddress => "secret-as-address",
+            KnownDifference::RestrictedImport => "restricted-import",
         }
     }
 
@@ -65,6 +67,10 @@ impl KnownDifference {
             }
             KnownDifference::RefusedImport => {
                 "a real master with too few good replicas loses the keys that it imports atomically"
+            }
+            KnownDifference::RestrictedImport => {
+                "on a real server, an atomic migration fails with NOPERM unless `primaryuser` may \
+                 run CLUSTER SYNCSLOTS and, if there are keys, SELECT and their writes"
             }
             KnownDifference::EarlyWaitAof => {
                 "with `appendfsync everysec`, a real server can answer WAITAOF before the fsync"

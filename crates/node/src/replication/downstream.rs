@@ -310,6 +310,7 @@ impl Node {
 
         if let Some(pending) = self.replication.callers.get_mut(&link) {
             pending.has_logged_in = true;
+            pending.user = user.to_vec();
         }
         ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Fine("OK")));
     }

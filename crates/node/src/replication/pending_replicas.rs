@@ -8,6 +8,7 @@ use std::sync::Arc;
 use crate::Node;
 use crate::clients::client::Registration;
 use crate::clients::command;
+use crate::clients::command::DEFAULT_USER;
 use crate::effect::{Ctx, LinkEnd, LinkId};
 use crate::replication::Replication;
 use crate::wire::replication::ReplMessage;
@@ -25,6 +26,8 @@ pub struct PendingReplica {
     pub release: Option<Release>,
     /// True after a successful `AUTH`.
     pub has_logged_in: bool,
+    /// The user of that `AUTH`, or else the default user.
+    pub(crate) user: Vec<u8>,
     /// The connection's `CLIENT LIST` entry.
     pub registration: Registration,
     /// Messages queued behind a client pause.
@@ -39,6 +42,7 @@ impl PendingReplica {
             port: 0,
             release: None,
             has_logged_in: false,
+            user: DEFAULT_USER.to_vec(),
             registration,
             held_back: VecDeque::new(),
         }

@@ -50,6 +50,9 @@ impl Node {
         if slots.iter().any(|slot| self.keys.total_in_slot(slot) > 0) {
             ctx.out.differences.note(KnownDifference::CrashOnLeftoverKeys);
         }
+        if self.may_lack_import_permission(link) {
+            ctx.out.differences.note(KnownDifference::RestrictedImport);
+        }
 
         let nodes = JobNodes { source, target: self.bus.table.node(self.bus.myself) };
         let job = self.add_import_job(ctx, id, slots.clone(), JobState::WaitingForAck, Some(nodes));
@@ -64,6 +67,19 @@ impl Node {
         self.propagate_to_replicas(ctx, command);
 
         self.send_slot_message(ctx, link, SlotMessage::Fine("OK"));
+    }
+
+    /// Returns true if the source's user may not run a sample of the commands of a migration. The
+    /// model does not check them.
+    fn may_lack_import_permission(&self, link: LinkId) -> bool {
+        const SAMPLE: [&str; 3] = ["cluster syncslots establish", "select 0", "set key value"];
+
+        let Some(caller) = self.replication.callers.get(&link) else { return false };
+        let release = self.config.version.release();
+        SAMPLE.iter().any(|command| {
+            let words = args(command.split(' ').map(str::to_owned));
+            !self.clients.acl.permits(&caller.user, &words, release)
+        })
     }
 
     /// Returns the error text if this node cannot take part in a migration, as either source or

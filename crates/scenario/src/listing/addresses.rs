@@ -5,7 +5,8 @@ use std::net::IpAddr;
 
 use indexmap::IndexMap;
 
-use crate::listing::host::ListedHost;
+use crate::listing::ListedCluster;
+use crate::listing::host::{ListedHost, is_synthetic};
 use crate::listing::merge::NodeReports;
 use crate::listing::views::NodeListing;
 use sim_store::id::NodeId;
@@ -69,6 +70,28 @@ fn queried_ip_if_isolated(view: &NodeListing) -> Option<IpAddr> {
     let mut peers = view.entries.iter().filter(|entry| !entry.flags.myself);
     let is_isolated = peers.all(|peer| peer.flags.failing() || peer.flags.is_transient());
     is_isolated.then_some(ip)
+}
+
+/// Flags a node that lists itself at a private address among public peers. Behind NAT, a node only
+/// knows its private address, and its peers know it by another.
+pub(super) fn flag_private_own_address(cluster: &mut ListedCluster, views: &[NodeListing]) {
+    let is_public = |ip: IpAddr| !is_private(ip) && !ip.is_loopback() && !is_synthetic(ip);
+    let mut others = cluster.nodes.iter().enumerate().filter(|(_, it)| !is_public(it.address.ip()));
+    let (Some((index, node)), None) = (others.next(), others.next()) else { return };
+
+    let mut entries = views.iter().flat_map(|view| &view.entries).filter(|it| it.id == node.id);
+    let is_unconfirmed = entries.clone().next().is_some() && entries.all(|it| it.flags.myself);
+    if cluster.nodes.len() > 1 && is_private(node.address.ip()) && is_unconfirmed {
+        cluster.nodes[index].facts.has_private_own_address = true;
+    }
+}
+
+fn is_private(ip: IpAddr) -> bool {
+    match ip {
+        // 100.64.0.0/10 is for carrier-grade NAT.
+        IpAddr::V4(ip) => ip.is_private() || ip.is_link_local() || ip.to_bits() >> 22 == 0x191,
+        IpAddr::V6(ip) => ip.is_unique_local() || ip.is_unicast_link_local(),
+    }
 }
 
 /// Gives an unused port to each node that is only listed as `:0 myself`, and returns those nodes.

@@ -32,6 +32,8 @@ pub struct NodeFacts {
     pub is_id_assumed: bool,
     /// Whether the input shows no host for the node.
     pub is_host_assumed: bool,
+    /// Whether only the node itself lists its address, which is private while all others are public.
+    pub has_private_own_address: bool,
     /// Whether the node lists itself as `:0`, as early releases do.
     pub is_port_assumed: bool,
     /// Whether the node is a replica whose INFO counts `unexpected_error_replies`.
@@ -209,6 +211,9 @@ impl ListedCluster {
         let mut running = self.nodes.iter().filter(|node| node.is_up);
         if self.nodes.iter().any(|node| node.facts.worker.is_some()) {
             return running.all(|node| node.facts.worker.is_some());
+        }
+        if self.nodes.iter().any(|node| node.facts.has_private_own_address) {
+            return false;
         }
         let Deployment { kubernetes, managed, .. } = &self.deployment;
         kubernetes.is_none() && managed.is_none() && self.machines().len() < self.nodes.len()

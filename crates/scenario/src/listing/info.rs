@@ -5,15 +5,18 @@ mod health;
 use std::collections::BTreeMap;
 
 use crate::listing::command::Target;
+use crate::listing::concatenation::Concatenation;
 use crate::listing::host::ListedHost;
 use crate::listing::lines::{TextLine, lines};
 use crate::listing::noise::{self, NoiseLine};
-use crate::listing::{ListedCluster, ListedNode, NodeInfo, Origin, ReplicaInfo, host};
+use crate::listing::{ListedCluster, ListedNode, NodeInfo, NodeListing, Origin, ReplicaInfo, host};
 use sim_store::id::NodeId;
 
 /// The fields of one INFO reply.
 #[derive(Debug, Default)]
 pub(super) struct InfoReply {
+    /// The offset of the first field or section in its text.
+    start: usize,
     target: Target,
     fields: BTreeMap<String, String>,
     has_keyspace: bool,
@@ -23,8 +26,44 @@ pub(super) struct InfoReply {
 const KEY_FIELDS: [&str; 6] =
     ["redis_version", "role", "loading", "db0", "aof_enabled", "master_link_status"];
 
+/// Returns each INFO reply, with the author of the listing that accompanies it, if that is clear.
+pub(super) fn with_likely_authors(
+    input: &Concatenation,
+    views: &[NodeListing],
+) -> Vec<(InfoReply, Option<NodeId>)> {
+    let mut all = Vec::new();
+    for file in input.files() {
+        let own = replies(&input.text[file.clone()]).into_iter();
+        all.extend(own.map(|reply| InfoReply { start: file.start + reply.start, ..reply }));
+    }
+
+    let start = |view: &NodeListing| view.entries[0].span.start;
+    let listings = Vec::from_iter(views.iter().map(start));
+    let infos = Vec::from_iter(all.iter().filter(|it| it.describes_node()).map(|it| it.start));
+    let is_paired = take_turns(&listings, &infos) || take_turns(&infos, &listings);
+
+    let mut assigned = Vec::new();
+    for reply in all {
+        let file = input.file_at(reply.start);
+        let mut in_file = views.iter().filter(|view| input.file_at(start(view)) == file);
+        let view = match (views, in_file.next(), in_file.next()) {
+            ([only], ..) | (_, Some(only), None) => Some(only),
+            _ if is_paired => infos.binary_search(&reply.start).ok().map(|index| &views[index]),
+            _ => None,
+        };
+        assigned.push((reply, view.and_then(NodeListing::author)));
+    }
+    assigned
+}
+
+/// Returns true if each of the offsets in `first` is directly followed by one of `second`.
+fn take_turns(first: &[usize], second: &[usize]) -> bool {
+    let pairs = first.iter().zip(second);
+    first.len() == second.len() && pairs.flat_map(|(one, other)| [one, other]).is_sorted()
+}
+
 /// Returns the INFO replies in a text.
-pub(super) fn replies(text: &str) -> Vec<InfoReply> {
+fn replies(text: &str) -> Vec<InfoReply> {
     // Most inputs are plain listings, whose lines need not be classified.
     let may_have_info = text.contains('_')
         || text.contains("# Keyspace")
@@ -37,11 +76,15 @@ pub(super) fn replies(text: &str) -> Vec<InfoReply> {
     let mut reply = InfoReply::default();
     for line in lines(text) {
         let text = line.text.trim();
+        if reply.is_empty() {
+            reply.start = line.at;
+        }
         if let Some((name, value)) = text.split_once(':')
             && noise::is_field_name(name)
         {
             if reply.ends_before_field(name) {
                 replies.push(std::mem::take(&mut reply));
+                reply.start = line.at;
             }
             reply.fields.insert(name.to_owned(), value.to_owned());
         } else if introduces_reply(line) {
@@ -76,17 +119,40 @@ fn introduces_reply(line: TextLine<'_>) -> bool {
     !is_section_heading && noise::classify(line) == NoiseLine::Boundary
 }
 
+/// Stores an INFO reply in the listing of a node outside the cluster, if that node has sent it.
+/// Returns the node's ID.
+pub(super) fn assign_to_lone_node(
+    cluster: &ListedCluster,
+    views: &mut [NodeListing],
+    reply: &InfoReply,
+    listing_author: Option<NodeId>,
+) -> Option<NodeId> {
+    let is_member = |id| cluster.nodes.iter().any(|node| node.id == id);
+    let view = views.iter_mut().find(|view| {
+        let [entry] = &view.entries[..] else { return false };
+        let is_target = match (&reply.target.pod, &reply.target.host) {
+            (Some(pod), _) => view.queried_pod.as_ref() == Some(pod),
+            (None, Some(host)) => view.queried_host.as_ref().or(entry.host.as_ref()) == Some(host),
+            (None, None) => listing_author == Some(entry.id),
+        };
+        // A node without peers cannot be a replica.
+        let may_be_lone = reply.describes_node() && reply.is_master() != Some(false);
+        is_target && may_be_lone && reply.has_port(entry.port) && !is_member(entry.id)
+    })?;
+    reply.update(view.lone_info.get_or_insert_default());
+    view.author()
+}
+
 /// Stores an INFO reply in the node that sent it, and returns that node's ID if it is known.
 ///
-/// If the reply does not identify its node, it is attributed to `listing_author`, the node that
-/// wrote the only listing in the same file.
+/// If the reply does not identify its node, it is attributed to `listing_author`.
 pub(super) fn assign(
     cluster: &mut ListedCluster,
     reply: &InfoReply,
     listing_author: Option<NodeId>,
 ) -> Option<NodeId> {
     let identified = reply.identify(&cluster.nodes);
-    if !reply.has_keyspace && !reply.has_any(&KEY_FIELDS) {
+    if !reply.describes_node() {
         // There is nothing to add to the node.
         return identified.map(|index| cluster.nodes[index].id);
     }
@@ -133,6 +199,10 @@ impl InfoReply {
 
     fn is_empty(&self) -> bool {
         self.fields.is_empty() && !self.has_keyspace
+    }
+
+    fn describes_node(&self) -> bool {
+        self.has_keyspace || self.has_any(&KEY_FIELDS)
     }
 
     fn is_master(&self) -> Option<bool> {
@@ -260,8 +330,12 @@ impl InfoReply {
 
     /// Returns true if the reply came from the node's port, or from an unknown one.
     fn matches_port(&self, node: &ListedNode) -> bool {
-        let port = self.target.port.or_else(|| self.get("tcp_port")?.parse().ok());
-        port.is_none_or(|port| node.address.port() == port)
+        self.has_port(node.address.port())
+    }
+
+    fn has_port(&self, port: u16) -> bool {
+        let own = self.target.port.or_else(|| self.get("tcp_port")?.parse().ok());
+        own.is_none_or(|own| own == port)
     }
 
     /// Returns the index of the `queried` node, unless the command has a target or roles differ.

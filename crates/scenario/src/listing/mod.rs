@@ -13,6 +13,7 @@ mod addresses;
 mod check;
 mod command;
 mod completeness;
+mod concatenation;
 mod deployment;
 mod display;
 mod entry;
@@ -189,8 +190,8 @@ pub fn read(text: &str) -> Result<ListedCluster, Vec<ListingError>> {
     read_files(&[(0, text)])
 }
 
-/// Like [`read`], but for several texts, each with its offset in the combined source. A text may
-/// also consist of kubectl tables or INFO output alone.
+/// Like [`read`], but for several texts, each with its offset in the combined source. Only one of
+/// them needs to have a listing.
 ///
 /// # Errors
 /// Fails if a format is not recognised or the listing is incomplete.

@@ -1,10 +1,11 @@
 //! Collects the listings, tables and INFO replies of several files.
 
+use crate::listing::concatenation::Concatenation;
 use crate::listing::info::{self, InfoReply};
 use crate::listing::tables::Tables;
 use crate::listing::{
     Deployment, ListedCluster, ListingError, ListingErrorKind, NodeListing, Signal, SignalKind,
-    TextRange, deployment, epoch, lines, pods, views,
+    TextRange, addresses, deployment, epoch, lines, pods, views,
 };
 use sim_store::id::NodeId;
 
@@ -18,7 +19,7 @@ pub(super) struct Sources {
     /// The reasons why the texts are not valid listings.
     pub(super) errors: Vec<ListingError>,
     tables: Tables,
-    /// Each INFO reply, with the node that wrote the only listing in the same file.
+    /// Each INFO reply, with the node whose listing accompanies it.
     replies: Vec<(InfoReply, Option<NodeId>)>,
     deployment: Deployment,
     current_epoch: Option<u64>,
@@ -29,82 +30,62 @@ impl Sources {
     /// Parses as much as possible of the texts, each with its offset in the combined source.
     pub(super) fn read(texts: &[(usize, &str)]) -> Sources {
         let mut sources = Sources::default();
-        let mut texts_without_tables = Vec::new();
-        let mut no_listing_error = None;
-        for &(start, text) in texts {
-            // Take out the `kubectl get` tables first, so that they are not parsed as listings.
-            let rows_before = sources.tables.len();
-            let without_tables = match sources.tables.extract(start, &lines::without_colours(text))
-            {
-                Ok(text) => text,
-                Err(error) => {
-                    // Keep the valid parts, but report only this error.
-                    sources.add(start, text);
-                    sources.errors.push(error);
-                    continue;
-                }
-            };
-            let has_table = sources.tables.len() > rows_before;
 
-            let errors = sources.add(start, &without_tables);
-            for mut error in errors {
-                let has_no_nodes =
-                    matches!(error.problem, ListingErrorKind::Empty | ListingErrorKind::NoNodes);
-                if has_table && has_no_nodes {
-                    error.problem = ListingErrorKind::OtherCommand("kubectl get");
-                }
-                if is_supplementary_output(&error.problem) {
-                    no_listing_error.get_or_insert(error);
-                } else {
-                    sources.errors.push(error);
+        // Take out the `kubectl get` tables first, so that they are not parsed as listings.
+        let mut input = Concatenation::default();
+        let mut table_errors = Vec::new();
+        for &(start, text) in texts {
+            match sources.tables.extract(start, &lines::without_colours(text)) {
+                Ok(without_tables) => input.push(start, &without_tables),
+                Err(error) => {
+                    table_errors.push(error);
+                    input.push(start, text);
                 }
             }
-            texts_without_tables.push(without_tables);
         }
 
-        // Tables and INFO may come in a file of their own, if another file has a listing.
-        if sources.views.is_empty() && sources.errors.is_empty() {
-            sources.errors.extend(no_listing_error);
+        sources.add(&input);
+        for error in sources.errors.iter_mut().filter(|_| sources.tables.len() > 0) {
+            if matches!(error.problem, ListingErrorKind::Empty | ListingErrorKind::NoNodes) {
+                error.problem = ListingErrorKind::OtherCommand("kubectl get");
+            }
+        }
+        // The lines of an invalid table would cause further errors.
+        if !table_errors.is_empty() {
+            sources.errors = table_errors;
         }
 
-        sources.deployment =
-            deployment::detect(&texts_without_tables, &sources.views, &sources.tables);
+        sources.deployment = deployment::detect(&[input.text], &sources.views, &sources.tables);
         let namespace = sources.deployment.namespace();
         pods::add_own_addresses(&mut sources.views, &sources.tables, namespace);
         sources
     }
 
-    /// Adds the listings and INFO replies in `text`, which begins at offset `start` in the combined
-    /// source. Returns the errors in the parts that could not be parsed.
-    fn add(&mut self, start: usize, text: &str) -> Vec<ListingError> {
-        let mut parsed = views::read(text);
-        // An INFO reply that does not identify its node is attributed to the listing's author.
-        let listing_author = match &parsed.views[..] {
-            [view] => view.author(),
-            _ => None,
-        };
-        self.replies.extend(info::replies(text).into_iter().map(|reply| (reply, listing_author)));
-        self.current_epoch = self.current_epoch.max(epoch::greatest(text));
+    /// Adds the listings, the INFO replies, and the errors in the parts that could not be parsed.
+    fn add(&mut self, input: &Concatenation) {
+        let mut parsed = views::read(input);
+        self.replies = info::with_likely_authors(input, &parsed.views);
+        self.current_epoch = epoch::greatest(&input.text);
 
         // Flag IDs that were padded or generated, and make all locations relative to the combined
         // source.
-        let ids = super::ids::ListedIds::of(text);
+        let ids = super::ids::ListedIds::of(&input.text);
         for entry in parsed.views.iter_mut().flat_map(|view| &mut view.entries) {
             entry.details.is_id_assumed = !ids.contains(entry.id);
-            shift(&mut entry.span, start);
+            input.relocate(&mut entry.span);
         }
         for filter in parsed.views.iter_mut().filter_map(|view| view.filter.as_mut()) {
-            shift(filter, start);
+            input.relocate(filter);
         }
         for error in &mut parsed.errors {
-            shift(&mut error.place, start);
+            input.relocate(&mut error.place);
         }
 
-        self.signals.append(&mut parsed.signals);
-        self.views.append(&mut parsed.views);
-        self.notes.append(&mut parsed.notes);
-        self.comment_notes.extend(ignored_lines_note(text, &parsed.prose));
-        parsed.errors
+        self.comment_notes.extend(ignored_lines_note(input, &parsed.prose));
+        self.signals = parsed.signals;
+        self.views = parsed.views;
+        self.notes = parsed.notes;
+        self.errors = parsed.errors;
     }
 
     /// Adds the signals in tables and INFO replies, for input from which no cluster can be merged.
@@ -125,8 +106,10 @@ impl Sources {
         cluster.notes.extend_from_slice(&self.notes);
         pods::assign(cluster, &self.views, &self.tables).map_err(|error| vec![error])?;
         self.signals.extend(pods::signals(&cluster.nodes, &cluster.deployment, &self.tables));
+        addresses::flag_private_own_address(cluster, &self.views);
         for (reply, queried) in &self.replies {
-            let author = info::assign(cluster, reply, *queried);
+            let lone_node = info::assign_to_lone_node(cluster, &mut self.views, reply, *queried);
+            let author = lone_node.or_else(|| info::assign(cluster, reply, *queried));
             self.signals.extend(reply.signals(&cluster.nodes, author));
         }
 
@@ -141,20 +124,11 @@ impl Sources {
     }
 }
 
-/// Returns true if the problem is that a file has tables, INFO or a log but no listing.
-fn is_supplementary_output(problem: &ListingErrorKind) -> bool {
-    matches!(problem, ListingErrorKind::OtherCommand(command) if !command.contains("--cluster"))
-}
-
-fn shift(span: &mut TextRange, start: usize) {
-    *span = span.start + start..span.end + start;
-}
-
 /// Returns a note about the lines that were ignored as comments.
-fn ignored_lines_note(text: &str, prose: &[TextRange]) -> Option<String> {
+fn ignored_lines_note(input: &Concatenation, prose: &[TextRange]) -> Option<String> {
     let first = prose.first()?;
-    let line = text[..first.start].matches('\n').count() + 1;
+    let line = input.line_at(first.start);
     let more =
         if prose.len() > 1 { format!(" (and {} more)", prose.len() - 1) } else { String::new() };
-    Some(format!("ignored line {line}{more} as a comment: {}", &text[first.clone()]))
+    Some(format!("ignored line {line}{more} as a comment: {}", &input.text[first.clone()]))
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::listing::command::{self, Target};
+use crate::listing::concatenation::Concatenation;
 use crate::listing::entry::{self, EntryError, ListedEntry};
 use crate::listing::host::ListedHost;
 use crate::listing::ids::{self, ListedIds};
@@ -11,7 +12,7 @@ use crate::listing::noise::{self, NoiseLine};
 use crate::listing::reply::{self, ReplyForm};
 use crate::listing::session::PastedSession;
 use crate::listing::signals::{self, Signal, SignalKind};
-use crate::listing::{ListingError, ListingErrorKind, TextRange, check};
+use crate::listing::{ListingError, ListingErrorKind, NodeInfo, TextRange, check};
 use sim_store::id::NodeId;
 use sim_store::shared_sort::SharedSort;
 
@@ -43,6 +44,8 @@ pub struct NodeListing {
     pub filter: Option<TextRange>,
     /// Nodes that redis-cli could not reach.
     pub unreachable: Vec<(ListedHost, u16)>,
+    /// The INFO of a node that knows no peer, and that no other listing has.
+    pub lone_info: Option<NodeInfo>,
 }
 
 impl NodeListing {
@@ -81,12 +84,16 @@ pub(crate) struct ParsedListings {
     pub(crate) errors: Vec<ListingError>,
 }
 
-/// Parses as much of `text` as possible. No listing in the result is empty.
-pub(super) fn read(text: &str) -> ParsedListings {
+/// Parses as much of `input` as possible. No listing in the result is empty.
+pub(super) fn read(input: &Concatenation) -> ParsedListings {
+    let text = &input.text;
     let lines = lines(text);
     let mut reader = ListingReader { whole_ids: ListedIds::of(text), ..ListingReader::default() };
     let mut rest = &lines[..];
     while let Some((line, after)) = rest.split_first() {
+        if input.file_at(line.at) != reader.file.index {
+            reader.start_file(input.file_at(line.at));
+        }
         let extra_lines = reader.read_line(*line, after, rest);
         reader.follow_progress(line.text);
         let next = after.first().map_or("", |next| next.text);
@@ -99,6 +106,7 @@ pub(super) fn read(text: &str) -> ParsedListings {
 #[derive(Debug, Default)]
 struct ListingReader {
     parsed: ParsedListings,
+    file: CurrentFile,
     whole_ids: ListedIds,
     ids: BTreeSet<NodeId>,
     has_seen_myself: bool,
@@ -124,6 +132,15 @@ struct ListingReader {
     signals: Vec<Signal>,
 }
 
+#[derive(Debug, Default)]
+struct CurrentFile {
+    index: usize,
+    /// The numbers of listings and errors in the earlier files.
+    earlier_views: usize,
+    earlier_errors: usize,
+    has_other_output: bool,
+}
+
 /// Returns the indices of the words that start a node entry. A whole listing may be on one line.
 fn entry_starts(words: &[TextWord<'_>]) -> Vec<usize> {
     (0..words.len()).filter(|&index| starts_with_entry(&words[index..])).collect()
@@ -140,6 +157,33 @@ fn starts_with_entry(words: &[TextWord<'_>]) -> bool {
 }
 
 impl ListingReader {
+    /// Ends the current command and its output, as a heading in a single file would.
+    fn start_file(&mut self, index: usize) {
+        self.end_file();
+        self.file = CurrentFile {
+            index,
+            earlier_views: self.parsed.views.len(),
+            earlier_errors: self.errors.len(),
+            has_other_output: false,
+        };
+        self.at_boundary = true;
+        self.queried_host = None;
+        self.target = Target::default();
+        self.session = PastedSession::default();
+        self.filter = None;
+        self.in_manager_output = false;
+        self.in_plan = false;
+        self.is_joining = false;
+    }
+
+    /// In a file with only the output of other commands, an unknown line is no part of a listing.
+    fn end_file(&mut self) {
+        if self.file.has_other_output && self.parsed.views.len() == self.file.earlier_views {
+            let own = self.errors.split_off(self.file.earlier_errors);
+            self.errors.extend(own.into_iter().filter(|it| it.problem != ListingErrorKind::NoNode));
+        }
+    }
+
     /// Handles the lines that change the meaning of the output around them.
     fn follow_progress(&mut self, text: &str) {
         if let Some(view) = self.parsed.views.last_mut() {
@@ -225,6 +269,7 @@ impl ListingReader {
         }
         if self.session.skip(line.text) {
             self.has_skipped_reply |= self.session.is_in_redis_command();
+            self.file.has_other_output |= self.session.is_in_redis_command();
         } else {
             self.read_other_line(line, &words);
         }
@@ -328,6 +373,7 @@ impl ListingReader {
             is_planned: self.in_plan && kind == ListingKind::Check,
             filter: self.filter.take(),
             unreachable: Vec::new(),
+            lone_info: None,
         });
         self.ids.clear();
         self.has_seen_myself = false;
@@ -391,6 +437,7 @@ impl ListingReader {
 
     fn read_other_output(&mut self, line: TextLine<'_>, command: &'static str) {
         self.at_boundary = true;
+        self.file.has_other_output = true;
         if command == "INFO" {
             self.target = Target::default();
         }
@@ -416,6 +463,7 @@ impl ListingReader {
     }
 
     fn finish(mut self, lines: &[TextLine<'_>]) -> ParsedListings {
+        self.end_file();
         if self.has_skipped_reply {
             let problem = ListingErrorKind::OtherCommand("another command");
             self.set_fallback_error(problem, no_listing_error(lines).place);

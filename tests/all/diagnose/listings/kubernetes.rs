@@ -150,7 +150,10 @@ fn info_is_matched_to_its_node() {
         "$ kubectl exec cache-4 -- redis-cli info\n# Replication\nrole:slave\n",
     ]);
     assert_eq!(named.nodes[4].facts.info.as_ref().unwrap().is_master, Some(false));
-    let anonymous = cluster(&[EXAMPLE, data!("info-8.10.2.txt")]);
+
+    // With two listings, nothing shows which node has sent this INFO.
+    let listing = data!("valkey-9.1.2/nodes.txt");
+    let anonymous = cluster(&[listing, listing, data!("info-8.10.2.txt")]);
     assert!(anonymous.nodes.iter().all(|node| node.facts.info.is_none()));
     assert!(anonymous.notes[0].contains("cannot tell which node"));
 }

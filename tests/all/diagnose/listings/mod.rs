@@ -5,6 +5,7 @@ mod closed_loop;
 mod concerns;
 mod diagnosis;
 mod excerpts;
+mod files;
 mod forms;
 mod hazards;
 mod histories;

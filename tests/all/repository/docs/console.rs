@@ -8,6 +8,7 @@ use super::{blocks, pages};
 use crate::common;
 use crate::support::process::clean_command;
 use crate::support::project::{Finished, Project};
+use crate::support::size::IS_FULL;
 
 /// The pages whose examples are fast enough for an unoptimised build.
 const QUICK_PAGES: [&str; 3] =
@@ -51,7 +52,9 @@ fn expensive_examples_show_current_output() {
 /// Runs the examples of a page in order, in one directory, and returns their number.
 fn check_page(path: &Path) -> usize {
     let page = fs::read_to_string(path).unwrap();
-    let examples = blocks(&page, "console");
+    let mut examples = blocks(&page, "console");
+    // A search takes half a minute in a debug build. CI also runs these tests in an optimised one.
+    examples.retain(|example| IS_FULL || !example.starts_with("$ sim fuzz"));
     if examples.is_empty() {
         return 0;
     }

@@ -2,6 +2,7 @@
 
 #[cfg(unix)]
 mod console;
+mod search;
 
 use std::path::PathBuf;
 
@@ -14,7 +15,7 @@ use sim_store::rng::Seed;
 
 use crate::common;
 use crate::support::process::sim_command;
-use crate::support::project::Project;
+use crate::support::project::{Finished, Project};
 use crate::support::size::sample;
 
 const README: &str = include_str!("../../../../README.md");
@@ -231,7 +232,7 @@ fn help_explains_the_capitals_of_reports() {
     for word in sample(2, words.split(' ')) {
         project.sim(&format!("help {word}")).assert(0, &["Glossary", word]);
     }
-    project.sim("help CLUSTERDOWN").assert(0, &["sim man protocol"]);
+    project.sim("help CLUSTERDOWN").assert(0, &["Glossary", "refuses clients"]);
     project.sim("help CLUSTERUP").assert(2, &["has no page"]);
 }
 
@@ -312,8 +313,8 @@ fn example_scenarios_have_no_warnings() {
 }
 
 #[test]
-fn the_runbook_in_the_readme_fails_over() {
-    let project = Project::with(&[("a.toml", blocks(README, "toml")[1])]);
+fn the_example_of_a_runbook_fails_over() {
+    let project = Project::with(&[("a.toml", blocks(STEPS, "toml")[1])]);
     let promoted = "172.20.0.4:6379@16379 master";
     project.sim("run a.toml").assert(0, &[promoted, "master,fail"]).assert_lacks("warning");
 }
@@ -326,7 +327,7 @@ fn blocks<'a>(document: &'a str, language: &str) -> Vec<&'a str> {
 
 #[test]
 fn quoted_scenarios_match_their_files() {
-    let [abridged, _] = blocks(README, "toml")[..] else { panic!("expected two scenarios") };
+    let [abridged] = blocks(README, "toml")[..] else { panic!("expected one scenario") };
     let mut node_down = include_str!("../../../../scenarios/node_down.toml").lines();
     for line in abridged.lines() {
         assert!(node_down.any(|original| original == line), "{line}");
@@ -357,18 +358,24 @@ fn quoted_scenarios_match_their_files() {
 #[test]
 #[ignore = "slow"]
 fn the_readme_steps_for_a_first_scenario_work() {
-    let steps =
-        blocks(README, "sh").into_iter().find(|block| block.starts_with("sim new")).unwrap();
     let project = Project::with(&[]);
-    for line in steps.lines() {
-        let command = line.split('#').next().unwrap().strip_prefix("sim ").unwrap();
+    for command in ["new first.toml", "test first.toml --update"] {
+        assert!(README.contains(&format!("`sim {command}`")), "{command}");
         project.sim(command).assert(0, &[]);
     }
+    project.sim("test first.toml --seeds 0..99").assert(0, &[]);
     let snapshot = project.read("snapshots/first.snap");
     assert!(
         snapshot.contains("cluster_state:ok") && snapshot.contains("master,fail"),
         "{snapshot}"
     );
+}
+
+#[test]
+fn the_snapshot_of_the_example_test_is_shipped() {
+    let mut command = sim_command();
+    command.args(["test", "examples/rejoin.toml", "--seeds", "0..2"]).current_dir(common::path(""));
+    Finished::of(&mut command).assert(0, &["1 passed"]);
 }
 
 #[test]

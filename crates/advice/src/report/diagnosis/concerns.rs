@@ -79,6 +79,16 @@ impl ConcernRecord {
                 );
                 Self::unquoted("credentials", text, nodes)
             }
+            Concern::PrivateAddress(id) => {
+                let name = diagnosis.name(*id);
+                let text = format!(
+                    "{name} lists itself at a private address, but all peers at public ones. Behind \
+                     NAT, it needs `cluster-announce-ip`, or it gives clients an address that they \
+                     may not reach. It counts as a separate host, but may be one of the others. Pass \
+                     the CLUSTER NODES of another node, which shows its public address."
+                );
+                Self::unquoted("private-address", text, vec![name])
+            }
             Concern::LogWarnings => {
                 let text = "The listing shows no problem, but it does not account for the logs.";
                 Self::unquoted("log-warnings", text.to_owned(), Vec::new())

@@ -154,18 +154,7 @@ impl DiagnosisReport<'_> {
         }
 
         wrapped(out, "", &self.footer())?;
-        if let Some(command) = self.assumptions().and(self.diagnosis.info_request()) {
-            // `--cluster call` waits for a frozen node without a timeout.
-            if self.diagnosis.entries().any(|entry| entry.flags.failing()) {
-                writeln!(
-                    out,
-                    "For a fuller check, add this output (if it hangs, each node's INFO):"
-                )?;
-            } else {
-                writeln!(out, "For a fuller check, add the output of:")?;
-            }
-            write_command(out, "     ", &command)?;
-        }
+        self.write_requests(out)?;
 
         // Doubts about the placement can wait until all nodes are running.
         let cluster = self.diagnosis.cluster();
@@ -177,6 +166,32 @@ impl DiagnosisReport<'_> {
             wrapped(out, "", &caveat)?;
         }
         concerns::write_ignored_lines(self.diagnosis, out)
+    }
+
+    /// Writes the commands whose output would close the gaps of the check.
+    fn write_requests(&self, out: &mut dyn Write) -> io::Result<()> {
+        let diagnosis = self.diagnosis;
+        let (extent, commands) = if !self.findings.is_empty() {
+            ("fuller", Vec::from_iter(self.assumptions().and(diagnosis.info_request())))
+        } else if !self.unchecked().is_empty() && diagnosis.cluster().deployment.managed.is_none() {
+            ("full", diagnosis.full_check_requests())
+        } else {
+            return Ok(());
+        };
+        if commands.is_empty() {
+            return Ok(());
+        }
+
+        // `--cluster call` waits for a frozen node without a timeout.
+        if diagnosis.entries().any(|entry| entry.flags.failing()) {
+            writeln!(
+                out,
+                "For a {extent} check, add this output (if it hangs, each node's INFO):"
+            )?;
+        } else {
+            writeln!(out, "For a {extent} check, add the output of:")?;
+        }
+        commands.iter().try_for_each(|command| write_command(out, "     ", command))
     }
 
     /// Writes the report as one line of JSON.

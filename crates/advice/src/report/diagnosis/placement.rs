@@ -29,7 +29,14 @@ fn placement_caveats(cluster: &ListedCluster) -> Vec<String> {
         )];
     }
     let mut caveats = Vec::new();
-    if !cluster.is_placement_known() && cluster.nodes.len() > 1 {
+    let private = cluster.nodes.iter().find(|node| node.facts.has_private_own_address);
+    if let Some(node) = private.filter(|node| node.facts.worker.is_none()) {
+        caveats.push(format!(
+            "Placement is partly unknown: the private address {} counts as a separate host, but \
+             may belong to one of the public ones.",
+            node.host()
+        ));
+    } else if !cluster.is_placement_known() && cluster.nodes.len() > 1 {
         let kubernetes = cluster.deployment.kubernetes.as_ref();
         let namespace = kubernetes.and_then(|kubernetes| kubernetes.namespace.as_ref());
         let namespace_flag = namespace.map_or_else(String::new, |name| format!(" -n {name}"));

@@ -177,7 +177,10 @@ impl DiagnosisReport<'_> {
 
     fn copy(&self, id: NodeId) -> String {
         let name = self.holder(id);
-        let Some(node) = self.diagnosis.node(id) else { return name };
+        let Some(node) = self.diagnosis.node(id) else {
+            let keys = self.diagnosis.keys_of_outsider(id).map(|keys| plural(keys as usize, "key"));
+            return keys.map_or(name.clone(), |keys| format!("{name} ({keys})"));
+        };
         if !node.is_up {
             return format!("{name} (down)");
         }

@@ -87,6 +87,12 @@ impl AclUsers {
         self.users.contains_key(name)
     }
 
+    /// Returns true if a user may run a command.
+    pub(crate) fn permits(&self, name: &[u8], args: &[Vec<u8>], release: Release) -> bool {
+        let user_and_spec = self.users.get(name).zip(super::spec_of(args));
+        user_and_spec.is_some_and(|(user, spec)| user.check(spec, args, release).is_ok())
+    }
+
     /// Returns true if the user is enabled and accepts `password`.
     pub(crate) fn authenticate(&self, name: &[u8], password: &[u8]) -> bool {
         self.users.get(name).is_some_and(|user| user.accepts_password(password))

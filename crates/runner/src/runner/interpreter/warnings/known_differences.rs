@@ -2,6 +2,7 @@
 
 use crate::runner::interpreter::ScriptState;
 use crate::runner::interpreter::warnings::Doubt;
+use crate::runner::interpreter::warnings::notes::RunNote;
 use sim_engine::world::Fault;
 use sim_engine::world::points::DeathKind;
 use sim_node::effect::KnownDifference;
@@ -13,10 +14,18 @@ impl ScriptState {
         let mut names = Vec::new();
         let mut descriptions = Vec::new();
         for &difference in reached.iter().skip(self.warnings.reviewed_differences) {
-            if needs_warning(plan, difference) {
-                names.push(format!("`{}`", difference.name()));
-                descriptions.push(difference.description());
+            if !is_relevant(plan, difference) {
+                continue;
             }
+            let name = format!("`{}`", difference.name());
+            // A warning would fail the scenarios that earlier releases pass under `deny-warnings`.
+            if difference == KnownDifference::RestrictedImport {
+                let text = format!("{}.\nhint: {}", difference.description(), hint(&name));
+                self.add_notes([RunNote { span: self.span.clone(), text }]);
+                continue;
+            }
+            names.push(name);
+            descriptions.push(difference.description());
         }
         self.warnings.reviewed_differences = reached.len();
         if names.is_empty() {
@@ -28,15 +37,16 @@ impl ScriptState {
         self.warn(Some(Doubt {
             message: "the model can differ from a real server from this step on",
             label: descriptions.join("; "),
-            hint: format!(
-                "check the result with `--server`, or list {} in `test.unmodelled`",
-                names.join(" and ")
-            ),
+            hint: hint(&names.join(" and ")),
         }));
     }
 }
 
-fn needs_warning(plan: &Plan, difference: KnownDifference) -> bool {
+fn hint(names: &str) -> String {
+    format!("check the result with `--server`, or list {names} in `test.unmodelled`")
+}
+
+fn is_relevant(plan: &Plan, difference: KnownDifference) -> bool {
     if plan.test.unmodelled.iter().any(|listed| listed.value == difference.name()) {
         return false;
     }
