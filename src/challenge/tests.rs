@@ -125,31 +125,26 @@ fn win_is_decided_when_the_goal_is_reached_and_a_loss_at_the_time_limit() {
 fn failed_attempt_is_explained_by_its_events() {
     assert_eq!(
         explanation(&short("lost-write"), &["after 5s kill 7000"]),
-        "7000 was marked as FAIL. 7003 was elected in epoch 7 and replaced 7000 after 3.78 s. \
-         Not served: slots 0-5460 for 3.78 s, all others for 1.09 s. No keys were lost. \
-         Down for 3.78 s (slots 0-5460): 7000 was down. \
-         Down for 1.09 s (slots 5461-16383): 7001 and 7002 replied \
-         CLUSTERDOWN because of cluster-require-full-coverage. No acknowledged write was lost; the \
-         goal is at least 10"
+        "7000 was killed. 7003 replaced 7000 by election. Service returned after 3.82 s. No keys \
+         were lost. No acknowledged write was lost; the goal is at least 10"
     );
-    assert_eq!(
-        explanation(&short("one-kill"), &["after 5s kill 7003"]),
-        "7003 was marked as FAIL. All slots were served throughout. At the end, the cluster is ok \
-         according to 7000, 7001, 7002 and 7005; the goal is that every node rejects requests"
-    );
+    let why = explanation(&short("one-kill"), &["after 5s kill 7003"]);
+    let ending = "All slots were served throughout. At the end, the cluster is ok according to 7000, \
+                  7001, 7002 and 7005; the goal is that every node rejects requests";
+    assert!(why.contains("were marked as FAIL") && why.ends_with(ending), "{why}");
     let why = explanation(&short("healthy-master"), &["after 5s cut 7000 -> 7004"]);
-    assert!(why.starts_with("7000 and 7004 were flagged as PFAIL, but no quorum"), "{why}");
+    assert!(why.contains("flagged as PFAIL, but never by more than"), "{why}");
 }
 
 #[test]
 fn failed_attempt_reports_the_outcome_of_the_timeline() {
     let refuse = "redis-cli -p 7003 config set min-replicas-to-write 1";
     let cases: [(&[&str], &str); 5] = [
-        (&["pause 7000 for 500ms"], "Down for 500 ms"),
-        (&["redis-cli -p 7000 debug sleep 0.5"], "was blocked in a command"),
-        (&["redis-cli -p 7003 cluster failover"], "Writes held"),
-        (&[refuse, "kill 7000"], "Writes refused"),
-        (&["partition 7000 | rest"], "Writes doomed"),
+        (&["pause 7000 for 500ms"], "Slots 0-5460 were served again after 0.50 s"),
+        (&["redis-cli -p 7000 debug sleep 0.5"], "DEBUG SLEEP"),
+        (&["redis-cli -p 7003 cluster failover"], "by CLUSTER FAILOVER"),
+        (&[refuse, "kill 7000"], "7003 replied NOREPLICAS"),
+        (&["partition 7000 | rest"], "On the majority side"),
     ];
     for (moves, expected) in cases {
         let keys = format!("tools = {moves:?}\nsteps = ['expect 7001 info role = slave']");
@@ -166,10 +161,9 @@ fn failed_attempt_reports_the_outcome_of_the_timeline() {
         TimelineReport { story: &story, timeline: &timeline, from: None, to: None }
             .full_text_within(Width::default(), &mut text)
             .unwrap();
-        let (heading, _) = str::from_utf8(&text).unwrap().split_once("\n\nSeconds").unwrap();
-        let (_, figures) = heading.rsplit_once("\n\n").unwrap();
-        let words = Vec::from_iter(figures.split_whitespace().filter(|&word| word != "-"));
-        assert!(why.contains(&words.join(" ")), "{why}\n{figures}");
+        let (opening, _) = why.split_once(" At the end").unwrap();
+        let words = Vec::from_iter(str::from_utf8(&text).unwrap().split_whitespace());
+        assert!(words.join(" ").contains(opening), "{why}\n{words:?}");
     }
 }
 
@@ -179,7 +173,7 @@ fn custom_challenge_is_explained_without_quoting_its_goal() {
     let challenge = custom(keys, "'after 1s kill 7005', 'wait 12s'").unwrap();
     assert_eq!(challenge.begins, Span::secs(2));
     let why = explanation(&challenge, &["after 4s pause 7000 for 5s"]);
-    assert!(why.contains("7003 was elected in epoch 7 and replaced 7000 after"), "{why}");
+    assert!(why.contains("7003 replaced 7000 by election"), "{why}");
     assert!(why.ends_with("The goal is not met at the end: 7000 knows 6 nodes"), "{why}");
 }
 

@@ -181,7 +181,7 @@ const TOPICS: &[(&[&str], &str, Option<&str>)] = &[
     (&["challenge", "challenges"], "teaching", Some("Challenges")),
     (&["challenges"], "extending", Some("Write a challenge")),
     (&["tradeoff", "experiment"], "teaching", Some("The timeout experiment")),
-    (&["playground"], "teaching", Some("Playground")),
+    (&["playground", "sandbox"], "teaching", Some("Playground")),
     (&["test", "testing"], "snapshots", None),
     (&["scenario"], "environment", None),
     (&["kubernetes"], "pod-options", None),

@@ -114,6 +114,7 @@ mod tests {
         let under = json!({ "jitter_us": 0, "pause_us": 1_000_000 });
         for request in [
             json!({ "ask": "run", "name": "endless", "text": ENDLESS }),
+            json!({ "ask": "messages", "text": ENDLESS, "at": 1e15 }),
             json!({ "ask": "beats", "text": ENDLESS, "from": 1e15 }),
             json!({ "ask": "tradeoff-point", "under": under, "timeout_us": 1e6, "runs": 200, "samples": [] }),
         ] {

@@ -1,11 +1,13 @@
 //! Handles the `messages` request, which returns the bus messages around one time with their
 //! contents and effects.
 
+pub(super) mod beats;
 mod changes;
 mod recorder;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::rc::Rc;
 
 use serde::Serialize;
@@ -16,7 +18,7 @@ use sim_engine::network::NodeNo;
 use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::{Body, MessageType};
 use sim_runner::runner::record::Silence;
-use sim_runner::runner::{self, Options};
+use sim_runner::runner::{self, Finished, Options};
 use sim_runner::story::narration::{Names, the_slots};
 use sim_scenario::plan::Plan;
 use sim_store::id::{Ids, NodeIx};
@@ -87,11 +89,7 @@ pub(super) fn window(
     let from = Time(at.0.saturating_sub(period.0 / 4));
     let until = at + period;
 
-    let recorder = Rc::new(RefCell::new(MessageRecorder::new(&plan, from, only)));
-    let options = Options { until: Some(until), without_logs: true, ..Options::default() };
-    let observer = Box::new(Rc::clone(&recorder));
-    let finished = runner::run_watched(&plan, &options, &mut Silence, Some(observer));
-
+    let (recorder, finished) = record(&plan, from..until, only);
     let mut recorder = recorder.borrow_mut();
     let messages = recorder.finish();
     let names = recorder.peer_names(finished.world.ids());
@@ -101,6 +99,18 @@ pub(super) fn window(
         latency: plan.header.network.latency_high.0,
         messages: messages.into_iter().map(|message| MessageRecord::of(message, &names)).collect(),
     })
+}
+
+fn record(
+    plan: &Plan,
+    times: Range<Time>,
+    only: Option<NodeNo>,
+) -> (Rc<RefCell<MessageRecorder>>, Finished) {
+    let recorder = Rc::new(RefCell::new(MessageRecorder::new(plan, times.start, only)));
+    let options = Options { until: Some(times.end), without_logs: true, ..Options::default() };
+    let observer = Box::new(Rc::clone(&recorder));
+    let finished = runner::run_watched(plan, &options, &mut Silence, Some(observer));
+    (recorder, finished)
 }
 
 /// Returns a few node timeouts, because they set the rate of heartbeats.

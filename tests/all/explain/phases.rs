@@ -10,7 +10,7 @@ use sim_runner::story::{Story, Timeline};
 use sim_scenario::plan::Plan;
 
 use crate::common;
-use crate::support::project::Project;
+use crate::support::project::{Project, unwrapped};
 use crate::support::size::sample;
 
 fn plan(timeout: u64, config: &str, steps: &[&str]) -> Plan {
@@ -346,4 +346,14 @@ fn the_account_holds_for_compound_faults() {
         let words = Vec::from_iter(output.split_whitespace()).join(" ");
         assert!(words.contains(expected) && !words.contains("unexplained"), "{steps}: {output}");
     }
+}
+
+#[test]
+fn a_ping_that_gossip_postpones_is_not_a_part_of_the_node_timeout() {
+    // The replica still reaches 7000, and gossips its pong times to 7001.
+    let text = "seed = 60\n\
+                cluster = { masters = 3, replicas-per-master = 1, formed = true, version = 'redis-8.10' }\n\
+                script.steps = ['wait 7967ms', 'cut 7000 <-> 7001 7002', 'wait 40s']";
+    unwrapped(Project::with(&[("a.toml", text)]).sim("timeline a.toml"))
+        .assert(0, &["18.39 s next ping", "gossip can delay it", "15.00 s node timeout"]);
 }

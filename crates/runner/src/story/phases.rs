@@ -169,6 +169,7 @@ impl Phase {
         ledger.seek(self.from);
         let ping = ledger.next_ping(master, self.to)?;
         let voter = ping.voter;
+        let is_late = ping.is_late;
 
         let pending = match self.wait {
             _ if self.to.since(ping.at) != timeout => return None,
@@ -178,7 +179,7 @@ impl Phase {
             longer => longer,
         };
         Some([
-            Phase { to: ping.at, wait: Wait::NextPing { master, voter }, ..self },
+            Phase { to: ping.at, wait: Wait::NextPing { master, voter, is_late }, ..self },
             Phase { from: ping.at, wait: pending, ..self },
         ])
     }

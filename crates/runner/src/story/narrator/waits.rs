@@ -173,12 +173,15 @@ impl Wait {
                     None => rule,
                 }
             }
-            Wait::NextPing { master, voter } => format!(
-                "a timer starts only with a ping, and {} is the last of the quorum to ping {} \
-                 (up to about half of {NODE_TIMEOUT})",
-                name(voter),
-                name(master)
-            ),
+            Wait::NextPing { master, voter, is_late } => {
+                let bound = if is_late { "gossip can delay it beyond" } else { "up to about" };
+                format!(
+                    "a timer starts only with a ping, and {} is the last of the quorum to ping {} \
+                     ({bound} half of {NODE_TIMEOUT})",
+                    name(voter),
+                    name(master)
+                )
+            }
             Wait::PendingPing { master, voter, timeout, silence } => {
                 let wait = format!("{} waits {} for a reply", name(voter), duration(timeout));
                 match silence {

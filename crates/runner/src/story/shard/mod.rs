@@ -43,6 +43,8 @@ pub enum Wait {
     NextPing {
         master: NodeNo,
         voter: NodeNo,
+        /// True if the ping comes well after half of the timeout.
+        is_late: bool,
     },
     /// The rest of a `NodeTimeout` that began with `NextPing`.
     PendingPing {

@@ -4,6 +4,7 @@ use crate::story::causes::silent_since;
 use crate::story::shard::ledger::{CRON_SLACK, Ledger, Series};
 use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
+use sim_engine::world::Fault;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::Suspicion;
 use sim_store::id::NodeIx;
@@ -14,6 +15,8 @@ use sim_store::time::{Span, Time};
 pub(in crate::story) struct TimerStart {
     pub(in crate::story) voter: NodeNo,
     pub(in crate::story) at: Time,
+    /// True if the ping comes well after half of the timeout.
+    pub(in crate::story) is_late: bool,
 }
 
 impl Ledger<'_> {
@@ -52,9 +55,35 @@ impl Ledger<'_> {
             return None;
         }
 
-        // A node pings a peer that has not replied for half the timeout (§7.4.3).
+        // A node pings a peer that has not replied for half the timeout (§7.4.3), but a recent pong
+        // time in gossip counts as a reply. After a disturbance, a later ping may not be the first.
         let at = silent_since(flag.at, why);
-        (at <= last_packet + timeout.half() + CRON_SLACK).then_some(TimerStart { voter, at })
+        let due = last_packet + timeout.half() + CRON_SLACK;
+        if at > due && self.may_have_reset_timer(voter, at) {
+            return None;
+        }
+        // Valkey may delay its first attempt to reconnect by a twentieth of the timeout.
+        Some(TimerStart { voter, at, is_late: at > due + Span(timeout.0 / 20) })
+    }
+
+    /// Returns true if there is a disturbance before `until`, other than the loss of another node.
+    fn may_have_reset_timer(&self, voter: NodeNo, until: Time) -> bool {
+        let events = &self.story.turns;
+        let all = self.series(Series::Disturbances);
+        let later = &all[all.partition_point(|&event| events[event].at <= self.now)..];
+        let mut before = later.iter().map(|&event| &events[event]).take_while(|it| it.at <= until);
+        before.any(|event| match event.act {
+            Act::Crashed(node)
+            | Act::Ended(node, _)
+            | Act::Fault(
+                Fault::Kill(node)
+                | Fault::Crash(node)
+                | Fault::Terminate(node)
+                | Fault::Pause(node)
+                | Fault::PowerOff(node),
+            ) => node == voter,
+            _ => true,
+        })
     }
 
     /// Returns true if nothing that `master` sends from now on reaches `voter` within `timeout`.
