@@ -181,7 +181,7 @@ test("a failed attempt is played and explained, and rewinding removes the verdic
   await click(page, "Play the outcome");
   assert.match(await verdict(page).textContent(), /^Not yet/);
   const account = await panel(page).textContent();
-  assert.match(account, /7003 was elected in epoch 7 and replaced 7000 after [\d.]+ s\./);
+  assert.match(account, /7003 replaced 7000 by election\. Service returned after [\d.]+ s\./);
   assert.match(account, /No acknowledged write was lost; the goal is at least 10\./);
   await assertRoles(page, { 7003: /master/ }, "after the failover");
   assert.deepEqual(await axeViolations(page), []);

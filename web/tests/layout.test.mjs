@@ -17,7 +17,7 @@ function embedded(address) {
   const copy = new URL(address.replace(".html", "-embedded.html"));
   const start = `<script type="module">
     const actions = () => ["Kill", "Pause", "Cut off", "Restart", "Power off"].map((text) => ({ text }));
-    showRuns([JSON.parse(document.getElementById("data").textContent)], { moved() {}, chosen() {}, actions });
+    showRuns([JSON.parse(document.getElementById("data").textContent)], { moved() {}, chosen() {}, messages() {}, actions });
   </script>`;
   const html = readFileSync(new URL(address), "utf8").replace('type="application/json"', 'type="text/plain" id="data"');
   writeFileSync(copy, html + start);

@@ -68,7 +68,7 @@ test("the picker, links and the Back button switch the content", async (t) => {
   assert.match(await textOf(page), /kill 7000/);
   await pick(page, "Ten of twelve");
   assert.equal(await textOf(page), start);
-  await pick(page, await page.locator("#catalogue ul a").first().textContent());
+  await pick(page, await page.locator('#catalogue a[href^="#scenario="]').first().textContent());
   await kind("Scenario");
   await page.goBack();
   await kind("Lesson 4 of 13");

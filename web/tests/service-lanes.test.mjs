@@ -68,7 +68,7 @@ test("consecutive phases with the same name are one segment", async (t) => {
 });
 
 test("a narrow segment keeps its name and omits its length", async (t) => {
-  const page = await open(t, writeSteps("narrow", ["kill 7000", "wait 8s"]), { viewport: { width: 320, height: 700 } });
+  const page = await open(t, writeSteps("narrow", ["kill 7000", "wait 8s"]), { viewport: { width: 390, height: 700 } });
   const [lane] = await page.evaluate(readLanes);
   assert.deepEqual(lane.labels, ["node timeout"]);
 });
