@@ -293,3 +293,31 @@ fn is_plausible_fix(change: RuleChange, target: &Signature, property: Option<Inv
         .iter()
         .any(|weakness| weakness.ends == Some(change) && weakness.can_cause(target, property))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::trigger::Triggers;
+
+    #[test]
+    #[ignore = "slow"]
+    fn a_fix_names_a_violation_that_its_entry_does_not_describe() {
+        let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        let text = std::fs::read(root.join("scenarios/found/takeover_is_undone.toml")).unwrap();
+        let plan = sim_scenario::load("a.toml", &text, &[]).unwrap();
+        let target = trial::first_failure(&plan).unwrap();
+        let mut run = FailingRun::find(&plan, &target).unwrap();
+        let listed = run.confirmed_weakness().unwrap().cause;
+
+        // Without its trigger, the entry would match only by its invariants.
+        let suspects = std::mem::take(&mut run.suspects);
+        run.half_matches = Weakness::half_matches(&plan, &target, &Triggers::default());
+        assert!(run.half_matches.contains(&suspects[0]));
+        assert_eq!(run.unlisted_symptom().unwrap().cause, listed);
+
+        // This entry matches in the same way, but its fix does not end the violation.
+        run.half_matches.retain(|weakness| weakness.id == "clock-jumps");
+        assert_eq!(run.half_matches.len(), 1);
+        assert!(run.unlisted_symptom().is_none());
+    }
+}
