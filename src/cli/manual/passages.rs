@@ -136,7 +136,7 @@ fn all_passages() -> Vec<Passage> {
                         passages.push(Passage::new(page, &heading, row, cells));
                     }
                 }
-                // An example makes no sense without the text around it.
+                // Code blocks are not indexed, because they need their surrounding text.
                 PageBlock::Code(_) => {}
             }
         }

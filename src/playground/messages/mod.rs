@@ -25,7 +25,7 @@ use sim_store::id::{Ids, NodeIx};
 use sim_store::slot::SlotSet;
 use sim_store::time::{Span, Time};
 
-/// The limits on the time that a reply covers after the requested one.
+/// The minimum and maximum length of a window, measured from the requested time.
 const PERIOD_MIN: Span = Span::secs(1);
 const PERIOD_MAX: Span = Span::secs(12);
 

@@ -471,3 +471,14 @@ fn a_value_that_a_later_step_has_read_has_no_unknown_fate() {
     let again = opening(&project(&settings, &again), "a.toml");
     assert!(again.contains("unknown"), "{again}");
 }
+
+#[test]
+fn a_slow_failover_is_not_blamed_on_a_phase_after_the_promotion() {
+    let settings = "cluster = { masters = 3, replicas-per-master = 1, formed = true, version = 'valkey-9.1' }\n\
+                    config.min-replicas-to-write = 1";
+    let project = project(settings, &["pause 7000", "wait 60s"]);
+    unwrapped(Finished::of(
+        project.command("why a.toml").arg("why did the failover take so long?"),
+    ))
+    .assert(0, &["15.00 s of that went to the phase `node timeout`"]);
+}

@@ -50,7 +50,7 @@ impl Diagnosis {
     }
 
     fn call_on_all(&self, command: &[String]) -> Option<String> {
-        // `--cluster call` finds the nodes at the addresses that one of them lists.
+        // `--cluster call` uses the addresses in the entry node's listing, so it misses moved nodes.
         let via = self.entry_point().filter(|_| self.moved().is_empty())?;
         Some(self.shell().manager("call", &[via], command, false))
     }

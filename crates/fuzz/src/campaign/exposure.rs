@@ -111,7 +111,7 @@ pub(crate) enum Reason {
         synced: Option<String>,
         /// A node that should be a replica of the master, and the node that it replicates instead.
         misplaced: Option<(String, String)>,
-        /// A replica that has left the master of its own accord, and its new master.
+        /// A replica that has migrated away from the master, and its new master.
         #[serde(default)]
         migrated: Option<(String, String)>,
     },

@@ -107,7 +107,7 @@ impl MigrationHistory {
         }
     }
 
-    /// Detects an importer that takes a slot of its own accord, although another master claims it.
+    /// Detects a node that completes an import without SETSLOT while another master owns the slot.
     fn track_stale_imports(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: &Notice) {
         match *notice {
             Notice::Ordered(_) | Notice::Imported { .. } | Notice::Promoted { .. } => {

@@ -143,7 +143,7 @@ impl Outage {
         }
     }
 
-    /// Splits each node timeout at the ping that starts the decisive timer.
+    /// Splits each node timeout at the ping of the last master that the quorum needs.
     fn separate_next_pings(&mut self, ledger: &mut Ledger<'_>) {
         for phase in std::mem::take(&mut self.phases) {
             match phase.split_at_ping(ledger) {

@@ -135,8 +135,8 @@ fn check_state(core: &Core<'_>, member: Member<'_>, deadline: Time, report: &mut
     report.add_for_slot(kind, state_deadline(core, node, deadline), vec![node], witness);
 }
 
-/// Returns true if a member lacks slots whose owner it is cut off from. No other node announces
-/// them (§5.8).
+/// Returns true if a member is cut off from the owner of a slot that it sees as unassigned. Only the
+/// owner announces a slot (§5.8).
 fn cannot_learn_missing_slots(core: &Core<'_>, member: Member<'_>) -> bool {
     let is_cut_off = |owner| {
         let owner = core.state.view.named(owner);

@@ -231,7 +231,7 @@ impl Explainer<'_> {
         Ok(Answer { from: Some(outage.to), is_moment: true, ..answer })
     }
 
-    /// Explains a failover by the longest phase of its outage.
+    /// Explains a failover by the longest phase before the promotion.
     fn slow_failover(&self, node: Option<NodeNo>, at: Option<Time>) -> Result<Answer, NoAnswer> {
         let mut answer = self.happened(Incident::Failover(node), at)?;
         let Some(promoted) = answer.from.filter(|_| answer.is_moment) else { return Ok(answer) };
@@ -241,11 +241,12 @@ impl Explainer<'_> {
         };
 
         let phases = outage.steps().into_iter().filter(|phase| phase.from < promoted);
-        let Some(longest) = phases.max_by_key(Phase::length) else { return Ok(answer) };
+        let clipped = phases.map(|phase| Phase { to: phase.to.min(promoted), ..phase });
+        let Some(longest) = clipped.max_by_key(Phase::length) else { return Ok(answer) };
         answer.claim += &format!(" after {}", account::length(promoted.since(outage.from)));
         answer.because = Some(format!(
             "{} of that went to the phase `{}`",
-            account::length(longest.to.min(promoted).since(longest.from)),
+            account::length(longest.length()),
             longest.wait.name()
         ));
         Ok(answer)
