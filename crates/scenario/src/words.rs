@@ -8,6 +8,7 @@ mod ranges;
 pub use counted::ArgTemplate;
 pub use line::{Line, Word};
 pub use ranges::expand;
+pub(crate) use ranges::{RangeBudget, numbers_in};
 
 pub(crate) use groups::port_range;
 pub(crate) use line::written_words;

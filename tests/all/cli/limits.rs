@@ -43,6 +43,26 @@ fn step_that_could_outlast_the_limit_is_rejected() {
 }
 
 #[test]
+fn ranges_with_too_many_numbers_are_rejected_before_they_are_expanded() {
+    const MESSAGE: &str = "the ranges of the script have more than 4096000 numbers";
+    let copies = " {0..16383}".repeat(251);
+    for step in [
+        format!("'redis-cli cluster addslots{copies}'"),
+        format!("'on 7000 cluster addslots{copies}'"),
+        format!("'expect exists{copies} = 0'"),
+        "{ repeat = 251, steps = ['on 7000 exists {0..16383}'] }".to_owned(),
+    ] {
+        let error = refused(&steps(&step));
+        assert!(error.contains(MESSAGE) && error.contains("a.toml:6:"), "{error}");
+    }
+
+    let quoted = format!("'redis-cli -p 7000 del{}'", r#" "{0..16383}""#.repeat(251));
+    for step in [&quoted, "{ repeat = 251, steps = ['on 7000 exists {0..9}'] }"] {
+        assert!(sim_scenario::load("a.toml", steps(step).as_bytes(), &[]).is_ok(), "{step}");
+    }
+}
+
+#[test]
 fn errors_name_the_invalid_value() {
     let script = "[script]\nsteps = ['wait 1s']\n";
     let one = |before: &str, cluster: &str| format!("{before}[cluster]\n{cluster}\n{script}");

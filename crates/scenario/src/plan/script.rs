@@ -21,7 +21,7 @@ use crate::step::{
 use crate::step::{NodeCount, phrases};
 use crate::template::{self, BoundValue, PlaceholderValue};
 use crate::units::plural;
-use crate::words::Line;
+use crate::words::{Line, RangeBudget, numbers_in};
 use session::{InputMark, Receiver};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
@@ -81,6 +81,7 @@ pub(super) fn read(
         invalid_offsets: Vec::new(),
         terminal: Terminal::new(&roster),
         noted_session: None,
+        range_budget: RangeBudget::default(),
         reader,
     };
     let steps = step_reader.read(&script.value.steps, Nesting::TopLevel);
@@ -129,6 +130,7 @@ struct StepReader<'a, 's> {
     terminal: Terminal<'a>,
     /// The last session about which a later command has got a note.
     noted_session: Option<ByteSpan>,
+    range_budget: RangeBudget,
     reader: &'a mut ValueReader<'s>,
 }
 
@@ -233,6 +235,8 @@ impl StepReader<'_, '_> {
         mut line: Line,
         steps: &[PlannedStep],
     ) -> Result<(Line, Reading), Diagnostic> {
+        self.range_budget.spend(numbers_in(&line.text), line.whole())?;
+
         if !line.text.is_ascii() {
             let plain = with_plain_spaces(&line);
             let is_input = step::input_text(&plain.text).is_some()
@@ -458,6 +462,14 @@ impl StepReader<'_, '_> {
             let label = format!("{}, {rounds} times", plural(block.len(), "step"));
             let message = format!("the script has more than {STEPS_MAX} steps");
             self.reader.report(Diagnostic::new(message, count.span.clone(), label));
+            return block;
+        }
+
+        // The first round was accounted for when it was read.
+        let numbers: u64 = block.iter().map(|step| numbers_in(&step.text)).sum();
+        let repeated = numbers.saturating_mul(rounds.saturating_sub(1));
+        if let Err(error) = self.range_budget.spend(repeated, count.span.clone()) {
+            self.reader.report(error);
             return block;
         }
 

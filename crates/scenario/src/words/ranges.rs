@@ -1,29 +1,72 @@
 //! Shell-style brace expansion of number ranges, such as `{0..99}` and `{0..16383..5}`.
 
 use crate::diagnostic::Diagnostic;
+use crate::source::ByteSpan;
 use crate::units::is_digits;
-use crate::words::Word;
+use crate::words::{Line, Word};
 use sim_store::slot::SLOTS;
 
 const EXAMPLES: &str =
     "write a range such as `{0..99}` or `{0..16383..5}`, or quote it to use it literally";
 
+/// The most numbers that the ranges of a script may stand for, because each takes memory. It allows
+/// 250 steps that name every slot.
+const MAX_NUMBERS: u64 = 4_096_000;
+
 /// Expands ranges such as `{1..4}` and `{0..9..3}` into one word per number. Quoted and doubled
 /// braces are not expanded.
 ///
 /// # Errors
-/// Fails if a range is empty, out of bounds, or only part of a word.
+/// Fails if a range is empty, out of bounds, or only part of a word, or if there are too many numbers.
 pub fn expand(words: &[Word]) -> Result<Vec<Word>, Diagnostic> {
+    // The bounds may be variables, whose values were unknown when the script was read.
+    if let (Some(first), Some(last)) = (words.first(), words.last()) {
+        RangeBudget::default().spend(count_numbers(words), first.span.start..last.span.end)?;
+    }
+
     let mut expanded = Vec::new();
     for word in words {
         let Some(range) = parse_range(word)? else {
             expanded.push(word.clone());
             continue;
         };
-        let numbers = (range.low..=range.high).step_by(range.step.into());
-        expanded.extend(numbers.map(|number| Word { text: number.to_string(), ..word.clone() }));
+        for number in range.numbers() {
+            expanded.push(Word { text: number.to_string(), ..word.clone() });
+        }
     }
     Ok(expanded)
+}
+
+/// Returns how many numbers the valid ranges of a line stand for, without expanding them.
+pub(crate) fn numbers_in(text: &str) -> u64 {
+    if !text.contains("..") {
+        return 0;
+    }
+    Line::detached(text).words().map_or(0, |words| count_numbers(&words))
+}
+
+fn count_numbers(words: &[Word]) -> u64 {
+    let ranges = words.iter().filter_map(|word| parse_range(word).ok().flatten());
+    ranges.map(|range| range.numbers().len() as u64).sum()
+}
+
+/// The numbers that the ranges of a script have stood for so far.
+#[derive(Debug, Default)]
+pub(crate) struct RangeBudget {
+    spent: u64,
+}
+
+impl RangeBudget {
+    /// Accounts for the `numbers` of the step or loop at `span`.
+    pub(crate) fn spend(&mut self, numbers: u64, span: ByteSpan) -> Result<(), Diagnostic> {
+        let total = self.spent.saturating_add(numbers);
+        if total > MAX_NUMBERS {
+            let message = format!("the ranges of the script have more than {MAX_NUMBERS} numbers");
+            return Err(Diagnostic::new(message, span, format!("this adds {numbers}")));
+        }
+        self.spent = total;
+        Ok(())
+    }
 }
 
 /// An inclusive range of numbers.
@@ -34,6 +77,10 @@ struct NumberRange {
 }
 
 impl NumberRange {
+    fn numbers(&self) -> impl ExactSizeIterator<Item = u16> {
+        (self.low..=self.high).step_by(self.step.into())
+    }
+
     /// Parses `LOW..HIGH` or `LOW..HIGH..STEP`. The error is a label for a diagnostic.
     fn parse(text: &str) -> Result<NumberRange, String> {
         let numbers: Result<Vec<u16>, _> = text.split("..").map(str::parse::<u16>).collect();
@@ -91,7 +138,6 @@ mod tests {
     use super::*;
     use crate::source::Source;
     use crate::template;
-    use crate::words::Line;
 
     fn expanded(text: &str) -> Result<Vec<String>, String> {
         let source = Source::new("a.toml", format!("x = '{text}'"));
