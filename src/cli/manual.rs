@@ -8,7 +8,7 @@ mod directives;
 mod keys;
 mod passages;
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::io::{self, IsTerminal as _};
 use std::path::Path;
 
@@ -226,13 +226,41 @@ pub(super) fn with_pages(mut args: Vec<OsString>) -> Vec<OsString> {
         return args;
     }
 
-    let root = command();
-    let mut words = words.iter().take_while(|word| !word.as_encoded_bytes().starts_with(b"-"));
-    if words.try_fold(&root, |parent, word| parent.find_subcommand(word)).is_none() {
-        args[1] = "man".into();
-        args.insert(2, "--read-only".into());
+    // `sim` has a few options that may stand anywhere. Other words with a dash are searched for.
+    let mut root = command();
+    root.build();
+    let mut options = Vec::new();
+    let mut query = Vec::new();
+    let mut words = words.iter().cloned();
+    while let Some(word) = words.next() {
+        let Some(option) = global_option(&root, &word) else {
+            query.push(word);
+            continue;
+        };
+        let has_separate_value =
+            option.get_action().takes_values() && !word.as_encoded_bytes().contains(&b'=');
+        options.push(word);
+        if has_separate_value {
+            options.extend(words.next());
+        }
     }
+    query.retain(|word| word != "--");
+
+    if query.iter().try_fold(&root, |parent, word| parent.find_subcommand(word)).is_some() {
+        return args;
+    }
+    args.truncate(1);
+    args.extend(["man".into(), "--read-only".into()]);
+    args.extend(options);
+    args.push("--".into());
+    args.extend(query);
     args
+}
+
+/// Returns the option of every command that `word` names, as in `--color` or `--color=never`.
+fn global_option<'c>(root: &'c clap::Command, word: &OsStr) -> Option<&'c clap::Arg> {
+    let name = word.to_str()?.strip_prefix("--")?.split('=').next()?;
+    root.get_arguments().find(|option| option.is_global_set() && option.get_long() == Some(name))
 }
 
 /// Prints a topic of the manual, or writes the man pages of all commands to a directory.

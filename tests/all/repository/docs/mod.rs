@@ -206,6 +206,20 @@ fn help_lists_the_choices_for_a_common_or_unknown_word() {
 }
 
 #[test]
+fn help_searches_for_words_that_start_with_a_dash() {
+    let project = Project::with(&[]);
+    project.sim("help kill -9").assert(0, &["the same as `kill`"]);
+    project.sim("help redis-cli --cluster fix").assert(0, &["fix"]);
+    project.sim("help --survive").assert(0, &["--survive"]).assert_lacks("Usage");
+
+    // The options of every command still apply, and `--out` writes nothing.
+    project.sim("help --color always quorum").assert(0, &["\x1b[", "majority"]);
+    project.sim("help quorum --color=never").assert(0, &["majority"]).assert_lacks("\x1b[");
+    project.sim("help --out pages");
+    assert!(!project.has("pages"));
+}
+
+#[test]
 fn help_finds_every_scenario_key() {
     let project = Project::with(&[]);
     project.sim("help script.auto-wait").assert(0, &["cluster settles", "sim man steps"]);
