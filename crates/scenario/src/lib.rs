@@ -60,6 +60,7 @@ use crate::imports::Imports;
 pub use crate::imports::{FileSource, Files};
 use crate::listing::ListedCluster;
 use crate::located::Located;
+pub use crate::pasted::tool::is_same_kubectl_command;
 use crate::plan::Plan;
 use crate::source::Source;
 use crate::tree::TreeTable;

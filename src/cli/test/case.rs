@@ -449,6 +449,12 @@ fn is_same_line(stored: &str, actual: &str) -> bool {
     if stored == actual {
         return true;
     }
+    // Model revision 8 sometimes showed the scope of a kubectl command, or the space before it.
+    if let (Some(stored), Some(actual)) = (stored.strip_prefix("$ "), actual.strip_prefix("$ "))
+        && sim_scenario::is_same_kubectl_command(stored, actual)
+    {
+        return true;
+    }
     Version::with_patches().any(|(name, version)| match version.series_name() {
         "6.2.3" => stored.replace("# Redis 6.2.3, ", &format!("# Redis {version}, ")) == actual,
         "redis-7.2" | "redis-7.4" => {

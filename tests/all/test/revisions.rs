@@ -87,6 +87,22 @@ fn an_exact_snapshot_of_a_pasted_runbook_passes() {
 }
 
 #[test]
+fn both_echoes_of_a_scoped_kubectl_command_pass() {
+    const FILE: &str = "snapshots/kubectl-scope.snap";
+
+    stored("kubectl-continued").sim("test kubectl-continued.toml").assert(0, &["... ok"]);
+
+    let project = stored("kubectl-scope");
+    let snapshot = project.read(FILE);
+    assert!(snapshot.contains("$ kubectl   exec") && snapshot.contains("$ kubectl -n cache exec"));
+    project.sim("test kubectl-scope.toml").assert(0, &["... ok"]);
+    project.sim("run kubectl-scope.toml").assert_lacks("kubectl  ").assert_lacks("-n cache");
+
+    project.write(FILE, &snapshot.replace("-it redis-1", "-it redis-2"));
+    project.sim("test kubectl-scope.toml").assert(1, &["-it redis-2"]);
+}
+
+#[test]
 fn a_snapshot_that_counts_in_the_log_of_a_pod_passes() {
     stored("log-of-pod").sim("test log-of-pod.toml").assert(0, &["... ok"]);
 }

@@ -2,6 +2,7 @@
 
 use crate::diagnostic::Diagnostic;
 use crate::pasted::flags;
+use crate::pasted::pipeline::{Comments, comment_start};
 use crate::pasted::programs::{Tool, tool_named};
 use crate::words::{Line, Word, from_verb};
 
@@ -106,7 +107,9 @@ pub(crate) fn without_kubectl_scope(mut line: Line) -> Line {
     if !is_kubectl || !line.text.contains(" -") {
         return line;
     }
-    let Ok(words) = line.words() else { return line };
+    // A comment may have an unclosed quote.
+    let command_end = comment_start(&line.text, Comments::All).unwrap_or(line.text.len());
+    let Ok(words) = line.part(0..command_end).words() else { return line };
     let Some(program) = words.iter().position(|word| tool_named(&word.text).is_some()) else {
         return line;
     };
@@ -120,6 +123,18 @@ pub(crate) fn without_kubectl_scope(mut line: Line) -> Line {
     line
 }
 
+/// Returns true if two commands of a transcript are the same kubectl command, apart from its scope
+/// and the space before its subcommand.
+#[must_use]
+pub fn is_same_kubectl_command(one: &str, other: &str) -> bool {
+    let arguments = |command: &str| {
+        let line = without_kubectl_scope(Line::detached(command));
+        let (program, arguments) = line.text.split_once(' ')?;
+        (tool_named(program) == Some(Tool::Kubectl)).then(|| arguments.trim_start().to_owned())
+    };
+    arguments(one).is_some_and(|expected| arguments(other) == Some(expected))
+}
+
 /// Drops the flags at the start of `words` from their line, unless nothing follows them.
 fn drop_flags(line: &mut Line, words: &[Word], is_dropped: impl Fn(&str) -> bool) {
     let mut kept = words;
@@ -129,7 +144,10 @@ fn drop_flags(line: &mut Line, words: &[Word], is_dropped: impl Fn(&str) -> bool
     {
         kept = rest;
     }
-    if let Some(first_kept) = kept.first() {
-        line.replace(words[0].at..first_kept.at, "");
+    if let Some(first_kept) = kept.first()
+        && kept.len() < words.len()
+    {
+        let previous_end = line.text[..words[0].at].trim_end().len();
+        line.replace(previous_end..first_kept.at, " ");
     }
 }
