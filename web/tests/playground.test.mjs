@@ -318,6 +318,23 @@ test("a link from the first release gives the same run", async (t) => {
   assert.match(commands.at(-1), /-p 7001 get b => "hello"/);
 });
 
+// A link that release c99497dd created in its sandbox.
+const STORED_SANDBOX = [
+  "H4sIAAAAAAAAA12Pu27DMAxFd37FhbrahvJCJw_5h26BB0WhbSF6GCIDo39fGEnRoBx5zyUONWhk9DBfc2VGcqJcBWvQGQ6Vlxi8Azs_G6KLL3kM00A-",
+  "PjauzeXGrYbE5aHocbTWEl0y61rqfaAPnCGxrHhtGkiBzk7hkFjETQzvMq4MYc4IGWMM06wdRaec_fdmtrc2SdcdTjaJoeymyAB6jC4Kb1JPmYF-5d-n",
+  "x4FeX0i7cG2fEHrsaCw18Q3_eK2P7ar4GhYdSJQXQY8LAcaNW3cnEFZcMXOMxTR_yUFwDzHi01qLsVTsrbznRyuYtqppzOqC4pTMQD8rjul3hAEAAA",
+].join("");
+
+test("a link from a released sandbox gives the same run", async (t) => {
+  const page = await open(t, `${NATIVE}#s=${STORED_SANDBOX}`);
+  assert.match(await textOf(page), /"after 3s kill 7000 for 20s"/);
+  const commands = await page.evaluate(() => runResult.commands.map(({ until, printed }) => [until, printed]));
+  assert.deepEqual(commands, [
+    [2110085, "OK\n"],
+    [42138850, '"hello"\n'],
+  ]);
+});
+
 test("a challenge link from the second release opens its challenge", async (t) => {
   const page = await open(t, `${NATIVE}#challenge=1.lost-write.3`);
   assert.match(await page.locator("#kind").textContent(), /^Challenge 2\b/);
