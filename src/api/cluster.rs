@@ -561,14 +561,13 @@ impl Cluster {
 
     fn bus(&self, port: u16) -> Result<&Bus, ClusterError> {
         let node = self.world().node(self.at(port)?).ok_or(FaultError::NotRunning)?;
-        let reason = "the node is not running in cluster mode";
-        let bus = node.cluster().ok_or_else(|| ClusterError::invalid("port", port, reason))?;
+        if !node.in_cluster_mode() {
+            let reason = "the node is not running in cluster mode";
+            return Err(ClusterError::invalid("port", port, reason));
+        }
 
         // A node that is about to start has not read its nodes.conf yet.
-        if bus.table.is_empty() {
-            return Err(FaultError::NotRunning.into());
-        }
-        Ok(bus)
+        Ok(node.cluster().ok_or(FaultError::NotRunning)?)
     }
 }
 

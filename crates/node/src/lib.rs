@@ -86,9 +86,9 @@ const REPORT_PERIOD: Span = Span::secs(5);
 pub struct Node {
     pub(crate) process: Process,
     pub config: Config,
-    /// Cluster bus state. It stays empty on a standalone server, so prefer
-    /// [`cluster`](Node::cluster), which returns `None` in that case.
-    pub bus: Bus,
+    /// Cluster bus state. It has no `myself` until `nodes.conf` has been read, and never on a
+    /// standalone server, so other crates reach it only through [`cluster`](Node::cluster).
+    pub(crate) bus: Bus,
     pub keys: Keyspace,
     pub(crate) clients: Clients,
     pub replication: Replication,
@@ -258,19 +258,27 @@ impl Node {
     }
 
     /// Returns true if cluster mode is enabled.
+    #[must_use]
     #[inline]
-    pub(crate) fn in_cluster_mode(&self) -> bool {
+    pub fn in_cluster_mode(&self) -> bool {
         self.config.mode == Mode::Cluster
     }
 
-    /// Returns this node's view of the cluster, or `None` for a standalone server.
+    /// Returns this node's view of the cluster, which always contains `myself`. A standalone server
+    /// has none, and neither has a starting node that has not read `nodes.conf` yet.
     #[must_use]
+    #[inline]
     pub fn cluster(&self) -> Option<&Bus> {
-        self.in_cluster_mode().then_some(&self.bus)
+        (!self.bus.table.is_empty()).then_some(&self.bus)
     }
 
-    /// Returns true if this node is a master. A standalone server is a master unless it replicates
-    /// another server.
+    /// Like [`cluster`](Node::cluster), for tests that corrupt the view.
+    pub fn cluster_mut(&mut self) -> Option<&mut Bus> {
+        (!self.bus.table.is_empty()).then_some(&mut self.bus)
+    }
+
+    /// Returns true if this node is a master. A server without a view of a cluster is a master unless
+    /// it replicates another server.
     pub fn is_master(&self) -> bool {
         self.cluster().map_or(self.replication.master.is_none(), Bus::is_master)
     }

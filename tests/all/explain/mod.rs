@@ -9,6 +9,7 @@ mod page;
 mod phases;
 #[cfg(unix)]
 mod real_story;
+mod run_ends;
 mod spellings;
 mod story;
 pub mod watch;

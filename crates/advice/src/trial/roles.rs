@@ -141,9 +141,9 @@ impl NodePresence {
     fn of(world: &World, node: NodeNo) -> NodePresence {
         let Some(process) = world.node(node) else { return NodePresence::default() };
         let is_present = world.status(node) == ProcessStatus::Running && !process.is_loading();
-        let owner = process.cluster().filter(|bus| {
-            !bus.table.is_empty() && bus.is_master() && bus.table.peer(bus.myself).slot_count > 0
-        });
+        let owner = process
+            .cluster()
+            .filter(|bus| bus.is_master() && bus.table.peer(bus.myself).slot_count > 0);
         NodePresence {
             pid: world.pid(node),
             is_present,

@@ -116,9 +116,7 @@ fn is_any_loading(world: &World) -> bool {
 }
 
 fn members(world: &World) -> impl Iterator<Item = (NodeNo, &Bus)> {
-    let members =
-        running_nodes(world).filter_map(|node| Some((node, world.node(node)?.cluster()?)));
-    members.filter(|(_, bus)| !bus.table.is_empty())
+    running_nodes(world).filter_map(|node| Some((node, world.node(node)?.cluster()?)))
 }
 
 /// Returns true if a node is waiting in vain for a peer that it has not marked as FAIL. The cluster

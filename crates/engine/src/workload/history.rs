@@ -26,7 +26,7 @@ use crate::workload::history::handovers::Handovers;
 use crate::workload::history::key_history::{AckedWrite, Element, KeyHistory, Origin, Tip};
 use crate::workload::history::lineage::{DatasetLineages, LineageNo, LineageRole};
 use crate::workload::history::owners::{
-    bus_of, claimed_by_newer_masters, find_by_id, importers, imports, own_slots,
+    claimed_by_newer_masters, find_by_id, importers, imports, own_slots,
 };
 use crate::workload::settings::{Settings, Write};
 use crate::world::World;
@@ -362,7 +362,7 @@ impl WriteHistory {
         }
 
         let Some(server) = world.node(node) else { return };
-        let Some(bus) = bus_of(server) else { return };
+        let Some(bus) = server.cluster() else { return };
         let changed = ChangedNode { world, at, node, server, bus };
         match change {
             DataChange::Promoted => self.record_promotion(changed),

@@ -10,6 +10,7 @@ use crate::world::event::WorldEvent;
 use crate::world::machine::Busy;
 use crate::world::{Program, World};
 use sim_node::Node;
+use sim_node::bus::Bus;
 use sim_node::wire::link::LinkId;
 
 /// The number of events that pay for the audit of one peer, key or connection.
@@ -57,8 +58,11 @@ impl<P: Program> World<P> {
         if part == self.node_count() {
             return FIXED_COST + self.network.connections().len() as u64;
         }
-        let node = self.node(NodeNo(part as u32)).and_then(P::as_node);
-        FIXED_COST + node.map_or(0, |node| node.bus.table.len() + node.keys.total_len()) as u64
+        let Some(node) = self.node(NodeNo(part as u32)).and_then(P::as_node) else {
+            return FIXED_COST;
+        };
+        let peers = node.cluster().map_or(0, |bus| bus.table.len());
+        FIXED_COST + (peers + node.keys.total_len()) as u64
     }
 
     fn audit_part(&self, part: usize) {
@@ -121,13 +125,8 @@ impl<P: Program> World<P> {
     fn audit_links_of(&self, number: NodeNo) {
         let Some(node) = self.node_without_pending_effects(number) else { return };
 
-        for &peer in node.bus.table.order() {
-            let Some(link) = node.bus.table.link(peer) else { continue };
-            if self.network.connection(link).retired && self.refusals.find(link).is_some() {
-                continue;
-            }
-            self.audit_socket(number, link);
-            assert_eq!(self.network.connection(link).kind, Kind::Bus(peer), "wrong peer of a link");
+        if let Some(bus) = node.cluster() {
+            self.audit_bus_links(number, bus);
         }
 
         if let Some(link) = node.replication.upstream.link()
@@ -137,6 +136,17 @@ impl<P: Program> World<P> {
         }
         for replica in &node.replication.replicas {
             self.audit_socket(number, replica.link);
+        }
+    }
+
+    fn audit_bus_links(&self, number: NodeNo, bus: &Bus) {
+        for &peer in bus.table.order() {
+            let Some(link) = bus.table.link(peer) else { continue };
+            if self.network.connection(link).retired && self.refusals.find(link).is_some() {
+                continue;
+            }
+            self.audit_socket(number, link);
+            assert_eq!(self.network.connection(link).kind, Kind::Bus(peer), "wrong peer of a link");
         }
     }
 
@@ -155,7 +165,8 @@ impl<P: Program> World<P> {
                 && let Some(Site::Node(number)) = end.site()
                 && let Some(node) = self.node_without_pending_effects(number)
             {
-                assert_eq!(node.bus.table.link(peer), Some(link), "{number:?} leaked a socket");
+                let known = node.cluster().and_then(|bus| bus.table.link(peer));
+                assert_eq!(known, Some(link), "{number:?} leaked a socket");
             }
         }
     }
@@ -186,8 +197,12 @@ mod tests {
         world
     }
 
+    fn bus(world: &mut World, node: usize) -> &mut Bus {
+        world.machines[node].running.as_mut().unwrap().program.cluster_mut().unwrap()
+    }
+
     fn table(world: &mut World) -> &mut Table {
-        &mut world.machines[1].running.as_mut().unwrap().program.bus.table
+        &mut bus(world, 1).table
     }
 
     #[test]
@@ -211,7 +226,7 @@ mod tests {
         let original = world.slot_owners().owner(Slot::LAST);
         assert_eq!(original, Some(NodeNo(2)));
 
-        let bus = &mut world.machines[1].running.as_mut().unwrap().program.bus;
+        let bus = bus(&mut world, 1);
         let myself = bus.myself;
         bus.del_slot(Slot::LAST);
         bus.add_slot(Slot::LAST, myself);
@@ -232,7 +247,7 @@ mod tests {
     fn detects_an_unnoticed_claim() {
         let mut world = cluster();
         drop(world.slot_owners());
-        world.machines[0].running.as_mut().unwrap().program.bus.del_slot(Slot::FIRST);
+        bus(&mut world, 0).del_slot(Slot::FIRST);
         world.audit_at_end();
     }
 

@@ -7,6 +7,7 @@ use crate::network::NodeNo;
 use crate::world::activity::{Activity, Touched};
 use crate::world::{Program, World};
 use sim_node::Node;
+use sim_node::bus::Bus;
 use sim_store::id::{NodeId, NodeIx};
 use sim_store::slot::SlotSet;
 use sim_store::slot::owners::Owners;
@@ -33,6 +34,7 @@ impl ClaimPriority {
 pub struct Claimant<'w> {
     pub node: NodeNo,
     pub server: &'w Node,
+    pub bus: &'w Bus,
     pub name: NodeIx,
     /// The slots that the master owns in its own view.
     pub slots: &'w SlotSet,
@@ -41,8 +43,7 @@ pub struct Claimant<'w> {
 
 impl<'w> Claimant<'w> {
     fn shared_slots(self) -> &'w Arc<SlotSet> {
-        let bus = &self.server.bus;
-        &bus.table.peer(bus.myself).slots
+        &self.bus.table.peer(self.bus.myself).slots
     }
 }
 
@@ -55,7 +56,7 @@ pub fn slot_owners<'w>(masters: impl IntoIterator<Item = Claimant<'w>>) -> Owner
 
     let mut owners = Owners::new();
     for master in masters {
-        let bus = &master.server.bus;
+        let bus = master.bus;
         for (first, last, _) in bus.slots.runs().filter(|&(_, _, owner)| owner == bus.myself) {
             owners.assign(first, last, Some(master.node));
         }
@@ -143,14 +144,14 @@ impl<P: Program> World<P> {
     fn claimant(&self, node: NodeNo) -> Option<Claimant<'_>> {
         let server = self.node(node)?.as_node()?;
         let bus = server.cluster()?;
-        if server.is_loading() || bus.table.is_empty() || !bus.is_master() {
+        if server.is_loading() || !bus.is_master() {
             return None;
         }
 
         let myself = bus.table.peer(bus.myself);
         let priority = ClaimPriority::new(myself.config_epoch.0, bus.id_of(self.ids(), bus.myself));
         let name = bus.table.node(bus.myself);
-        Some(Claimant { node, server, name, slots: &myself.slots, priority })
+        Some(Claimant { node, server, bus, name, slots: &myself.slots, priority })
     }
 
     /// Returns the claimant with the strongest claim to each slot. Only the nodes that have run

@@ -17,7 +17,7 @@ impl Node {
         self.keys.audit();
         self.clients.audit();
         // The table is empty on a standalone server, and until nodes.conf has been read.
-        if !self.bus.table.is_empty() {
+        if self.cluster().is_some() {
             self.bus.audit(ids);
             self.audit_admission(ids);
             self.bus.audit_published_settings(&self.config);

@@ -112,7 +112,7 @@ fn has_stale_address(
     peer: NodeNo,
     old_addresses: &BTreeSet<SocketAddr>,
 ) -> bool {
-    let bus_of = |node| world.node(node)?.cluster().filter(|bus| !bus.table.is_empty());
+    let bus_of = |node| world.node(node)?.cluster();
     let Some(bus) = bus_of(node) else { return false };
     let Some(peer_bus) = bus_of(peer) else { return false };
 

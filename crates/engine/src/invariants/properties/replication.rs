@@ -11,6 +11,7 @@ use sim_node::Node;
 use sim_node::config::Config;
 use sim_node::effect::notice::NodeRole;
 use sim_store::keys::digest;
+use sim_store::slot::SlotSet;
 use sim_store::time::{Span, Time};
 
 /// The state of a replica in relation to its master.
@@ -69,15 +70,18 @@ impl ReplicaState {
         if replica.replication.history.position() != master.replication.history.position() {
             return ReplicaState::Streaming;
         }
-        if has_same_data(replica, master) { ReplicaState::InSync } else { ReplicaState::Diverged }
+        let Some(bus) = master.cluster() else { return ReplicaState::Undecided };
+        if has_same_data(replica, master, &bus.table.peer(bus.myself).slots) {
+            ReplicaState::InSync
+        } else {
+            ReplicaState::Diverged
+        }
     }
 }
 
 /// Compares the keys that a failover would hand over, as DEBUG DIGEST does. Some releases leave the
 /// keys of a lost slot on the replicas, where no client can read them.
-fn has_same_data(replica: &Node, master: &Node) -> bool {
-    let slots = &master.bus.table.peer(master.bus.myself).slots;
-
+fn has_same_data(replica: &Node, master: &Node, slots: &SlotSet) -> bool {
     // Each of the master's keys must be on the replica, with the same value.
     let mut is_same = true;
     let mut master_keys = 0;

@@ -12,7 +12,7 @@ use crate::workload::history::ancestry::{BranchPoint, KeyAncestry};
 use crate::workload::history::copies::WritePosition;
 use crate::workload::history::key_history::{AckedWrite, KeyHistory, WriteRun};
 use crate::workload::history::lineage::LineageNo;
-use crate::workload::history::owners::{bus_of, find_by_id, importers};
+use crate::workload::history::owners::{find_by_id, importers};
 use crate::workload::history::{FullResyncRecord, Loss, WriteHistory};
 use crate::world::World;
 use sim_node::Node;
@@ -184,7 +184,7 @@ impl<'a> WriteAuditor<'a> {
     /// Returns true if the node believes that the slot belongs to another shard. If so, the node's
     /// data is not authoritative for that slot.
     fn has_migrated_away(&self, node: NodeNo, slot: Slot) -> bool {
-        self.world.node(node).and_then(bus_of).is_some_and(|bus| {
+        self.world.node(node).and_then(Node::cluster).is_some_and(|bus| {
             let master = bus.my_master().unwrap_or(bus.myself);
             bus.slots.owner(slot).is_some_and(|owner| owner != master)
         })
@@ -350,7 +350,7 @@ impl<'a> WriteAuditor<'a> {
     /// over before it has replicated the key. By now, the source may be migrating the slot to the
     /// target's replacement.
     fn blame_migration(&self, key_history: &KeyHistory, write: &AckedWrite) -> Option<Blame> {
-        let source = self.world.node(write.by).and_then(bus_of)?;
+        let source = self.world.node(write.by).and_then(Node::cluster)?;
         let target_peer = *source.slots.migrating.get(&key_history.slot)?;
         let (target, _) = find_by_id(self.world, source.table.node(target_peer))?;
 
@@ -410,7 +410,7 @@ impl<'a> WriteAuditor<'a> {
     }
 
     fn epoch(&self, node: NodeNo) -> u64 {
-        let bus = self.world.node(node).and_then(bus_of);
+        let bus = self.world.node(node).and_then(Node::cluster);
         bus.map_or(0, |bus| bus.table.peer(bus.myself).config_epoch.0)
     }
 

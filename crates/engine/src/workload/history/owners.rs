@@ -26,20 +26,16 @@ pub(super) fn claimed_by_newer_masters(world: &World, bus: &Bus) -> SlotSet {
     slots
 }
 
-/// Returns a node's cluster state, or `None` if it has not loaded nodes.conf yet.
-pub(super) fn bus_of(node: &Node) -> Option<&Bus> {
-    node.cluster().filter(|bus| !bus.table.is_empty())
-}
-
 /// Finds the running node with the given ID.
 pub(super) fn find_by_id(world: &World, name: NodeIx) -> Option<(NodeNo, &Node)> {
     let nodes = (0..world.node_count() as u32).map(NodeNo);
     let mut running = nodes.filter_map(|node| Some((node, world.node(node)?)));
-    running.find(|(_, server)| bus_of(server).is_some_and(|bus| bus.table.node(bus.myself) == name))
+    running
+        .find(|(_, server)| server.cluster().is_some_and(|bus| bus.table.node(bus.myself) == name))
 }
 
 fn masters(world: &World) -> impl Iterator<Item = (NodeNo, &Bus, ClaimPriority)> {
-    world.claimants().map(|master| (master.node, &master.server.bus, master.priority))
+    world.claimants().map(|master| (master.node, master.bus, master.priority))
 }
 
 /// Returns the masters that are importing each slot.

@@ -80,7 +80,7 @@ impl AuditFixture {
     #[track_caller]
     fn wait_for_role(&mut self, node: NodeNo, master: bool) {
         self.wait_until(|world| {
-            world.node(node).is_some_and(|server| server.bus.is_master() == master)
+            world.node(node).is_some_and(|server| server.is_master() == master)
         });
     }
 

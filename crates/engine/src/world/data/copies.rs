@@ -55,7 +55,7 @@ impl<'w> ServedKeys<'w> {
         masters.sort_by_key(|master| std::cmp::Reverse(master.priority));
 
         let servers = world.servers().map(|(_, server)| server);
-        let standalone = servers.filter(|server| server.cluster().is_none() && server.is_master());
+        let standalone = servers.filter(|server| !server.in_cluster_mode() && server.is_master());
         ServedKeys { masters, standalone: standalone.map(|server| &server.keys).collect() }
     }
 
@@ -79,7 +79,7 @@ impl<'w> ServedKeys<'w> {
 
     /// Returns true if a peer has a stronger claim. A stranger belongs to another cluster.
     fn is_superseded(&self, rank: usize, slot: Slot) -> bool {
-        let table = &self.masters[rank].server.bus.table;
+        let table = &self.masters[rank].bus.table;
         let mut rivals = self.masters[..rank].iter();
         rivals.any(|rival| rival.slots.contains(slot) && table.find(rival.name).is_some())
     }
@@ -87,12 +87,12 @@ impl<'w> ServedKeys<'w> {
     /// Returns true if `master` is no cluster of its own, and a cluster sends the clients of `slot`
     /// elsewhere. A node that has lost its nodes.conf claims the slots of its keys in this way.
     fn is_detached(&self, master: &Claimant<'_>, slot: Slot) -> bool {
-        let own_view = &master.server.bus;
+        let own_view = master.bus;
         if own_view.table.len() > 1 || own_view.slots.assigned() == SLOTS {
             return false;
         }
         self.masters.iter().any(|other| {
-            let bus = &other.server.bus;
+            let bus = other.bus;
             bus.table.len() > 1
                 && bus.slots.owner(slot).is_some_and(|owner| bus.table.node(owner) != master.name)
         })
@@ -100,11 +100,10 @@ impl<'w> ServedKeys<'w> {
 
     /// Returns the keys of the master that accepts the clients which `source` redirects with ASK.
     fn ask_target(&self, source: &Claimant<'_>, slot: Slot) -> Option<&'w Keyspace> {
-        let bus = &source.server.bus;
+        let bus = source.bus;
         let name = bus.table.node(*bus.slots.migrating.get(&slot)?);
         let target = self.masters.iter().find(|master| master.name == name)?;
-        let accepts =
-            target.slots.contains(slot) || target.server.bus.slots.importing.contains_key(&slot);
+        let accepts = target.slots.contains(slot) || target.bus.slots.importing.contains_key(&slot);
         accepts.then_some(&target.server.keys)
     }
 }

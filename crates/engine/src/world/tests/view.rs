@@ -56,7 +56,7 @@ fn disturb(world: &mut World, rng: &mut SmallStream) {
 }
 
 fn send_random_command(world: &mut World, rng: &mut SmallStream, node: NodeNo, other: NodeNo) {
-    let bus = world.node(other).map(|other| &other.bus).filter(|bus| !bus.table.is_empty());
+    let bus = world.node(other).and_then(|other| other.cluster());
     let name = bus.map(|bus| world.ids().id(bus.table.node(bus.myself)).to_string());
     let (name, slot) = (name.unwrap_or_default(), rng.below(16_384));
     let command = match rng.below(12) {
@@ -84,12 +84,9 @@ fn agrees(world: &World, view: &View, no: NodeNo) -> bool {
         assert!(!node_view.is_running());
         return false;
     };
-    let bus = &running.program.bus;
+    let Some(bus) = running.program.cluster() else { return false };
     let table = &bus.table;
-    if table.is_empty()
-        || !running.deferred.is_empty()
-        || world.status(no) == ProcessStatus::Crashing
-    {
+    if !running.deferred.is_empty() || world.status(no) == ProcessStatus::Crashing {
         return false;
     }
     assert_eq!(node_view.is_responsive(), world.status(no) != ProcessStatus::Paused);

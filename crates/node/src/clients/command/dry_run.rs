@@ -45,7 +45,7 @@ pub struct AdmissionCache(MeasuredMemory);
 impl Node {
     /// Returns the admission that observers would receive now, unless the node is still starting.
     pub fn current_admission(&self, ids: &Ids, cache: &mut AdmissionCache) -> Option<Admission> {
-        if self.bus.table.is_empty() || !self.is_listening() {
+        if self.cluster().is_none() || !self.is_listening() {
             return None;
         }
         Some(self.admission(ids, &mut cache.0))
@@ -80,7 +80,7 @@ impl Node {
     /// The admission describes how this node currently treats single-key commands.
     #[inline(never)]
     pub(crate) fn publish_admission(&mut self, ctx: &mut Ctx<'_>) {
-        if self.bus.table.is_empty() || !self.is_listening() {
+        if self.cluster().is_none() || !self.is_listening() {
             return;
         }
 

@@ -6,6 +6,7 @@ use crate::runner::interpreter::{ClusterView, KeyValue, PeerEntry};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
 use sim_engine::world::{ProcessStatus, World};
+use sim_node::Node;
 use sim_node::bus::Bus;
 use sim_node::clients::command::{
     AdmissionCache, holds_client_command, migrates_atomically, pauses_writes,
@@ -26,9 +27,9 @@ impl WorldView<'_> {
         self.0.node(node)?.cluster()
     }
 
-    /// Returns `None` for a node that is about to start, and has not read its nodes.conf yet.
-    fn loaded_bus(&self, node: NodeNo) -> Option<&Bus> {
-        self.bus(node).filter(|bus| !bus.table.is_empty())
+    /// Returns a process in cluster mode, whether or not it has read its nodes.conf yet.
+    fn cluster_node(&self, node: NodeNo) -> Option<&Node> {
+        self.0.node(node).filter(|server| server.in_cluster_mode())
     }
 
     /// Builds the entry for a peer. It is inlined so that a condition computes only the fields that
@@ -61,7 +62,7 @@ impl ClusterView for WorldView<'_> {
 
     fn id(&self, node: NodeNo) -> Option<NodeId> {
         if self.0.node(node).is_some() {
-            return self.loaded_bus(node).map(|bus| bus.id_of(self.0.ids(), bus.myself));
+            return self.bus(node).map(|bus| bus.id_of(self.0.ids(), bus.myself));
         }
         let saved = self.0.disk(node)?.nodes_conf.as_deref().and_then(|text| {
             let myself = text.lines().find(|line| line.contains("myself"))?;
@@ -108,7 +109,7 @@ impl ClusterView for WorldView<'_> {
     }
 
     fn admission(&self, node: NodeNo) -> Option<(NodeIx, Admission)> {
-        let bus = self.loaded_bus(node)?;
+        let bus = self.bus(node)?;
         let admission =
             self.0.node(node)?.current_admission(self.0.ids(), &mut AdmissionCache::default())?;
         Some((bus.table.node(bus.myself), admission))
@@ -132,15 +133,15 @@ impl ClusterView for WorldView<'_> {
     }
 
     fn state_ok(&self, node: NodeNo) -> Option<bool> {
-        Some(self.bus(node)?.state_ok)
+        Some(self.cluster_node(node)?.cluster().is_some_and(|bus| bus.state_ok))
     }
 
     fn info(&self, node: NodeNo) -> Option<String> {
-        Some(self.loaded_bus(node)?.info_text())
+        Some(self.bus(node)?.info_text())
     }
 
     fn current_epoch(&self, node: NodeNo) -> Option<u64> {
-        Some(self.loaded_bus(node)?.current_epoch.0)
+        Some(self.bus(node)?.current_epoch.0)
     }
 
     fn revision(&self, node: NodeNo) -> Option<u64> {
@@ -148,7 +149,7 @@ impl ClusterView for WorldView<'_> {
     }
 
     fn known_nodes(&self, node: NodeNo) -> Option<usize> {
-        Some(self.bus(node)?.table.len())
+        Some(self.cluster_node(node)?.cluster().map_or(0, |bus| bus.table.len()))
     }
 
     #[inline]
@@ -164,7 +165,7 @@ impl ClusterView for WorldView<'_> {
     }
 
     fn myself(&self, node: NodeNo) -> Option<PeerEntry> {
-        let bus = self.loaded_bus(node)?;
+        let bus = self.bus(node)?;
         Some(self.peer(bus, bus.myself))
     }
 
@@ -174,7 +175,7 @@ impl ClusterView for WorldView<'_> {
     }
 
     fn own_slots(&self, node: NodeNo) -> Vec<(Slot, Slot)> {
-        let myself = self.loaded_bus(node).map(|bus| bus.table.peer(bus.myself));
+        let myself = self.bus(node).map(|bus| bus.table.peer(bus.myself));
         let owner = myself.filter(|myself| myself.slot_count > 0);
         owner.map_or(Vec::new(), |myself| myself.slots.runs().collect())
     }

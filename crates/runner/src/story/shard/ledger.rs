@@ -9,6 +9,7 @@ use crate::story::{Act, Story, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
 use sim_engine::world::{Fault, View};
+use sim_node::config::Mode;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::AdminCommand;
 use sim_store::id::NodeIx;
@@ -126,11 +127,39 @@ impl<'s> Ledger<'s> {
     /// Returns the state just before an event, or at the end of the run if there is no such event.
     pub(in crate::story) fn before(story: &'s Story<'s>, event: usize) -> Ledger<'s> {
         let mut ledger = Ledger::new(story);
-        ledger.apply_until(event);
-        // A wait that ends with the event is still in progress an instant earlier.
-        let at = story.turns.get(event).map_or(story.ended, |event| event.at);
-        ledger.now = ledger.now.max(Time(at.0.saturating_sub(1)));
+        ledger.stop_before(event);
         ledger
+    }
+
+    /// Like [`Ledger::before`], but a node that has not read its nodes.conf yet is still down. It
+    /// then has the role and the slots that it had last, instead of none.
+    pub(in crate::story) fn without_unfinished_starts(
+        story: &'s Story<'s>,
+        end: usize,
+    ) -> Ledger<'s> {
+        let mut starts = BTreeMap::new();
+        for (position, event) in story.turns[..end].iter().enumerate() {
+            if let Act::Started(node, Mode::Cluster) = event.act {
+                starts.insert(node, position);
+            } else if let Some(node) = event.act.node() {
+                starts.remove(&node);
+            }
+        }
+
+        let mut ledger = Ledger::new(story);
+        for start in BTreeSet::from_iter(starts.into_values()) {
+            ledger.apply_until(start);
+            ledger.applied += 1;
+        }
+        ledger.stop_before(end);
+        ledger
+    }
+
+    fn stop_before(&mut self, event: usize) {
+        self.apply_until(event);
+        // A wait that ends with the event is still in progress an instant earlier.
+        let at = self.story.turns.get(event).map_or(self.story.ended, |event| event.at);
+        self.now = self.now.max(Time(at.0.saturating_sub(1)));
     }
 
     /// Moves forward to the state after all events up to `now`.

@@ -218,7 +218,7 @@ impl Explainer<'_> {
     /// the run has had a failover. If `node` is given, the master is that node or its master.
     fn master_awaiting_failover(&self, node: Option<NodeNo>, end: usize) -> Option<NodeNo> {
         self.story.failures.failovers.first()?;
-        let ledger = Ledger::before(self.story, end);
+        let ledger = Ledger::without_unfinished_starts(self.story, end);
         let mut episodes = self.story.failures.episodes.iter().rev();
         let episode = episodes.find(|episode| {
             let is_asked =

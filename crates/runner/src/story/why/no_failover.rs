@@ -47,7 +47,7 @@ impl Explainer<'_> {
     /// Explains why a replica has not replaced its latest master. Returns `None` if it has had no
     /// occasion to take over.
     pub(super) fn failover_obstacle(&self, replica: NodeNo, end: usize) -> Option<Blocker> {
-        let ledger = Ledger::before(self.story, end);
+        let ledger = Ledger::without_unfinished_starts(self.story, end);
         let view = ledger.view.node(replica);
         let NodeRole::Replica(Some(id)) = view.role() else { return None };
         let role_change = self.last_role_change(replica, end);
@@ -81,7 +81,7 @@ impl Explainer<'_> {
 
     /// Explains what keeps a replica from taking over, ignoring earlier obstacles.
     pub(super) fn current_obstacle(&self, replica: NodeNo, end: usize) -> Option<Blocker> {
-        let ledger = Ledger::before(self.story, end);
+        let ledger = Ledger::without_unfinished_starts(self.story, end);
         let NodeRole::Replica(Some(id)) = ledger.view.node(replica).role() else {
             return self.departure(replica, self.master_id_of(replica, end)?, end);
         };
@@ -173,7 +173,7 @@ impl Explainer<'_> {
         begin: usize,
         end: usize,
     ) -> Option<Blocker> {
-        let ledger = Ledger::before(self.story, end);
+        let ledger = Ledger::without_unfinished_starts(self.story, end);
         let mut episodes = Vec::from_iter(&self.story.failures.episodes);
         episodes.retain(|episode| episode.node == node && (begin..end).contains(&episode.start));
 

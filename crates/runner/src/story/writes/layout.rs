@@ -23,7 +23,7 @@ pub struct ShardLayout {
 fn members(world: &World) -> impl Iterator<Item = (NodeNo, &Bus)> {
     (0..world.node_count() as u32).map(NodeNo).filter_map(|node| {
         let server = world.node(node).filter(|server| server.dataset_state().is_serving)?;
-        Some((node, server.cluster().filter(|bus| !bus.table.is_empty())?))
+        Some((node, server.cluster()?))
     })
 }
 
