@@ -25,7 +25,7 @@ fn replay(text: &str) -> String {
 #[ignore = "slow"]
 fn recorded_failovers_of_earlier_releases_replay_to_their_end() {
     let sessions = common::files_below("tests/data/sessions", "toml");
-    assert!(sessions.len() >= 12);
+    assert!(sessions.len() >= 14);
     for (path, text) in sessions {
         assert!(replay(&text).contains("the end of the session"), "{}", path.display());
     }
