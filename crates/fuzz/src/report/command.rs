@@ -37,11 +37,11 @@ impl ReplayCommand {
     /// Returns the command that replays a seed or a finding ID, in POSIX shell syntax. Lines that
     /// would be wider than `width` are continued with a backslash.
     pub(super) fn lines(&self, id: &str, width: usize) -> Vec<String> {
-        let mut words = vec![vec!["  sim fuzz".to_owned()]];
-        words.extend(self.fuzz_args.iter().map(|arg| escaped(arg)));
-        words.push(vec![format!("--show {id}")]);
-        words.push(vec!["| sim run -".to_owned()]);
-        words.extend(self.run_args.iter().map(|arg| escaped(arg)));
+        let mut words = vec![Word::Literal("  sim fuzz".to_owned())];
+        words.extend(self.fuzz_args.iter().map(|arg| Word::Argument(arg)));
+        words.push(Word::Literal(format!("--show {id}")));
+        words.push(Word::Literal("| sim run -".to_owned()));
+        words.extend(self.run_args.iter().map(|arg| Word::Argument(arg)));
         command_lines(&words, width)
     }
 }
@@ -51,12 +51,12 @@ pub(super) fn wider_search_lines(base_args: &[String], width: usize) -> Vec<Stri
     if base_args.is_empty() {
         return Vec::new();
     }
-    let mut words = vec![vec!["Wider search: sim fuzz".to_owned()]];
-    words.extend(base_args.iter().map(|arg| escaped(arg)));
+    let mut words = vec![Word::Literal("Wider search: sim fuzz".to_owned())];
+    words.extend(base_args.iter().map(|arg| Word::Argument(arg)));
     if base_args.iter().all(|arg| arg != "--profile") {
-        words.push(vec!["--profile incidents".to_owned()]);
+        words.push(Word::Literal("--profile incidents".to_owned()));
     }
-    words.push(vec!["--for 1m".to_owned()]);
+    words.push(Word::Literal("--for 1m".to_owned()));
     command_lines(&words, width)
 }
 
@@ -67,14 +67,29 @@ pub(super) fn timeline_lines(base_args: &[String], seed: u64, width: usize) -> V
     if base_args.is_empty() || base_args.iter().any(is_own_option) {
         return Vec::new();
     }
-    let mut words = vec![vec!["  Explain: sim timeline".to_owned()]];
-    words.extend(base_args.iter().map(|arg| escaped(arg)));
-    words.push(vec![format!("--seed {seed}")]);
+    let mut words = vec![Word::Literal("  Explain: sim timeline".to_owned())];
+    words.extend(base_args.iter().map(|arg| Word::Argument(arg)));
+    words.push(Word::Literal(format!("--seed {seed}")));
     command_lines(&words, width)
 }
 
-fn command_lines(words: &[Vec<String>], width: usize) -> Vec<String> {
-    let single_line = words.iter().map(|word| word.concat()).collect::<Vec<_>>().join(" ");
+enum Word<'a> {
+    /// Shell syntax, which is never split.
+    Literal(String),
+    Argument(&'a str),
+}
+
+impl Word<'_> {
+    fn text(&self) -> String {
+        match self {
+            Word::Literal(text) => text.clone(),
+            Word::Argument(arg) => shell::quote(arg),
+        }
+    }
+}
+
+fn command_lines(words: &[Word<'_>], width: usize) -> Vec<String> {
+    let single_line = words.iter().map(Word::text).collect::<Vec<_>>().join(" ");
     if display_width(&single_line) <= width {
         return vec![single_line];
     }
@@ -83,8 +98,8 @@ fn command_lines(words: &[Vec<String>], width: usize) -> Vec<String> {
 
 const INDENT: &str = "    ";
 
-/// Wraps a command with backslashes. Each word is a list of parts that must not be split.
-fn continued_lines(words: &[Vec<String>], width: usize) -> Vec<String> {
+/// Wraps a command with backslashes.
+fn continued_lines(words: &[Word<'_>], width: usize) -> Vec<String> {
     // Leave room for a space and a backslash.
     let fits = |line: &str, more: &str| display_width(line) + display_width(more) + 2 <= width;
 
@@ -92,20 +107,35 @@ fn continued_lines(words: &[Vec<String>], width: usize) -> Vec<String> {
     let mut line = String::new();
     for word in words {
         // Break before the word if that keeps it in one piece.
-        let text = word.concat();
+        let mut text = word.text();
         if !fits(&line, &text) && fits(INDENT, &text) {
             lines.push(line + "\\");
             line = INDENT.to_owned();
         }
 
-        for part in word {
-            if !fits(&line, part) {
-                lines.push(line + "\\");
-                // An indent would split the word in two.
-                line = String::new();
+        // A backslash does not continue a line within quotes, so each line quotes its own part.
+        if let Word::Argument(arg) = word
+            && !fits(&line, &text)
+        {
+            let mut part = String::new();
+            for c in arg.chars() {
+                if !fits(&line, &shell::quote(&format!("{part}{c}"))) {
+                    if !part.is_empty() {
+                        line += &shell::quote(&part);
+                    }
+                    lines.push(line + "\\");
+                    // An indent would split the word in two.
+                    line = String::new();
+                    part.clear();
+                }
+                part.push(c);
             }
-            line.push_str(part);
+            text = shell::quote(&part);
+        } else if !fits(&line, &text) && !line.is_empty() {
+            lines.push(line + "\\");
+            line = String::new();
         }
+        line += &text;
         line.push(' ');
     }
 
@@ -114,17 +144,17 @@ fn continued_lines(words: &[Vec<String>], width: usize) -> Vec<String> {
     lines
 }
 
-/// Escapes an argument for the shell. A line may be continued between any two of the parts.
-fn escaped(arg: &str) -> Vec<String> {
-    if arg.is_empty() {
-        return vec![shell::quote(arg)];
-    }
-    arg.chars().map(|c| shell::quote(&c.to_string())).collect()
-}
-
 #[cfg(all(test, unix))]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_argument_is_quoted_as_a_whole() {
+        let fuzz_args = vec!["--out".to_owned(), "o a b".to_owned()];
+        let command = ReplayCommand { fuzz_args, run_args: Vec::new() };
+        assert_eq!(command.lines("7", 80), ["  sim fuzz --out 'o a b' --show 7 | sim run -"]);
+        assert_eq!(command.lines("7", 22)[1], "    'o a b' --show 7 \\");
+    }
 
     #[test]
     fn the_shell_sees_the_original_arguments_at_any_width() {
