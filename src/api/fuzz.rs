@@ -176,7 +176,8 @@ impl FuzzerBuilder {
 
     /// Stores the campaign in this directory, like `sim fuzz --out`. If the directory already holds
     /// a campaign with the same settings and first seed, that campaign is resumed. Results of an
-    /// earlier version of the simulator are moved to a subdirectory instead.
+    /// earlier version of the simulator are moved to a subdirectory instead. Files that you add or
+    /// edit are kept, as `sim man fuzzing` describes.
     pub fn directory(self, path: impl Into<PathBuf>) -> FuzzerBuilder {
         FuzzerBuilder { directory: Some(path.into()), ..self }
     }
@@ -197,7 +198,8 @@ impl FuzzerBuilder {
         }
         profile.defects.extend(profile_with("defects", self.defects.into())?.defects);
 
-        let ground = self.scenario.map(|text| base_scenario(&text, &profile)).transpose()?;
+        let ground =
+            self.scenario.as_ref().map(|text| base_scenario(text, &profile)).transpose()?;
         let campaign = Campaign { profile, ground };
         let state = CampaignState::new(&campaign, SeedShard::WHOLE, self.first.0, None);
 
@@ -213,6 +215,9 @@ impl FuzzerBuilder {
         if let Some(path) = &self.directory {
             let opened =
                 CampaignDir::open(path, &run.campaign, run.state).map_err(campaign_error)?;
+            if let Some(text) = &self.scenario {
+                opened.dir.write_input(text).map_err(campaign_error)?;
+            }
             run.dir = Some(opened.dir);
             run.state = opened.state;
         }

@@ -4,14 +4,15 @@
 //! seconds to save its results first. SIGHUP is left alone so that `nohup` works.
 
 use std::io::{self, Write as _};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::{flag, low_level};
 
+use crate::cli::error::{CliError, CliResult};
 use sim_runner::runner::cancellation::CancellationToken;
 
 /// By shell convention, a process killed by signal N exits with 128 + N.
@@ -30,6 +31,8 @@ pub(super) struct Signals {
     is_fatal: Arc<AtomicBool>,
     /// Set after `number`, so that the signal is known once work has been cancelled.
     is_cancelled: Arc<AtomicBool>,
+    /// The description of the work in [`Signals::abort_during`], while it runs.
+    abortable_work: Arc<Mutex<Option<&'static str>>>,
 }
 
 /// A termination signal.
@@ -41,7 +44,7 @@ impl Signals {
     /// on the second.
     pub(super) fn watch() -> Signals {
         let signals = Signals::default();
-        let Signals { number, is_fatal, is_cancelled } = &signals;
+        let Signals { number, is_fatal, is_cancelled, .. } = &signals;
         for signal in [SIGINT, SIGTERM] {
             // The handlers run in this order, so the first signal arms the shutdown for the second.
             // If registration fails, the first signal kills the process, leaving the last saved
@@ -59,12 +62,38 @@ impl Signals {
             loop {
                 thread::sleep(POLL);
                 if let Some(signal) = watched.caught() {
+                    // The lock is held until the exit, so that the command cannot go on.
+                    if let Some(unfinished) = *watched.abortable_work() {
+                        signal.exit_with(signal.stop_message(unfinished));
+                    }
                     thread::sleep(GRACE_PERIOD);
                     signal.give_up();
                 }
             }
         });
         signals
+    }
+
+    /// Runs `work`, which takes no token and has nothing to save, so that a signal ends the command
+    /// at once. `unfinished` is a clause for the error message.
+    pub(super) fn abort_during<T>(
+        &self,
+        unfinished: &'static str,
+        work: impl FnOnce() -> CliResult<T>,
+    ) -> CliResult<T> {
+        let check = || match self.caught() {
+            Some(signal) => Err(signal.error(signal.stop_message(unfinished), "")),
+            None => Ok(()),
+        };
+
+        *self.abortable_work() = Some(unfinished);
+        let result = check().and_then(|()| work());
+        *self.abortable_work() = None;
+        check().and(result)
+    }
+
+    fn abortable_work(&self) -> MutexGuard<'_, Option<&'static str>> {
+        self.abortable_work.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns a token that the first signal cancels.
@@ -102,11 +131,21 @@ impl Signal {
     /// Exits with an error message after the grace period has expired.
     pub(super) fn give_up(self) -> ! {
         let seconds = GRACE_PERIOD.as_secs();
-        let name = self.name();
+        self.exit_with(format!("still busy {seconds} s after {}; exiting", self.name()))
+    }
+
+    fn stop_message(self, unfinished: &str) -> String {
+        format!("stopped by {}: {unfinished}", self.name())
+    }
+
+    /// Returns the error with which a command ends after this signal.
+    pub(super) fn error(self, message: String, hint: &str) -> CliError {
+        CliError::Partial { message, hint: hint.to_owned(), exit_code: self.exit_code() }
+    }
+
+    fn exit_with(self, message: String) -> ! {
         // Print from a separate thread, so that we still exit if stderr is blocked.
-        thread::spawn(move || {
-            writeln!(io::stderr(), "error: still busy {seconds} s after {name}; exiting")
-        });
+        thread::spawn(move || writeln!(io::stderr(), "error: {message}"));
         thread::sleep(POLL);
         self.exit()
     }

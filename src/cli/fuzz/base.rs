@@ -45,9 +45,7 @@ pub(super) fn load(path: &Path, args: &SearchArgs, profile: &Profile) -> CliResu
     };
     if let Some(listing) = listing {
         let file = listing.with_starting_state(base.file(), set)?;
-        let earlier = listing.earlier_scenario(base.file());
         base = BaseScenario::of(file).map_err(|error| unusable(path, error))?;
-        base = base.with_earlier_file(earlier);
     }
     let base = base.for_generator(profile).map_err(|error| unusable(path, error))?;
 

@@ -14,13 +14,10 @@ use sim_runner::report::shell;
 use sim_scenario::draft;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::listing::{self, ListedCluster};
-use sim_scenario::located::Located;
 
 pub(super) struct Listing<'a> {
     path: &'a Path,
     cluster: ListedCluster,
-    /// The cluster as a scenario reads it, in which a suspected node is stopped.
-    literal_cluster: Option<ListedCluster>,
     version: &'static str,
 }
 
@@ -48,8 +45,7 @@ impl<'a> Listing<'a> {
             Some(version) => version,
             None => ConfigFile::read(None, path)?.version(&files),
         };
-        let literal_cluster = draft::read_all(&files, listing::read_files).ok();
-        Ok(Listing { path, cluster, literal_cluster, version })
+        Ok(Listing { path, cluster, version })
     }
 
     /// Returns a scenario that has nothing but the listed cluster.
@@ -87,16 +83,6 @@ impl<'a> Listing<'a> {
         ));
         self.note_broken_links(&state);
         Ok(started)
-    }
-
-    /// Returns the form of `file` that campaigns stored up to format 10.
-    pub(super) fn earlier_scenario(&self, file: &ScenarioFile) -> ScenarioFile {
-        let mut file = file.clone();
-        if let Some(cluster) = &self.literal_cluster {
-            file.cluster.get_or_insert_default().value.nodes =
-                Some(Located::new(cluster.to_string()));
-        }
-        file
     }
 
     /// A link that stays down would violate the invariants of convergence in every test case.

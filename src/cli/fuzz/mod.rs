@@ -57,6 +57,8 @@ const WITH_EACH: u64 = 200;
 const LONG_SEARCH: Duration = Duration::from_secs(1);
 /// The exit code for a campaign that has untried test cases or an untested promise.
 const INCOMPLETE: u8 = 4;
+/// The state of a search that a signal ends during its setup.
+const NOT_STARTED: &str = "the search has not started";
 
 pub(super) fn run(args: &FuzzArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     match &args.action {
@@ -79,22 +81,25 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
         return comparison::run(args, new, baseline, out);
     }
 
-    let server = on_server::probe(args.on_server.as_ref())?;
-    let campaign = campaign(args, server.as_ref())?;
+    let signals = Signals::watch();
+    let (server, campaign) = signals.abort_during(NOT_STARTED, || {
+        let server = on_server::probe(args.on_server.as_ref())?;
+        let campaign = campaign(args, server.as_ref())?;
+        Ok((server, campaign))
+    })?;
     if args.with_each {
         note_slow_build();
-        return with_each(&campaign, args, out);
+        return with_each(&campaign, args, &signals, out);
     }
 
     // Validate the remaining options before the campaign's directory is touched.
     #[cfg(unix)]
-    let replay_servers = real::servers(args)?;
+    let replay_servers = signals.abort_during(NOT_STARTED, || real::servers(args))?;
     let shard = part::parse(args.shard.as_deref(), variable)?;
     let limits = limits(args, &campaign)?;
     check_has_promises(&campaign, fail_on(args.fail_on, &campaign))?;
     let junit = args.junit.as_deref().map(JunitReport::at).transpose()?;
 
-    let signals = Signals::watch();
     let mut run = open_campaign(args, campaign, server, shard, &limits, err)?;
     run.token = signals.token();
     choose_early_output(&mut run, args, &limits);
@@ -127,37 +132,29 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     if !run.campaign.has_failing_procedure() {
         let _ = writeln!(err, "{}", status::throughput(throughput, run.server.is_some()));
     }
-    let status = results::publish(&run, &findings, !unfinished.is_empty(), &mut printer, junit)?;
+    let status = results::publish(&run, &findings, &mut printer, junit)?;
+    out.flush()?;
 
-    // Replay the findings on real servers, unless a signal has arrived.
+    // Replay the findings on real servers, unless a signal has interrupted the search.
     #[cfg(unix)]
     if let Some(dir) = &run.dir
         && !replay_servers.is_empty()
+        && unfinished.is_empty()
     {
-        out.flush()?;
-        // Everything is saved, so a signal may now end the process at once.
-        let earlier_signal = signals.release();
-        if let Some(signal) = earlier_signal {
-            // A signal that interrupted the search is reported below instead.
-            if unfinished.is_empty() {
-                return Err(CliError::ChildExited(signal.exit_code()));
-            }
-        } else if args.format == FuzzFormat::Json {
-            // Keep the text out of the JSON on standard output.
-            real::try_all(&replay_servers, &findings, dir, err)?;
-        } else {
-            real::try_all(&replay_servers, &findings, dir, out)?;
-        }
+        // Keep the text out of the JSON on standard output.
+        let log: &mut dyn io::Write = if args.format == FuzzFormat::Json { err } else { out };
+        signals.abort_during("the replays on real servers are unfinished", || {
+            real::try_all(&replay_servers, &findings, dir, log)
+        })?;
+        results::warn_of_kept_files(dir);
     }
 
     let storage =
         if run.dir.is_some() { CampaignStorage::Directory } else { CampaignStorage::Memory };
-    if !unfinished.is_empty()
-        && let Some(signal) = signals.caught()
-    {
+    if let Some(signal) = signals.release() {
         return Err(status::interruption(signal, &unfinished, storage));
     }
-    let status = results::exit_status(status)?;
+    let status = results::exit_status(status, &run)?;
     if status == ExitStatus::Success {
         on_server::check_completed(&run.state.tally)?;
         let remaining = run.state.remaining(limits.last);
@@ -258,6 +255,10 @@ fn open_campaign(
                     archive.display()
                 );
             }
+            if let Some(source) = campaign.ground.as_ref().and_then(BaseScenario::source) {
+                dir.write_input(&source.file().text)?;
+            }
+            results::warn_of_kept_files(&dir);
             (Some(dir), state)
         }
         None => (None, new_state),
@@ -274,15 +275,34 @@ fn open_campaign(
 }
 
 /// Runs `--with-each`, which measures the effect of toggling each version rule.
-fn with_each(campaign: &Campaign, args: &SearchArgs, out: &mut dyn io::Write) -> CliResult {
+fn with_each(
+    campaign: &Campaign,
+    args: &SearchArgs,
+    signals: &Signals,
+    out: &mut dyn io::Write,
+) -> CliResult {
     let seeds: Vec<Seed> = match args.seeds {
         Some(seeds) => (seeds.first().0..=seeds.last().0).map(Seed).collect(),
         None => (0..WITH_EACH).map(Seed).collect(),
     };
-    let effects =
-        jobs::pool(&args.jobs)?.install(|| campaign.effects(&seeds)).map_err(CliError::Rejected)?;
+    let effects = run_to_end(signals, "the rules have not all been compared", || {
+        jobs::pool(&args.jobs)?.install(|| campaign.effects(&seeds)).map_err(CliError::Rejected)
+    })?;
     effects::write(&effects, out)?;
     Ok(ExitStatus::Success)
+}
+
+/// Runs the last work of a command, which has no partial result. Any signal ends the process.
+fn run_to_end<T>(
+    signals: &Signals,
+    unfinished: &'static str,
+    work: impl FnOnce() -> CliResult<T>,
+) -> CliResult<T> {
+    signals.abort_during(unfinished, || {
+        let result = work();
+        signals.release();
+        result
+    })
 }
 
 /// Reads an environment variable. The value only selects seeds and never affects a simulation.
@@ -389,9 +409,16 @@ fn enable_known_fixes(campaign: &mut Campaign) -> CliResult<()> {
 fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
     ignored::warn_of_full_json(args.full, args.format);
     let junit = args.junit.as_deref().map(JunitReport::at).transpose()?;
-    let mut run = open_merged(args)?;
-    run.reports_first = args.format == FuzzFormat::Text && !run.campaign.profile.is_survival();
     let signals = Signals::watch();
+    let mut run = signals.abort_during("the merge has not started", || open_merged(args))?;
+    if let Some(path) = &args.out {
+        let dir = CampaignDir::create(path, &run.campaign)?;
+        if let Some(text) = args.from.iter().find_map(|shard| directory::input(shard)) {
+            dir.write_input(&text)?;
+        }
+        run.dir = Some(dir);
+    }
+    run.reports_first = args.format == FuzzFormat::Text && !run.campaign.profile.is_survival();
     run.token = signals.token();
 
     // Any shard can rebuild a finding, because they all have the same settings.
@@ -416,24 +443,23 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
     run.show_counterexample(time_limit, &mut printer)?;
     let CampaignOutcome { findings, unfinished } =
         run.analyse(lacks_shards, time_limit, &mut printer)?;
-    let status = results::publish(&run, &findings, !unfinished.is_empty(), &mut printer, junit)?;
+    let status = results::publish(&run, &findings, &mut printer, junit)?;
+    out.flush()?;
 
-    if !unfinished.is_empty()
-        && let Some(signal) = signals.caught()
-    {
-        return Err(status::interruption(signal, &unfinished, CampaignStorage::Memory));
+    if let Some(signal) = signals.release() {
+        return Err(status::interruption(signal, &unfinished, CampaignStorage::Shards));
     }
     if lacks_shards {
         return Err(incomplete(&gaps));
     }
-    let status = results::exit_status(status)?;
+    let status = results::exit_status(status, &run)?;
     if status == ExitStatus::Success {
         on_server::check_completed(&run.state.tally)?;
     }
     Ok(status)
 }
 
-/// Loads the shards as one campaign, and creates the directory of `--out` for it.
+/// Loads the shards as one campaign.
 fn open_merged(args: &MergeArgs) -> CliResult<CampaignRun> {
     let (campaign, mut state) = directory::merged(&args.from)?;
     check_has_promises(&campaign, fail_on(args.fail_on, &campaign))?;
@@ -443,16 +469,9 @@ fn open_merged(args: &MergeArgs) -> CliResult<CampaignRun> {
     check_same_server(&args.from[0], state.server.as_ref(), record.as_ref())?;
     state.server = record;
 
-    let dir = args.out.as_ref().map(|path| CampaignDir::create(path, &campaign)).transpose()?;
     let run = CampaignRun::new(campaign, state, jobs::pool(&args.jobs)?);
-    let is_detailed = args.full || args.format == FuzzFormat::Json || dir.is_some();
-    Ok(CampaignRun {
-        server,
-        dir,
-        is_detailed,
-        fail_on: fail_on(args.fail_on, &run.campaign),
-        ..run
-    })
+    let is_detailed = args.full || args.format == FuzzFormat::Json || args.out.is_some();
+    Ok(CampaignRun { server, is_detailed, fail_on: fail_on(args.fail_on, &run.campaign), ..run })
 }
 
 /// Returns the error for a merge in which some shards are missing or unfinished.
@@ -468,6 +487,13 @@ fn incomplete(gaps: &[Gap]) -> CliError {
 
 /// Runs `sim fuzz shrink`.
 fn shrink_file(args: &ShrinkArgs, out: &mut dyn io::Write) -> CliResult {
+    let scenario =
+        run_to_end(&Signals::watch(), "the scenario has not been shrunk", || shrunk_text(args))?;
+    out.write_all(scenario.as_bytes())?;
+    Ok(ExitStatus::Success)
+}
+
+fn shrunk_text(args: &ShrinkArgs) -> CliResult<String> {
     let name = load::name(&args.file);
     let text = load::text(&args.file)?;
     // Validate the original text first, so that errors point into the user's file.
@@ -492,6 +518,5 @@ fn shrink_file(args: &ShrinkArgs, out: &mut dyn io::Write) -> CliResult {
             None => replay::annotated(&file, &failure),
         }
     });
-    out.write_all(scenario.as_bytes())?;
-    Ok(ExitStatus::Success)
+    Ok(scenario)
 }

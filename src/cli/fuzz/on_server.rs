@@ -7,6 +7,7 @@ use crate::cli::fuzz::INCOMPLETE;
 use crate::cli::servers::{program_error, run_error};
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::campaign::tally::Tally;
+use sim_fuzz::driver::ABORTED_SEEDS_MAX;
 use sim_fuzz::faults::kind::FaultKind;
 use sim_fuzz::on_server::FuzzedServer;
 use sim_fuzz::profile::Profile;
@@ -53,7 +54,8 @@ pub(super) fn check_completed(tally: &Tally) -> CliResult<()> {
         return Ok(());
     }
 
-    let seeds: Vec<String> = tally.incomplete.keys().take(10).map(u64::to_string).collect();
+    let seeds: Vec<String> =
+        tally.incomplete.keys().take(ABORTED_SEEDS_MAX).map(u64::to_string).collect();
     let count = plural(tally.incomplete.len(), "test case");
     let hint = format!("replay them with `--show SEED`; the first seeds are {}", seeds.join(", "));
     Err(CliError::Partial {

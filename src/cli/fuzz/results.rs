@@ -1,17 +1,21 @@
 //! Prints and saves the final reports of a campaign, and derives its exit code.
 
-use std::io;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use crate::cli::args::ReportArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
-use crate::cli::fuzz::INCOMPLETE;
 use crate::cli::fuzz::junit::JunitReport;
 use crate::cli::fuzz::printer::ResultPrinter;
+use crate::cli::fuzz::{INCOMPLETE, show};
+use crate::cli::input;
 use crate::cli::output::{OutputFile, OutputKind};
+use crate::cli::signal::Signals;
 use sim_fuzz::campaign::verdict::{CampaignStatus, FailOn};
 use sim_fuzz::campaign::{Campaign, Finding};
 use sim_fuzz::driver::directory::{self, CampaignDir, HTML_REPORT, TEXT_REPORT};
-use sim_fuzz::driver::{CampaignRun, CampaignState, earlier};
+use sim_fuzz::driver::{CampaignRun, CampaignState, KeptFile, earlier};
 use sim_fuzz::report::verdict::random_bounds;
 use sim_fuzz::report::{CampaignReport, ReplayCache, ReportContext, exhaustive, page};
 use sim_scenario::units::human;
@@ -29,17 +33,15 @@ const REPORTS: OutputKind = OutputKind {
 pub(super) fn publish(
     run: &CampaignRun,
     findings: &[Finding],
-    was_interrupted: bool,
     printer: &mut ResultPrinter<'_>,
     junit: Option<JunitReport>,
 ) -> CliResult<CampaignStatus> {
     let CampaignRun { campaign, state, answer, replays, .. } = run;
     let mut verdict = state.verdict(campaign, run.fail_on);
-    verdict.lacks_cases |= was_interrupted;
     verdict.has_stopped_early = run.has_stopped_early();
     let mut context = ReportContext {
         replay: printer.replay.clone(),
-        details: run.dir.as_ref().map(|dir| dir.path().join(TEXT_REPORT)),
+        alternatives: run.dir.as_ref().map(alternatives).unwrap_or_default(),
         ..context(campaign, state)
     };
     if run.has_stopped_early() {
@@ -66,12 +68,17 @@ pub(super) fn publish(
         base_args: &base_args,
     };
 
+    let mut details = None;
     if let Some(dir) = &run.dir {
-        dir.write(HTML_REPORT, &page::render(&report))?;
+        dir.write_report(HTML_REPORT, &page::render(&report))?;
         let mut text = Vec::new();
         report.write_full(Some(&dir.findings()), &mut text)?;
-        dir.write(TEXT_REPORT, &String::from_utf8_lossy(&text))?;
+        details = Some(dir.write_report(TEXT_REPORT, &String::from_utf8_lossy(&text))?);
+        warn_of_kept_files(dir);
     }
+
+    let context = ReportContext { details, ..context.clone() };
+    let report = CampaignReport { context: &context, ..report };
     printer.results(&report, run.dir.as_ref().map(CampaignDir::findings).as_deref())?;
     if let Some(junit) = junit {
         junit.write(&report)?;
@@ -79,8 +86,34 @@ pub(super) fn publish(
     Ok(report.status())
 }
 
+fn alternatives(dir: &CampaignDir) -> BTreeMap<PathBuf, PathBuf> {
+    let mut alternatives = BTreeMap::new();
+    for kept in dir.kept_files() {
+        if let KeptFile::InPlace { path, alternative } = kept {
+            alternatives.insert(path, alternative);
+        }
+    }
+    alternatives
+}
+
+/// Prints one warning for each of the user's files that has been in the way.
+pub(super) fn warn_of_kept_files(dir: &CampaignDir) {
+    for kept in dir.kept_files() {
+        input::warn(&kept.to_string());
+    }
+}
+
 /// Returns the exit status. The caller decides about missing test cases, which a shard always has.
-pub(super) fn exit_status(status: CampaignStatus) -> CliResult {
+pub(super) fn exit_status(status: CampaignStatus, run: &CampaignRun) -> CliResult {
+    if status == CampaignStatus::UntestedPromise && run.state.is_of_earlier_checker() {
+        return Err(CliError::Partial {
+            message: "the campaign is in an older format, and has no stored result for a promise"
+                .to_owned(),
+            hint: "rerun the campaign's command to test its promises".to_owned(),
+            exit_code: INCOMPLETE,
+        });
+    }
+
     match status {
         CampaignStatus::BrokenPromise | CampaignStatus::Exposed => Ok(ExitStatus::Failure),
         CampaignStatus::UntestedScript => Err(CliError::Partial {
@@ -134,32 +167,64 @@ fn context(campaign: &Campaign, state: &CampaignState) -> ReportContext {
 
 /// Runs `sim fuzz report`.
 pub(super) fn write_page(args: &ReportArgs, out: &mut dyn io::Write) -> CliResult {
-    let (campaign, mut state) = directory::merged(std::slice::from_ref(&args.from))?;
-    let path = args.output.clone().unwrap_or_else(|| args.from.join(HTML_REPORT));
-    let output = OutputFile::at(&path, REPORTS)?;
+    let mut path = args.output.clone().unwrap_or_else(|| args.from.join(HTML_REPORT));
+    let unfinished = "the page has not been written";
+    let (output, html, gap) = super::run_to_end(&Signals::watch(), unfinished, || {
+        let (campaign, state) = directory::merged(std::slice::from_ref(&args.from))?;
+        let output = OutputFile::at(&path, REPORTS)?;
+        let (html, gap) = stored_page(&campaign, state, &args.from);
+        Ok((output, html, gap))
+    })?;
 
+    if let Some(name) = name_within(&args.from, &path) {
+        let dir = CampaignDir::at(&args.from);
+        let written = dir.write_report(&name, &html)?;
+        if written != args.from.join(name) {
+            path = written;
+        }
+        warn_of_kept_files(&dir);
+    } else {
+        output.write(|file| file.write_all(html.as_bytes()))?;
+    }
+
+    writeln!(out, "{}", path.display())?;
+    if let Some(gap) = gap {
+        writeln!(out, "the report is incomplete because {gap}; rerun the campaign to finish")?;
+    }
+    Ok(ExitStatus::Success)
+}
+
+/// Renders the page of a stored campaign. Also returns the reason if it is incomplete.
+fn stored_page(
+    campaign: &Campaign,
+    mut state: CampaignState,
+    dir: &Path,
+) -> (String, Option<&'static str>) {
     let replays = ReplayCache::default();
-    let (findings, is_complete) = state.stored_findings(&replays);
+    let (findings, has_shrunk_all) = state.stored_findings(&replays);
+    let replay = show::command_for_dir(dir);
     let html = page::render(&CampaignReport {
         tally: &state.tally,
         findings: &findings,
-        verdict: state.verdict(&campaign, super::fail_on(None::<FailOn>, &campaign)),
-        context: &context(&campaign, &state),
+        verdict: state.verdict(campaign, super::fail_on(None::<FailOn>, campaign)),
+        context: &ReportContext { replay, ..context(campaign, &state) },
         replays: &replays,
-        campaign: replayable(&campaign, &state),
+        campaign: replayable(campaign, &state),
         counterexample: None,
         remedy: None,
         base_args: &[],
     });
-    output.write(|file| file.write_all(html.as_bytes()))?;
 
-    writeln!(out, "{}", path.display())?;
-    if !is_complete {
-        writeln!(
-            out,
-            "the report is incomplete because some failures have not been shrunk; rerun the \
-             campaign to finish"
-        )?;
+    if !has_shrunk_all {
+        return (html, Some("some failures have not been shrunk"));
     }
-    Ok(ExitStatus::Success)
+    (html, state.was_interrupted.then_some("the campaign was interrupted"))
+}
+
+/// Returns the name of `file` relative to `dir`, if it is inside.
+fn name_within(dir: &Path, file: &Path) -> Option<String> {
+    let parent = fs::canonicalize(Path::new(".").join(file.parent()?)).ok()?;
+    let relative = parent.strip_prefix(fs::canonicalize(dir).ok()?).ok()?.join(file.file_name()?);
+    let parts: Option<Vec<&str>> = relative.iter().map(|part| part.to_str()).collect();
+    Some(parts?.join("/"))
 }

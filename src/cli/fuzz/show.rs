@@ -6,6 +6,7 @@ use std::path::Path;
 use crate::cli::args::SearchArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::fuzz::exhaustive;
+use crate::cli::signal::Signals;
 use crate::cli::{input, jobs, load};
 use sim_fuzz::campaign::exposure::ScriptCaseId;
 use sim_fuzz::campaign::script::{SCRIPT_SEED, script_failure};
@@ -24,7 +25,8 @@ pub(super) fn run(
     out: &mut dyn io::Write,
     err: &mut dyn io::Write,
 ) -> CliResult {
-    let text = scenario_text(id, args)?;
+    let unfinished = "the scenario has not been printed";
+    let text = super::run_to_end(&Signals::watch(), unfinished, || scenario_text(id, args))?;
 
     // The explanation is a comment, which `| sim run -` would drop.
     if !io::stdout().is_terminal() {
@@ -40,6 +42,16 @@ pub(super) fn run(
 /// Returns the scenario for `id`, which is `SEED` for a test case, `SEED-HASH` for a finding, or
 /// `during-SEED-NUMBER` for a fault during the script.
 fn scenario_text(id: &str, args: &SearchArgs) -> CliResult<String> {
+    if let Some(dir) = &args.out {
+        if !campaign_args(args).is_empty() {
+            let message = "with `--out`, `--show` takes the campaign's settings from the directory";
+            return Err(CliError::usage(message, "remove either `--out` or the other arguments"));
+        }
+        if let Some(text) = directory::stored_case(dir, id)? {
+            return Ok(text);
+        }
+    }
+
     if let Some(case) = ScriptCaseId::parse(id) {
         let ShownCampaign { campaign, .. } = ShownCampaign::load(args, None)?;
         let file = campaign
@@ -160,11 +172,6 @@ impl ShownCampaign {
             let campaign = super::campaign(args, server)?;
             return Ok(ShownCampaign { campaign, cache: ShrinkCache::new(), can_rebuild: true });
         };
-        if !campaign_args(args).is_empty() {
-            let message = "with `--out`, `--show` takes the campaign's settings from the directory";
-            return Err(CliError::usage(message, "remove either `--out` or the other arguments"));
-        }
-
         let (campaign, state) = directory::merged(std::slice::from_ref(dir))?;
         let can_rebuild = state.server.is_none();
         Ok(ShownCampaign { campaign, cache: state.shrink_cache, can_rebuild })

@@ -21,6 +21,8 @@ use sim_store::time::Span;
 pub(super) enum CampaignStorage {
     Directory,
     Memory,
+    /// The directories of the shards, which a merge does not change.
+    Shards,
 }
 
 /// States what a random search is about to run.
@@ -130,15 +132,24 @@ fn speed(cases: u64, seconds: f64, is_on_server: bool) -> String {
     format!("{:.digits$} per second", cases as f64 / seconds)
 }
 
-/// Returns the error for a campaign that a signal has stopped with work remaining.
+/// Returns the error for a campaign that has received a signal.
 pub(super) fn interruption(
     signal: Signal,
     unfinished: &[UnfinishedWork],
     storage: CampaignStorage,
 ) -> CliError {
+    if unfinished.is_empty() {
+        return late_signal(signal);
+    }
     let clauses: Vec<String> = unfinished.iter().copied().map(unfinished_work).collect();
     let message = format!("campaign stopped by {}: {}", signal.name(), clauses.join(", and "));
-    CliError::Partial { message, hint: resume_hint(storage), exit_code: signal.exit_code() }
+    signal.error(message, &resume_hint(storage))
+}
+
+/// Returns the error for a signal that has cancelled nothing.
+pub(super) fn late_signal(signal: Signal) -> CliError {
+    let message = format!("stopped by {} after the search; its report is written", signal.name());
+    signal.error(message, "")
 }
 
 /// Returns the error for an exhaustive search that `--for` has cut short.
@@ -152,6 +163,7 @@ fn resume_hint(storage: CampaignStorage) -> String {
     let hint = match storage {
         CampaignStorage::Directory => "run the same command again to resume",
         CampaignStorage::Memory => "pass `--out DIR` to make a campaign resumable",
+        CampaignStorage::Shards => "merge the shards again; `--out` needs a new directory",
     };
     hint.to_owned()
 }
@@ -164,6 +176,10 @@ fn unfinished_work(work: UnfinishedWork) -> String {
         UnfinishedWork::Cases { count, next_seed } => {
             let left = plural(count as usize, "test case");
             format!("{left} remaining, starting at seed {}", next_seed.0)
+        }
+        UnfinishedWork::ScriptAsWritten => "the script has not run to its end".to_owned(),
+        UnfinishedWork::Experiments(count) => {
+            format!("the experiments on {} are unfinished", plural(count, "finding"))
         }
         UnfinishedWork::Script => "the faults during the script have not all run".to_owned(),
         UnfinishedWork::Remedy => "the search for a remedy is unfinished".to_owned(),

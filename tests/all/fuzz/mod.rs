@@ -12,6 +12,7 @@ pub mod exposure;
 mod first_new;
 mod gate;
 mod generation;
+mod interruption;
 mod listings;
 mod new_findings;
 mod options;
@@ -27,6 +28,7 @@ mod shrinking;
 pub mod single_faults;
 mod stored;
 mod survive;
+mod user_files;
 
 use std::collections::BTreeSet;
 

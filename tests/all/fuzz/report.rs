@@ -116,6 +116,7 @@ fn the_screen_fits_and_known_findings_never_displace_new_ones() {
                 notes: vec!["a note ".repeat(20); notes],
                 details: Some(format!("{path}report.txt").into()),
                 replay: ReplayCommand { fuzz_args: vec!["--out".into(), path], run_args: vec![] },
+                ..ReportContext::default()
             };
             let screen = results.screen(&context);
             assert_fits(&screen);

@@ -6,7 +6,9 @@
 //! was written by `sim fuzz --seeds 10..11 --out format2`, and the one in format 3 by
 //! `sim fuzz --seeds 10..11 --out format3`. Formats 6 and 8 to 12 have the same exhaustive search
 //! of their `ground.toml`, and `format9-survive` was started with `--survive --runs 30`. The tests
-//! of `format9-valkey`, `format10-listing` and `format12-runbook` repeat their commands.
+//! of `format9-valkey`, `format10-listing` and `format12-runbook` repeat their commands,
+//! as do those of `format12-sleep`, `format13` and `format13-survive`. `format12-exposed` was written
+//! with `--survive=node --runs 1`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,7 +19,6 @@ use serde_json::Value;
 use crate::common;
 use crate::support::process::sim_command;
 use crate::support::project::Project;
-use crate::support::size::sample;
 
 const LABEL: &str = "stored results of an earlier version of sim";
 const SET_ASIDE: &str = "all test cases run again";
@@ -32,13 +33,30 @@ fn fixtures(name: &str) -> PathBuf {
     let special = ["format9-survive", "format9-valkey", "format10-listing", "format12-runbook"];
     for path in ["format1/shard0", "format1/shard1"].into_iter().chain(later).chain(special) {
         let source = common::path("tests/data/campaign").join(path);
-        let copy = root.join(source.file_name().unwrap());
-        fs::create_dir_all(&copy).unwrap();
-        for file in fs::read_dir(source).unwrap().flatten() {
-            fs::copy(file.path(), copy.join(file.file_name())).unwrap();
-        }
+        copy_tree(&source, &root.join(source.file_name().unwrap()));
     }
     root
+}
+
+/// Returns a project with copies of these campaigns.
+pub(super) fn project_with(campaigns: &[&str]) -> Project {
+    let project = Project::with(&[]);
+    for name in campaigns {
+        copy_tree(&common::path("tests/data/campaign").join(name), &project.path(name));
+    }
+    project
+}
+
+fn copy_tree(source: &Path, copy: &Path) {
+    fs::create_dir_all(copy).unwrap();
+    for entry in fs::read_dir(source).unwrap().flatten() {
+        let target = copy.join(entry.file_name());
+        if entry.path().is_dir() {
+            copy_tree(&entry.path(), &target);
+        } else {
+            fs::copy(entry.path(), target).unwrap();
+        }
+    }
 }
 
 fn fuzz(root: &Path, args: &str) -> Output {
@@ -58,10 +76,14 @@ fn state(campaign: &Path) -> Value {
     serde_json::from_slice(&fs::read(campaign.join("campaign.json")).unwrap()).unwrap()
 }
 
-fn set_format(campaign: &Path, format: u32) {
+fn edit_state(campaign: &Path, edit: impl FnOnce(&mut Value)) {
     let mut edited = state(campaign);
-    edited["v"] = format.into();
+    edit(&mut edited);
     fs::write(campaign.join("campaign.json"), edited.to_string()).unwrap();
+}
+
+fn set_format(campaign: &Path, format: u32) {
+    edit_state(campaign, |state| state["v"] = format.into());
 }
 
 #[track_caller]
@@ -230,7 +252,8 @@ fn the_campaign_of_a_pasted_runbook_keeps_its_finding_and_resumes() {
 
     let resumed = fuzz(&root, &format!("{RUNBOOK_SEARCH} --out format12-runbook"));
     assert!(String::from_utf8_lossy(&resumed.stderr).contains(SET_ASIDE), "{resumed:?}");
-    assert!(String::from_utf8_lossy(&resumed.stdout).contains("EXPOSED"), "{resumed:?}");
+    let screen = String::from_utf8_lossy(&resumed.stdout);
+    assert!(screen.contains("exposed   4 windows"), "{resumed:?}");
 }
 
 fn assert_reports_replays_and_resumes(name: &str) {
@@ -310,40 +333,6 @@ fn a_series_that_has_got_its_own_model_resumes() {
 
 #[test]
 #[ignore = "slow"]
-fn only_the_former_model_of_a_series_stands_for_it() {
-    for (format, stored, requested, expected) in sample(
-        3,
-        [
-            (9, "redis-8.2", "8.0", SET_ASIDE),
-            (9, "redis-8.10", "8.4", SET_ASIDE),
-            (9, "redis-8.10", "8.6", SET_ASIDE),
-            (9, "redis-8.10", "8.8", SET_ASIDE),
-            (9, "7.2.7", "valkey-7.2", SET_ASIDE),
-            (9, "valkey-8.1", "valkey-8.0", SET_ASIDE),
-            (8, "redis-8.2", "8.4", SET_ASIDE),
-            (8, "redis-7.2", "7.4", SET_ASIDE),
-            (9, "redis-8.10", "8.0", REFUSED),
-            (9, "redis-8.2", "8.4", REFUSED),
-            (9, "redis-7.2", "7.4", REFUSED),
-            (10, "valkey-9.1", "valkey-9.0", REFUSED),
-            (9, "valkey-9.1", "valkey-9.0 --profile partitions", REFUSED),
-            (9, "valkey-9.1", "valkey-9.0 --set config.appendonly=yes", REFUSED),
-        ],
-    ) {
-        let root = fixtures("former-models");
-        let campaign = root.join("format9-valkey");
-        set_format(&campaign, format);
-        for file in ["profile.toml", "ground.toml"].map(|name| campaign.join(name)) {
-            fs::write(&file, fs::read_to_string(&file).unwrap().replace("valkey-9.1", stored))
-                .unwrap();
-        }
-        assert_stderr(&fuzz(&root, &resume_as(requested)), expected);
-        assert_eq!(campaign.join("earlier-checker").exists(), expected == SET_ASIDE);
-    }
-}
-
-#[test]
-#[ignore = "slow"]
 fn a_campaign_of_a_listing_keeps_its_test_cases_and_resumes() {
     let root = fixtures("format10-listing");
     let campaign = root.join("format10-listing");
@@ -355,9 +344,105 @@ fn a_campaign_of_a_listing_keeps_its_test_cases_and_resumes() {
     set_format(&campaign, 9);
     let search = "format10-listing/nodes.txt --survive=host --runs 1 --out format10-listing \
                   --for 1us --set config.cluster-node-timeout=";
-    assert_stderr(&fuzz(&root, &format!("{search}600")), REFUSED);
     assert_stderr(&fuzz(&root, &format!("{search}500")), SET_ASIDE);
     let base = fs::read_to_string(campaign.join("ground.toml")).unwrap();
     assert!(base.contains("appendonly") && !base.contains(",fail"), "{base}");
     assert_stderr(&fuzz(&root, &format!("{search}500")), "schedules in");
+}
+
+#[test]
+fn the_package_version_does_not_matter() {
+    let project = project_with(&["format12", "format13"]);
+    for name in ["format12", "format13"] {
+        edit_state(&project.path(name), |state| state["program"] = "0.0.9".into());
+    }
+    project.sim("fuzz merge format12").assert(1, &["18 of 81 test cases"]);
+    project.sim("fuzz --seeds 19..19 --out format13").assert(0, &["1 finding"]);
+}
+
+#[test]
+fn an_older_campaign_is_archived_whatever_its_script() {
+    let project = project_with(&["format12-sleep"]);
+    let before = project.read("format12-sleep/ground.toml");
+    let search = "--seeds 1..1 --out format12-sleep --for 1us";
+
+    for other in ["--shard 0/2", "--profile partitions"] {
+        project.sim(&format!("fuzz {search} {other}")).assert(2, &[REFUSED]);
+    }
+    project.sim(&format!("fuzz format12-sleep/runbook.toml {search}")).assert(0, &[SET_ASIDE]);
+    assert_eq!(project.read("format12-sleep/earlier-checker/ground.toml"), before);
+
+    // The current format is still compared.
+    project.sim(&format!("fuzz {search}")).assert(2, &["a different scenario"]);
+}
+
+#[test]
+fn an_archived_scenario_does_not_stay_in_force() {
+    let project = project_with(&["format12-sleep"]);
+    let search = "fuzz --seeds 1..1 --out format12-sleep --for 1us";
+    project.sim(search).assert(0, &[SET_ASIDE]).assert_lacks("your changes");
+    project.sim(search).assert(0, &[]).assert_lacks(SET_ASIDE);
+    assert!(project.has("format12-sleep/earlier-checker/ground.toml"));
+}
+
+#[test]
+fn an_older_campaign_keeps_its_verdict() {
+    const VERDICT: &str = "EXPOSED during the script (stored verdict, format 12)";
+    const WINDOW: &str = "--out format12-exposed --show during-1-0";
+
+    let project = project_with(&["format12-exposed"]);
+    let original = project.read("format12-exposed/report.html");
+    project.sim("fuzz merge format12-exposed").assert(0, &[VERDICT, LABEL, "held in 18", WINDOW]);
+
+    project.sim("fuzz report format12-exposed").assert(0, &["is kept as"]);
+    let page = project.read("format12-exposed/report.html");
+    assert!(page.contains(VERDICT) && page.contains(WINDOW), "{page}");
+    assert_eq!(project.read("format12-exposed/report.old.html"), original);
+}
+
+#[test]
+fn a_promise_without_a_stored_result_is_blamed_on_the_format() {
+    let project = project_with(&["format12-exposed"]);
+    edit_state(&project.path("format12-exposed"), |state| {
+        state["tally"]["promises"] = serde_json::json!({});
+    });
+    project.sim("fuzz merge format12-exposed").assert(4, &["UNDECIDED", "in an older format"]);
+}
+
+#[test]
+fn a_released_search_of_failure_domains_reports_replays_and_resumes() {
+    let project = project_with(&["format13-survive"]);
+    let released = project.read("format13-survive/during-1-0.toml");
+    let show = "fuzz --out format13-survive --show during-1-0";
+    project.sim("fuzz merge format13-survive").assert(0, &["EXPOSED during the script"]);
+    assert_eq!(project.sim(show).stdout, released);
+
+    let search = "format13-survive/runbook.toml --survive=node --runs 1 --out format13-survive";
+    project.sim(&format!("fuzz {search}")).assert(0, &["EXPOSED during the script"]);
+    assert_eq!(state(&project.path("format13-survive"))["case_texts"]["during-1-0"], released);
+}
+
+#[test]
+fn every_test_case_in_a_report_is_shown_from_its_stored_text() {
+    let project = project_with(&["format13-survive"]);
+    let merged = project.sim("fuzz merge format13-survive --out all --format json");
+    let summary: Value = serde_json::from_str(merged.stdout.lines().last().unwrap()).unwrap();
+
+    let report = project.read("all/report.txt");
+    let mut ids = Vec::new();
+    for marker in ["--show ", "With all its faults, seed "] {
+        let rests = report.split(marker).skip(1);
+        ids.extend(rests.map(|rest| rest.split([' ', ')', ',']).next().unwrap().to_owned()));
+    }
+    ids.extend(
+        summary["partial_cuts"].as_array().unwrap().iter().map(|cut| cut["seed"].to_string()),
+    );
+    assert!(ids.len() > 4, "{report}");
+
+    // No test case can be generated without these.
+    fs::remove_file(project.path("all/ground.toml")).unwrap();
+    fs::remove_file(project.path("all/profile.toml")).unwrap();
+    for id in ids {
+        project.sim(&format!("fuzz --out all --show {id}")).assert(0, &["[script]"]);
+    }
 }

@@ -57,8 +57,6 @@ pub struct BaseScenario {
     pub(crate) procedure: Option<Arc<RehearsedProcedure>>,
     /// The scenario before its waits were written out and a promise was added.
     pub(crate) input: Option<Arc<ScenarioFile>>,
-    /// The file that earlier releases made from the same input, if it is known.
-    pub(crate) earlier_file: Option<Arc<ScenarioFile>>,
     /// The text to which the spans in `file` refer, if it is known.
     pub(crate) source: Option<Arc<Source>>,
 }
@@ -94,13 +92,6 @@ impl BaseScenario {
     #[must_use]
     pub fn file(&self) -> &ScenarioFile {
         &self.file
-    }
-
-    /// Records the file that earlier releases made from the same input, so that their campaigns
-    /// can be resumed. Its script is ignored.
-    #[must_use]
-    pub fn with_earlier_file(self, file: ScenarioFile) -> BaseScenario {
-        BaseScenario { earlier_file: Some(Arc::new(file)), ..self }
     }
 
     /// Records the text from which the file was parsed, so that reports can cite its lines.

@@ -52,9 +52,12 @@ pub struct Exposure {
     /// The periods in which a fault causes an outage that never ends, if no promise is about service.
     #[serde(default)]
     pub(crate) outages: Vec<Window>,
-    /// Whether the time ran out.
+    /// Whether the search was ended early, by its time limit or by a cancellation.
     #[serde(default)]
     pub(crate) is_cut_short: bool,
+    /// Whether it was a cancellation.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_interrupted: bool,
     /// The first test case in which a redis-cli does not finish.
     pub(crate) hang: Option<Example>,
     /// The test cases that did not reach their checks.
@@ -80,7 +83,7 @@ pub(crate) struct Window {
     pub(crate) last_line: usize,
     /// The time from the first fatal point to the next safe one, if there is one.
     pub(crate) duration_us: Option<u64>,
-    /// Whether the time ran out before the window had closed.
+    /// Whether the search was cut short before the window had closed.
     #[serde(default)]
     pub(crate) is_cut_short: bool,
     /// The number of seeds with which the procedure has the same weakness, if that lasts long enough to
@@ -171,6 +174,11 @@ impl Exposure {
     #[must_use]
     pub fn is_exposed(&self) -> bool {
         !self.windows.is_empty()
+    }
+
+    /// Returns a clause on why the search was cut short.
+    pub(crate) fn stop_reason(&self) -> &'static str {
+        if self.is_interrupted { "the search was interrupted" } else { "the time ran out" }
     }
 
     /// Returns true if the whole script was searched, and every test case has a result.

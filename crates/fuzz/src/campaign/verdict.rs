@@ -92,6 +92,8 @@ pub struct CampaignVerdict {
     /// A kind of fault that the profile lists, but that no test case has.
     pub(crate) missing_fault: Option<FaultKind>,
     pub fails_on_exposure: bool,
+    /// The format of the campaign, if an earlier version of `sim` has stored its results.
+    pub earlier_format: Option<u32>,
 }
 
 impl CampaignVerdict {
@@ -134,6 +136,24 @@ impl CampaignVerdict {
             });
         }
         verdict
+    }
+
+    /// Limits the promises to those that a campaign of an earlier `format` has counted. Its version
+    /// may have read the script differently.
+    pub(crate) fn use_stored_promises(&mut self, tally: &Tally, format: u32) {
+        self.earlier_format = Some(format);
+        self.promises.retain(|result| tally.promises.contains_key(result.step()));
+        for (text, &count) in &tally.promises {
+            if self.promises.iter().any(|result| result.step() == text) {
+                continue;
+            }
+            let promise = Promise {
+                text: text.clone(),
+                check: PromiseCheck::AfterRecovery,
+                concerns_data: false,
+            };
+            self.promises.push(PromiseResult { promise, count, fails_in_script: false });
+        }
     }
 
     /// Returns true if the search does not shrink the failures that break no promise.

@@ -1,21 +1,23 @@
 //! The campaign directory: saved progress, the profile, the base scenario, and one subdirectory per
 //! finding.
 //!
-//! Files are replaced atomically, so an interrupted campaign can always resume.
+//! Files are replaced atomically, so an interrupted campaign can always resume. The directory is the
+//! user's, so every file is written and removed through [`OwnedFiles`].
 
 use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::BaseScenario;
 use crate::campaign::{Campaign, Finding};
+use crate::driver::atomic_file;
 use crate::driver::error::{
     CampaignError, CampaignResult, CampaignSetting, MergeObstacle, cannot_write,
 };
-use crate::driver::format::CampaignFile;
+use crate::driver::format::{CampaignFile, VERSION};
+use crate::driver::owned_files::{KeptFile, OwnedFiles, RECORD, variant};
+use crate::driver::seeds::TriedSeeds;
 use crate::driver::server_record::check_same_server;
 use crate::driver::state::CampaignState;
-use crate::driver::{atomic_file, earlier_settings};
 use crate::profile::Profile;
 use crate::report::replay::{self, Replay};
 use crate::report::{ReplayCache, directory_name_in};
@@ -24,11 +26,16 @@ use sim_store::shared_sort::SharedSort;
 const STATE: &str = "campaign.json";
 pub const PROFILE: &str = "profile.toml";
 pub const BASE_SCENARIO: &str = "ground.toml";
+/// The scenario as the user wrote it.
+const INPUT: &str = "input.toml";
 pub const TEXT_REPORT: &str = "report.txt";
 pub const HTML_REPORT: &str = "report.html";
 const FINDINGS: &str = "findings";
 /// The results of an earlier checker, which form a campaign directory of their own.
 const EARLIER: &str = "earlier-checker";
+
+/// The files that an archive gets as copies, because a campaign always has them.
+const SETTINGS: [&str; 4] = [STATE, PROFILE, BASE_SCENARIO, RECORD];
 
 /// Which subdirectories of findings to write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,7 +48,7 @@ pub(super) enum FindingsUpdate {
 
 /// A campaign directory, as given by `--out`.
 #[derive(Debug)]
-pub struct CampaignDir(PathBuf);
+pub struct CampaignDir(OwnedFiles);
 
 pub struct OpenedCampaign {
     pub dir: CampaignDir,
@@ -64,13 +71,23 @@ impl CampaignDir {
             return Ok(OpenedCampaign { dir, state: initial, archive: None });
         }
 
-        let dir = CampaignDir(path.to_owned());
-        let mut state = read_matching(path, campaign, &initial)?;
-        if state.is_of_earlier_checker() {
-            let archive = set_aside(path, state.version)?;
+        let dir = CampaignDir::at(path);
+        let stored = read_state(path)?;
+        check_same_search(path, &stored, &initial)?;
+        if stored.v < VERSION {
+            check_same_faults(path, campaign)?;
+            let archive = dir.set_aside(stored.v)?;
             dir.write_settings(campaign)?;
             dir.save(&initial)?;
             return Ok(OpenedCampaign { dir, state: initial, archive: Some(archive) });
+        }
+
+        let state_text = stored.to_json().map_err(cannot_write(path))?;
+        let (stored_campaign, mut state) = restore(path, stored)?;
+        check_same_settings(path, stored_campaign, campaign)?;
+        if dir.0.predates_record(STATE) {
+            dir.claim_findings(campaign, state.clone())?;
+            dir.0.claim(STATE, state_text.as_bytes())?;
         }
 
         // A resumed campaign may have a different path to the server, and a different last seed.
@@ -94,25 +111,41 @@ impl CampaignDir {
             return Err(CampaignError::NotEmpty(path.to_owned()));
         }
 
-        let dir = CampaignDir(path.to_owned());
+        let dir = CampaignDir(OwnedFiles::create(path)?);
         dir.write_settings(campaign)?;
         Ok(dir)
     }
 
+    /// Returns the directory of an existing campaign, without reading or changing it.
+    #[must_use]
+    pub fn at(path: &Path) -> CampaignDir {
+        CampaignDir(OwnedFiles::at(path))
+    }
+
     fn write_settings(&self, campaign: &Campaign) -> CampaignResult<()> {
-        // The profile comes last, because its version identifies an earlier base scenario.
-        if let Some(base) = &campaign.ground {
-            self.write(BASE_SCENARIO, &replay::text(base.file()))?;
+        match &campaign.ground {
+            Some(base) => self.0.overwrite(BASE_SCENARIO, &replay::text(base.file()))?,
+            None => self.0.vacate(BASE_SCENARIO)?,
         }
-        self.write(PROFILE, &campaign.profile.to_toml())
+        self.0.overwrite(PROFILE, &campaign.profile.to_toml())
+    }
+
+    /// Stores the user's text of the base scenario.
+    pub fn write_input(&self, text: &str) -> CampaignResult<()> {
+        self.0.write(INPUT, text)
     }
 
     pub fn path(&self) -> &Path {
-        &self.0
+        self.0.root()
+    }
+
+    /// Returns the user's files that have been in the way so far.
+    pub fn kept_files(&self) -> Vec<KeptFile> {
+        self.0.kept().clone()
     }
 
     pub fn findings(&self) -> PathBuf {
-        self.0.join(FINDINGS)
+        self.path().join(FINDINGS)
     }
 
     /// Returns the name of a finding's subdirectory.
@@ -120,32 +153,33 @@ impl CampaignDir {
         directory_name_in(&self.findings(), finding, all)
     }
 
-    /// Writes a file atomically, creating its parent directories.
-    pub fn write(&self, name: &str, text: &str) -> CampaignResult<()> {
-        let path = self.0.join(name);
-        if let Some(parent) = path.parent() {
-            fs::create_dir_all(parent).map_err(cannot_write(&path))?;
+    /// Writes a report, and returns its path, which differs from `name` if the user's file is there.
+    pub fn write_report(&self, name: &str, text: &str) -> CampaignResult<PathBuf> {
+        // Scripts read the verdict from this path, and the report of an earlier release is most
+        // likely unedited. It cannot be reproduced to prove that, so a copy is kept.
+        if self.0.predates_record(name) {
+            self.0.overwrite(name, text)?;
+        } else {
+            self.0.write(name, text)?;
         }
-        atomic_file::replace(&path, |file| file.write_all(text.as_bytes()))
-            .map_err(cannot_write(&path))
+        Ok(self.0.written_path(name))
     }
 
     /// Appends a line to the comment header of a finding's scenario.
     pub fn annotate(&self, finding: &str, line: &str) -> CampaignResult<()> {
         let name = format!("{FINDINGS}/{finding}/scenario.toml");
-        let path = self.0.join(&name);
+        let path = self.0.written_path(&name);
         let text = fs::read_to_string(&path).map_err(cannot_write(&path))?;
 
         let comments = text.split_inclusive('\n').take_while(|line| line.starts_with('#'));
         let (header, body) = text.split_at(comments.map(str::len).sum());
-        self.write(&name, &[header, line, body].concat())
+        self.0.write(&name, &[header, line, body].concat())
     }
 
     pub(super) fn save(&self, state: &CampaignState) -> CampaignResult<()> {
-        let text = serde_json::to_string(&CampaignFile::from(state))
-            .map_err(io::Error::from)
-            .map_err(cannot_write(&self.0.join(STATE)))?;
-        self.write(STATE, &text)
+        let text =
+            CampaignFile::from(state).to_json().map_err(cannot_write(&self.path().join(STATE)))?;
+        self.0.overwrite(STATE, &text)
     }
 
     /// Writes a subdirectory for each finding.
@@ -160,93 +194,148 @@ impl CampaignDir {
         let names: Vec<String> =
             findings.iter().map(|finding| self.finding_name(finding, findings)).collect();
         if update == FindingsUpdate::ReplaceAll {
-            self.remove_findings_except(&names);
+            self.remove_findings_except(&names)?;
         }
 
         for (finding, name) in findings.iter().zip(&names) {
             if update == FindingsUpdate::AddNew && self.findings().join(name).exists() {
                 continue;
             }
-
-            let hits = state.tally.broken.get(&finding.signature).map_or(0, |hits| hits.count);
-            let frequency = (hits, state.tally.plans);
-            let Replay { scenario, timeline } = replay::explained_with(finding, frequency, replays);
-            self.write(&format!("{FINDINGS}/{name}/scenario.toml"), &scenario)?;
-            self.write(&format!("{FINDINGS}/{name}/timeline.txt"), &timeline)?;
-
-            let unshrunk = replay::text(&campaign.plan(finding.seed));
-            self.write(&format!("{FINDINGS}/{name}/first.toml"), &unshrunk)?;
+            for (file, text) in finding_files(campaign, state, finding, replays) {
+                self.0.write(&format!("{FINDINGS}/{name}/{file}"), &text)?;
+            }
         }
         Ok(())
     }
 
-    fn remove_findings_except(&self, names: &[String]) {
-        let Ok(entries) = fs::read_dir(self.findings()) else { return };
+    fn remove_findings_except(&self, names: &[String]) -> CampaignResult<()> {
+        let Ok(entries) = fs::read_dir(self.findings()) else { return Ok(()) };
         for entry in entries.flatten() {
-            let is_finding = entry.path().join("scenario.toml").exists();
-            let is_current = names.iter().any(|name| *name == entry.file_name().to_string_lossy());
-            if is_finding && !is_current {
-                let _ = fs::remove_dir_all(entry.path());
+            let name = entry.file_name().to_string_lossy().into_owned();
+            if !names.contains(&name) {
+                self.0.remove_directory(&format!("{FINDINGS}/{name}"))?;
             }
         }
+        Ok(())
+    }
+
+    /// Identifies the unchanged findings in a directory without a record, by rendering them again.
+    fn claim_findings(&self, campaign: &Campaign, mut state: CampaignState) -> CampaignResult<()> {
+        let replays = ReplayCache::default();
+        let (findings, _) = state.stored_findings(&replays);
+        for finding in &findings {
+            let name = self.finding_name(finding, &findings);
+            for (file, text) in finding_files(campaign, &state, finding, &replays) {
+                self.0.claim(&format!("{FINDINGS}/{name}/{file}"), text.as_bytes())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Moves an earlier checker's results to a subdirectory, and returns its path.
+    ///
+    /// The state file is copied and stays in place until the caller replaces it, so an interrupted
+    /// move is simply repeated.
+    fn set_aside(&self, version: u32) -> CampaignResult<PathBuf> {
+        let dir = self.path();
+        let mut archive = dir.join(EARLIER);
+        // The default archive may already hold the results of yet another version.
+        if read_state(&archive).is_ok_and(|stored| stored.v != version) {
+            archive = dir.join(format!("{EARLIER}-{version}"));
+        }
+        fs::create_dir_all(&archive).map_err(cannot_write(&archive))?;
+
+        // An interrupted attempt may have copied the settings and then updated the originals.
+        let is_repeated = fs::read(archive.join(STATE)).ok() == fs::read(dir.join(STATE)).ok();
+        for name in SETTINGS {
+            let original = dir.join(name);
+            let copy = archive.join(name);
+            if !original.exists() || (is_repeated && copy.exists()) {
+                continue;
+            }
+            let bytes = fs::read(original).map_err(cannot_write(&archive))?;
+            if fs::read(&copy).is_ok_and(|existing| existing != bytes) {
+                return Err(CampaignError::ArchiveInUse(archive));
+            }
+            atomic_file::replace(&copy, |file| file.write_all(&bytes))
+                .map_err(cannot_write(&archive))?;
+        }
+
+        let mut results = vec![FINDINGS.to_owned()];
+        for name in [HTML_REPORT, TEXT_REPORT] {
+            results.extend([name.to_owned(), variant(name, "new", 1)]);
+        }
+        // A file of this name that `sim` has not written may be the scenario that is being run.
+        if self.0.is_owned(INPUT) {
+            results.push(INPUT.to_owned());
+        }
+        for name in results {
+            let original = dir.join(&name);
+            if original.exists() {
+                atomic_file::rename(&original, &archive.join(name))
+                    .map_err(cannot_write(&archive))?;
+            }
+        }
+
+        // The originals may be replaced now that the archive has them.
+        for name in [STATE, PROFILE, BASE_SCENARIO] {
+            if let Ok(copy) = fs::read(archive.join(name)) {
+                self.0.claim(name, &copy)?;
+            }
+        }
+        Ok(archive)
     }
 }
 
-/// Moves an earlier checker's results from `dir` to a subdirectory, and returns its path.
-///
-/// The state file is copied and stays in place until the caller replaces it, so an interrupted move
-/// is simply repeated.
-fn set_aside(dir: &Path, version: u32) -> CampaignResult<PathBuf> {
-    let mut archive = dir.join(EARLIER);
-    // The default archive may already hold the results of yet another version.
-    if read(&archive).is_ok_and(|(_, state)| state.version != version) {
-        archive = dir.join(format!("{EARLIER}-{version}"));
-    }
-    fs::create_dir_all(&archive).map_err(cannot_write(&archive))?;
+/// Returns the name and the contents of each file in a finding's subdirectory.
+fn finding_files(
+    campaign: &Campaign,
+    state: &CampaignState,
+    finding: &Finding,
+    replays: &ReplayCache,
+) -> [(&'static str, String); 3] {
+    let hits = state.tally.broken.get(&finding.signature).map_or(0, |hits| hits.count);
+    let frequency = (hits, state.tally.plans);
+    let Replay { scenario, timeline } = replay::explained_with(finding, frequency, replays);
+    let unshrunk = state.case_text(campaign, finding.seed);
+    [("scenario.toml", scenario), ("timeline.txt", timeline), ("first.toml", unshrunk)]
+}
 
-    // Copy the files that define the campaign. An interrupted attempt may have copied the settings
-    // and then updated the originals.
-    let is_repeated = fs::read(archive.join(STATE)).ok() == fs::read(dir.join(STATE)).ok();
-    for name in [STATE, PROFILE, BASE_SCENARIO] {
-        let original = dir.join(name);
-        let copy = archive.join(name);
-        if !original.exists() || (is_repeated && copy.exists()) {
-            continue;
-        }
-        let bytes = fs::read(original).map_err(cannot_write(&archive))?;
-        if fs::read(&copy).is_ok_and(|existing| existing != bytes) {
-            return Err(CampaignError::ArchiveInUse(archive));
-        }
-        atomic_file::replace(&copy, |file| file.write_all(&bytes))
-            .map_err(cannot_write(&archive))?;
-    }
+/// Returns the user's text of the base scenario, if the campaign in `path` has stored it.
+pub fn input(path: &Path) -> Option<String> {
+    fs::read_to_string(path.join(INPUT)).ok()
+}
 
-    // Move the results.
-    for name in [FINDINGS, HTML_REPORT, TEXT_REPORT] {
-        let original = dir.join(name);
-        if original.exists() {
-            atomic_file::rename(&original, &archive.join(name)).map_err(cannot_write(&archive))?;
-        }
-    }
-    Ok(archive)
+/// Returns the stored text of an unshrunk test case. `id` is its argument of `--show`.
+pub fn stored_case(path: &Path, id: &str) -> CampaignResult<Option<String>> {
+    Ok(read_state(path)?.case_texts.remove(id))
 }
 
 /// Returns the profile of the campaign in `path`, if there is one.
 pub fn profile(path: &Path) -> Option<Profile> {
-    let bytes = fs::read(path.join(PROFILE)).ok()?;
-    Profile::read(PROFILE, &bytes).ok()
+    read_profile(path).ok()
 }
 
 /// Loads the campaign in `path` and its saved state.
 fn read(path: &Path) -> CampaignResult<(Campaign, CampaignState)> {
-    let text = fs::read_to_string(path.join(STATE)).map_err(|error| not_resumable(path, error))?;
-    let stored = CampaignFile::parse(&text).map_err(|error| not_resumable(path, error))?;
+    restore(path, read_state(path)?)
+}
 
-    let profile_path = path.join(PROFILE);
-    let profile_bytes = fs::read(&profile_path).map_err(|error| not_resumable(path, error))?;
+fn read_state(path: &Path) -> CampaignResult<CampaignFile> {
+    let text = fs::read_to_string(path.join(STATE)).map_err(|error| not_resumable(path, error))?;
+    CampaignFile::parse(&text).map_err(|error| not_resumable(path, error))
+}
+
+fn read_profile(path: &Path) -> CampaignResult<Profile> {
+    let file = path.join(PROFILE);
+    let bytes = fs::read(&file).map_err(|error| not_resumable(path, error))?;
+    Profile::read(&file.display().to_string(), &bytes).map_err(CampaignError::Rejected)
+}
+
+/// Combines the parsed state file with the settings in `path`.
+fn restore(path: &Path, stored: CampaignFile) -> CampaignResult<(Campaign, CampaignState)> {
+    let profile = read_profile(path)?;
     let base = read_base_scenario(path)?;
-    let profile = Profile::read(&profile_path.display().to_string(), &profile_bytes)
-        .map_err(CampaignError::Rejected)?;
 
     let mut campaign = Campaign { profile, ground: base };
     if let Some(bounds) = stored.exhaustive.clone() {
@@ -268,36 +357,57 @@ fn not_resumable(path: &Path, reason: impl ToString) -> CampaignError {
     CampaignError::NotResumable { path: path.to_owned(), reason: reason.to_string() }
 }
 
-/// Loads the saved state in `path`. Fails unless its settings equal those of `campaign` and
-/// `requested`.
-fn read_matching(
+/// Fails unless the stored campaign has the requested server, bounds, first seed and shard.
+fn check_same_search(
     path: &Path,
-    campaign: &Campaign,
+    stored: &CampaignFile,
     requested: &CampaignState,
-) -> CampaignResult<CampaignState> {
-    let (mut stored_campaign, stored_state) = read(path)?;
-    check_same_server(path, stored_state.server.as_ref(), requested.server.as_ref())?;
-    if stored_state.is_of_earlier_checker() {
-        earlier_settings::update(&mut stored_campaign, stored_state.version, campaign);
-    }
-    if stored_state.exhaustive != requested.exhaustive {
+) -> CampaignResult<()> {
+    check_same_server(path, stored.server.as_ref(), requested.server.as_ref())?;
+    if stored.exhaustive != requested.exhaustive {
         return Err(mismatch(path, CampaignSetting::Bounds));
     }
-    if stored_campaign.ground != campaign.ground {
+
+    // An exhaustive search derives its first number from the scenario, in a way that has changed.
+    let compares_first = stored.v == VERSION || stored.exhaustive.is_none();
+    let shard = |tried: &TriedSeeds| (compares_first.then_some(tried.first), tried.part);
+    if !stored.tried.iter().map(shard).eq(requested.tried.iter().map(shard)) {
+        return Err(mismatch(path, CampaignSetting::Seeds));
+    }
+    Ok(())
+}
+
+/// Fails unless both campaigns have the same scenario and profile.
+fn check_same_settings(
+    path: &Path,
+    mut stored: Campaign,
+    requested: &Campaign,
+) -> CampaignResult<()> {
+    if stored.ground != requested.ground {
         return Err(mismatch(path, CampaignSetting::Scenario));
     }
 
-    // Exclude the search space from the comparison of the profiles. Its bounds were compared above,
-    // and an earlier release numbered its schedules differently.
-    stored_campaign.profile.exhaustive.clone_from(&campaign.profile.exhaustive);
-    if stored_campaign.profile != campaign.profile {
+    // The search space is compared by its bounds.
+    stored.profile.exhaustive.clone_from(&requested.profile.exhaustive);
+    if stored.profile != requested.profile {
         return Err(mismatch(path, CampaignSetting::Profile));
     }
+    Ok(())
+}
 
-    if !stored_state.shards().eq(requested.shards()) {
-        return Err(mismatch(path, CampaignSetting::Seeds));
+/// Compares the profile of a campaign in an older format, apart from the model and its rules.
+///
+/// The same command can now select another model, or give another base scenario. Neither is
+/// compared, which is safe because none of the stored results is reused.
+fn check_same_faults(path: &Path, requested: &Campaign) -> CampaignResult<()> {
+    let mut stored = read_profile(path)?;
+    stored.version = requested.profile.version;
+    stored.rules.clone_from(&requested.profile.rules);
+    stored.exhaustive.clone_from(&requested.profile.exhaustive);
+    if stored != requested.profile {
+        return Err(mismatch(path, CampaignSetting::Profile));
     }
-    Ok(stored_state)
+    Ok(())
 }
 
 fn mismatch(path: &Path, setting: CampaignSetting) -> CampaignError {

@@ -10,7 +10,7 @@ use crate::campaign::dedup::unless_cancelled;
 use crate::causes::{Evidence, EvidenceDepth};
 use crate::driver::error::CampaignResult;
 use crate::driver::observer::{CampaignActivity, CampaignObserver};
-use crate::driver::search::CampaignRun;
+use crate::driver::search::{CampaignRun, UnfinishedWork};
 use crate::report;
 use crate::trial::PhaseProgress;
 use sim_runner::runner::cancellation;
@@ -25,15 +25,7 @@ impl CampaignRun {
         limit: Option<Duration>,
         observer: &mut dyn CampaignObserver,
     ) -> CampaignResult<()> {
-        let broken = self.state.verdict(&self.campaign, self.fail_on).broken;
-        let mut queue = report::worst_findings(findings, &broken);
-        if depth == EvidenceDepth::Full {
-            let others: Vec<_> =
-                findings.iter().filter(|finding| !queue.contains(finding)).collect();
-            queue.extend(others);
-        }
-        queue.retain(|finding| self.lacks_evidence(finding, depth));
-
+        let queue = self.findings_to_examine(findings, depth);
         let progress = Arc::new(PhaseProgress::default());
         progress.add_work(queue.len());
         let activity = observer.begin(CampaignActivity::RerunningFindings(Arc::clone(&progress)));
@@ -52,7 +44,36 @@ impl CampaignRun {
 
         self.state.evidence.extend(gathered);
         self.state.attach_evidence(findings, &self.replays);
-        self.save()
+        self.save_progress()
+    }
+
+    /// Returns the experiments that a cancellation has left.
+    pub(super) fn remaining_experiments(
+        &self,
+        findings: &[Finding],
+        depth: EvidenceDepth,
+    ) -> Option<UnfinishedWork> {
+        if !self.token.is_cancelled() {
+            return None;
+        }
+        let count = self.findings_to_examine(findings, depth).len();
+        (count > 0).then_some(UnfinishedWork::Experiments(count))
+    }
+
+    fn findings_to_examine<'a>(
+        &self,
+        findings: &'a [Finding],
+        depth: EvidenceDepth,
+    ) -> Vec<&'a Finding> {
+        let broken = self.state.verdict(&self.campaign, self.fail_on).broken;
+        let mut queue = report::worst_findings(findings, &broken);
+        if depth == EvidenceDepth::Full {
+            let others: Vec<_> =
+                findings.iter().filter(|finding| !queue.contains(finding)).collect();
+            queue.extend(others);
+        }
+        queue.retain(|finding| self.lacks_evidence(finding, depth));
+        queue
     }
 
     pub(super) fn evidence_depth(&self) -> EvidenceDepth {

@@ -1,6 +1,7 @@
 //! The format of `campaign.json`, including the forms that older builds wrote.
 
 use std::collections::BTreeMap;
+use std::io;
 
 use serde::{Deserialize, Serialize};
 
@@ -35,17 +36,17 @@ pub(super) const VERSION: u32 = MODEL_REVISION + 5;
 const LAST_WITH_ORIGINAL_NUMBERING: u32 = 5;
 /// The last format version whose exhaustive searches use [`Numbering::HostAliases`].
 const LAST_WITH_HOST_ALIASES: u32 = 10;
-/// The program version. Seeds and results are not comparable across versions.
-const PROGRAM: &str = env!("CARGO_PKG_VERSION");
 
 /// The serialised form of [`CampaignState`].
 #[derive(Serialize, Deserialize)]
 pub(super) struct CampaignFile {
-    v: u32,
+    pub(super) v: u32,
+    /// The package version of the last writer. It is only informational.
+    #[serde(default)]
     program: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) exhaustive: Option<SearchBounds>,
-    tried: Vec<TriedSeeds>,
+    pub(super) tried: Vec<TriedSeeds>,
     tally: Tally,
     cut: Vec<StoredShrink>,
     #[serde(default)]
@@ -57,7 +58,11 @@ pub(super) struct CampaignFile {
     #[serde(default)]
     found: Vec<StoredFinding>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    server: Option<ServerRecord>,
+    pub(super) server: Option<ServerRecord>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) case_texts: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    interrupted: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -144,26 +149,23 @@ impl StoredFinding {
 }
 
 impl CampaignFile {
-    /// Parses the file, unless an incompatible build has written it.
+    /// Parses the file, unless its format is unknown.
     pub(super) fn parse(text: &str) -> Result<CampaignFile, String> {
-        /// The version fields, which are checked before parsing the rest of the file.
+        /// The format version, which is checked before parsing the rest of the file.
         #[derive(Deserialize)]
         struct FormatHead {
             v: u32,
-            program: String,
         }
 
         let head: FormatHead = serde_json::from_str(text).map_err(|error| error.to_string())?;
         if !(1..=VERSION).contains(&head.v) {
             return Err(format!("its format version {} is not supported", head.v));
         }
-        if head.program != PROGRAM {
-            return Err(format!(
-                "it was created by sim {}, but this is sim {PROGRAM}",
-                head.program
-            ));
-        }
         serde_json::from_str(text).map_err(|error| error.to_string())
+    }
+
+    pub(super) fn to_json(&self) -> io::Result<String> {
+        Ok(serde_json::to_string(self)?)
     }
 
     pub(super) fn numbering(&self) -> Numbering {
@@ -191,7 +193,7 @@ impl From<&CampaignState> for CampaignFile {
         CampaignFile {
             // Violations are always written as IDs, which version 1 lacks.
             v: state.generation(),
-            program: PROGRAM.to_owned(),
+            program: env!("CARGO_PKG_VERSION").to_owned(),
             exhaustive: state.exhaustive.clone(),
             tried: state.tried.clone(),
             tally: state.tally.clone(),
@@ -201,6 +203,8 @@ impl From<&CampaignState> for CampaignFile {
             script_lines: state.script_lines.clone(),
             found: found.collect(),
             server: state.server.clone(),
+            case_texts: state.case_texts.clone(),
+            interrupted: state.was_interrupted,
         }
     }
 }
@@ -221,6 +225,8 @@ impl From<CampaignFile> for CampaignState {
             script: file.script,
             script_lines: file.script_lines,
             server: file.server,
+            case_texts: file.case_texts,
+            was_interrupted: file.interrupted,
         }
     }
 }

@@ -23,6 +23,8 @@ use sim_store::rng::Seed;
 pub struct PromiseAnswer {
     /// Whether the first failure has been shrunk, successfully or not.
     is_examined: bool,
+    /// Whether a cancellation has ended the search for a remedy to the first counterexample.
+    pub(super) is_candidate_cancelled: bool,
     pub counterexample: Option<Finding>,
     pub remedy: Option<RemedyReport>,
 }
@@ -132,7 +134,7 @@ impl CampaignRun {
     }
 
     fn show_candidate_remedy(
-        &self,
+        &mut self,
         finding: &Finding,
         limit: Option<Duration>,
         observer: &mut dyn CampaignObserver,
@@ -147,7 +149,10 @@ impl CampaignRun {
             token.apply_in(&self.jobs, || self.campaign.first_remedy(finding, &token, &progress));
         drop(activity);
 
-        let Some(candidate) = candidate else { return Ok(()) };
+        let Some(candidate) = candidate else {
+            self.answer.is_candidate_cancelled = self.token.is_cancelled();
+            return Ok(());
+        };
         observer.candidate_remedy(&candidate).map_err(CampaignError::Output)
     }
 

@@ -69,7 +69,17 @@ impl CampaignRun {
         };
         let failure =
             self.token.apply_in(&self.jobs, || self.campaign.unchecked_failure(&lines, run));
-        self.state.tally.failed_step = failure;
+        if !self.token.is_cancelled() {
+            self.state.tally.failed_step = failure;
+        }
+    }
+
+    /// Returns the run of the script as written, if a cancellation has left it without a result.
+    pub(super) fn remaining_script_run(&self) -> Option<UnfinishedWork> {
+        let is_left = self.token.is_cancelled()
+            && self.state.script.is_none()
+            && self.campaign.script().is_some();
+        is_left.then_some(UnfinishedWork::ScriptAsWritten)
     }
 
     /// Injects faults during the script, once all other test cases have run. Returns unfinished work
@@ -95,15 +105,21 @@ impl CampaignRun {
         let activity = observer.begin(CampaignActivity::SearchingScript(Arc::clone(&progress)));
         let search = || self.campaign.search_exposure(&state.tally, &state.script_lines, &progress);
         let mut exposure = self.token.with_timeout(limit).apply_in(&self.jobs, search);
-        if let Some(exposure) = &mut exposure {
-            self.token.apply_in(&self.jobs, || self.explain_replays(exposure));
+        let is_interrupted = self.token.is_cancelled();
+        match &mut exposure {
+            Some(exposure) if is_interrupted => {
+                exposure.is_cut_short = true;
+                exposure.is_interrupted = true;
+            }
+            // These few runs ignore the token, because their results are stored as final.
+            Some(exposure) => self.jobs.install(|| self.explain_replays(exposure)),
+            None => {}
         }
         drop(activity);
 
-        let is_cut_short = exposure.as_ref().is_some_and(|exposure| exposure.is_cut_short);
         self.state.tally.exposure = exposure;
-        self.save()?;
-        Ok((is_cut_short && self.token.is_cancelled()).then_some(UnfinishedWork::Script))
+        self.save_progress()?;
+        Ok(is_interrupted.then_some(UnfinishedWork::Script))
     }
 
     /// Takes the reason of a window from its replay, if the layout has none.

@@ -74,6 +74,8 @@ pub enum UnfinishedWork {
         count: u64,
         next_seed: Seed,
     },
+    /// The run of the script without faults.
+    ScriptAsWritten,
     Remedy,
     /// The faults during the script.
     Script,
@@ -82,6 +84,8 @@ pub enum UnfinishedWork {
         uncovered: usize,
         violations: usize,
     },
+    /// The number of findings that lack their experiments.
+    Experiments(usize),
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -177,7 +181,12 @@ impl CampaignRun {
         let analysis_limit = time_left(limits.time, watch);
         let mut outcome = if self.has_stopped_early() {
             let findings = Vec::from_iter(self.answer.counterexample.clone());
-            CampaignOutcome { findings, unfinished: Vec::new() }
+            let mut unfinished =
+                Vec::from_iter(self.remaining_experiments(&findings, EvidenceDepth::Cause));
+            if self.answer.is_candidate_cancelled {
+                unfinished.push(UnfinishedWork::Remedy);
+            }
+            CampaignOutcome { findings, unfinished }
         } else {
             self.analyse(self.state.is_sharded(), analysis_limit, observer)?
         };
@@ -186,6 +195,7 @@ impl CampaignRun {
         if end == RoundEnd::Cancelled {
             outcome.unfinished.insert(0, self.remaining_search(limits, watch));
         }
+        self.save_outcome(&outcome)?;
 
         let cases = self.state.tally.plans - cases_before;
         let analysing = watch.elapsed().saturating_sub(searching);
@@ -222,7 +232,7 @@ impl CampaignRun {
         self.run_script()?;
         // A fault adds nothing to a procedure that fails by itself.
         if self.campaign.has_failing_procedure() {
-            self.save()?;
+            self.save_progress()?;
             return Ok((Duration::ZERO, RoundEnd::Finished));
         }
 
@@ -366,13 +376,13 @@ impl CampaignRun {
             progress.finished_cases.fetch_add(size as u64, Ordering::Relaxed);
             progress.violations.store(self.state.tally.broken.len() as u64, Ordering::Relaxed);
             if since_save.elapsed() > SAVE_INTERVAL {
-                self.save()?;
+                self.save_progress()?;
                 since_save = Stopwatch::start();
             }
         };
 
         drop(activity);
-        self.save()?;
+        self.save_progress()?;
         Ok(end)
     }
 
@@ -423,6 +433,25 @@ impl CampaignRun {
         }
         let next_seed = self.state.next_seeds(1, limits.last).pop().unwrap_or(Seed(0));
         UnfinishedWork::Cases { count: self.state.remaining(limits.last), next_seed }
+    }
+
+    /// Stores the state, and whether `outcome` leaves any work.
+    pub(super) fn save_outcome(&mut self, outcome: &CampaignOutcome) -> CampaignResult<()> {
+        // The work that an earlier version has left is never finished.
+        if !self.state.is_of_earlier_checker() {
+            self.state.was_interrupted = !outcome.unfinished.is_empty();
+        }
+        self.save_progress()
+    }
+
+    /// Stores the state together with the test cases that its report names.
+    pub(super) fn save_progress(&mut self) -> CampaignResult<()> {
+        // The results come first, because little time is left after a signal.
+        self.save()?;
+        if self.dir.is_some() && self.state.store_named_cases(&self.campaign) {
+            self.save()?;
+        }
+        Ok(())
     }
 
     /// Stores the state, if the campaign has a directory.

@@ -49,15 +49,21 @@ impl CampaignRun {
         let remedy_limit = time_left(limit, watch).map(|left| left / 4 * 3);
         let unfinished_remedy = self.show_remedy(lacks_shards, remedy_limit, observer)?;
         let left = time_left(limit, watch);
-        let CampaignOutcome { mut findings, mut unfinished } =
+        let CampaignOutcome { mut findings, unfinished: unfinished_shrinking } =
             self.shrink_within(FailureScope::All, left.map(shrinking_share), left, observer)?;
-        if let Some(earlier) = unfinished_script.or(unfinished_remedy) {
-            unfinished = vec![earlier];
-        }
+        let depth = self.evidence_depth();
+        self.examine(&mut findings, depth, time_left(limit, watch), observer)?;
 
-        self.examine(&mut findings, self.evidence_depth(), time_left(limit, watch), observer)?;
-        self.write_findings(&findings, FindingsUpdate::ReplaceAll)?;
-        Ok(CampaignOutcome { findings, unfinished })
+        let mut unfinished = Vec::from_iter(self.remaining_script_run());
+        unfinished.extend(unfinished_script);
+        unfinished.extend(unfinished_remedy);
+        unfinished.extend(unfinished_shrinking);
+        unfinished.extend(self.remaining_experiments(&findings, depth));
+
+        let outcome = CampaignOutcome { findings, unfinished };
+        self.save_outcome(&outcome)?;
+        self.write_findings(&outcome.findings, FindingsUpdate::ReplaceAll)?;
+        Ok(outcome)
     }
 
     /// Reports the findings that break a promise or are new. Without promises, it also reports
@@ -114,7 +120,7 @@ impl CampaignRun {
             self.state.attach_evidence(&mut findings, &self.replays);
             self.check_host()?;
 
-            self.save()?;
+            self.save_progress()?;
             // Write new findings immediately. They are rewritten at the end with the final counts.
             self.write_findings(&findings, FindingsUpdate::AddNew)?;
 

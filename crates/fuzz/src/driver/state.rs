@@ -34,6 +34,10 @@ pub struct CampaignState {
     pub(super) script_lines: Vec<usize>,
     /// The real server on which the test cases ran, or `None` for the model.
     pub server: Option<ServerRecord>,
+    /// The unshrunk test cases that reports name, by their argument of `--show`.
+    pub(super) case_texts: BTreeMap<String, String>,
+    /// Whether a cancellation has left work that no later run has finished.
+    pub was_interrupted: bool,
 }
 
 impl CampaignState {
@@ -59,6 +63,8 @@ impl CampaignState {
                 .map(BaseScenario::line_numbers)
                 .unwrap_or_default(),
             server: None,
+            case_texts: BTreeMap::new(),
+            was_interrupted: false,
         }
     }
 
@@ -151,7 +157,8 @@ impl CampaignState {
     pub fn verdict(&self, campaign: &Campaign, fail_on: FailOn) -> CampaignVerdict {
         let mut verdict = CampaignVerdict::of(campaign, &self.tally, self.script.clone());
         verdict.fail_on = fail_on;
-        verdict.lacks_cases = !self.gaps().is_empty() || !self.tally.incomplete.is_empty();
+        verdict.lacks_cases =
+            self.was_interrupted || !self.gaps().is_empty() || !self.tally.incomplete.is_empty();
         let sample = selection::sample(&self.tally, &self.shrink_cache);
         let attempts = self.shrink_cache.shrunk.iter().filter(|(_, shrunk)| shrunk.is_none());
         verdict.dismissed = attempts
@@ -159,8 +166,7 @@ impl CampaignState {
             .filter(|signature| sample.iter().all(|(other, _)| other != signature))
             .collect();
         if self.is_of_earlier_checker() {
-            // These results are no evidence for today's promises, and may not have counted them.
-            verdict.promises.clear();
+            verdict.use_stored_promises(&self.tally, self.version);
         }
         verdict
     }
@@ -186,11 +192,6 @@ impl CampaignState {
         self.tally.merge(tally);
     }
 
-    /// Returns the first seed and the shard of each seed range.
-    pub(super) fn shards(&self) -> impl Iterator<Item = (u64, SeedShard)> {
-        self.tried.iter().map(|tried| (tried.first, tried.part))
-    }
-
     /// Returns true if both campaigns have tried the same seed.
     pub(super) fn overlaps(&self, other: &CampaignState) -> bool {
         self.tried.iter().any(|left| other.tried.iter().any(|right| left.overlaps(*right)))
@@ -202,6 +203,8 @@ impl CampaignState {
         self.tally.merge(&shard.tally);
         self.shrink_cache.shrunk.extend(shard.shrink_cache.shrunk);
         self.evidence.extend(shard.evidence);
+        self.case_texts.extend(shard.case_texts);
+        self.was_interrupted |= shard.was_interrupted;
         self.script = self.script.take().or(shard.script);
 
         if self.is_of_earlier_checker() {

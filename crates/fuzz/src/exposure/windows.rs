@@ -43,6 +43,7 @@ pub(super) fn summarise(
         windows: windows(false),
         outages: windows(true),
         is_cut_short: reached.iter().any(|&points| points < survey.points.len()),
+        is_interrupted: false,
         hang: hang.map(|outcome| merger.example(outcome)),
         aborted: outcomes.iter().filter(|outcome| outcome.is_aborted).count(),
         failed_line: survey.failed_step.map(|step| merger.line(step)),

@@ -61,7 +61,6 @@ impl BaseScenario {
     pub(super) fn derived_from(self, original: &BaseScenario) -> BaseScenario {
         BaseScenario {
             input: original.input.clone().or_else(|| Some(Arc::new(original.file.clone()))),
-            earlier_file: original.earlier_file.clone(),
             source: original.source.clone(),
             ..self
         }
@@ -111,7 +110,6 @@ impl BaseScenario {
             script: None,
             procedure: None,
             input: None,
-            earlier_file: None,
             source: None,
         };
         base.read_script();
@@ -303,7 +301,6 @@ impl BaseScenario {
             script: None,
             procedure: None,
             input: None,
-            earlier_file: None,
             source: None,
         }
     }

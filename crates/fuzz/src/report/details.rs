@@ -10,7 +10,7 @@ use crate::report::figures::{self, CoverageGaps};
 use crate::report::harm::{describe_harm, harm_sentence};
 use crate::report::origin::origin;
 use crate::report::ranking::{RankedResult, ResultClass, heading, ranked};
-use crate::report::survival::SurvivalReport;
+use crate::report::survival::{SurvivalReport, full_paragraphs};
 use crate::report::{CampaignReport, ReplayCommand, directory_name_in, remedy, replay, summary};
 use crate::trial::harm::HarmFigure;
 use sim_scenario::units::plural;
@@ -29,7 +29,7 @@ pub(super) fn write(
         lines.push(String::new());
         lines.extend(remedy::text(remedy).trim_end().lines().map(str::to_owned));
     }
-    for paragraph in SurvivalReport::of(report).iter().flat_map(SurvivalReport::full_paragraphs) {
+    for paragraph in full_paragraphs(report) {
         lines.push(String::new());
         lines.extend(paragraph);
     }
@@ -103,6 +103,7 @@ fn scenario(report: &CampaignReport<'_>, finding: &Finding, folder: Option<&Path
     };
     let path =
         folder.join(directory_name_in(folder, finding, report.findings)).join("scenario.toml");
+    let path = report.context.alternatives.get(&path).unwrap_or(&path);
     vec![format!("  saved as {}", path.display())]
 }
 

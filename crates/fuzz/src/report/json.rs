@@ -14,7 +14,7 @@ use crate::remedy::{
     CounterexampleTest, Rejection, Remedy, RemedyReport, RemedyVerdict, ServiceTotals,
 };
 use crate::report::origin::is_confirmed;
-use crate::report::survival::SurvivalReport;
+use crate::report::survival::{ScriptReport, SurvivalReport};
 use crate::trial;
 
 use crate::report::explanation::ViolationExplanation;
@@ -110,8 +110,8 @@ pub fn results(report: &CampaignReport<'_>) -> Vec<Value> {
         "promises": promises(report),
         "domains": SurvivalReport::of(report).map(|survival| survival.domain_records()),
         "partial_cuts": SurvivalReport::of(report).map(|survival| survival.partial_cut_records()),
-        "during_script": SurvivalReport::of(report).and_then(|survival| survival.exposure_record()),
-        "procedure": SurvivalReport::of(report).and_then(|survival| survival.procedure_record()),
+        "during_script": ScriptReport::of(report).and_then(|script| script.exposure_record()),
+        "procedure": ScriptReport::of(report).and_then(|script| script.procedure_record()),
         "failed_step": tally.failed_step.as_ref().map(|failure| json!({ "line": failure.line, "step": failure.step, "text": failure.evidence })),
         "script_passed": report.verdict.script.as_ref().map(|script| *script == ScriptResult::Passed),
         "complete": !report.verdict.lacks_cases,

@@ -25,6 +25,7 @@ mod shortage;
 mod survival;
 pub mod verdict;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -61,6 +62,8 @@ pub struct ReportContext {
     pub replay: ReplayCommand,
     /// The file that contains the full report, if it is saved.
     pub details: Option<PathBuf>,
+    /// The file that was written instead of each one that the user has changed.
+    pub alternatives: BTreeMap<PathBuf, PathBuf>,
 }
 
 impl FuzzReport<'_> {

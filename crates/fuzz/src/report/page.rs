@@ -6,7 +6,7 @@ use crate::campaign::Finding;
 use crate::campaign::tally::Tally;
 use crate::report::ranking::{RankedResult, heading, ranked};
 use crate::report::replay::{self, Replay};
-use crate::report::survival::SurvivalReport;
+use crate::report::survival::full_paragraphs;
 use crate::report::{CampaignReport, FuzzReport, ReplayCache, ReportContext, details, remedy};
 use sim_runner::report::xml::Escaped;
 use sim_scenario::units::plural;
@@ -52,7 +52,7 @@ pub fn render(report: &CampaignReport<'_>) -> String {
             writeln!(out, "<pre tabindex=\"0\">{}</pre>", Escaped(remedy::text(remedy).trim_end()));
     }
 
-    for paragraph in SurvivalReport::of(report).iter().flat_map(SurvivalReport::full_paragraphs) {
+    for paragraph in full_paragraphs(report) {
         let _ = writeln!(out, "<pre tabindex=\"0\">{}</pre>", Escaped(&paragraph.join("\n")));
     }
 

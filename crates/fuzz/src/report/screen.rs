@@ -5,7 +5,7 @@ use textwrap::core::display_width;
 use crate::campaign::verdict::FailOn;
 use crate::report::layout::{COLUMNS, fitted, indented, printable};
 use crate::report::ranking::{RankedResult, ResultClass, ranked, worst_findings};
-use crate::report::survival::SurvivalReport;
+use crate::report::survival::{ScriptReport, SurvivalReport};
 use crate::report::{CampaignReport, entry, figures, remedy, summary};
 
 /// Leaves one line for the throughput on stderr, and one for the shell's prompt.
@@ -22,6 +22,13 @@ pub(super) fn lines(report: &CampaignReport<'_>) -> Vec<String> {
         return lines;
     }
     let mut lines = head(report);
+    let is_full = false;
+    for paragraph in
+        ScriptReport::stored(report).iter().flat_map(|script| script.paragraphs(is_full))
+    {
+        lines.push(String::new());
+        lines.extend(paragraph);
+    }
     let tail = tail(report);
 
     for (index, result) in results(report).iter().enumerate() {

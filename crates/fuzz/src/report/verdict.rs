@@ -8,7 +8,7 @@ use crate::campaign::tally::PromiseCount;
 use crate::campaign::verdict::{CampaignStatus, FailOn, PromiseResult};
 use crate::faults::kind::{FaultKind, FaultSource};
 use crate::report::layout::indented;
-use crate::report::survival::{SurvivalReport, numbered_step};
+use crate::report::survival::{ScriptReport, SurvivalReport, numbered_step};
 use crate::report::{CampaignReport, entry, list};
 use crate::trial::signature::Signature;
 use sim_runner::runner::interpreter::ALWAYS_PERIOD;
@@ -26,6 +26,14 @@ impl CampaignReport<'_> {
     /// Returns the verdict, with the number of failing test cases.
     #[must_use]
     pub fn headline(&self) -> String {
+        let headline = self.verdict_and_failed_step();
+        match self.verdict.earlier_format {
+            Some(format) => format!("{headline} (stored verdict, format {format})"),
+            None => headline,
+        }
+    }
+
+    fn verdict_and_failed_step(&self) -> String {
         let verdict = self.verdict_line();
         let Some(failure) = &self.tally.failed_step else { return verdict };
 
@@ -52,6 +60,9 @@ impl CampaignReport<'_> {
 
     fn verdict_line(&self) -> String {
         if let Some(headline) = SurvivalReport::of(self).and_then(|survival| survival.headline()) {
+            return headline;
+        }
+        if let Some(headline) = ScriptReport::stored(self).and_then(|script| script.headline()) {
             return headline;
         }
         let headline = self.bare_headline();
@@ -157,7 +168,7 @@ impl CampaignReport<'_> {
         };
 
         let PromiseCount { held, failed } = result.count;
-        let untested = self.tally.plans - held - failed;
+        let untested = self.tally.plans.saturating_sub(held).saturating_sub(failed);
         let mut counts = Vec::new();
         if result.fails_in_script {
             counts.push("failed in the script".to_owned());
@@ -172,7 +183,11 @@ impl CampaignReport<'_> {
         if counts.is_empty() {
             return "never checked".to_owned();
         }
-        if held + failed == 0 { list(&counts) } else { format!("{}; {when}", list(&counts)) }
+        // An earlier version may have checked the promise at another time.
+        if held + failed == 0 || self.verdict.earlier_format.is_some() {
+            return list(&counts);
+        }
+        format!("{}; {when}", list(&counts))
     }
 
     /// Returns a line for each promise, and one for the script if it has passed.
@@ -191,13 +206,13 @@ impl CampaignReport<'_> {
     /// window. Returns `None` if they have not run.
     #[must_use]
     pub fn exposure_summary(&self) -> Option<(String, String)> {
-        SurvivalReport::of(self)?.exposure_summary()
+        ScriptReport::of(self)?.exposure_summary()
     }
 
     /// Describes the fatal fault in a window that never closes.
     #[must_use]
     pub fn exposure_after_script(&self) -> Option<String> {
-        SurvivalReport::of(self)?.exposure_after_script()
+        ScriptReport::of(self)?.exposure_after_script()
     }
 
     /// Returns the entries of the findings that break one promise.

@@ -10,7 +10,7 @@ use std::path::Path;
 use crate::cli::args::{ComparisonStage, SearchArgs};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::fuzz::comparison::output::{ComparisonOutput, StagePrinter};
-use crate::cli::fuzz::{INCOMPLETE, on_server, parse_time_limit, show};
+use crate::cli::fuzz::{INCOMPLETE, NOT_STARTED, on_server, parse_time_limit, show, status};
 use crate::cli::progress::Progress;
 use crate::cli::signal::Signals;
 use crate::cli::{input, jobs};
@@ -32,10 +32,14 @@ pub(super) fn run(
     out: &mut dyn io::Write,
 ) -> CliResult {
     let limit = args.time.as_deref().map(parse_time_limit).transpose()?;
-    let builds = probe(new_path, baseline_path)?;
-    let campaign = super::campaign(args, builds.new.server())?;
+    let signals = Signals::watch();
+    let (builds, campaign) = signals.abort_during(NOT_STARTED, || {
+        let builds = probe(new_path, baseline_path)?;
+        let campaign = super::campaign(args, builds.new.server())?;
+        Ok((builds, campaign))
+    })?;
     let stages = search_stages(args, &builds, &campaign)?;
-    let suite = suite::load(args, &builds)?;
+    let suite = signals.abort_during(NOT_STARTED, || suite::load(args, &builds))?;
     show::note_unsaved_input(args);
 
     let compares_behaviour =
@@ -46,14 +50,15 @@ pub(super) fn run(
         );
     }
 
-    let signals = Signals::watch();
     let mut run = ComparisonRun::start(&builds, jobs::pool(&args.jobs)?, limit, signals.token());
     let mut output = ComparisonOutput::open(args, &builds, [new_path, baseline_path], out)?;
 
     let total = plural(suite.cases.len(), "scenario");
     let progress = Progress::start_logged(move |done| format!("{done} of {total}"));
     run.run_suite(suite, &mut StagePrinter { output: &mut output, progress })?;
-    if args.comparison.only != Some(ComparisonStage::Suite) {
+    let mut stage = "the suite";
+    if args.comparison.only != Some(ComparisonStage::Suite) && signals.caught().is_none() {
+        stage = "the search";
         let progress = Progress::start_logged(|done| plural(done as usize, "test case"));
         run.search(stages, seeds(args), &mut StagePrinter { output: &mut output, progress })?;
     }
@@ -61,13 +66,13 @@ pub(super) fn run(
     let signal = signals.caught();
     run.results.is_interrupted = signal.is_some();
     output.finish(&run.results, run.elapsed())?;
+    out.flush()?;
     if let Some(signal) = signal {
-        let message = format!("comparison stopped by {}", signal.name());
-        return Err(CliError::Partial {
-            message,
-            hint: String::new(),
-            exit_code: signal.exit_code(),
-        });
+        let message = format!("comparison stopped by {}: {stage} is unfinished", signal.name());
+        return Err(signal.error(message, ""));
+    }
+    if let Some(signal) = signals.release() {
+        return Err(status::late_signal(signal));
     }
     exit_status(run.results.verdict())
 }

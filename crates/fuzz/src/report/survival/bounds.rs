@@ -113,7 +113,8 @@ impl SearchScope {
             .insert(0, format!("kills, restarts and cut-offs at {points} of the script{shards}"));
         self.not_tried.insert(0, "later steps after a fault".to_owned());
         if exposure.is_cut_short {
-            self.not_tried.insert(0, "the rest of the script, because the time ran out".to_owned());
+            let reason = exposure.stop_reason();
+            self.not_tried.insert(0, format!("the rest of the script, because {reason}"));
         } else if exposure.is_exposed() && !exposure.is_complete() {
             self.remarks
                 .push("Parts of the script are untested, and may have more windows.".to_owned());

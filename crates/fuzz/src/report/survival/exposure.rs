@@ -8,7 +8,7 @@ use crate::report::harm::rounded;
 use crate::report::layout::{COLUMNS, indented, wrapped};
 use crate::report::shortened;
 use crate::report::survival::table::{RowResult, aligned, has_table};
-use crate::report::survival::{SurvivalReport, numbered_step};
+use crate::report::survival::{ScriptReport, numbered_step};
 use sim_runner::story::narration::capitalize;
 use sim_scenario::units::plural;
 use sim_store::shared_sort::SharedSort;
@@ -17,7 +17,7 @@ use sim_store::time::Span;
 /// The most windows that the default report describes.
 const WINDOWS_MAX: usize = 3;
 
-impl<'a> SurvivalReport<'a> {
+impl<'a> ScriptReport<'a> {
     pub(super) fn exposure(&self) -> Option<&'a Exposure> {
         self.report.tally.exposure.as_ref()
     }
@@ -126,7 +126,7 @@ impl<'a> SurvivalReport<'a> {
 
         let cases = plural(exposure.cases, "fault");
         if exposure.is_cut_short {
-            return RowResult::new("unknown", format!("the time ran out after {cases}"));
+            return RowResult::new("unknown", format!("{} after {cases}", exposure.stop_reason()));
         }
         if let Some(line) = exposure.failed_line {
             return RowResult::new("unknown", format!("line {line} fails with these clients"));
@@ -196,7 +196,7 @@ fn repetitions(window: &Window, repeats: &[&Window]) -> String {
 
 fn extent(window: &Window) -> String {
     let Some(micros) = window.duration_us else {
-        let end = if window.is_cut_short { "until the time ran out" } else { "on" };
+        let end = if window.is_cut_short { "until the search ended" } else { "on" };
         return format!("from line {} {end}", window.first_line);
     };
     let lines = line_range(window.first_line, window.last_line);

@@ -2,7 +2,7 @@
 //! is bad: whether the script works and keeps its data as written, whether the cluster that it leaves
 //! survives each loss, and whether it survives a loss at each point.
 
-use crate::campaign::exposure::{Example, Exposure};
+use crate::campaign::exposure::Exposure;
 use crate::campaign::verdict::CampaignStatus;
 use crate::exhaustive::PartitionUnit;
 use crate::exhaustive::survival::{Loss, LossKind};
@@ -14,19 +14,19 @@ use sim_scenario::units::plural;
 impl SurvivalReport<'_> {
     /// Returns the verdict, unless it is about something else than the failure domains.
     pub(in crate::report) fn headline(&self) -> Option<String> {
-        if let Some(failure) = self.written_failure() {
-            let verb = if failure.promise.is_some() { "breaks a promise" } else { "fails" };
-            return Some(format!("FAILED: the script {verb} without any fault"));
+        if let Some(failure) = self.script.failure_headline() {
+            return Some(failure);
         }
 
-        let is_procedure = self.written().is_some();
-        let is_exposed = self.exposure().is_some_and(Exposure::is_exposed);
-        let stays_exposed = self.exposure_after_script().is_some();
+        let is_procedure = self.script.written().is_some();
+        let is_exposed = self.script.exposure().is_some_and(Exposure::is_exposed);
+        let stays_exposed = self.script.exposure_after_script().is_some();
         let status = self.report.status();
         let verdict = match status {
             CampaignStatus::BrokenPromise => {
                 let when = if is_procedure { "after the script, " } else { "" };
-                let own_loss = self.own_loss().map(|loss| format!("; without any fault, {loss}"));
+                let own_loss =
+                    self.script.own_loss().map(|loss| format!("; without any fault, {loss}"));
                 let own_loss = own_loss.unwrap_or_default();
                 return Some(format!("FAILED: {when}{}{own_loss}", self.first_failure()?));
             }
@@ -34,7 +34,7 @@ impl SurvivalReport<'_> {
                 self.verdict_on_procedure()
             }
             CampaignStatus::Exposed | CampaignStatus::Passed if stays_exposed => {
-                format!("EXPOSED after the script: {}", self.exposure_after_script()?)
+                format!("EXPOSED after the script: {}", self.script.exposure_after_script()?)
             }
             CampaignStatus::Passed if is_exposed => {
                 "PASSED in steady state, but EXPOSED during the script".to_owned()
@@ -46,13 +46,10 @@ impl SurvivalReport<'_> {
     }
 
     fn verdict_on_procedure(&self) -> String {
-        if let Some(loss) = self.own_loss() {
-            return format!("LOSES DATA without any fault: {loss}");
+        if let Some(harm) = self.script.lasting_harm_headline() {
+            return harm;
         }
-        if let Some(failure) = self.exposure_after_script() {
-            return format!("EXPOSED after the script: {failure}");
-        }
-        let Some(exposure) = self.exposure().filter(|exposure| exposure.cases > 0) else {
+        let Some(exposure) = self.script.exposure().filter(|exposure| exposure.cases > 0) else {
             return format!("{} after the script", self.pass());
         };
         if exposure.is_exposed() {
@@ -67,22 +64,6 @@ impl SurvivalReport<'_> {
         }
         let when = if exposure.is_complete() { "during or after" } else { "after" };
         format!("{} {when} the script", self.pass())
-    }
-
-    /// Describes a window that never closes, unless a test case has already failed. The test cases miss
-    /// it if it needs the script's own faults, or another seed.
-    pub(in crate::report) fn exposure_after_script(&self) -> Option<String> {
-        if self.report.status() == CampaignStatus::BrokenPromise {
-            return None;
-        }
-        let window = self.exposure()?.windows.iter().find(|window| window.stays_open())?;
-        let Example { domain, id, .. } = &window.example;
-        let seeds = match (self.written(), window.seeds) {
-            (None, _) => String::new(),
-            (Some(written), Some(seeds)) => format!("with {seeds} of {} seeds, ", written.seeds),
-            (Some(_), None) => format!("with seed {}, ", id.seed?),
-        };
-        Some(format!("{seeds}it leaves a cluster in which a fault of {domain} is fatal"))
     }
 
     fn first_failure(&self) -> Option<String> {
@@ -114,16 +95,16 @@ impl SurvivalReport<'_> {
     fn omissions(&self) -> Vec<String> {
         let mut clauses = Vec::new();
         let Some(base) = &self.campaign.ground else { return clauses };
-        if let Some(written) = self.written()
+        if let Some(written) = self.script.written()
             && let Some(failed) = &written.unfinished
         {
             let share = format!("{} of {} seeds", failed.seeds, written.seeds);
             clauses.push(format!("the script does not finish with {share}"));
         }
 
-        match self.exposure() {
+        match self.script.exposure() {
             Some(exposure) if exposure.is_cut_short => {
-                clauses.push("the time ran out during the script".to_owned());
+                clauses.push(format!("{} during the script", exposure.stop_reason()));
             }
             Some(exposure) if exposure.is_complete() => {}
             Some(exposure) if exposure.cases > 0 => {
@@ -135,8 +116,10 @@ impl SurvivalReport<'_> {
             _ => {}
         }
 
-        let has_outage = self.exposure().is_some_and(|exposure| !exposure.outages.is_empty());
-        if has_outage || (self.written().is_some() && !self.unpromised_outages().is_empty()) {
+        let has_outage =
+            self.script.exposure().is_some_and(|exposure| !exposure.outages.is_empty());
+        if has_outage || (self.script.written().is_some() && !self.unpromised_outages().is_empty())
+        {
             clauses.push("no promise covers an outage that never ends".to_owned());
         }
         let replaced = replaced_steps(base).len();

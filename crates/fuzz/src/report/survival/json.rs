@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::campaign::exposure::Window;
 use crate::campaign::verdict::PromiseResult;
 use crate::exhaustive::survival::LossKind;
-use crate::report::survival::{OutageMeasure, SurvivalReport, Tested};
+use crate::report::survival::{OutageMeasure, ScriptReport, SurvivalReport, Tested};
 use sim_engine::network::NodeNo;
 
 impl SurvivalReport<'_> {
@@ -51,6 +51,21 @@ impl SurvivalReport<'_> {
         records.into()
     }
 
+    fn results(&self, tested: &Tested<'_>) -> Value {
+        let promises = self.report.verdict.promises.iter().map(PromiseResult::step);
+        let stays_down = tested.stays_down();
+        let is_endless = stays_down || tested.awaits_heal();
+        json!({
+            "cases": tested.cases.len(),
+            "failed_promises": promises.filter(|step| tested.failures(step) > 0).collect::<Value>(),
+            "stays_down": stays_down,
+            "longest_outage_ms": self.longest_outage(tested, OutageMeasure::Clients).filter(|_| !is_endless),
+            "lost_writes": tested.most_lost(),
+        })
+    }
+}
+
+impl ScriptReport<'_> {
     /// Returns the results of the faults during the script, if they have run.
     pub(in crate::report) fn exposure_record(&self) -> Option<Value> {
         let exposure = self.exposure()?;
@@ -94,18 +109,5 @@ impl SurvivalReport<'_> {
             "lost_writes": written.harm.as_ref().map(|_| loss.map_or(0, |loss| loss.writes)),
             "exposed_after": self.exposure_after_script().is_some(),
         }))
-    }
-
-    fn results(&self, tested: &Tested<'_>) -> Value {
-        let promises = self.report.verdict.promises.iter().map(PromiseResult::step);
-        let stays_down = tested.stays_down();
-        let is_endless = stays_down || tested.awaits_heal();
-        json!({
-            "cases": tested.cases.len(),
-            "failed_promises": promises.filter(|step| tested.failures(step) > 0).collect::<Value>(),
-            "stays_down": stays_down,
-            "longest_outage_ms": self.longest_outage(tested, OutageMeasure::Clients).filter(|_| !is_endless),
-            "lost_writes": tested.most_lost(),
-        })
     }
 }

@@ -4,10 +4,12 @@ mod bounds;
 mod exposure;
 mod headline;
 mod json;
+mod script;
 mod table;
 mod written;
 
 pub(super) use bounds::SearchScope;
+pub(super) use script::ScriptReport;
 
 use crate::campaign::tally::CaseOutcome;
 use crate::campaign::verdict::CampaignStatus;
@@ -27,6 +29,16 @@ pub(super) struct SurvivalReport<'a> {
     report: &'a CampaignReport<'a>,
     campaign: &'a Campaign,
     survival: &'a Survival,
+    script: ScriptReport<'a>,
+}
+
+/// Returns the paragraphs that the full report adds to the findings.
+pub(super) fn full_paragraphs(report: &CampaignReport<'_>) -> Vec<Vec<String>> {
+    if let Some(stored) = ScriptReport::stored(report) {
+        let is_full = true;
+        return stored.paragraphs(is_full);
+    }
+    SurvivalReport::of(report).map(|survival| survival.full_paragraphs()).unwrap_or_default()
 }
 
 /// The test cases of one domain or cut, with their seeds.
@@ -57,7 +69,8 @@ impl OutageMeasure {
 impl<'a> SurvivalReport<'a> {
     pub(super) fn of(report: &'a CampaignReport<'a>) -> Option<SurvivalReport<'a>> {
         let campaign = report.campaign?;
-        Some(SurvivalReport { report, campaign, survival: campaign.profile.survival()? })
+        let survival = campaign.profile.survival()?;
+        Some(SurvivalReport { report, campaign, survival, script: ScriptReport { report } })
     }
 
     /// Names a fault, as in `the loss of zone a`.
@@ -90,7 +103,7 @@ impl<'a> SurvivalReport<'a> {
             lines.extend(self.report.failed_step_lines());
             lines.push(String::new());
         }
-        if let Some(paragraph) = self.written_paragraph() {
+        if let Some(paragraph) = self.script.written_paragraph() {
             lines.extend(paragraph);
             return Some(lines);
         }
@@ -102,9 +115,13 @@ impl<'a> SurvivalReport<'a> {
             None => self.unpromised_outages(),
         };
         let remedy = self.report.remedy.map(remedy::brief).unwrap_or_default();
-        let mut paragraphs = vec![self.own_loss_paragraph(), details, remedy];
-        paragraphs.extend(self.brief_windows());
-        paragraphs.extend([self.outage_during_script(), self.hang(), self.tolerated_outage()]);
+        let mut paragraphs = vec![self.script.own_loss_paragraph(), details, remedy];
+        paragraphs.extend(self.script.brief_windows());
+        paragraphs.extend([
+            self.script.outage_during_script(),
+            self.hang(),
+            self.tolerated_outage(),
+        ]);
         for paragraph in paragraphs {
             if !paragraph.is_empty() {
                 lines.extend(paragraph);
@@ -122,12 +139,15 @@ impl<'a> SurvivalReport<'a> {
         Some(lines)
     }
 
-    /// Returns the paragraphs that the full report adds to the findings.
-    pub(super) fn full_paragraphs(&self) -> Vec<Vec<String>> {
-        let mut paragraphs = Vec::from_iter(self.written_paragraph());
-        paragraphs.push(self.own_loss_paragraph());
-        paragraphs.extend(self.all_windows());
-        paragraphs.extend([self.outage_during_script(), self.hang(), self.tolerated_outage()]);
+    fn full_paragraphs(&self) -> Vec<Vec<String>> {
+        let mut paragraphs = Vec::from_iter(self.script.written_paragraph());
+        paragraphs.push(self.script.own_loss_paragraph());
+        paragraphs.extend(self.script.all_windows());
+        paragraphs.extend([
+            self.script.outage_during_script(),
+            self.hang(),
+            self.tolerated_outage(),
+        ]);
         paragraphs.retain(|paragraph| !paragraph.is_empty());
         paragraphs
     }
@@ -136,7 +156,7 @@ impl<'a> SurvivalReport<'a> {
     fn hang(&self) -> Vec<String> {
         let mut cases = self.report.tally.cases.iter();
         let Some((&seed, _)) = cases.find(|(_, case)| case.redis_cli_hangs) else {
-            return self.hang_during_script();
+            return self.script.hang_during_script();
         };
         let fault = self.describe(self.survival.loss(Seed(seed)));
         let mut lines = wrapped(&format!("After {fault}, redis-cli keeps waiting:"));
@@ -146,7 +166,7 @@ impl<'a> SurvivalReport<'a> {
     }
 
     fn steps(&self, file: &ScenarioFile) -> Vec<String> {
-        if self.written().is_some() {
+        if self.script.written().is_some() {
             entry::fault_after_procedure(file)
         } else {
             entry::steps(file)
@@ -228,7 +248,8 @@ impl<'a> SurvivalReport<'a> {
         if labels.is_empty() || self.first_counterexample().is_some() {
             return Vec::new();
         }
-        if self.written().is_some() && self.report.tally.cases.values().all(|case| case.starts_down)
+        if self.script.written().is_some()
+            && self.report.tally.cases.values().all(|case| case.starts_down)
         {
             return wrapped(
                 "However, the script leaves slots that are not served, without any fault. To fail \

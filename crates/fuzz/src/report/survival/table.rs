@@ -49,7 +49,7 @@ impl<'a> SurvivalReport<'a> {
         for result in promises.iter().filter(|result| has_table(result)) {
             tables.push((result.step(), self.table(result)));
         }
-        tables.extend(self.tables_of_added_promises());
+        tables.extend(self.script.tables_of_added_promises());
         if self.report.verdict.script == Some(ScriptResult::Passed) {
             for result in promises {
                 if tables.iter().all(|&(promise, _)| promise != result.step()) {
@@ -60,7 +60,8 @@ impl<'a> SurvivalReport<'a> {
 
         tables.shared_sort_by_key(|&(promise, _)| {
             let is_broken = promises.iter().any(|one| one.step() == promise && one.is_broken());
-            let mut windows = self.exposure().into_iter().flat_map(|exposure| &exposure.windows);
+            let mut windows =
+                self.script.exposure().into_iter().flat_map(|exposure| &exposure.windows);
             (!is_broken, !windows.any(|window| window.promises.contains(promise)))
         });
 
@@ -85,8 +86,8 @@ impl<'a> SurvivalReport<'a> {
             rows.push((subject, self.judge_partial_cuts(&cuts, result)));
         }
 
-        let during = self.script_row(result.step());
-        match self.written_row() {
+        let during = self.script.script_row(result.step());
+        match self.script.written_row() {
             Some(written) => aligned(std::iter::once(written).chain(during).chain(rows).collect()),
             None => aligned(rows.into_iter().chain(during).collect()),
         }
@@ -94,7 +95,11 @@ impl<'a> SurvivalReport<'a> {
 
     /// Returns the subject of a row, which is `faults` if these follow a procedure.
     fn subject(&self, plain: &str, faults: &str) -> String {
-        if self.written().is_some() { format!("after it: {faults}") } else { plain.to_owned() }
+        if self.script.written().is_some() {
+            format!("after it: {faults}")
+        } else {
+            plain.to_owned()
+        }
     }
 
     fn counted_subject(&self, count: usize, noun: &str) -> String {

@@ -8,12 +8,12 @@ use crate::report::harm::rounded;
 use crate::report::layout::{COLUMNS, indented};
 use crate::report::shortened;
 use crate::report::survival::table::RowResult;
-use crate::report::survival::{SurvivalReport, numbered_step};
+use crate::report::survival::{ScriptReport, numbered_step};
 use sim_runner::story::narration::the_slots;
 use sim_scenario::units::plural;
 use sim_store::time::Span;
 
-impl<'a> SurvivalReport<'a> {
+impl<'a> ScriptReport<'a> {
     /// Returns `None` unless the script is a procedure.
     pub(super) fn written(&self) -> Option<&'a WrittenRuns> {
         self.report.tally.written.as_ref()
@@ -64,10 +64,11 @@ impl<'a> SurvivalReport<'a> {
     }
 
     fn reason_for_outage(&self) -> Option<String> {
-        let base = self.campaign.ground.as_ref()?;
+        let campaign = self.report.campaign?;
+        let base = campaign.ground.as_ref()?;
         let end = &base.failed_rehearsals().first()?.end;
         if end.ownerless.is_empty() {
-            return longest_outage_reason(&self.campaign.script()?);
+            return longest_outage_reason(&campaign.script()?);
         }
 
         let slots = the_slots(&end.ownerless);

@@ -1,0 +1,77 @@
+//! Stores the text of the test cases that a report names, so that `--show` does not depend on the
+//! generator that made them.
+
+use std::collections::BTreeSet;
+
+use crate::campaign::Campaign;
+use crate::campaign::exposure::{Exposure, ScriptCaseId};
+use crate::campaign::script::SCRIPT_SEED;
+use crate::driver::state::CampaignState;
+use crate::report::replay;
+use sim_store::rng::Seed;
+
+/// The number of aborted test cases whose seeds are listed.
+pub const ABORTED_SEEDS_MAX: usize = 10;
+
+impl CampaignState {
+    /// Adds the missing texts, and returns true if there were any. Texts that only an earlier
+    /// report has named stay.
+    pub(super) fn store_named_cases(&mut self, campaign: &Campaign) -> bool {
+        // The current generator may not give the test cases that produced such results.
+        if self.is_of_earlier_checker() {
+            return false;
+        }
+
+        let count_before = self.case_texts.len();
+        for seed in self.named_seeds(campaign) {
+            let entry = self.case_texts.entry(seed.to_string());
+            entry.or_insert_with(|| replay::text(&campaign.plan(Seed(seed))));
+        }
+        for id in self.tally.exposure.iter().flat_map(named_script_cases) {
+            if !self.case_texts.contains_key(&id.to_string())
+                && let Some(file) = campaign.exposure_case(id)
+            {
+                self.case_texts.insert(id.to_string(), replay::text(&file));
+            }
+        }
+        self.case_texts.len() > count_before
+    }
+
+    /// Returns the unshrunk test case of `seed`.
+    pub(super) fn case_text(&self, campaign: &Campaign, seed: Seed) -> String {
+        match self.case_texts.get(&seed.0.to_string()) {
+            Some(text) => text.clone(),
+            None => replay::text(&campaign.plan(seed)),
+        }
+    }
+
+    fn named_seeds(&self, campaign: &Campaign) -> BTreeSet<u64> {
+        let tally = &self.tally;
+        let mut seeds = BTreeSet::new();
+        seeds.extend(self.shrink_cache.shrunk.keys().map(|(_, seed)| *seed));
+        seeds.extend(tally.harm.values().map(|count| count.seed));
+        seeds.extend(tally.incomplete.keys().take(ABORTED_SEEDS_MAX));
+        for hits in tally.broken.values() {
+            seeds.extend(hits.first);
+            seeds.extend(hits.worst.map(|worst| worst.seed));
+            seeds.extend(hits.simplest.values().min());
+        }
+
+        if let Some(survival) = campaign.profile.survival() {
+            let first_hang = tally.cases.iter().find(|(_, case)| case.redis_cli_hangs);
+            seeds.extend(first_hang.map(|(seed, _)| *seed));
+            for cut in survival.partial_cuts() {
+                seeds.extend(tally.cases.keys().find(|&&seed| survival.loss(Seed(seed)) == cut));
+            }
+        }
+
+        // The script is no generated test case.
+        seeds.remove(&SCRIPT_SEED.0);
+        seeds
+    }
+}
+
+fn named_script_cases(exposure: &Exposure) -> impl Iterator<Item = ScriptCaseId> {
+    let windows = exposure.windows.iter().chain(&exposure.outages);
+    windows.map(|window| &window.example).chain(&exposure.hang).map(|example| example.id)
+}

@@ -1,0 +1,103 @@
+//! Tests that no command loses a file of the user's in a campaign directory.
+
+use std::fs;
+
+use crate::fuzz::stored::project_with;
+use crate::support::project::Project;
+
+const FINDING: &str =
+    "format13/findings/replicated-writes-survive-master-restarted-without-write-kill";
+/// Adds one test case, which changes the counts in the finding's scenario and in the reports.
+const EXTEND: &str = "fuzz --seeds 19..20 --out format13";
+const EDIT: &str = "# my edit\n";
+
+/// Returns a campaign with one finding, whose files this build has written.
+fn campaign() -> Project {
+    let project = project_with(&["format13"]);
+    fs::rename(project.path("format13"), project.path("released")).unwrap();
+    project.sim("fuzz merge released --out format13").assert(0, &["1 finding"]);
+    project
+}
+
+fn append_edit(project: &Project, name: &str) -> String {
+    let text = project.read(name) + EDIT;
+    project.write(name, &text);
+    text
+}
+
+#[test]
+fn unchanged_files_are_replaced_without_a_warning() {
+    let project = campaign();
+    project.sim(EXTEND).assert(0, &["Details: format13/report.txt"]).assert_lacks("your changes");
+    project.sim("fuzz report format13").assert(0, &[]).assert_lacks("your changes");
+
+    assert!(project.read(&format!("{FINDING}/scenario.toml")).contains("of 2 test cases"));
+    assert!(project.read("format13/report.txt").contains("2 test cases"));
+    assert_eq!(fs::read_dir(project.path(FINDING)).unwrap().count(), 3);
+    assert!(!project.has("format13/report.old.txt") && !project.has("format13/campaign.old.json"));
+}
+
+#[test]
+fn copied_and_edited_files_stay_where_they_are() {
+    let project = campaign();
+    let scenario = format!("{FINDING}/scenario.toml");
+    project.write("format13/findings/ticket-42/scenario.toml", &project.read(&scenario));
+    project.write("format13/findings/ticket-42/notes.md", EDIT);
+    let edited = [&scenario, "format13/report.txt", "format13/report.html"]
+        .map(|name| (name, append_edit(&project, name)));
+
+    let warning = "scenario.toml may contain your changes, so it was not replaced";
+    project.sim(EXTEND).assert(0, &[warning, "format13/report.new.txt"]);
+    for report in ["fuzz report format13", "fuzz report format13 -o ./format13/report.html"] {
+        assert_eq!(project.sim(report).assert(0, &[]).stdout, "format13/report.new.html\n");
+    }
+
+    for (name, text) in edited {
+        assert_eq!(project.read(name), text);
+    }
+    assert_eq!(project.read("format13/findings/ticket-42/notes.md"), EDIT);
+    assert!(project.has("format13/findings/ticket-42/scenario.toml"));
+    assert!(project.read(&format!("{FINDING}/scenario.new.toml")).contains("of 2 test cases"));
+    assert!(project.read("format13/report.new.txt").contains("scenario.new.toml"));
+}
+
+#[test]
+fn a_directory_without_a_record_loses_nothing() {
+    let project = project_with(&["format13"]);
+    project.write("format13/findings/ticket-42/scenario.toml", EDIT);
+    let scenario = append_edit(&project, &format!("{FINDING}/scenario.toml"));
+    let report = append_edit(&project, "format13/report.txt");
+
+    project.sim(EXTEND).assert(0, &["is kept as format13/report.old.txt"]);
+    assert_eq!(project.read("format13/findings/ticket-42/scenario.toml"), EDIT);
+    assert_eq!(project.read(&format!("{FINDING}/scenario.toml")), scenario);
+    assert_eq!(project.read("format13/report.old.txt"), report);
+    assert!(project.read("format13/report.txt").contains("2 test cases"));
+    assert!(!project.has("format13/campaign.old.json"));
+}
+
+#[test]
+fn an_unchanged_finding_is_recognised_without_a_record() {
+    let project = campaign();
+    fs::remove_file(project.path("format13/.checksums.json")).unwrap();
+    project.sim(EXTEND).assert(0, &[]).assert_lacks("not replaced");
+    assert!(project.read(&format!("{FINDING}/scenario.toml")).contains("of 2 test cases"));
+}
+
+#[test]
+fn a_campaign_stores_the_scenario_as_written() {
+    let text = "# Our cluster.\ncluster = { masters = 3, formed = true }\n";
+    let project = Project::with(&[("a.toml", text)]);
+    project.sim("fuzz a.toml --for 1us --out hunt").assert(0, &[]);
+    project.sim("fuzz merge hunt --out all").assert(0, &[]);
+    assert_eq!([project.read("hunt/input.toml"), project.read("all/input.toml")], [text; 2]);
+}
+
+#[test]
+fn a_path_with_spaces_is_quoted_as_one_word() {
+    let project = project_with(&["format13"]);
+    fs::rename(project.path("format13"), project.path("o a b")).unwrap();
+    let output = project.command("fuzz merge").arg("o a b").output().unwrap();
+    let screen = String::from_utf8_lossy(&output.stdout);
+    assert!(screen.contains("sim fuzz --out 'o a b' --show 19-"), "{output:?}");
+}
