@@ -136,15 +136,31 @@ def pytest_terminal_summary(terminalreporter: "pytest.TerminalReporter") -> None
         terminalreporter.line(f"{test}: {note}")
 
 
+def _recording(cluster):
+    """Returns the session as a scenario, and False if it lacks the client traffic, which was too large to record."""
+    try:
+        return cluster("scenario"), True
+    except StepError as error:
+        if error.code != "ERR":
+            raise
+    return cluster("scenario bare"), False
+
+
 def _explain(cluster, tmp_path_factory):
     """Returns the end of the timeline, and saves the session for a replay."""
     try:
-        lines = cluster("timeline").splitlines()
-        session = cluster("scenario")
+        session, is_complete = _recording(cluster)
     except (StepError, ConnectionError) as error:
         return f"not available: {error}"
     path = tmp_path_factory.mktemp("sim") / "session.toml"
     path.write_text(session, encoding="utf-8")
+    if not is_complete:
+        return f"not available: the client traffic exceeded 64 MB. The steps alone are saved in {path}"
+
+    try:
+        lines = cluster("timeline").splitlines()
+    except (StepError, ConnectionError) as error:
+        lines = [f"not available: {error}"]
     if len(lines) > _TIMELINE_LINES:
         lines = [f"({len(lines) - _TIMELINE_LINES} earlier lines omitted)", *lines[-_TIMELINE_LINES:]]
     return "\n".join([*lines, "", f"To replay the session: sim timeline {shlex.quote(str(path))}"])

@@ -17,11 +17,14 @@ use same_file::Handle;
 
 use crate::cli::error::os_message;
 use sim_scenario::FileSource;
+use sim_scenario::plan::recording;
 use sim_scenario::visible::Visible;
 
 /// The maximum size of an input file. Without a limit, reading a file such as `/dev/zero` would
 /// exhaust memory.
 pub(super) const BYTES_MAX: u64 = 16 << 20;
+/// The maximum size of a recorded session. It has up to 64 MB of traffic, which escapes can double.
+const RECORDING_BYTES_MAX: u64 = BYTES_MAX + (128 << 20);
 
 static DENIES_OUTSIDE_FILES: AtomicBool = AtomicBool::new(false);
 /// The paths that have been read; `-` is standard input.
@@ -48,9 +51,16 @@ pub(super) fn open(path: &Path) -> io::Result<Box<dyn io::Read>> {
 /// Reads a file that is named on the command line; `-` is standard input.
 pub(super) fn read(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    open(path)?.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > BYTES_MAX {
-        return Err(io::Error::other(format!("the file is larger than {BYTES_MAX} bytes")));
+    let mut input = open(path)?;
+    input.by_ref().take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
+
+    let mut limit = BYTES_MAX;
+    if bytes.len() as u64 > limit && recording::has_label(&bytes) {
+        limit = RECORDING_BYTES_MAX;
+        input.take(limit - BYTES_MAX).read_to_end(&mut bytes)?;
+    }
+    if bytes.len() as u64 > limit {
+        return Err(io::Error::other(format!("the file is larger than {limit} bytes")));
     }
     Ok(bytes)
 }

@@ -16,7 +16,7 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 
 use crate::cli::args::{ServeArgs, ServeSpeed};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
-use crate::cli::input::ScenarioFiles;
+use crate::cli::input::{ScenarioFiles, warn};
 use crate::cli::load;
 use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::serve::faults::FaultRun;
@@ -333,9 +333,17 @@ const RECORDINGS: OutputKind =
     OutputKind { name: "a recorded session", matches: |text| text.contains(SESSION_END) };
 
 fn save(file: &OutputFile, session: &LiveSession<'_>) -> CliResult<()> {
-    let Some(text) = session.scenario(true) else {
-        let message = "the session was not saved: clients sent more commands than can be recorded";
-        return Err(CliError::usage(message, "`SIM RESET` starts a new recording"));
-    };
+    let text = recording_of(session);
     file.write(|out| out.write_all(text.as_bytes()))
+}
+
+/// Returns the session as a scenario. If the traffic was too large to record, warns and omits it.
+fn recording_of(session: &LiveSession<'_>) -> String {
+    session.scenario().unwrap_or_else(|| {
+        warn(
+            "the recording has the steps but no client traffic, which exceeded 64 MB; its replay \
+             lacks the clients' writes, so it can differ from the session",
+        );
+        session.bare_scenario()
+    })
 }

@@ -842,8 +842,8 @@ pub mod runner {
 
     pub mod session {
         pub use sim_runner::runner::session::{
-            DEFAULT_WAIT, FinishedStep, LiveSession, ParsedStep, RunningStep, SessionCondition,
-            StepError, StepResult,
+            FinishedStep, LiveSession, ParsedStep, RunningStep, SessionCondition, StepError,
+            StepResult,
         };
     }
 

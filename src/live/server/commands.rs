@@ -9,7 +9,8 @@ use crate::live::control::{self, ControlCommand};
 use crate::live::server::{LiveCluster, ServerError};
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
-use sim_runner::runner::session::{DEFAULT_WAIT, StepError, StepResult};
+use sim_runner::runner::interpreter::STEP_TIMEOUT;
+use sim_runner::runner::session::{StepError, StepErrorKind, StepResult};
 use sim_scenario::durations::seconds;
 use sim_scenario::plan::Plan;
 use sim_store::resp::Reply;
@@ -80,10 +81,13 @@ impl LiveCluster<'_> {
                 Reply::bulk(format!("{:016x}", self.session.fingerprint()))
             }
             ControlCommand::Nodes => Reply::bulk(self.nodes()),
-            ControlCommand::Scenario { with_clients } => {
+            ControlCommand::Scenario { with_clients: false } => {
+                Reply::bulk(self.session.bare_scenario())
+            }
+            ControlCommand::Scenario { with_clients: true } => {
                 let too_much =
                     "the clients sent too many commands to record; use SIM SCENARIO BARE";
-                Reply::bulk(self.session.scenario(with_clients).ok_or(too_much)?)
+                Reply::bulk(self.session.scenario().ok_or(too_much)?)
             }
             ControlCommand::Why(question) => {
                 let why = move |plan: &Plan| analysis::why(plan, &question);
@@ -100,7 +104,7 @@ impl LiveCluster<'_> {
             ControlCommand::Step(line) | ControlCommand::RealTime(line) => {
                 let wait = self.session.parse_wait(&line).map_err(|error| error.to_string())?;
                 let mut wait = wait.ok_or(FAST_FORWARDS)?;
-                wait.within.get_or_insert(DEFAULT_WAIT);
+                wait.within.get_or_insert(STEP_TIMEOUT);
                 self.watch(token, line, wait);
                 return Ok(None);
             }
@@ -191,8 +195,11 @@ pub(super) fn step_reply(outcome: Result<StepResult, StepError>) -> Reply {
     match outcome {
         Ok(StepResult { output, took: time }) if output.is_empty() => took(time),
         Ok(StepResult { output, .. }) => Reply::bulk(output),
-        Err(StepError { message, is_unmet: true }) => Reply::Error(format!("UNMET {message}")),
-        Err(error) => Reply::err(error.to_string()),
+        Err(StepError { message, kind }) => match kind {
+            StepErrorKind::Invalid => Reply::err(message),
+            StepErrorKind::Unmet => Reply::Error(format!("UNMET {message}")),
+            StepErrorKind::TimedOut => Reply::Error(format!("TIMEOUT {message}")),
+        },
     }
 }
 

@@ -92,9 +92,7 @@ fn assert_saved_and_gone(dir: &TempDir) {
 
 #[test]
 fn a_signal_ends_a_step_of_serve_and_the_saved_session_runs() {
-    for (step, replayed) in
-        [("wait until cluster fail within 1000h", 0), ("redis-cli -p PORT blpop b 0", 3)]
-    {
+    for step in ["wait until cluster fail within 1000h", "flap PORT | rest every 1s for 1000h"] {
         let dir = tempfile::tempdir().unwrap();
         let words = ["serve", "--port", "0", "--speed", "step", "--save", "session.toml"];
         let mut served = launch(sim_command().current_dir(&dir).args(words));
@@ -103,7 +101,7 @@ fn a_signal_ends_a_step_of_serve_and_the_saved_session_runs() {
         assert_eq!(exit_code(&mut served.program), 130);
         assert_eq!(requester.receive(), Reply::err("the step was interrupted"));
         let replay = sim_command().current_dir(&dir).args(["run", "session.toml"]).output();
-        assert_eq!(replay.unwrap().status.code(), Some(replayed), "{step}");
+        assert_eq!(replay.unwrap().status.code(), Some(0), "{step}");
     }
 }
 

@@ -349,7 +349,7 @@ fn questions_and_control_port_accept_synonyms() {
     session.step("wait until cluster is down").unwrap();
     assert!(session.step("cluster info").unwrap().output.contains("cluster_state:fail"));
     let replay =
-        runner::run(&load(&session.scenario(true).unwrap()), &Options::default(), &mut Silence);
+        runner::run(&load(&session.scenario().unwrap()), &Options::default(), &mut Silence);
     assert_eq!(replay.summary.fingerprint, session.fingerprint());
 }
 

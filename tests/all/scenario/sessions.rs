@@ -221,7 +221,7 @@ fn a_saved_session_has_resolved_steps() {
         session.step(step).unwrap();
     }
 
-    let saved = session.scenario(false).unwrap();
+    let saved = session.bare_scenario();
     assert!(saved.contains("docker compose stop -t 3 redis-6"), "{saved}");
     let (transcript, _) = common::run(&load(&saved).unwrap());
     for expected in ["ping\nPONG", "slots covered", "$ redis-cli -p 7001 echo outside"] {

@@ -91,7 +91,7 @@ impl Audited {
     /// Runs `sim COMMAND FILE WORDS` on the saved session, and returns all output on one line.
     fn analyse(&self, command: &str, words: &[&str]) -> String {
         let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, self.session.scenario(true).unwrap()).unwrap();
+        std::fs::write(&file, self.session.scenario().unwrap()).unwrap();
         let mut sim = sim_command();
         let output = sim.arg(command).arg(file.path()).args(words).output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();

@@ -60,7 +60,7 @@ fn clients_are_served_during_long_steps_and_reset_interrupts_them() {
             "wait until cluster fail within 1000h".to_owned(),
             format!("flap {} | rest every 1s for 1000h", port + 5),
             format!("send 1000000 times via {port} incr n"),
-            format!("redis-cli -p {port} blpop b 0"),
+            format!("realtime redis-cli -p {port} blpop b 0"),
         ],
     ) {
         let mut requester = served.start_step(&step);
@@ -99,10 +99,16 @@ fn a_second_step_is_busy_until_the_waiting_client_disconnects() {
 #[test]
 fn a_client_can_end_a_step_and_pipelined_replies_stay_in_order() {
     let mut served = serve(&["--speed", "step"]);
-    let mut requester = served.start_step(&format!("redis-cli -p {} blpop b 0", served.port));
+    // Fast-forwarding could reach the deadline before the other client acts.
+    let mut requester = Client::connect(served.control_port);
+    requester.send(&["SIM", &format!("realtime redis-cli -p {} blpop b 0", served.port)]);
+    let mut client = Client::connect(served.port);
+    wait_until("redis-cli is blocked", || {
+        client.call(&["INFO", "clients"]).text().unwrap().contains("blocked_clients:1")
+    });
     requester.send(&["SIM", "timeline"]);
     requester.send(&["PING"]);
-    assert_eq!(Client::connect(served.port).call(&["RPUSH", "b", "apples"]), Reply::Int(1));
+    assert_eq!(client.call(&["RPUSH", "b", "apples"]), Reply::Int(1));
     assert_eq!(requester.receive(), Reply::bulk("1) \"b\"\n2) \"apples\"\n"));
     assert!(matches!(requester.receive(), Reply::Bulk(_)));
     assert_eq!(requester.receive(), pong());

@@ -4,12 +4,15 @@
 
 mod client_audit;
 mod control;
+mod deadlines;
 #[cfg(unix)]
 mod faults;
+mod large_recordings;
 mod network;
 mod replies;
 mod steps;
 mod tls;
+mod unresponsive;
 
 use std::io::{ErrorKind, Write as _};
 use std::net::TcpStream;

@@ -262,6 +262,18 @@ impl Block {
         }
     }
 
+    /// Returns the time at which the command times out, if it has a timeout.
+    pub(crate) fn deadline(&self) -> Option<Millis> {
+        match self {
+            Block::Wait { until, .. } => *until,
+            Block::WaitAof(awaited, _) | Block::SetSlot(awaited, _) => awaited.until,
+            Block::List(popping) => popping.until,
+            Block::SortedSet(popping) => popping.until,
+            Block::Stream(reading) => reading.until,
+            Block::Paused(_) | Block::Shutdown | Block::Script => None,
+        }
+    }
+
     /// Returns true if the client is only waiting for a pause to end.
     pub(crate) fn is_pause(&self) -> bool {
         matches!(self, Block::Paused(_))

@@ -12,6 +12,7 @@ use sim_engine::workload::Figure;
 use sim_scenario::condition::{Comparison, Condition, PeerStatus};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::inquiry::QueryTarget;
+use sim_scenario::plan::recording::Interruption;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Step, WorkloadOperand};
 use sim_scenario::units::human;
@@ -48,6 +49,14 @@ pub fn describe(
 #[must_use]
 pub fn describe_run(plan: &Plan, seed: Seed, audit: AuditedRun, width: Width) -> String {
     let Some(assertion) = FailedAssertion::find(plan, seed) else { return String::new() };
+
+    // The replay of a session goes on after a timeout, but the later steps did not cause it.
+    let until_timeout = Interruption::of_step(plan, assertion.index).map(|_| {
+        let mut plan = plan.clone();
+        plan.steps.truncate(assertion.index + 2);
+        plan
+    });
+    let plan = until_timeout.as_ref().unwrap_or(plan);
 
     let options = Options { seed: Some(seed), ..Options::default() };
     let answer = match &assertion.obstacle {

@@ -138,7 +138,7 @@ impl OpenRun {
         let mut printed = StepOutput::default();
         let outcome = self.with_runner(deadline, &mut printed, |runner| {
             let outcome = runner.interpreter().run_step(index, number, &step);
-            runner.kill_abandoned_tool();
+            runner.terminal_host().kill_abandoned_tool();
             outcome
         });
 

@@ -4,6 +4,7 @@
 //! exported as a scenario that replays it exactly.
 
 mod action_log;
+mod export;
 mod log_files;
 mod network;
 mod references;
@@ -15,7 +16,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
-pub use step::{DEFAULT_WAIT, FinishedStep, ParsedStep, RunningStep};
+pub use step::{FinishedStep, ParsedStep, RunningStep};
 pub use wait::{PendingWait, SessionWait, WaitProgress};
 
 use crate::runner::WorldView;
@@ -23,6 +24,7 @@ use crate::runner::failed_step::FailedStep;
 use crate::runner::interpreter::WatchedCondition;
 use crate::runner::record::{Silence, Sink};
 use crate::runner::session::action_log::ActionLog;
+use crate::runner::session::export::{DoneStep, seconds};
 use crate::runner::session::log_files::LogFiles;
 use crate::runner::{Halt, Options, RunResult, Runner, Suspended};
 use sim_engine::network::NodeNo;
@@ -31,8 +33,7 @@ use sim_engine::stage::external::{ClientAction, ExternalAction, RecordedAction};
 use sim_engine::world::remote::{RemoteAction, RemoteEvent, RemoteLink};
 use sim_engine::world::{ClientEvent, Observer, ProcessStatus, World};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
-use sim_scenario::durations;
-use sim_scenario::file::{ScenarioFile, ScriptStep};
+use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 use sim_scenario::plan::{ExtraStep, Plan, ScriptBuilder};
 use sim_scenario::step::{CliRunMode, Command, Operation, Sequence, Step, StepKind};
@@ -44,8 +45,6 @@ use sim_store::time::{Span, Time};
 
 /// The maximum length of a session, which equals the maximum time limit of a scenario.
 const MAX_DURATION: Span = Span::secs(8_760 * 3_600);
-/// The time limit of a scenario that does not set one.
-const DEFAULT_LIMIT: Span = Span::secs(3_600);
 
 /// Loads a scenario from its text, including the files that it references.
 type Load<'a> = &'a dyn Fn(&str) -> Result<Plan, Box<Rejected>>;
@@ -87,14 +86,6 @@ enum Actor {
     Step,
 }
 
-#[derive(Debug, Clone)]
-struct DoneStep {
-    at: Time,
-    /// The resolved step, followed by its input.
-    lines: Vec<String>,
-    is_unmet: bool,
-}
-
 /// A parsed condition. It is stored as a plan whose last step is an `expect` for that condition.
 #[derive(Debug)]
 pub struct SessionCondition(Plan);
@@ -112,8 +103,17 @@ pub struct StepResult {
 #[error("{message}")]
 pub struct StepError {
     pub message: String,
-    /// True if the step was valid and ran, but its expectation failed or its wait timed out.
-    pub is_unmet: bool,
+    pub kind: StepErrorKind,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StepErrorKind {
+    /// The step is invalid, cannot be executed, or was interrupted.
+    Invalid,
+    /// The step ran, but its expectation failed or its wait timed out.
+    Unmet,
+    /// The deadline of a step that asserts nothing has expired.
+    TimedOut,
 }
 
 impl StepResult {
@@ -126,20 +126,23 @@ impl StepResult {
 
 impl StepError {
     fn invalid(message: &str) -> StepError {
-        StepError { message: message.to_owned(), is_unmet: false }
+        StepError { message: message.to_owned(), kind: StepErrorKind::Invalid }
     }
 
-    fn of(diagnostic: &Diagnostic, is_unmet: bool) -> StepError {
+    fn of(diagnostic: &Diagnostic, kind: StepErrorKind) -> StepError {
         let Diagnostic { message, label, hint, .. } = diagnostic;
         let hint = hint.as_deref().map_or_else(String::new, |hint| format!(" ({hint})"));
-        StepError { message: format!("{message}: {label}{hint}").replace('\n', " "), is_unmet }
+        StepError { message: format!("{message}: {label}{hint}").replace('\n', " "), kind }
     }
 }
 
 impl From<Box<Rejected>> for StepError {
     fn from(rejected: Box<Rejected>) -> StepError {
         let last = rejected.diagnostics.last();
-        last.map_or_else(|| StepError::invalid("invalid step"), |error| StepError::of(error, false))
+        last.map_or_else(
+            || StepError::invalid("invalid step"),
+            |error| StepError::of(error, StepErrorKind::Invalid),
+        )
     }
 }
 
@@ -478,92 +481,6 @@ impl<'a> LiveSession<'a> {
         Ok(script.finish()?)
     }
 
-    /// Exports the session so far as a scenario. Returns `None` if the client recording is needed
-    /// but was discarded because it grew too large.
-    #[must_use]
-    pub fn scenario(&self, with_clients: bool) -> Option<String> {
-        let file = self.file(with_clients, |index, step| {
-            // Omit a failed `expect` step if an identical step succeeded later. Otherwise the
-            // replay would stop at the failed step.
-            let is_superseded = step.is_unmet
-                && self.done[index..]
-                    .iter()
-                    .any(|later| !later.is_unmet && later.lines == step.lines);
-            !is_superseded
-        })?;
-        Some(sim_scenario::plan::recording::with_revision(&text(&file)))
-    }
-
-    /// Builds a plan that replays the session so far, with `then` as an optional final step.
-    ///
-    /// # Errors
-    /// Returns an error if the final step is invalid, or if the client recording was discarded
-    /// because it grew too large.
-    pub fn replay_plan(&self, then: Option<&str>) -> Result<Plan, StepError> {
-        let too_long =
-            "the recording of client traffic is too large to replay; start over with SIM RESET";
-        let mut file = self
-            .file(true, |_, step| !step.is_unmet)
-            .ok_or_else(|| StepError::invalid(too_long))?;
-        file.script.value.steps.extend(then.map(script_line));
-        Ok((self.load)(&text(&file))?)
-    }
-
-    /// Builds a scenario that replays the steps that `keep_step` selects. Returns `None` if the
-    /// recording of the clients is needed but was discarded.
-    fn file(
-        &self,
-        with_clients: bool,
-        keep_step: impl Fn(usize, &DoneStep) -> bool,
-    ) -> Option<ScenarioFile> {
-        let mut file = non_strict_without_recording(&self.base);
-        let script = &mut file.script.value.steps;
-        for (index, step) in self.done.iter().enumerate() {
-            if keep_step(index, step) {
-                let (line, input) = step.lines.split_first().expect("a step has a line");
-                script.push(script_line(format!("{}{line}", time_of(step.at))));
-                script.extend(input.iter().map(script_line));
-            }
-        }
-        if self.is_cut_short {
-            script.push(script_line("# the end of the session came during the last step"));
-        } else {
-            script.push(script_line(format!("{}# the end of the session", time_of(self.now()))));
-        }
-
-        self.set_replay_limit(&mut file);
-
-        if with_clients {
-            let initial = self.base.recording.as_ref().map_or("", |text| text.value.as_str());
-            let recording = format!("{initial}{}", self.recording.text()?);
-            if !recording.is_empty() {
-                file.recording = Some(Located::new(recording));
-            }
-        }
-        Some(file)
-    }
-
-    /// Sets the time limit of an exported scenario.
-    fn set_replay_limit(&self, file: &mut ScenarioFile) {
-        if self.is_cut_short {
-            // The replay should stop where the session did. A scenario is rejected if a
-            // fixed-duration step exceeds the limit, so in that case let the step complete.
-            file.limit = Some(Located::new(seconds(self.now())));
-            if (self.load)(&text(file)).is_err() {
-                file.limit = Some(Located::new(seconds(Time::ZERO + MAX_DURATION)));
-            }
-            return;
-        }
-
-        let elapsed = self.now().since(Time::ZERO);
-        if elapsed > DEFAULT_LIMIT {
-            let whole_seconds = (elapsed + DEFAULT_LIMIT).as_micros() / 1_000_000;
-            file.limit = Some(Located::new(format!("{whole_seconds}s")));
-        } else {
-            file.limit = None;
-        }
-    }
-
     /// Returns the fingerprint of the session so far.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
@@ -595,15 +512,6 @@ fn first_unused_client(recording: &[RecordedAction]) -> u32 {
         ExternalAction::Server(..) => None,
     });
     clients.max().unwrap_or(0) + 1
-}
-
-/// Returns the `at +TIME` prefix for a recorded step.
-fn time_of(at: Time) -> String {
-    format!("at +{} ", seconds(at))
-}
-
-fn seconds(time: Time) -> String {
-    format!("{}s", durations::seconds(Span(time.0), 6))
 }
 
 /// Returns true if later steps may depend on this one. That is the case if it defines a variable or
@@ -638,10 +546,6 @@ fn non_strict_without_recording(file: &ScenarioFile) -> ScenarioFile {
     let mut file = ScenarioFile { recording: None, ..file.clone() };
     file.script.value.strict = Some(Located::new(false));
     file
-}
-
-fn script_line(line: impl Into<String>) -> Located<ScriptStep> {
-    Located::new(ScriptStep::Line(line.into()))
 }
 
 fn without_limit(file: &ScenarioFile) -> ScenarioFile {

@@ -14,9 +14,11 @@
 //! replies.
 
 mod bytes;
+mod interruption;
 mod label;
 
-pub use label::{SESSION_END, is_recorded_session, revision_note, with_revision};
+pub use interruption::Interruption;
+pub use label::{SESSION_END, has_label, is_recorded_session, revision_note, with_revision};
 
 use std::fmt::Write as _;
 use std::sync::Arc;

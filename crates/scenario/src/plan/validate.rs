@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 use crate::condition::{Condition, PeerStatus};
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::inquiry::{ClientQuery, QueryTarget};
+use crate::plan::recording::{Interruption, SESSION_END};
 use crate::plan::validate::faults::FaultsInForce;
 use crate::plan::validate::reach::KnownAddresses;
 use crate::plan::{Formation, NodePlan, Plan, PlannedStep};
@@ -27,6 +28,7 @@ use crate::step::{
 use crate::units::human;
 use sim_engine::admin::split_args;
 use sim_engine::network::NodeNo;
+use sim_engine::stage::NEVER;
 use sim_store::time::{Span, Time, Wall};
 
 /// Checks the sequence of steps, and returns the errors.
@@ -63,6 +65,7 @@ fn check_from(
 ) -> Vec<Diagnostic> {
     let mut check = ScriptCheck::new(plan, limit, knows_workloads);
     check.check_initial_workloads();
+    let session_end = plan.steps.iter().rposition(|step| step.text.starts_with(SESSION_END));
 
     for (index, step) in plan.steps.iter().enumerate() {
         // A gap is an invalid line, which might have done anything.
@@ -74,6 +77,7 @@ fn check_from(
             check.forget_executed_steps();
         }
 
+        check.is_recorded = session_end.is_some_and(|end| index <= end);
         check.check_timing(step);
         check.track_moves(step);
         check.check_connection(step, &plan.steps[index + 1..]);
@@ -82,7 +86,10 @@ fn check_from(
         let is_after_gap = gaps.first().is_some_and(|&gap| gap <= index);
         let lacks_history = is_after_gap && depends_on_history(&step.step);
         let lacks_workloads = !knows_workloads && step.step.is_about_workload();
-        if !lacks_history && !lacks_workloads {
+        // redis-cli is still running after a wait for it has timed out.
+        let is_failed_wait = matches!(step.step, Step::WaitForTool(_))
+            && Interruption::of_step(plan, index).is_some();
+        if !lacks_history && !lacks_workloads && !is_failed_wait {
             check.check_step(step);
         }
         // `wait` steps for a background redis-cli are skipped after a gap, so do not track it.
@@ -159,6 +166,9 @@ struct ScriptCheck<'a> {
     strict: bool,
     start: Wall,
     limit: Span,
+    /// True if the current step is part of a recorded session. It may then have ended early, or
+    /// still have been pending at the end, so its durations say nothing about the later steps.
+    is_recorded: bool,
     /// The earliest time at which the current step can start.
     earliest: Time,
     status: Vec<KnownStatus>,
@@ -195,6 +205,7 @@ impl<'a> ScriptCheck<'a> {
             strict: plan.strict,
             start: plan.header.start,
             limit,
+            is_recorded: false,
             earliest: Time::ZERO,
             status,
             formed_nodes,
@@ -252,6 +263,9 @@ impl<'a> ScriptCheck<'a> {
                 self.report("this step is scheduled in the past", step, label);
             }
             self.earliest = self.earliest.max(scheduled);
+            if self.is_recorded && self.earliest <= deadline {
+                return;
+            }
         }
 
         // `for DURATION` delays the script after an assertion, but not after a fault.
@@ -322,7 +336,7 @@ impl<'a> ScriptCheck<'a> {
     /// Checks a step that `after` schedules to run in the background.
     fn check_delayed(&mut self, after: Span, step: &PlannedStep) {
         let start = self.earliest + after;
-        let deadline = Time::ZERO + self.limit;
+        let deadline = if self.is_recorded { NEVER } else { Time::ZERO + self.limit };
         if start > deadline {
             self.errors.push(self.starts_too_late(step, start).hint(RAISE_LIMIT));
         } else if latest_end(&step.step, Time::ZERO) > deadline {

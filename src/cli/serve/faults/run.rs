@@ -12,6 +12,7 @@ use crate::cli::args::FaultArgs;
 use crate::cli::error::CliResult;
 use crate::cli::output;
 use crate::cli::serve::faults::run_file;
+use crate::cli::serve::recording_of;
 use crate::live::LiveCluster;
 use crate::live::faults::FaultDriver;
 use sim_advice::traffic::FaultName;
@@ -53,10 +54,8 @@ impl<'a> FaultRun<'a> {
         let mut measurement = self.driver.measure(server.session_mut());
         measurement.unmodelled =
             server.unmodelled().iter().map(|(name, _)| name.to_owned()).collect();
-        // A session with too much traffic cannot be saved, but its measurement is still valid.
-        if let Some(session) = server.session().scenario(true) {
-            output::create(&run_file(self.fault, self.directory, "toml"), &session)?;
-        }
+        let recording = recording_of(server.session());
+        output::create(&run_file(self.fault, self.directory, "toml"), &recording)?;
         let json = serde_json::to_string(&measurement).map_err(io::Error::from)?;
         output::create(&run_file(self.fault, self.directory, "json"), &json)
     }

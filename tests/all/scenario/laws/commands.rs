@@ -138,7 +138,7 @@ fn can_be_served(case: &Case) -> Verdict {
         return Err(violation("the control port refuses a line", error.message));
     }
 
-    let saved = session.scenario(true).unwrap();
+    let saved = session.scenario().unwrap();
     let replay = load(&saved).map_err(|rejected| refusal("the saved session", &rejected))?;
     let replayed = Outcome::of(&replay, plan.header.seed);
     replayed.require_success()?;

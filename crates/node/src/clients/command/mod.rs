@@ -66,7 +66,7 @@ pub(crate) use maxmemory::MemoryLimit;
 pub use migrate::{REPORTS_CONNECT_TIMEOUT, call_done};
 pub use observed::{
     holds_client_command, keys_of_write, may_block, may_write, migrates_atomically, name_and_key,
-    pauses_writes,
+    next_client_timeout, pauses_writes,
 };
 pub(crate) use outcome::{CommandOutcome, ControlResult};
 pub(crate) use script::{ScriptCache, declares_writes as script_declares_writes};

@@ -4,6 +4,7 @@ use crate::Node;
 use crate::clients::command::spec::{Action, CommandFlags};
 use crate::clients::command::{script, spec_of};
 use crate::effect::{Ctx, Effect, LinkId};
+use sim_store::time::{Millis, Span};
 
 /// Returns the name of the command that `args` invokes, and its first key.
 #[must_use]
@@ -53,6 +54,15 @@ pub fn may_block(args: &[Vec<u8>]) -> bool {
 #[must_use]
 pub fn pauses_writes(node: &Node) -> bool {
     node.clients.effective_pause().is_some()
+}
+
+/// Returns the time until the next client pause or blocking command times out.
+#[must_use]
+pub fn next_client_timeout(node: &Node, now: Millis) -> Option<Span> {
+    let (_, pause_end) = node.clients.pause_period();
+    let blocks = node.clients.iter().filter_map(|(_, client)| client.block.as_ref()?.deadline());
+    let next = blocks.chain([pause_end]).filter(|&deadline| deadline >= now).min()?;
+    Some(Millis(next.0.saturating_sub(now.0)).span())
 }
 
 /// Returns true while the node takes part in an atomic slot migration.

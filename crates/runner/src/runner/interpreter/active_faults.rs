@@ -214,6 +214,10 @@ impl ActiveFaults {
         clock.offset = clock.offset.saturating_add(jump);
     }
 
+    pub(super) fn longest_delay(&self) -> Span {
+        self.longest_delay
+    }
+
     /// Returns the time by which the packets that were sent under an earlier delay have arrived.
     pub(super) fn delayed_packets_arrive(&self) -> Time {
         self.delayed_packets_arrive

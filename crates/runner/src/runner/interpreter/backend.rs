@@ -2,7 +2,8 @@
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::{
-    ClusterView, InquiryResult, Observed, Patience, QueryVerdict, ScriptState, WaitGoal,
+    CliProgress, ClusterView, InquiryResult, Observed, Patience, QueryVerdict, ScriptState,
+    WaitGoal,
 };
 use crate::runner::record::{RecordEvent, Sink};
 use sim_engine::invariants::Invariant;
@@ -53,6 +54,18 @@ pub trait Backend<'p> {
     /// building expensive ones.
     fn reading_sink(&mut self) -> Option<&mut dyn Sink> {
         self.sink().filter(|sink| sink.reads())
+    }
+
+    /// Returns the state of the redis-cli in the foreground, or of the one in the background. Only a
+    /// live session needs this.
+    fn cli_progress(&self, _in_background: bool) -> CliProgress {
+        CliProgress::None
+    }
+
+    /// Returns true if a node is in a state that may end by itself before `latest`, such as a client
+    /// pause. Only a live session needs this.
+    fn has_node_timer_before(&self, _latest: Time) -> bool {
+        false
     }
 
     fn plan(&self) -> &'p Plan;

@@ -129,6 +129,11 @@ impl StepClient {
         self.last_address
     }
 
+    /// Returns the address that the pending command has been sent to, or is about to be.
+    pub(super) fn pending_address(&self) -> Option<SocketAddr> {
+        Some(self.call.as_ref()?.to)
+    }
+
     /// Returns the time of the pending retry, if any.
     pub(crate) fn wakes_at(&self) -> Option<Time> {
         match self.call.as_ref()?.stage {

@@ -11,6 +11,7 @@ mod client;
 mod commands;
 mod conditions;
 mod containers;
+mod deadline;
 mod error_match;
 mod faults;
 mod listeners;
@@ -50,6 +51,7 @@ pub use commands::run_pipeline;
 pub(crate) use conditions::{
     Redirects, Serving, Unserved, WatchedCondition, is_unserved, long_pause, status_word,
 };
+pub use deadline::{CliProgress, STEP_TIMEOUT};
 pub use machines::MachineSteps;
 pub use names::resolve;
 pub(crate) use names::{in_shard, resolve_in};
@@ -60,6 +62,7 @@ pub(crate) use output_check::CheckedOutput;
 pub use queries::{InquiryResult, Patience, QueryVerdict, Redirections};
 pub use reasons::Observed;
 pub(crate) use settling::{ListingSample, SettlingWatch};
+pub(crate) use terminals::AwaitedCli;
 pub use terminals::{TerminalHost, Terminals, unread_input_hint};
 pub(crate) use truth::Truth;
 pub(crate) use view::peers;
@@ -73,9 +76,11 @@ use crate::runner::{Halt, RunResult};
 use active_faults::ActiveFaults;
 use always::StandingChecks;
 use containers::Selection;
+use deadline::Deadline;
 use listeners::Subscriber;
 use outcomes::Outcomes;
 use output_check::OutputSource;
+use replay::FailedAssertions;
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
 use sim_engine::world::FaultError;
@@ -123,6 +128,8 @@ pub struct ScriptState {
     until: Option<Time>,
     /// How far the replay of a recorded session is behind it, or `None` in any other script.
     replay_delay: Option<Span>,
+    pub(crate) deadline: Deadline,
+    failed_assertions: FailedAssertions,
     /// True while a foreground command owns the terminal. Output from other programs is buffered
     /// during this time.
     pub(crate) terminal_is_taken: bool,
@@ -166,6 +173,8 @@ impl ScriptState {
             horizon: until.map_or(limit, |until| until.min(limit)),
             until,
             replay_delay: None,
+            deadline: Deadline::None,
+            failed_assertions: FailedAssertions::EndRun,
             terminal_is_taken: false,
             timers: Timers::default(),
             standing: StandingChecks::default(),
@@ -208,6 +217,7 @@ impl ScriptState {
             names: self.names.clone(),
             choices: self.choices.clone(),
             listeners: self.listeners.clone(),
+            failed_assertions: self.failed_assertions.clone(),
             pods: self.pods.clone(),
             password: self.password.clone(),
             failed_settling: None,
@@ -258,7 +268,7 @@ impl ScriptState {
     /// Returns true if the user requested the run's end time. Reaching that time is then not a
     /// failure.
     pub(crate) fn stops_on_request(&self) -> bool {
-        self.until == Some(self.horizon)
+        self.until == Some(self.horizon) && !self.deadline.has_expired()
     }
 
     #[must_use]
@@ -377,6 +387,7 @@ impl dyn Backend<'_> + '_ {
         } else {
             self.reviewed_step(number, step)
         };
+        let outcome = self.end_interrupted_step(index, step, outcome);
         self.end_replayed_step(index, step);
         self.notify(ScriptEvent::Left)?;
         self.skip_if_impossible(outcome, &step.text)?;

@@ -140,7 +140,11 @@ impl dyn Backend<'_> + '_ {
 
     /// Waits until the given pod step, or every pod step, has ended.
     pub(super) fn wait_for_pods(&mut self, step: Option<&PlannedStep>) -> RunResult {
-        self.advance_until(NEVER, &mut |run| !run.script().timers.has_pod_step(step)).map(drop)
+        let outcome = self.advance_until(NEVER, &mut |run| !run.script().timers.has_pod_step(step));
+        self.explain_expiry(outcome, |_| {
+            "a pod step is still scheduled or in progress".to_owned()
+        })?;
+        Ok(())
     }
 
     /// Begins to replace `nodes`, each after the previous one is ready.

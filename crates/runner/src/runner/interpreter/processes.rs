@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use crate::runner::Halt;
 use crate::runner::RunResult;
-use crate::runner::interpreter::Backend;
+use crate::runner::interpreter::{Backend, status_word};
 use crate::runner::record::Ending;
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
@@ -169,10 +169,24 @@ impl dyn Backend<'_> + '_ {
             |job: &ProcessJob| job.step.span == step.span && job.step.text == step.text;
         let outcome =
             self.advance_until(NEVER, &mut |run| !run.script().timers.jobs.iter().any(is_of_step));
+        let outcome = self.explain_expiry(outcome, |run| {
+            let job = run.script().timers.jobs.iter().find(|job| is_of_step(job));
+            match job.and_then(|job| job.tasks.front()) {
+                Some(&(task, node)) => run.describe_task(task, node),
+                None => "a process has not exited or started".to_owned(),
+            }
+        });
 
         // A session continues after a failed step, which must not act later.
         self.script_mut().timers.jobs.retain(|job| !is_of_step(job));
         outcome.map(drop)
+    }
+
+    fn describe_task(&self, task: Task, node: NodeNo) -> String {
+        let name = self.plan().name(node);
+        let awaits_start = task == Task::AwaitPorts && !self.is_shutting_down(node);
+        let event = if awaits_start { "start" } else { "exit" };
+        format!("still waiting for {name} to {event}: it is {}", status_word(self.status(node)))
     }
 
     /// Continues the steps that wait for a process. Call this after each event.

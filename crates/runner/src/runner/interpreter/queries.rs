@@ -180,6 +180,19 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
+    /// Names the node from which a client expects a reply. After a redirection, that is not the node
+    /// that the step names.
+    fn describe_pending(&self, client: &StepClient) -> String {
+        let view = self.view();
+        let mut nodes = self.plan().roster.all();
+        let Some(node) = nodes.find(|&node| Some(view.address(node)) == client.pending_address())
+        else {
+            return "no reply".to_owned();
+        };
+        let name = self.plan().name(node);
+        format!("no reply from {name}, which is {}", status_word(self.status(node)))
+    }
+
     /// Runs a query the requested number of times. The inner error describes the first unexpected
     /// reply. The outer error halts the run, and is `Halt::TimeUp` if the deadline is reached.
     pub fn inquire(&mut self, inquiry: &ClientQuery, deadline: Time) -> RunResult<InquiryResult> {
@@ -220,10 +233,18 @@ impl dyn Backend<'_> + '_ {
         let mut round = 0;
         let verdict = loop {
             let mut replies = Vec::new();
-            for (&node, client) in nodes.iter().zip(&mut clients) {
+            for (index, &node) in nodes.iter().enumerate() {
                 let sent_at = self.now();
                 let command = args(query.command_at(round));
-                let reply = self.call(client, command, reply_deadline(sent_at))?;
+                let outcome = self.call(&mut clients[index], command, reply_deadline(sent_at));
+                if self.script().deadline.has_expired() {
+                    // The session goes on, so a blocked command must not outlive its step.
+                    for client in &mut clients {
+                        client.close(self.transport());
+                    }
+                }
+                let reply = outcome?;
+                let client = &clients[index];
                 slowest = slowest.max(self.now().elapsed_since(sent_at));
 
                 // A probe blames the node that refused, which may be the target of a redirection.
@@ -323,6 +344,10 @@ impl dyn Backend<'_> + '_ {
         command: Args,
         deadline: Time,
     ) -> RunResult<Result<Reply, NoReply>> {
+        // A step sends a finite number of commands, so each of them is progress.
+        let now = self.now();
+        self.script_mut().deadline.allow_until(now);
+
         client.begin(self.transport(), command);
         loop {
             if let Some(result) = client.advance(self.transport()) {
@@ -331,7 +356,8 @@ impl dyn Backend<'_> + '_ {
 
             let give_up_at = deadline.min(self.script().horizon);
             let retry_at = client.wakes_at().unwrap_or(NEVER);
-            let had_event = self.tick(give_up_at.min(retry_at))?;
+            let outcome = self.tick(give_up_at.min(retry_at));
+            let had_event = self.explain_expiry(outcome, |run| run.describe_pending(client))?;
             let has_timed_out = !had_event && give_up_at <= retry_at;
             if has_timed_out {
                 client.close(self.transport());

@@ -1,19 +1,52 @@
-//! Delays the rest of a replay when a step takes longer than it did in the recording.
+//! Keeps the replay of a session in step with its recording.
 //!
 //! Steps and client traffic are recorded with absolute times, but a wait ends when its condition
 //! holds. A correction to the model, another seed or another version can make that later. The rest
 //! of the session is then delayed by the difference.
+//!
+//! A step that the session has interrupted gets the same time in the replay, which then goes on.
 
+use crate::runner::interpreter::deadline::Deadline;
 use crate::runner::interpreter::{Backend, ScriptState};
+use crate::runner::record::{Ending, RecordEvent, StepDuration};
+use crate::runner::{Halt, RunResult};
 use sim_engine::stage::NEVER;
-use sim_scenario::plan::recording::SESSION_END;
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::plan::recording::{Interruption, SESSION_END};
 use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::units::human;
 use sim_store::time::{Span, Time};
 
 /// How long a step that ended within the session's limit may continue past it in a replay.
 const OVERTIME: Span = Span::secs(300);
 
+/// The treatment of an assertion that times out in a replay, as it did in the session.
+#[derive(Debug, Clone)]
+pub(super) enum FailedAssertions {
+    EndRun,
+    /// The later steps still run. Holds the first failure.
+    Deferred(Option<Diagnostic>),
+}
+
 impl ScriptState {
+    /// Lets a replay continue after an assertion has timed out. The result of the script must then
+    /// be passed to [`ScriptState::with_deferred_failure`].
+    pub(crate) fn defer_failed_assertions(&mut self) {
+        self.failed_assertions = FailedAssertions::Deferred(None);
+    }
+
+    /// Returns the first failure of a script that has ended with `result`.
+    pub(crate) fn with_deferred_failure(&mut self, result: RunResult) -> RunResult {
+        let deferred = std::mem::replace(&mut self.failed_assertions, FailedAssertions::EndRun);
+        match (deferred, result) {
+            (_, Err(Halt::Cancelled)) => Err(Halt::Cancelled),
+            (FailedAssertions::Deferred(Some(failure)), _) => {
+                Err(Halt::Failed(Ending::InVain, failure))
+            }
+            (_, result) => result,
+        }
+    }
+
     /// Returns the time in this run that corresponds to a step's `at`.
     pub(crate) fn replay_time(&self, recorded: Time) -> Time {
         recorded + self.replay_delay.unwrap_or(Span::ZERO)
@@ -35,7 +68,7 @@ impl ScriptState {
 }
 
 impl dyn Backend<'_> + '_ {
-    /// Holds the traffic that followed the step at `index`.
+    /// Holds the traffic that followed the step at `index`, and sets the step's recorded deadline.
     pub(super) fn begin_replayed_step(&mut self, index: usize, step: &PlannedStep) {
         if self.script().replay_delay.is_some()
             && let Some(next_step) = self.start_of_next_step(index)
@@ -44,6 +77,45 @@ impl dyn Backend<'_> + '_ {
             self.script_mut().set_replay_horizon(plan, Some(next_step));
             self.hold_recording(step, next_step);
         }
+
+        let Some((interruption, end)) = Interruption::of_step(self.plan(), index) else { return };
+        // A wait with `within` times out by itself.
+        if interruption == Interruption::SessionEnd || step.step.deadline().is_none() {
+            let deadline = self.now() + end.since(step.at.unwrap_or(self.now()));
+            self.script_mut().deadline = Deadline::Fixed(deadline);
+        }
+    }
+
+    /// Reports a step that has timed out as it did in the session, so that the replay can go on.
+    pub(super) fn end_interrupted_step(
+        &mut self,
+        index: usize,
+        step: &PlannedStep,
+        mut outcome: RunResult,
+    ) -> RunResult {
+        let Some((interruption, _)) = Interruption::of_step(self.plan(), index) else {
+            return outcome;
+        };
+        let now = self.now();
+        let script = self.script_mut();
+        let took = script.current_step.map_or(Span::ZERO, |(_, began)| now.since(began));
+        script.clear_deadline(took, &mut outcome);
+        let Err(Halt::Failed(Ending::InVain, failure)) = outcome else { return outcome };
+
+        let remark = match interruption {
+            Interruption::SessionEnd => format!("interrupted after {}", human(took)),
+            Interruption::Timeout | Interruption::FailedAssertion => {
+                format!("{}: {}", failure.message, failure.label)
+            }
+        };
+        if interruption == Interruption::FailedAssertion {
+            let FailedAssertions::Deferred(first) = &mut script.failed_assertions else {
+                return Err(Halt::Failed(Ending::InVain, failure));
+            };
+            first.get_or_insert(failure);
+        }
+        let took = StepDuration { time: took, already: Some(remark) };
+        self.emit(RecordEvent::Step(step.text.clone(), took))
     }
 
     /// Delays the rest of the session if the step at `index` has ended late.

@@ -71,6 +71,8 @@ pub trait TerminalHost<'p>: Backend<'p> {
 pub struct Terminals {
     /// The foreground redis-cli of a step that has failed. It may still be running.
     pub(crate) abandoned: Option<ToolNo>,
+    /// The redis-cli that the current step is running.
+    foreground: Option<AwaitedCli>,
     pub(crate) background: Option<Terminal>,
     /// The redis-cli processes that were started by timers and are still running.
     pub(crate) detached: Vec<Terminal>,
@@ -81,7 +83,37 @@ pub struct Terminals {
     deferred: Vec<Record>,
 }
 
+/// A redis-cli process whose exit a step waits for.
+#[derive(Clone, Copy)]
+pub(crate) struct AwaitedCli {
+    pub(crate) tool: ToolNo,
+    /// The most commands that it can need. It sends more only in a loop that may never end.
+    pub(crate) requests_max: u32,
+}
+
+impl AwaitedCli {
+    /// An upper bound on the commands for one of the user's, with AUTH, ASKING and redirections.
+    const REQUESTS_PER_COMMAND: u32 = 16;
+
+    fn of(Terminal { tool, cli, .. }: &Terminal) -> AwaitedCli {
+        if cli.is_cluster_manager() {
+            return AwaitedCli { tool: *tool, requests_max: u32::MAX };
+        }
+        // A negative count repeats the command forever.
+        let repetitions: u32 = cli.option_value("-r").map_or(1, |text| text.parse().unwrap_or(0));
+        let commands = repetitions.saturating_mul(cli.typed.len().max(1) as u32);
+        AwaitedCli {
+            tool: *tool,
+            requests_max: commands.saturating_mul(Self::REQUESTS_PER_COMMAND),
+        }
+    }
+}
+
 impl Terminals {
+    pub(crate) fn awaited(&self, in_background: bool) -> Option<AwaitedCli> {
+        if in_background { self.background.as_ref().map(AwaitedCli::of) } else { self.foreground }
+    }
+
     /// Passes a record to the sink, followed by any deferred records if it completes a line.
     pub fn record(&mut self, sink: &mut dyn Sink, record: &Record) -> RunResult {
         if let RecordEvent::Output(_, _, text) = &record.what {
@@ -189,6 +221,14 @@ impl dyn TerminalHost<'_> + '_ {
         }
     }
 
+    /// Kills the redis-cli of a failed step, so that it cannot act during later steps.
+    pub(crate) fn kill_abandoned_tool(&mut self) {
+        if let Some(tool) = self.terminals_mut().abandoned.take() {
+            let (tools, net) = self.tools_mut();
+            tools.forget(net, tool);
+        }
+    }
+
     fn type_line(&mut self, tool: ToolNo, line: &str) {
         let (tools, net) = self.tools_mut();
         tools.type_line(net, tool, line);
@@ -234,12 +274,18 @@ impl dyn TerminalHost<'_> + '_ {
         cli: &'c RedisCli,
         terminal: &mut Terminal,
     ) -> RunResult<Option<&'c TypedLine>> {
+        self.terminals_mut().foreground = Some(AwaitedCli::of(terminal));
         let outcome = self.feed_input(cli, terminal);
+        self.terminals_mut().foreground = None;
+
         if let Err(Halt::Failed(..) | Halt::TimeUp) = outcome {
             self.terminals_mut().abandoned = Some(terminal.tool);
-            // Show the output so far even though the run is ending.
+            // Show the output so far even though the step has failed.
             self.show(terminal)?;
             self.end_pipe(terminal, ExitCode(0))?;
+        }
+        if self.script().deadline.has_expired() {
+            self.kill_abandoned_tool();
         }
         outcome
     }

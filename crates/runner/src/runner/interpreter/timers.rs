@@ -19,6 +19,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
 use sim_engine::world::{Fault, ProcessStatus};
 use sim_scenario::plan::PlannedStep;
+use sim_scenario::plan::recording::SESSION_END;
 use sim_scenario::step::{Command, ProcessAction, RedisCli, Step};
 use sim_scenario::units::human;
 use sim_store::time::{Span, Time};
@@ -68,6 +69,13 @@ pub(crate) struct Timers {
 impl Timers {
     pub(crate) fn is_empty(&self) -> bool {
         self.queue.is_empty() && !self.awaits_processes() && self.patterns.due().is_none()
+    }
+
+    /// Returns the time at which a step next begins, continues or ends, or `NEVER`.
+    pub(super) fn next_due(&self) -> Time {
+        let timer = self.queue.first_key_value().map_or(NEVER, |((at, _), _)| *at);
+        let timer = self.jobs.iter().map(ProcessJob::kill_time).fold(timer, Time::min);
+        timer.min(self.patterns.due().unwrap_or(NEVER))
     }
 
     /// Returns the text of a step that has yet to begin or to end. A crash point that has not fired
@@ -163,9 +171,7 @@ impl ScriptState {
     /// Returns the time at which the next timer is due.
     #[must_use]
     pub fn next_timer(&self) -> Time {
-        let timer = self.timers.queue.first_key_value().map_or(NEVER, |((at, _), _)| *at);
-        let timer = self.timers.jobs.iter().map(ProcessJob::kill_time).fold(timer, Time::min);
-        let due = timer.min(self.timers.patterns.due().unwrap_or(NEVER)).min(self.standing.due());
+        let due = self.timers.next_due().min(self.standing.due()).min(self.deadline.due());
         if self.timers.cutoff.is_some_and(|cutoff| due >= cutoff) { NEVER } else { due }
     }
 }
@@ -286,7 +292,7 @@ impl dyn Backend<'_> + '_ {
         loop {
             let now = self.now();
             let script = self.script_mut();
-            let Some(timer) = script.timers.take_due(now) else { return Ok(()) };
+            let Some(timer) = script.timers.take_due(now) else { return self.check_deadline() };
 
             // Attribute a failure to the timer's step rather than to the interrupted step.
             let interrupted = replace(&mut script.span, timer.step.span.clone());
@@ -398,10 +404,14 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Fails if a delayed step (`after`) has not run by the end of the script. Faults that have yet
-    /// to expire (`for`) are ignored.
+    /// to expire (`for`) are ignored, and so are the steps of a recorded session, which can end at
+    /// any time.
     pub(super) fn check_no_step_is_pending(&mut self) -> RunResult {
-        let mut timers = self.script().timers.queue.iter();
-        let pending = timers.find(|(_, timer)| matches!(timer.action, TimerAction::Execute { .. }));
+        let session_end = self.plan().steps.iter().rfind(|step| step.text.starts_with(SESSION_END));
+        let pending = self.script().timers.queue.iter().find(|(_, timer)| {
+            let is_recorded = session_end.is_some_and(|end| timer.step.span.start < end.span.start);
+            matches!(timer.action, TimerAction::Execute { .. }) && !is_recorded
+        });
         let Some((&(at, _), timer)) = pending else { return Ok(()) };
         self.script_mut().span = timer.step.span.clone();
 

@@ -14,7 +14,8 @@ impl dyn Backend<'_> + '_ {
     /// Executes `stop workload NAME`.
     pub(super) fn stop_and_report_workload(&mut self, name: &str, text: &str) -> RunResult {
         let begin = self.now();
-        self.stop_workload(name)?;
+        let outcome = self.stop_workload(name);
+        self.explain_expiry(outcome, |_| format!("workload {name} is still waiting for a reply"))?;
         let summary = if self.has_reader() { self.workload_summary(name)? } else { None };
         self.emit(RecordEvent::Step(text.to_owned(), self.now().elapsed_since(begin).into()))?;
 

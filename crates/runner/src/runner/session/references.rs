@@ -6,7 +6,7 @@
 use std::net::SocketAddr;
 
 use crate::runner::interpreter::{in_shard, resolve_in};
-use crate::runner::session::{LiveSession, StepError};
+use crate::runner::session::{LiveSession, StepError, StepErrorKind};
 use crate::runner::simulator::view::WorldView;
 use sim_engine::network::NodeNo;
 use sim_scenario::diagnostic::Diagnostic;
@@ -142,5 +142,5 @@ fn unquoted(word: &Word) -> Option<&str> {
 }
 
 pub(super) fn invalid(diagnostic: Diagnostic) -> StepError {
-    StepError::of(&diagnostic, false)
+    StepError::of(&diagnostic, StepErrorKind::Invalid)
 }

@@ -8,9 +8,12 @@
 
 use std::ops::ControlFlow;
 
-use crate::runner::interpreter::Patience;
+use crate::runner::interpreter::{Patience, STEP_TIMEOUT};
 use crate::runner::record::{Ending, Job, Record, RecordEvent, Sink};
-use crate::runner::session::{Actor, DoneStep, LiveSession, StepError, StepResult, is_context};
+use crate::runner::session::export::{DoneStep, StepEnd};
+use crate::runner::session::{
+    Actor, LiveSession, StepError, StepErrorKind, StepResult, is_context,
+};
 use crate::runner::{Halt, Options, Pacer, RunCopy, RunResult, Suspended};
 use sim_engine::stage::Stage;
 use sim_engine::world::Setup;
@@ -20,10 +23,6 @@ use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{AmbiguousWrite, CliRunMode, Command, ProcessAction, Step};
 use sim_scenario::units::human;
 use sim_store::time::{Span, Time};
-
-/// The default timeout for a `wait until` step without `within`. The session's one-year time limit
-/// would be far too long.
-pub const DEFAULT_WAIT: Span = Span::secs(300);
 
 /// A valid step whose nodes and variables are resolved. It can still be dropped without any effect.
 pub struct ParsedStep {
@@ -110,6 +109,8 @@ pub struct FinishedStep {
     begin: Time,
     run: Option<Box<Suspended>>,
     is_cancellable: bool,
+    /// True if the step's deadline has ended it.
+    has_expired: bool,
     output: String,
     outcome: RunResult,
 }
@@ -146,6 +147,7 @@ impl RunningStep {
         let RunningStep { lines, plan, step, number, begin, work, pace } = self;
 
         let mut printed = PrintedText::default();
+        let mut has_expired = false;
         // Only a step that runs in place has a run to give back to the session.
         let (run, outcome) = match work {
             StepWork::OnCopy(copy) => {
@@ -160,7 +162,10 @@ impl RunningStep {
                 runner.script.span = step.span.clone();
 
                 let had_background = runner.interpreter().background_is_running().is_some();
-                let outcome = runner.interpreter().step(number, &step);
+                runner.script.set_deadline(&step, begin);
+                let mut outcome = runner.interpreter().step(number, &step);
+                let took = runner.stage.now().elapsed_since(begin);
+                has_expired = runner.script.clear_deadline(took, &mut outcome);
                 let run = runner.suspend();
 
                 // A background redis-cli also prints between steps, when no sink collects it.
@@ -172,7 +177,16 @@ impl RunningStep {
         };
 
         let PrintedText(output) = printed;
-        FinishedStep { lines, step: step.step, begin, run, is_cancellable, output, outcome }
+        FinishedStep {
+            lines,
+            step: step.step,
+            begin,
+            run,
+            is_cancellable,
+            has_expired,
+            output,
+            outcome,
+        }
     }
 }
 
@@ -230,9 +244,9 @@ impl LiveSession<'_> {
             &mut step.step
             && limit.is_none()
         {
-            *limit = Some(DEFAULT_WAIT);
+            *limit = Some(STEP_TIMEOUT);
             // Add the timeout to the recorded line, so that a replay times out at the same moment.
-            step.text.push_str(&format!(" within {}", human(DEFAULT_WAIT)));
+            step.text.push_str(&format!(" within {}", human(STEP_TIMEOUT)));
         }
 
         let lines = step.lines();
@@ -275,7 +289,8 @@ impl LiveSession<'_> {
 
     /// Records a finished step and returns ownership of the run to the session.
     pub fn finish_step(&mut self, finished: FinishedStep) -> Result<StepResult, StepError> {
-        let FinishedStep { lines, step, begin, run, is_cancellable, output, outcome } = finished;
+        let FinishedStep { lines, step, begin, run, is_cancellable, has_expired, output, outcome } =
+            finished;
         // The session cannot continue after a step that changes the cluster has stopped halfway.
         self.is_cut_short = matches!(outcome, Err(Halt::Cancelled)) && !is_cancellable;
 
@@ -288,13 +303,29 @@ impl LiveSession<'_> {
             self.run_queued_client_actions();
         }
 
-        // A replay omits the steps that were impossible or were cancelled cleanly.
-        let outcome = outcome.map_err(StepError::from_halt);
-        let is_unmet = outcome.as_ref().is_err_and(|error| error.is_unmet);
-        if outcome.is_ok() || is_unmet || self.is_cut_short {
-            self.record_step(&step, DoneStep { at: begin, lines, is_unmet });
+        let end = begin + took;
+        // A wait with `within` asserts its bound, whatever it waits for.
+        let is_assertion = !has_expired || step.is_assertion();
+        let step_end = match &outcome {
+            // `ask` has no effect here, and a scenario without a lesson would reject it.
+            Ok(()) if step == Step::Ask => None,
+            Ok(()) => Some(StepEnd::Completed),
+            Err(Halt::Failed(Ending::Unexpected, _)) => Some(StepEnd::Unmet),
+            Err(Halt::Failed(Ending::InVain, _)) => Some(StepEnd::TimedOut { end, is_assertion }),
+            // The replay skips this step too, but only after it has had the same effects.
+            Err(Halt::Failed(Ending::Impossible, _)) if took > Span::ZERO => Some(StepEnd::Skipped),
+            Err(Halt::Cancelled) if self.is_cut_short => Some(StepEnd::CutShort),
+            // A replay omits the steps that were impossible from the start, or were cancelled cleanly.
+            Err(_) => None,
+        };
+        if let Some(end) = step_end {
+            self.record_step(&step, DoneStep { at: begin, lines, end });
         }
-        outcome.map(|()| StepResult { output, took })
+
+        match outcome {
+            Ok(()) => Ok(StepResult { output, took }),
+            Err(halt) => Err(StepError::from_halt(halt, is_assertion)),
+        }
     }
 
     /// Adds a step to the history, and to the context for parsing if later steps depend on it.
@@ -302,11 +333,17 @@ impl LiveSession<'_> {
         if !step.is_assertion() {
             self.number += 1;
         }
+        // In a replay, the comment that records a timeout is a step too.
+        let has_timed_out = matches!(done.end, StepEnd::TimedOut { .. });
+        if has_timed_out {
+            self.number += 1;
+        }
 
         let affects_later_steps = is_context(step)
             || done.lines.iter().any(|line| !AmbiguousWrite::all_in(line).is_empty());
         // After a wait for redis-cli has timed out, the process is still running.
-        let is_failed_wait = done.is_unmet && matches!(step, Step::WaitForTool(_));
+        let is_failed_wait =
+            (has_timed_out || done.end == StepEnd::Unmet) && matches!(step, Step::WaitForTool(_));
         if affects_later_steps && !is_failed_wait {
             self.context = self.plan.clone();
         }
@@ -327,11 +364,15 @@ impl LiveSession<'_> {
 }
 
 impl StepError {
-    fn from_halt(halt: Halt) -> StepError {
+    fn from_halt(halt: Halt, is_assertion: bool) -> StepError {
         match halt {
-            Halt::Failed(ending, why) => {
-                StepError::of(&why, matches!(ending, Ending::Unexpected | Ending::InVain))
+            Halt::Failed(Ending::InVain, why) if !is_assertion => {
+                StepError::of(&why, StepErrorKind::TimedOut)
             }
+            Halt::Failed(Ending::Unexpected | Ending::InVain, why) => {
+                StepError::of(&why, StepErrorKind::Unmet)
+            }
+            Halt::Failed(_, why) => StepError::of(&why, StepErrorKind::Invalid),
             Halt::TimeUp => StepError::invalid("the session reached its time limit"),
             Halt::Cancelled => StepError::invalid("the step was interrupted"),
         }

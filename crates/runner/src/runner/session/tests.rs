@@ -80,13 +80,16 @@ fn a_client_writes_and_a_step_kills_its_master() {
 fn session_continues_after_invalid_or_failed_step() {
     let mut session = begin();
     let wrong = session.step("explode").unwrap_err();
-    assert!(!wrong.is_unmet && wrong.message.contains("unknown step"), "{wrong}");
+    assert!(
+        wrong.kind == StepErrorKind::Invalid && wrong.message.contains("unknown step"),
+        "{wrong}"
+    );
     let unmet = session.step("expect 7001 sees 7000 fail").unwrap_err();
-    assert!(unmet.is_unmet, "{unmet}");
+    assert_eq!(unmet.kind, StepErrorKind::Unmet, "{unmet}");
     assert!(session.step("kill 7000").is_ok());
     assert!(session.step("wait until 7001 sees 7000 fail").is_ok());
     assert!(session.step("expect 7001 sees 7000 fail").is_ok());
-    let text = session.scenario(true).unwrap();
+    let text = session.scenario().unwrap();
     assert_eq!(text.matches("expect 7001 sees 7000 fail").count(), 1, "{text}");
 }
 
@@ -169,14 +172,14 @@ fn session_with_real_server_replays_identically() {
     session.act_as_server(link, RemoteAction::Say(packet(MessageType::Ping)));
     session.pass(session.now() + Span::secs(20));
     assert_eq!(session.holds("7000 sees 7100 fail"), Ok(true), "the server stopped replying");
-    let text = session.scenario(true).unwrap();
+    let text = session.scenario().unwrap();
     let plan = read(&text).unwrap_or_else(|rejected| panic!("{}", rejected.render()));
     let again = runner::run(&plan, &runner::Options::default(), &mut Silence);
     assert_eq!(again.summary.fingerprint, session.fingerprint());
 }
 
 fn replay(session: &LiveSession<'_>) -> (Ending, u64) {
-    let plan = read(&session.scenario(true).unwrap());
+    let plan = read(&session.scenario().unwrap());
     let plan = plan.unwrap_or_else(|rejected| panic!("{}", rejected.render()));
     let summary = runner::run(&plan, &runner::Options::default(), &mut Silence).summary;
     (summary.ending, summary.fingerprint)
@@ -245,7 +248,7 @@ fn a_wait_without_a_bound_times_out_in_the_session_and_in_its_replay() {
     let file = sim_scenario::parse("session", QUIET_CLUSTER.as_bytes(), &[]).unwrap();
     let mut session = LiveSession::begin(&file, &read).unwrap();
     let begin = session.now();
-    assert!(session.step("wait until cluster fail").unwrap_err().is_unmet);
+    assert_eq!(session.step("wait until cluster fail").unwrap_err().kind, StepErrorKind::Unmet);
     assert_eq!(session.now().since(begin), Span::secs(300));
     assert_eq!(replay(&session), (Ending::InVain, session.fingerprint()));
 }
@@ -254,9 +257,9 @@ fn a_wait_without_a_bound_times_out_in_the_session_and_in_its_replay() {
 fn the_replay_of_an_interrupted_step_stops_at_the_same_time() {
     let mut session = begin();
     step_with_client(&mut session, "send 1000000 times on 7000 incr b", 7, 100).unwrap_err();
-    let plan = read(&session.scenario(true).unwrap()).unwrap();
+    let plan = read(&session.scenario().unwrap()).unwrap();
     let again = runner::run(&plan, &runner::Options::default(), &mut Silence);
-    assert_eq!((again.summary.ending, again.world.now()), (Ending::Limit, session.now()));
+    assert_eq!((again.summary.ending, again.world.now()), (Ending::Done, session.now()));
 }
 
 #[test]
@@ -312,7 +315,7 @@ proptest! {
                 SessionAction::Pass(micros) => session.pass(session.now() + Span(micros)),
             }
         }
-        let text = session.scenario(true).unwrap();
+        let text = session.scenario().unwrap();
         let plan = read(&text).unwrap_or_else(|rejected| panic!("{}", rejected.render()));
         let again = runner::run(&plan, &runner::Options::default(), &mut Silence);
         prop_assert_eq!(again.summary.ending, Ending::Done, "{}", &text);

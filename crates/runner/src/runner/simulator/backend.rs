@@ -1,8 +1,8 @@
 //! Connects the interpreter to the simulated world.
 
 use crate::runner::interpreter::{
-    Backend, ClusterView, MachineSteps, Observed, Patience, QueryVerdict, ScriptEvent, ScriptState,
-    TerminalHost, Terminals, WaitGoal,
+    Backend, CliProgress, ClusterView, MachineSteps, Observed, Patience, QueryVerdict, ScriptEvent,
+    ScriptState, TerminalHost, Terminals, WaitGoal,
 };
 use crate::runner::record::{RecordEvent, Sink};
 use crate::runner::simulator::Runner;
@@ -98,6 +98,14 @@ impl<'a> Backend<'a> for Runner<'a> {
         }
         debug_assert_eq!(is_reached, goal.is_reached(&*self.view()), "a change went unnoticed");
         Ok(is_reached)
+    }
+
+    fn cli_progress(&self, in_background: bool) -> CliProgress {
+        self.progress_of_cli(in_background)
+    }
+
+    fn has_node_timer_before(&self, latest: Time) -> bool {
+        self.plan.roster.all().any(|node| self.is_in_timed_state(node, latest))
     }
 
     fn hold_recording(&mut self, step: &PlannedStep, next_step: Time) {

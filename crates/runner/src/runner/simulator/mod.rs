@@ -14,6 +14,7 @@ mod notes;
 mod output;
 pub(super) mod paused;
 mod pending_faults;
+mod progress;
 pub(super) mod query;
 mod replay;
 mod service_cache;
@@ -207,15 +208,8 @@ impl<'a> Runner<'a> {
         self
     }
 
-    fn terminal_host(&mut self) -> &mut (dyn TerminalHost<'a> + 'a) {
+    pub(super) fn terminal_host(&mut self) -> &mut (dyn TerminalHost<'a> + 'a) {
         self
-    }
-
-    /// Kills the redis-cli of a failed step, so that it cannot act during later steps.
-    pub(super) fn kill_abandoned_tool(&mut self) {
-        if let Some(tool) = self.terminals.abandoned.take() {
-            self.stage.tools.forget(&mut self.stage.world, tool);
-        }
     }
 
     pub(super) fn suspend(self) -> Suspended {
@@ -272,10 +266,14 @@ impl<'a> Runner<'a> {
     pub(super) fn start_and_run_script(&mut self) -> RunResult {
         self.start_cluster()?;
         self.early_end.quiet_from = early_exit::quiet_from(&self.plan.steps, self.options);
-        if self.sink.notes().is_some() {
-            return self.run_reviewed_script();
-        }
-        self.interpreter().run_script()
+
+        self.script.defer_failed_assertions();
+        let result = if self.sink.notes().is_some() {
+            self.run_reviewed_script()
+        } else {
+            self.interpreter().run_script()
+        };
+        self.script.with_deferred_failure(result)
     }
 
     fn start_cluster(&mut self) -> RunResult {

@@ -16,6 +16,7 @@ const PROGRESS: Span = Span::millis(500);
 impl Runner<'_> {
     /// Advances virtual time to `target`. Fails if the run's time limit comes first.
     pub(crate) fn pass_until(&mut self, target: Time) -> RunResult {
+        self.script.deadline.allow_until(target);
         let capped_target = target.min(self.script.horizon);
         let mut next_poll = Time::ZERO;
         loop {

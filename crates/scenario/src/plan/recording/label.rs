@@ -15,6 +15,12 @@ pub fn with_revision(scenario: &str) -> String {
     format!("{LABEL}{MODEL_REVISION}\n{scenario}")
 }
 
+/// Returns true if a file begins with the label of a recorded session.
+#[must_use]
+pub fn has_label(file: &[u8]) -> bool {
+    file.starts_with(LABEL.as_bytes())
+}
+
 /// Returns true if the plan has the client traffic or the last step of a recorded session.
 #[must_use]
 pub fn is_recorded_session(plan: &Plan) -> bool {
