@@ -195,7 +195,7 @@ mod api_Files {
 mod api_Finished {
     use super::api;
     fn _shape(value: &api::Finished) { match value {
-        api::Finished { summary: f0, world: f1, began: f2, report: f3 } => { let _: *const api::Summary = f0; let _: *const api::Time = f2; }
+        api::Finished { summary: f0, began: f2, .. } => { let _: *const api::Summary = f0; let _: *const api::Time = f2; }
     } }
     fn _traits<T: std::fmt::Debug>() { _traits::<api::Finished>() }
     fn violations<'s>(a0: &'s api::Finished) -> std::option::Option<std::vec::Vec<&'static str>> { api::Finished::violations(a0) }
@@ -246,7 +246,7 @@ mod api_FuzzerBuilder {
 mod api_Measure {
     use super::api;
     fn _shape(value: &api::Measure) { match value {
-        api::Measure { name: f0, quantity: f1 } => { let _: *const std::string::String = f0; }
+        api::Measure { name: f0, .. } => { let _: *const std::string::String = f0; }
     } }
     fn _traits<T: std::clone::Clone + std::cmp::Eq + std::cmp::PartialEq + std::fmt::Debug + std::marker::Send + std::marker::Sync>() { _traits::<api::Measure>() }
     fn parse(a0: &str, a1: &api::Plan) -> std::result::Result<api::Measure, api::errors::BadMeasure> { api::Measure::parse(a0, a1) }
@@ -274,7 +274,7 @@ mod api_Options {
 mod api_Plan {
     use super::api;
     fn _shape(value: &api::Plan) { match value {
-        api::Plan { source: f0, header: f1, roster: f2, nodes: f3, formation: f4, masters: f5, workloads: f6, strict: f7, lesson: f8, test: f9, recording: f10, steps: f11, notes: f12, directives: f13, unknown_directives: f14, nodes_confs: f15, model_keys: f16 } => { let _: *const bool = f7; let _: *const std::vec::Vec<std::string::String> = f12; }
+        api::Plan { strict: f7, notes: f12, .. } => { let _: *const bool = f7; let _: *const std::vec::Vec<std::string::String> = f12; }
     } }
     fn _traits<T: std::clone::Clone + std::fmt::Debug + std::marker::Send + std::marker::Sync>() { _traits::<api::Plan>() }
     fn model_warnings<'s>(a0: &'s api::Plan) -> std::vec::Vec<api::errors::Diagnostic> { api::Plan::model_warnings(a0) }
@@ -304,19 +304,17 @@ mod api_RecordEvent {
         api::RecordEvent::Exited { 0: f0, 1: f1 } => { let _: *const api::records::Job = f0; let _: *const u8 = f1; }
         api::RecordEvent::Aborted { requests: f0, last: f1 } => { let _: *const u32 = f0; let _: *const std::string::String = f1; }
         api::RecordEvent::Step { 0: f0, 1: f1 } => { let _: *const std::string::String = f0; let _: *const api::records::StepDuration = f1; }
-        api::RecordEvent::Pod { 0: f0 } => { }
         api::RecordEvent::Met { 0: f0 } => { let _: *const std::string::String = f0; }
-        api::RecordEvent::Lost { 0: f0 } => { }
-        api::RecordEvent::Workload { 0: f0 } => { }
         api::RecordEvent::Log { line: f0, node: f1 } => { let _: *const api::records::LogLine = f0; let _: *const std::option::Option<std::string::String> = f1; }
         api::RecordEvent::End { 0: f0 } => { let _: *const std::boxed::Box<api::Summary> = f0; }
+        _ => {}
     } }
     fn _traits<T: std::clone::Clone + std::fmt::Debug + std::marker::Send + std::marker::Sync>() { _traits::<api::RecordEvent>() }
 }
 mod api_Rejected {
     use super::api;
     fn _shape(value: &api::Rejected) { match value {
-        api::Rejected { source: f0, diagnostics: f1 } => { let _: *const std::vec::Vec<api::errors::Diagnostic> = f1; }
+        api::Rejected { diagnostics: f1, .. } => { let _: *const std::vec::Vec<api::errors::Diagnostic> = f1; }
     } }
     fn _traits<T: std::error::Error + std::fmt::Debug + std::fmt::Display + std::marker::Send + std::marker::Sync>() { _traits::<api::Rejected>() }
     fn render<'s>(a0: &'s api::Rejected) -> std::string::String { api::Rejected::render(a0) }
@@ -535,15 +533,14 @@ mod api_errors_ByteSpan {
 mod api_errors_Diagnostic {
     use super::api;
     fn _shape(value: &api::errors::Diagnostic) { match value {
-        api::errors::Diagnostic { message: f0, span: f1, label: f2, context: f3, hint: f4, topic: f5 } => { let _: *const std::string::String = f0; let _: *const api::errors::ByteSpan = f1; let _: *const std::string::String = f2; let _: *const std::option::Option<std::string::String> = f4; }
+        api::errors::Diagnostic { message: f0, span: f1, label: f2, hint: f4, .. } => { let _: *const std::string::String = f0; let _: *const api::errors::ByteSpan = f1; let _: *const std::string::String = f2; let _: *const std::option::Option<std::string::String> = f4; }
     } }
     fn _traits<T: std::clone::Clone + std::cmp::Eq + std::cmp::PartialEq + std::fmt::Debug + std::fmt::Display + std::marker::Send + std::marker::Sync>() { _traits::<api::errors::Diagnostic>() }
 }
 mod api_errors_Mismatch {
     use super::api;
     fn _shape(value: &api::errors::Mismatch) { match value {
-        api::errors::Mismatch::Said { 0: f0 } => { }
-        api::errors::Mismatch::Unsaid { 0: f0 } => { }
+        _ => {}
     } }
     fn _traits<T: std::clone::Clone + std::cmp::Eq + std::cmp::PartialEq + std::fmt::Debug + std::fmt::Display + std::marker::Send + std::marker::Sync>() { _traits::<api::errors::Mismatch>() }
 }
@@ -633,7 +630,7 @@ mod api_faults_Point {
         api::faults::Point::BeforeFsync {  } => { }
         api::faults::Point::AfterSave {  } => { }
         api::faults::Point::BeforeSend { 0: f0 } => { let _: *const std::option::Option<api::faults::MessageType> = f0; }
-        api::faults::Point::At { 0: f0 } => { }
+        _ => {}
     } }
     fn _traits<T: std::clone::Clone + std::cmp::Eq + std::cmp::PartialEq + std::fmt::Debug + std::marker::Copy + std::marker::Send + std::marker::Sync>() { _traits::<api::faults::Point>() }
 }
@@ -675,14 +672,14 @@ mod api_records_LiveLogs {
 mod api_records_LogLine {
     use super::api;
     fn _shape(value: &api::records::LogLine) { match value {
-        api::records::LogLine { node: f0, pid: f1, role: f2, wall: f3, level: f4, text: f5 } => { let _: *const api::NodeNo = f0; let _: *const u32 = f1; let _: *const api::records::Wall = f3; let _: *const std::string::String = f5; }
+        api::records::LogLine { node: f0, pid: f1, wall: f3, text: f5, .. } => { let _: *const api::NodeNo = f0; let _: *const u32 = f1; let _: *const api::records::Wall = f3; let _: *const std::string::String = f5; }
     } }
     fn _traits<T: std::clone::Clone + std::cmp::Eq + std::cmp::PartialEq + std::fmt::Debug + std::fmt::Display + std::marker::Send + std::marker::Sync>() { _traits::<api::records::LogLine>() }
 }
 mod api_records_Stats {
     use super::api;
     fn _shape(value: &api::records::Stats) { match value {
-        api::records::Stats { time: f0, events: f1, ticks: f2, sent: f3, delivered: f4, lost: f5, bytes: f6, gossip_entries: f7, replication: f8, dialled: f9, commands: f10 } => { let _: *const api::Time = f0; let _: *const u64 = f1; let _: *const u64 = f2; let _: *const u64 = f4; let _: *const u64 = f5; let _: *const u64 = f6; let _: *const u64 = f7; let _: *const u64 = f8; let _: *const u64 = f9; let _: *const u64 = f10; }
+        api::records::Stats { time: f0, events: f1, ticks: f2, delivered: f4, lost: f5, bytes: f6, gossip_entries: f7, replication: f8, dialled: f9, commands: f10, .. } => { let _: *const api::Time = f0; let _: *const u64 = f1; let _: *const u64 = f2; let _: *const u64 = f4; let _: *const u64 = f5; let _: *const u64 = f6; let _: *const u64 = f7; let _: *const u64 = f8; let _: *const u64 = f9; let _: *const u64 = f10; }
     } }
     fn _traits<T: std::clone::Clone + std::cmp::Eq + std::cmp::PartialEq + std::default::Default + std::fmt::Debug + std::marker::Copy + std::marker::Send + std::marker::Sync>() { _traits::<api::records::Stats>() }
     fn packets<'s>(a0: &'s api::records::Stats) -> u64 { api::records::Stats::packets(a0) }

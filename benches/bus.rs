@@ -6,18 +6,19 @@ use std::collections::VecDeque;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
-use redis_cluster_sim::id::{Endpoint, Ids, NodeId};
-use redis_cluster_sim::node::Node;
-use redis_cluster_sim::node::bus::FormedCluster;
-use redis_cluster_sim::node::config::Config;
-use redis_cluster_sim::node::effect::{Ctx, Effect, Input, LinkEnd, LinkId, Outbox};
-use redis_cluster_sim::node::nodes_conf::NodesConfEntry;
-use redis_cluster_sim::node::packet::{Epoch, Packet};
-use redis_cluster_sim::node::process::{Boot, Disk, Host};
-use redis_cluster_sim::node::table::PeerIx;
-use redis_cluster_sim::rng::Seed;
-use redis_cluster_sim::slot::{SLOTS, Slot};
-use redis_cluster_sim::time::Wall;
+use sim_node::Node;
+use sim_node::bus::FormedCluster;
+use sim_node::bus::nodes_conf::NodesConfEntry;
+use sim_node::config::Config;
+use sim_node::effect::{Ctx, Effect, Input, Outbox};
+use sim_node::process::{Boot, Disk, Host};
+use sim_node::wire::link::{LinkEnd, LinkId};
+use sim_node::wire::names::PeerIx;
+use sim_node::wire::packet::{Epoch, Packet};
+use sim_store::id::{Endpoint, Ids, NodeId};
+use sim_store::rng::Seed;
+use sim_store::slot::{SLOTS, Slot};
+use sim_store::time::Wall;
 
 #[derive(Clone, Copy)]
 struct Connection {

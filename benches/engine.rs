@@ -4,17 +4,21 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use divan::counter::ItemsCount;
-use redis_cluster_sim::id::{Endpoint, NodeIx};
-use redis_cluster_sim::node::config::Config;
-use redis_cluster_sim::node::effect::{Ctx, Effect, Input, LinkId};
-use redis_cluster_sim::node::keyspace::Keyspace;
-use redis_cluster_sim::node::packet::MessageType;
-use redis_cluster_sim::node::process::{Boot, Death};
-use redis_cluster_sim::node::table::PeerIx;
-use redis_cluster_sim::rng::Seed;
-use redis_cluster_sim::time::Span;
-use redis_cluster_sim::world::NodeNo;
-use redis_cluster_sim::world::{NodeSetup, Program, Setup, World};
+use sim_engine::network::NodeNo;
+use sim_engine::world::World;
+use sim_engine::world::program::Program;
+use sim_engine::world::setup::{NodeSetup, Setup};
+use sim_node::config::Config;
+use sim_node::effect::end::Death;
+use sim_node::effect::{Ctx, Effect, Input};
+use sim_node::process::Boot;
+use sim_node::wire::link::LinkId;
+use sim_node::wire::names::PeerIx;
+use sim_node::wire::packet::MessageType;
+use sim_store::id::{Endpoint, NodeIx};
+use sim_store::keys::keyspace::Keyspace;
+use sim_store::rng::Seed;
+use sim_store::time::Span;
 
 fn main() {
     divan::main();

@@ -5,10 +5,12 @@
 //! converged, and a cluster whose nodes must first boot and connect.
 
 use divan::counter::ItemsCount;
-use redis_cluster_sim::node::config::Config;
-use redis_cluster_sim::rng::Seed;
-use redis_cluster_sim::time::Span;
-use redis_cluster_sim::world::{Formation, Setup, World};
+use sim_engine::world::World;
+use sim_engine::world::formation::Formation;
+use sim_engine::world::setup::Setup;
+use sim_node::config::Config;
+use sim_store::rng::Seed;
+use sim_store::time::Span;
 
 fn main() {
     divan::main();

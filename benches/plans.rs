@@ -8,15 +8,18 @@
 //! `exhaustive` benchmark samples the test cases of `sim fuzz --exhaustive 1` and `2`.
 
 use divan::counter::ItemsCount;
-use redis_cluster_sim::fuzz::campaign::Campaign;
-use redis_cluster_sim::fuzz::exhaustive::SearchBounds;
-use redis_cluster_sim::fuzz::profile::Profile;
-use redis_cluster_sim::node::config::Config;
-use redis_cluster_sim::rng::{Purpose, Seed, Stream};
-use redis_cluster_sim::stage::Stage;
-use redis_cluster_sim::time::{Millis, Span, Time};
-use redis_cluster_sim::world::schedule::{NetworkBaseline, Schedule};
-use redis_cluster_sim::world::{Fault, Formation, NodeNo, Setup};
+use sim_engine::network::NodeNo;
+use sim_engine::stage::Stage;
+use sim_engine::world::fault::Fault;
+use sim_engine::world::formation::Formation;
+use sim_engine::world::schedule::{NetworkBaseline, Schedule};
+use sim_engine::world::setup::Setup;
+use sim_fuzz::campaign::Campaign;
+use sim_fuzz::exhaustive::SearchBounds;
+use sim_fuzz::profile::Profile;
+use sim_node::config::Config;
+use sim_store::rng::{Purpose, Seed, Stream};
+use sim_store::time::{Millis, Span, Time};
 
 /// The same allocator as the `sim` executable.
 #[global_allocator]

@@ -2,10 +2,11 @@
 //! later time. The delays resemble a cluster's mix of latencies, crons and timeouts.
 
 use divan::counter::ItemsCount;
-use redis_cluster_sim::rng::{Purpose, Seed};
-use redis_cluster_sim::time::{Span, Time};
-use redis_cluster_sim::world::lane::Lane;
-use redis_cluster_sim::world::queue::{EventId, EventKey, Queue};
+use sim_engine::world::lane::Lane;
+use sim_engine::world::queue::{EventKey, Queue};
+use sim_store::rng::{Purpose, Seed};
+use sim_store::time::EventId;
+use sim_store::time::{Span, Time};
 
 fn main() {
     divan::main();

@@ -4,9 +4,9 @@
 use std::num::NonZeroUsize;
 
 use divan::counter::ItemsCount;
-use redis_cluster_sim::rng::Seed;
-use redis_cluster_sim::scenario::{self, plan::Plan};
-use redis_cluster_sim::sweep::{Measure, Seeds, Sweep};
+use sim_runner::sweep::{Measure, Seeds, Sweep};
+use sim_scenario::plan::Plan;
+use sim_store::rng::Seed;
 
 const FAILOVER: &str = r#"
 [config]
@@ -24,7 +24,8 @@ fn main() {
 }
 
 fn failover() -> (Plan, Vec<Measure>) {
-    let plan = scenario::load("failover", FAILOVER.as_bytes(), &[]).expect("the scenario is valid");
+    let plan =
+        sim_scenario::load("failover", FAILOVER.as_bytes(), &[]).expect("the scenario is valid");
     let measures = Measure::all_of(&plan);
     (plan, measures)
 }
@@ -52,7 +53,7 @@ fn waits(kind: &str) -> String {
         kind == "automatic",
         String::from_iter(steps)
     );
-    let plan = scenario::load("waits", text.as_bytes(), &[]).expect("the scenario is valid");
+    let plan = sim_scenario::load("waits", text.as_bytes(), &[]).expect("the scenario is valid");
     redis_cluster_sim::transcript(&plan).expect("the scenario passes")
 }
 

@@ -1,7 +1,8 @@
 //! Benchmarks `sim whatif` on one core: one fault with its advice, and `kill each host`.
 
-use redis_cluster_sim::scenario::draft;
-use redis_cluster_sim::whatif::{Each, TrialRunner, WhatifQuestion};
+use sim_advice::trial::TrialRunner;
+use sim_advice::whatif::{Each, WhatifQuestion};
+use sim_scenario::draft;
 
 /// The same allocator as the `sim` executable.
 #[global_allocator]

@@ -2,11 +2,9 @@
 //! faults. The throughput is in virtual seconds per wall-clock second.
 
 use divan::counter::ItemsCount;
-use redis_cluster_sim::runner::record::{Ending, Silence};
-use redis_cluster_sim::{
-    runner,
-    scenario::{self, plan::Plan},
-};
+use sim_runner::runner;
+use sim_runner::runner::record::{Ending, Silence};
+use sim_scenario::plan::Plan;
 
 /// A ten-minute scenario with two crashes, a partition, a pause, and a slow and lossy link.
 const FAULTS: &str = r#"
@@ -50,6 +48,6 @@ fn run(plan: &Plan) -> u64 {
 
 #[divan::bench(sample_count = 5, sample_size = 1)]
 fn two_hundred_writes_per_second_and_faults(bencher: divan::Bencher) {
-    let plan = scenario::load("faults", FAULTS.as_bytes(), &[]).expect("the scenario is valid");
+    let plan = sim_scenario::load("faults", FAULTS.as_bytes(), &[]).expect("the scenario is valid");
     bencher.counter(ItemsCount::new(SECONDS)).bench_local(|| run(&plan));
 }

@@ -86,45 +86,23 @@
 //!
 //! - The items in this documentation are stable. They keep their names and signatures. A type gains
 //!   fields or variants only if it is `#[non_exhaustive]` or already has private fields.
-//! - Earlier releases also exposed internal items, such as the module `scenario`. These are hidden,
-//!   and no paths are added to them. Their paths and members keep their names, but **a hidden type
-//!   may gain fields, variants and methods**, because it grows with the scenario format. An
-//!   exhaustive `match` or a struct literal for such a type can therefore stop compiling.
-//! - Members that were added to a hidden type after the release of model revision 3 are internal.
-//!   They may be renamed or removed.
-//! - The `sim-*` crates that implement this one have no stable interface.
+//! - Hidden items and members are internal, and so are the `sim-*` crates that implement this one.
+//!   They change without notice.
 //! - Error messages may be reworded, and a correction to the model may change a seed's results.
-//!   `sim help changelog` lists the corrections, and the edits that older programs need.
+//!   `sim help changelog` lists the corrections.
 
 mod api;
-#[doc(hidden)]
 #[cfg(feature = "terminal")]
-pub mod catalogue;
+mod catalogue;
 mod challenge;
-#[doc(hidden)]
 #[cfg(feature = "terminal")]
-pub mod cli;
-mod compat;
-#[doc(hidden)]
+mod cli;
 #[cfg(all(feature = "terminal", unix))]
-pub mod live;
+mod live;
 mod page;
-#[doc(hidden)]
-pub mod playground;
+mod playground;
 mod shipped;
 mod tradeoff;
-
-#[doc(hidden)]
-pub use crate::compat::paths::{
-    admin, cluster, codec, id, invariants, lesson, listing, network, node, report, resp, resp3,
-    rng, runner, scenario, shell, slot, stage, story, sweep, time, workload, world,
-};
-#[cfg(not(target_family = "wasm"))]
-#[doc(hidden)]
-pub use crate::compat::paths::{diagnosis, fuzz, whatif};
-#[cfg(all(feature = "terminal", unix))]
-#[doc(hidden)]
-pub use crate::compat::paths::{real, verify};
 
 pub use crate::api::builder::ClusterBuilder;
 pub use crate::api::cluster::Cluster;
@@ -169,4 +147,19 @@ pub mod records {
     pub use sim_runner::runner::LiveLogs;
     pub use sim_runner::runner::record::{Channel, Job, LogLine, StepDuration};
     pub use sim_store::time::Wall;
+}
+
+/// The entry points of the `sim` program and the browser build, and the items that their tests need.
+#[doc(hidden)]
+pub mod internal {
+    #[cfg(feature = "terminal")]
+    pub use crate::catalogue::{Finding, Measurement, Outcome, Probe};
+    pub use crate::challenge::{AttemptResult, Challenge, ChallengeLink};
+    #[cfg(feature = "terminal")]
+    pub use crate::cli::main;
+    #[cfg(all(feature = "terminal", unix))]
+    pub use crate::live::free_port;
+    pub use crate::page::{PageRun, html};
+    pub use crate::playground::answer;
+    pub use crate::shipped::BuiltIn;
 }

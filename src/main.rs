@@ -17,5 +17,5 @@ fn main() -> ExitCode {
         report(bug);
         process::exit(PANIC_EXIT_CODE);
     }));
-    redis_cluster_sim::cli::main()
+    redis_cluster_sim::internal::main()
 }

@@ -10,7 +10,7 @@ static SCENARIOS: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/scenarios");
 static LESSONS: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/teaching/lessons");
 
 /// The glossary of the lessons, with one `term = "definition"` per line.
-pub const GLOSSARY: &str = include_str!("../teaching/lessons/words.toml");
+pub(crate) const GLOSSARY: &str = include_str!("../teaching/lessons/words.toml");
 
 /// The statistics of each built-in lesson, by name. A test in `tests/all/teaching/lessons.rs` writes them.
 const STATISTICS: &str = include_str!("../teaching/lessons/statistics.json");

@@ -14,13 +14,14 @@ mod start;
 mod tests;
 mod tool;
 
+pub use attempt::AttemptResult;
 pub(crate) use attempt::AttemptReview;
-pub use attempt::{AttemptResult, ChallengeSolution};
-pub use link::{BadLink, ChallengeLink};
+pub(crate) use attempt::ChallengeSolution;
+pub use link::ChallengeLink;
 pub(crate) use start::ChallengeStart;
 #[cfg(feature = "terminal")]
 pub(crate) use start::describe_nodes;
-pub use tool::PlayerTool;
+pub(crate) use tool::PlayerTool;
 
 use include_dir::{Dir, include_dir};
 use serde::Deserialize;
@@ -106,7 +107,7 @@ impl ChallengeError {
 }
 
 /// Returns the names of all challenges, easiest first.
-pub fn names() -> impl Iterator<Item = &'static str> {
+pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     CHALLENGES.files().filter_map(|file| name(file.path().file_stem()?.to_str()?))
 }
 
@@ -253,6 +254,6 @@ fn durations(plan: &Plan) -> (Span, Option<Span>) {
 
 /// Formats a step count, such as `1 step` or `3 steps`.
 #[must_use]
-pub fn steps(count: usize) -> String {
+pub(crate) fn steps(count: usize) -> String {
     format!("{count} {}", if count == 1 { "step" } else { "steps" })
 }

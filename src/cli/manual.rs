@@ -245,6 +245,10 @@ pub(super) fn with_pages(mut args: Vec<OsString>) -> Vec<OsString> {
         }
     }
     query.retain(|word| word != "--");
+    if matches!(query.as_slice(), [word] if word == "--help" || word == "-h") {
+        args.truncate(2);
+        return args;
+    }
 
     if query.iter().try_fold(&root, |parent, word| parent.find_subcommand(word)).is_some() {
         return args;

@@ -93,7 +93,7 @@ fn serve(
 
     raise_file_limit();
     let mut server =
-        LiveCluster::open_at(args.bind, session, &begin_session, endpoints.control, speed)
+        LiveCluster::open(args.bind, session, &begin_session, endpoints.control, speed)
             .map_err(ServeError::Bind)?;
     server.on_note(|note| {
         let _ = writeln!(io::stderr(), "note: {note}");
@@ -115,7 +115,7 @@ fn serve_clients(
     let supervisor = Supervisor::start(command, || endpoints.announce(authority.as_ref(), err))
         .map_err(cannot_start)?;
 
-    let serve_result = server.serve_driven(
+    let serve_result = server.serve(
         || supervisor.control(),
         |session| match &mut fault {
             Some(fault) => fault.drive(session),

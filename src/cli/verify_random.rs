@@ -58,7 +58,7 @@ pub(super) fn run(args: &VerifyArgs, count: u32, out: &mut dyn io::Write) -> Cli
     };
     let pool = jobs::pool(&JobsArgs { jobs: args.jobs })?;
     let breadth = if args.random.wide { Breadth::Wide } else { Breadth::Basic };
-    let results = pool.install(|| campaign.run_with(breadth, first_seed..end_seed, &on_result))?;
+    let results = pool.install(|| campaign.run(breadth, first_seed..end_seed, &on_result))?;
     drop(progress);
 
     let report =

@@ -6,7 +6,7 @@ use sim_store::time::{Span, Time};
 
 /// How fast virtual time advances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Speed {
+pub(crate) enum Speed {
     /// Real time.
     #[default]
     Real,

@@ -22,10 +22,10 @@ mod stream;
 #[cfg(feature = "tls")]
 mod tls;
 
-pub use clock::Speed;
+pub(crate) use clock::Speed;
 pub use ports::free_port;
-pub use server::{LiveCluster, ServeControl, ServerError};
+pub(crate) use server::{LiveCluster, ServeControl, ServerError};
 #[cfg(feature = "tls")]
-pub use tls::TlsAuthority;
+pub(crate) use tls::TlsAuthority;
 
 use sim_runner::runner::session::LiveSession;

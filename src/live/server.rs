@@ -38,7 +38,7 @@ const CONTROL: Token = Token(0);
 
 /// An instruction from the program that runs the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ServeControl {
+pub(crate) enum ServeControl {
     /// Keep serving.
     Continue,
     /// Keep serving, but cancel the running step if it is a wait.
@@ -49,7 +49,7 @@ pub enum ServeControl {
 
 /// An error that prevents a cluster from being served.
 #[derive(Debug, thiserror::Error)]
-pub enum ServerError {
+pub(crate) enum ServerError {
     /// A port could not be bound.
     #[error("cannot listen on port {} of {}: {source}", .address.port(), .address.ip())]
     Port { address: SocketAddr, source: io::Error },
@@ -79,7 +79,7 @@ enum ConnectionKind {
 }
 
 /// A virtual cluster that is served on real TCP ports.
-pub struct LiveCluster<'a> {
+pub(crate) struct LiveCluster<'a> {
     session: LiveSession<'a>,
     begin: &'a dyn Fn() -> Result<LiveSession<'a>, Box<Rejected>>,
     began: Time,
@@ -120,23 +120,12 @@ pub struct LiveCluster<'a> {
 impl<'a> LiveCluster<'a> {
     /// Opens the ports of a cluster. `begin` creates a fresh session for each `SIM RESET`.
     ///
-    /// # Errors
-    /// Returns an error if a port cannot be bound.
-    pub fn open(
-        session: LiveSession<'a>,
-        begin: &'a dyn Fn() -> Result<LiveSession<'a>, Box<Rejected>>,
-        control: SocketAddr,
-        speed: Speed,
-    ) -> Result<LiveCluster<'a>, ServerError> {
-        LiveCluster::open_at(None, session, begin, control, speed)
-    }
-
-    /// Like [`LiveCluster::open`], but every node listens on `bind`, each on its own port. If
+    /// With `bind`, every node listens on that address, each on its own port. If
     /// `bind` is `None`, nodes listen on their cluster addresses, which must be loopback addresses.
     ///
     /// # Errors
     /// Returns an error if an address is not allowed or a port cannot be bound.
-    pub fn open_at(
+    pub(crate) fn open(
         bind: Option<IpAddr>,
         session: LiveSession<'a>,
         begin: &'a dyn Fn() -> Result<LiveSession<'a>, Box<Rejected>>,
@@ -193,26 +182,26 @@ impl<'a> LiveCluster<'a> {
 
     /// Sets the function that reports a failed step, or a fault that this system cannot fully apply to
     /// real sockets.
-    pub fn on_note(&mut self, report: fn(&str)) {
+    pub(crate) fn on_note(&mut self, report: fn(&str)) {
         self.on_note = Some(report);
     }
 
     /// Requires TLS on the nodes' ports, with a certificate from `authority`. The control port is
     /// not affected.
     #[cfg(feature = "tls")]
-    pub fn require_tls(&mut self, authority: TlsAuthority) {
+    pub(crate) fn require_tls(&mut self, authority: TlsAuthority) {
         self.tls = Some(authority);
     }
 
     /// Returns the current session.
     #[must_use]
-    pub fn session(&self) -> &LiveSession<'a> {
+    pub(crate) fn session(&self) -> &LiveSession<'a> {
         &self.session
     }
 
     /// Returns the unmodelled features that clients have requested, across all resets.
     #[must_use]
-    pub fn unmodelled(&self) -> UnmodelledRequests {
+    pub(crate) fn unmodelled(&self) -> UnmodelledRequests {
         let mut all = self.earlier_unmodelled.clone();
         all.merge(self.session.unmodelled());
         all
@@ -222,29 +211,14 @@ impl<'a> LiveCluster<'a> {
         &mut self.session
     }
 
-    /// Serves clients until `SIM SHUTDOWN`, or until `should_continue` returns false.
-    ///
-    /// # Errors
-    /// Returns an error if a system call fails.
-    pub fn serve(&mut self, mut should_continue: impl FnMut() -> bool) -> Result<(), ServerError> {
-        self.serve_with(
-            || if should_continue() { ServeControl::Continue } else { ServeControl::Stop },
-        )
-    }
-
-    /// Serves clients until `SIM SHUTDOWN`, or until `control` returns [`ServeControl::Stop`]. `control` is also called
+    /// Serves clients until `SIM SHUTDOWN`, until `control` returns [`ServeControl::Stop`], or until
+    /// `drive` returns `Break`. `drive` gets the session between steps, and `control` is also called
     /// every few milliseconds during a long step.
     ///
     /// # Errors
     /// Returns an error if a system call fails, or if a virtual node tries to send a disallowed
     /// message to a real server.
-    pub fn serve_with(&mut self, control: impl FnMut() -> ServeControl) -> Result<(), ServerError> {
-        self.serve_driven(control, |_| ControlFlow::Continue(()))
-    }
-
-    /// Like [`LiveCluster::serve_with`], but also passes the session to `drive` between steps, until
-    /// it returns `Break`.
-    pub(crate) fn serve_driven(
+    pub(crate) fn serve(
         &mut self,
         mut control: impl FnMut() -> ServeControl,
         mut drive: impl FnMut(&mut LiveSession<'a>) -> ControlFlow<()>,

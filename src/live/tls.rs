@@ -22,7 +22,7 @@ use crate::live::LiveSession;
 const ANNOUNCED_NAMES: [&str; 2] = ["cluster-announce-ip", "cluster-announce-hostname"];
 
 /// A certificate authority that issues the nodes' certificate. Its private key never leaves memory.
-pub struct TlsAuthority {
+pub(crate) struct TlsAuthority {
     issuer: Issuer<'static, KeyPair>,
     pem: String,
     /// The host names and addresses that the current server certificate is valid for.
@@ -35,7 +35,7 @@ impl TlsAuthority {
     ///
     /// # Errors
     /// Returns an error if the system has no source of randomness.
-    pub fn generate() -> io::Result<TlsAuthority> {
+    pub(crate) fn generate() -> io::Result<TlsAuthority> {
         let generate = || -> Result<TlsAuthority, rcgen::Error> {
             let mut params = parameters("sim serve CA", Vec::new())?;
             params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -50,7 +50,7 @@ impl TlsAuthority {
 
     /// Returns the certificate that clients must trust, in PEM format.
     #[must_use]
-    pub fn pem(&self) -> &str {
+    pub(crate) fn pem(&self) -> &str {
         &self.pem
     }
 

@@ -31,7 +31,7 @@ mod write_outages;
 use std::io::{self, Write};
 
 pub(crate) use crate::page::data::Data;
-pub use crate::page::recorded_run::RecordedRun;
+pub(crate) use crate::page::recorded_run::RecordedRun;
 pub(crate) use crate::page::script::ScriptRow;
 pub(crate) use crate::page::terminals::ToolRun;
 
@@ -44,7 +44,7 @@ use sim_store::time::Time;
 
 /// The maximum number of nodes on a page. Every node has a view of every other node, so the data
 /// grows quadratically.
-pub const NODES_MAX: usize = 200;
+pub(crate) const NODES_MAX: usize = 200;
 
 /// The bundled viewer. It omits the optional end tags of the document, so data can be appended.
 const VIEWER: &str = include_str!(concat!(env!("OUT_DIR"), "/page.html"));

@@ -14,7 +14,7 @@ use sim_store::time::Time;
 
 /// A completed run, ready to be rendered.
 #[derive(Debug)]
-pub struct RecordedRun<'a> {
+pub(crate) struct RecordedRun<'a> {
     pub story: Story<'a>,
     timeline: Timeline,
     logs: Vec<Logged>,
@@ -55,7 +55,7 @@ impl Sink for Logs<'_> {
 
 impl<'a> RecordedRun<'a> {
     /// Runs a plan. `sink` receives every record except log lines.
-    pub fn of(plan: &'a Plan, sink: &mut dyn Sink) -> RecordedRun<'a> {
+    pub(crate) fn of(plan: &'a Plan, sink: &mut dyn Sink) -> RecordedRun<'a> {
         let model = |options: &Options, sink: &mut dyn Sink| {
             Ok::<_, Infallible>(Story::with_deliveries(plan, options, sink))
         };
@@ -78,7 +78,7 @@ impl<'a> RecordedRun<'a> {
     /// Returns the inputs for rendering this run under `name`. If `only` is not empty, the page is
     /// limited to the shards of those nodes.
     #[must_use]
-    pub fn shown(&'a self, name: &'a str, only: &'a [NodeNo]) -> PageRun<'a> {
+    pub(crate) fn shown(&'a self, name: &'a str, only: &'a [NodeNo]) -> PageRun<'a> {
         PageRun { name, story: &self.story, timeline: &self.timeline, logs: &self.logs, only }
     }
 

@@ -51,8 +51,6 @@ enum PageRequest {
     Open { name: String },
     /// Runs a scenario and returns its events.
     Run { name: String, text: String },
-    /// Returns the pings and pongs in the ten seconds starting at `from`.
-    Beats { text: String, from: JsInteger },
     /// Returns the bus messages around a time, or only those of one node.
     Messages { text: String, at: JsInteger, node: Option<u32> },
     /// Returns the scenario of the sandbox.
@@ -141,7 +139,6 @@ fn reply(request: PageRequest) -> Result<Vec<u8>, PageErrors> {
         PageRequest::Library => to_json(&library()),
         PageRequest::Open { name } => to_json(&open(&name)?),
         PageRequest::Run { name, text } => run::reply(&name, &text)?,
-        PageRequest::Beats { text, from } => to_json(&messages::beats::beats(&text, Time(from.0))?),
         PageRequest::Messages { text, at, node } => {
             to_json(&messages::window(&text, Time(at.0), node.map(NodeNo))?)
         }

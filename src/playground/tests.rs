@@ -125,36 +125,6 @@ fn two_commands_can_run_concurrently() {
 }
 
 #[test]
-fn heartbeats_list_delivered_pings() {
-    let killed = text(&act(TEXT, 1_000_000, "kill 7000", 60_000_000));
-    let reply = ask(&json!({ "ask": "beats", "text": killed, "from": 1_100_000 }));
-    let beats = reply["beats"].as_array().unwrap();
-    let of = |node: u32| beats.iter().filter(|beat| beat[1] == node).count();
-    assert!(of(1) > 5 && of(5) > 5, "{reply}");
-    assert_eq!(of(0), 0, "a dead node should receive no pings");
-    assert!(beats.iter().all(|beat| (1_100_000..=11_100_000).contains(&beat[0].as_u64().unwrap())));
-}
-
-#[test]
-fn every_delivered_ping_has_a_pong() {
-    let killed = text(&act(TEXT, 1_000_000, "kill 7000", 60_000_000));
-    let reply = ask(&json!({ "ask": "beats", "text": killed, "from": 1_100_000 }));
-    let all =
-        |kind: &str| -> Vec<Vec<u64>> { serde_json::from_value(reply[kind].clone()).unwrap() };
-    let is_answer = |ping: &[u64], pong: &[u64]| {
-        let ([read, to, from, _], [_, back, by, sent]) = (ping, pong) else { panic!("{reply}") };
-        (to, from) == (by, back) && sent >= read && sent - read < 10_000
-    };
-    let (pings, pongs) = (all("beats"), all("answers"));
-    for ping in pings.iter().filter(|ping| ping[0] < 10_000_000) {
-        assert!(ping[1] != ping[2] && ping[3] < ping[0] && ping[2] != 0, "{ping:?}");
-        assert!(pongs.iter().any(|pong| is_answer(ping, pong)), "{ping:?}");
-    }
-    let unheard = all("unheard");
-    assert!(unheard.iter().filter(|ping| ping[0] < 10_000_000).all(|ping| ping[1] == 0), "{reply}");
-}
-
-#[test]
 fn page_tracks_key_values_per_node() {
     let set = text(&act(TEXT, 1_000_000, "redis-cli -p 7000 set b hello", 60_000_000));
     let killed = text(&act(&set, 2_000_000, "kill 7001", 61_000_000));

@@ -1,7 +1,6 @@
 //! Advice for operators and application authors: `sim diagnose`, `sim whatif`, and the audit of real
 //! clients behind `sim serve --faults`.
 
-mod compat;
 pub mod diagnosis;
 pub mod incident;
 pub mod remedy;

@@ -4,11 +4,7 @@
 //! This crate does not depend on the scenario format or on any output format.
 
 pub mod admin;
-#[doc(hidden)]
-#[path = "compat/cluster.rs"]
-pub mod cluster;
 pub mod codec;
-mod compat;
 pub mod invariants;
 pub mod network;
 pub mod service;

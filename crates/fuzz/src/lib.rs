@@ -22,7 +22,6 @@ mod base;
 pub mod baseline;
 pub mod campaign;
 pub mod causes;
-mod compat;
 pub mod driver;
 pub mod exhaustive;
 mod exposure;
@@ -39,7 +38,6 @@ pub mod trigger;
 
 pub use base::topology::{Topology, TopologyShard};
 pub use base::{BaseScenario, InvalidBaseScenario};
-pub use compat::*;
 pub use faults::cut::two_way_cut;
 pub use generate::embed_files;
 pub use trial::signature::Signature;

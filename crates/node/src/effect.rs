@@ -14,7 +14,6 @@ pub mod key_log;
 pub mod memory;
 pub mod notice;
 pub mod rehearsal;
-pub(crate) mod unframe;
 mod unmodelled;
 
 use std::sync::Arc;
@@ -155,9 +154,6 @@ pub enum Effect {
     },
     /// Send a reply or an out-of-band message to a client.
     Frame(LinkId, Frame),
-    /// Send a RESP2 reply to a client. Frames are converted to this form unless [`Outbox::frames`]
-    /// is set.
-    Reply(LinkId, Reply),
     /// Close a client connection after flushing its output.
     CloseClient(LinkId),
     /// Write a log line.
@@ -226,11 +222,7 @@ impl Effect {
     pub fn is_output(&self) -> bool {
         matches!(
             self,
-            Effect::Send(..)
-                | Effect::Broadcast(..)
-                | Effect::ReplSend(..)
-                | Effect::Frame(..)
-                | Effect::Reply(..)
+            Effect::Send(..) | Effect::Broadcast(..) | Effect::ReplSend(..) | Effect::Frame(..)
         )
     }
 }
@@ -240,8 +232,6 @@ impl Effect {
 pub struct Outbox {
     /// The effects produced so far, in order.
     pub effects: Vec<Effect>,
-    /// Whether the host accepts [`Effect::Frame`].
-    pub frames: bool,
     /// Recycled packets.
     pub packets: PacketPool,
     /// Connection numbers available for reuse.

@@ -34,7 +34,6 @@ macro_rules! demoted_warning {
 
 pub mod bus;
 pub mod clients;
-mod compat;
 pub mod config;
 pub mod effect;
 pub mod help;
@@ -144,10 +143,6 @@ impl Node {
         }
 
         self.count_output(ctx, first_new_effect);
-        let host_accepts_frames = ctx.out.frames;
-        if !host_accepts_frames {
-            effect::unframe::unframe(&mut ctx.out.effects);
-        }
 
         let has_view_observer = ctx.out.beliefs;
         if has_view_observer {

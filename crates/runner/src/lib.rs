@@ -36,7 +36,6 @@
 //! *Architecture invariant:* callers supply the input and write the output. This crate opens no
 //! socket, and its only file access reads the host's memory usage from `/proc` and `/sys`.
 
-mod compat;
 pub mod lesson;
 pub mod report;
 pub mod runner;

@@ -11,7 +11,6 @@
 
 mod aliases;
 mod characters;
-mod compat;
 pub mod condition;
 pub mod diagnostic;
 pub mod draft;
@@ -53,7 +52,6 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use toml::Spanned;
 
-pub use crate::compat::*;
 use crate::diagnostic::{Diagnostic, Rejected, Topic};
 use crate::file::{ScenarioFile, ScriptTable};
 use crate::imports::Imports;

@@ -2,7 +2,6 @@
 
 #[cfg(all(feature = "servers", unix))]
 pub mod comparison;
-mod compat;
 #[cfg(all(feature = "servers", unix))]
 pub mod process;
 #[cfg(all(feature = "servers", unix))]
@@ -10,5 +9,3 @@ pub mod report;
 pub mod virtual_time;
 #[cfg(all(feature = "servers", unix))]
 mod wall_clock;
-
-pub use compat::*;

@@ -3,7 +3,6 @@
 //! This crate has no dependency on the cluster, the network or the clock.
 
 pub mod commands;
-mod compat;
 pub mod connection_map;
 pub mod id;
 pub mod keys;

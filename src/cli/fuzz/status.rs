@@ -59,8 +59,7 @@ pub(super) fn activity(activity: &CampaignActivity) -> String {
         CampaignActivity::ShrinkingCounterexample => {
             "shrinking the first counterexample".to_owned()
         }
-        CampaignActivity::SearchingScript(progress)
-        | CampaignActivity::SearchingBeforeStop(progress) => {
+        CampaignActivity::SearchingScript(progress) => {
             phase("during the script", progress, "fault")
         }
         CampaignActivity::TestingRemedies(progress) => {

@@ -115,7 +115,6 @@ mod tests {
         for request in [
             json!({ "ask": "run", "name": "endless", "text": ENDLESS }),
             json!({ "ask": "messages", "text": ENDLESS, "at": 1e15 }),
-            json!({ "ask": "beats", "text": ENDLESS, "from": 1e15 }),
             json!({ "ask": "tradeoff-point", "under": under, "timeout_us": 1e6, "runs": 200, "samples": [] }),
         ] {
             let workers = RequestWorkers::default();

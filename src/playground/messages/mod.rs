@@ -1,7 +1,6 @@
 //! Handles the `messages` request, which returns the bus messages around one time with their
 //! contents and effects.
 
-pub(super) mod beats;
 mod changes;
 mod recorder;
 

@@ -1,6 +1,5 @@
 //! Tests of the documented Rust API.
 
 mod cluster;
-mod exports;
 mod manual;
 mod runs;

@@ -5,7 +5,7 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
 use std::sync::Arc;
 
-use redis_cluster_sim::report::page::{PageRun, html};
+use redis_cluster_sim::internal::{PageRun, html};
 use serde_json::{Value, json};
 use sim_engine::network::NodeNo;
 use sim_engine::service::{Access, Obstacle, PauseReason};

@@ -48,7 +48,7 @@ fn assert_commands_show(text: &str) {
 #[track_caller]
 fn assert_playground_shows(text: &str) {
     let answer = |request: Value| {
-        let reply = redis_cluster_sim::playground::answer(request.to_string().as_bytes());
+        let reply = redis_cluster_sim::internal::answer(request.to_string().as_bytes());
         serde_json::from_slice::<Value>(&reply).unwrap()
     };
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::process::Output;
 
-use redis_cluster_sim::scenario::shipped::BuiltIn;
+use redis_cluster_sim::internal::BuiltIn;
 use redis_cluster_sim::{Options, Silence, Time, load};
 use sim_engine::service::Access;
 use sim_node::effect::notice::NodeRole;

@@ -1,6 +1,6 @@
 //! Tests the answer to a broken promise: its first counterexample, and the remedy.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -10,6 +10,8 @@ use sim_fuzz::campaign::{Campaign, Finding};
 use sim_fuzz::profile::Profile;
 use sim_fuzz::remedy::RemedyVerdict;
 use sim_fuzz::report::remedy;
+use sim_fuzz::trial::PhaseProgress;
+use sim_runner::runner::cancellation::CancellationToken;
 use sim_store::rng::Seed;
 
 const SEARCH: &str = "fuzz a.toml --exhaustive 1 --shapes two-way --durations 5T --runs 1";
@@ -125,10 +127,11 @@ fn a_cancelled_search_confirms_no_remedy() {
     let seed = Seed(hits.first.unwrap());
     let first = Finding::new(target, seed, &campaign.shrink_and_name(seed, target).unwrap());
 
-    for allowed in [0, 12] {
-        let runs = AtomicU64::new(0);
-        let is_cancelled = || runs.fetch_add(1, Ordering::Relaxed) >= allowed;
-        let report = campaign.find_remedy(&tally, &first, Seed(12), &is_cancelled);
+    for allowed in [Duration::ZERO, Duration::from_millis(12)] {
+        let token = CancellationToken::default().with_timeout(Some(allowed));
+        let findings = std::slice::from_ref(&first);
+        let progress = PhaseProgress::default();
+        let report = campaign.search_remedy(&tally, findings, Seed(12), &token, &progress);
         assert!(matches!(report.verdict, RemedyVerdict::CutShort(_)), "{report:?}");
         assert!(remedy::text(&report).contains("cut short"));
     }

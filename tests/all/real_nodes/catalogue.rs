@@ -1,6 +1,6 @@
 //! Repeats a few of the measurements in docs/tables/findings.jsonl.
 
-use redis_cluster_sim::catalogue::Measurement;
+use redis_cluster_sim::internal::Measurement;
 
 use crate::fuzz::catalogue::{SERVERS, measurements};
 use crate::support::project::Project;

@@ -114,7 +114,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &["catalogue"],
             &["playground"],
             &["cli"],
-            &["compat", "main"],
+            &["main"],
         ],
     ),
 ];
@@ -141,7 +141,7 @@ fn a_module_uses_only_lower_layers() {
         for (file, code) in files_below(folder, "rs") {
             let top = file.strip_prefix(common::path(folder)).unwrap().iter().next().unwrap();
             let module = top.to_str().unwrap().trim_end_matches(".rs");
-            if ["lib", "lab", "compat"].contains(&module) {
+            if ["lib", "lab"].contains(&module) {
                 continue;
             }
             let own = layer_of(module).unwrap_or_else(|| panic!("`{module}` is in no layer"));
@@ -169,14 +169,6 @@ fn the_bus_does_not_reach_into_the_node() {
             let names_node = line.contains("crate::Node") || line.starts_with("impl Node ");
             assert!(!names_node, "{}:{number}: return a `Decision` instead", file.display());
         }
-    }
-}
-
-#[test]
-fn only_compat_has_hidden_aliases() {
-    for (file, code) in common::sources() {
-        let has_alias = code.contains("#[doc(hidden)]\npub use ");
-        assert_eq!(has_alias, file == common::path("src/lib.rs"), "{}", file.display());
     }
 }
 

@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-use redis_cluster_sim::live::free_port;
+use redis_cluster_sim::internal::free_port;
 use sim_runner::runner::record::Ending;
 use sim_store::resp::Reply;
 

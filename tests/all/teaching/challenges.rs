@@ -1,7 +1,7 @@
 //! Tests that each challenge accepts its reference solution, and rejects both an empty solution and
 //! disallowed steps.
 
-use redis_cluster_sim::lesson::challenge::{AttemptResult, Challenge, ChallengeLink};
+use redis_cluster_sim::internal::{AttemptResult, Challenge, ChallengeLink};
 
 use crate::support::process::sim_command;
 use crate::support::size::sample;

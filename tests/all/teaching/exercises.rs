@@ -4,8 +4,8 @@
 use std::fs;
 use std::io::{Seek as _, Write as _};
 
-use redis_cluster_sim::lesson::challenge::Challenge;
-use redis_cluster_sim::scenario::shipped::BuiltIn;
+use redis_cluster_sim::internal::BuiltIn;
+use redis_cluster_sim::internal::Challenge;
 use sim_scenario::units;
 
 use crate::support::process::sim_command;

@@ -1,7 +1,7 @@
 //! Tests the bundled lessons. Each must pass with any seed and have measurable statistics. Its goal
 //! must be reachable, but not met from the start.
 
-use redis_cluster_sim::scenario::shipped::BuiltIn;
+use redis_cluster_sim::internal::BuiltIn;
 use serde_json::json;
 use sim_runner::lesson::{GoalResult, judge, prepare_figure, starting_scenario};
 use sim_runner::runner::record::{Ending, Silence};

@@ -6,7 +6,7 @@ use crate::support::project::Project;
 use crate::support::size::sample;
 
 fn ask(request: &Value) -> Value {
-    serde_json::from_slice(&redis_cluster_sim::playground::answer(request.to_string().as_bytes()))
+    serde_json::from_slice(&redis_cluster_sim::internal::answer(request.to_string().as_bytes()))
         .unwrap()
 }
 

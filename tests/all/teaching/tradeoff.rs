@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::process::Output;
 
-use redis_cluster_sim::playground::answer;
+use redis_cluster_sim::internal::answer;
 use serde_json::{Value, json};
 
 use crate::support::process::sim_command;

@@ -5,7 +5,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use redis_cluster_sim::scenario::shipped::BuiltIn;
+use redis_cluster_sim::internal::BuiltIn;
 use sim_servers::comparison::impossible;
 
 use crate::common;
@@ -170,10 +170,6 @@ fn only_the_checked_types_talk_to_real_processes() {
         if !path.starts_with(common::path("crates/servers"))
             && !code.contains("sim_servers::process")
         {
-            continue;
-        }
-        // This file only re-exports the released names.
-        if path.ends_with("src/compat/paths.rs") {
             continue;
         }
         for unchecked in ["RespClient", "TerminalProgram", " Server::new", "settings_mut"] {

@@ -30,8 +30,8 @@ const ASSIGN_TO_REPLICA: &str = "'redis-cli -p 7000 cluster setslot 5 node {7001
 fn generated_scenarios_are_valid_and_varied() {
     let mut all = String::new();
     for (seed, (version, _)) in (0..120).zip(Version::ALL.into_iter().cycle()) {
-        let case = campaign(version, &[]).scenario(Seed(seed)).unwrap();
-        let valid = campaign(version, &[]).validate(seed..seed + 1);
+        let case = campaign(version, &[]).scenario(Breadth::Basic, Seed(seed)).unwrap();
+        let valid = campaign(version, &[]).validate(Breadth::Basic, seed..seed + 1);
         valid.unwrap_or_else(|error| panic!("{seed}: {}", error.render()));
         all += &case.to_toml().unwrap();
     }
@@ -51,9 +51,9 @@ fn wide_scenarios_are_valid_and_varied() {
     let mut all = String::new();
     for (seed, (version, _)) in (0..extended(200, 600)).zip(Version::ALL.into_iter().cycle()) {
         let campaign = campaign(version, &[]);
-        let valid = campaign.validate_with(Breadth::Wide, seed..seed + 1);
+        let valid = campaign.validate(Breadth::Wide, seed..seed + 1);
         valid.unwrap_or_else(|error| panic!("{seed}: {}", error.render()));
-        all += &campaign.scenario_with(Breadth::Wide, Seed(seed)).unwrap().to_toml().unwrap();
+        all += &campaign.scenario(Breadth::Wide, Seed(seed)).unwrap().to_toml().unwrap();
     }
 
     let expected = "timeout = 60000,masters = 10,delay zone,kill zone,requirepass,masterauth wrong,\
@@ -67,8 +67,9 @@ fn wide_scenarios_are_valid_and_varied() {
 
 #[test]
 fn a_released_seed_keeps_its_scenario() {
-    let scripts = [1, 2, 3, 4]
-        .map(|seed| campaign("valkey-9.1", &[]).scenario(Seed(seed)).unwrap().to_toml().unwrap());
+    let scripts = [1, 2, 3, 4].map(|seed| {
+        campaign("valkey-9.1", &[]).scenario(Breadth::Basic, Seed(seed)).unwrap().to_toml().unwrap()
+    });
     assert_eq!(scripts.join("\n"), include_str!("../../data/random_scenarios.txt"));
 }
 
@@ -138,11 +139,12 @@ fn invalid_arguments_are_rejected() {
 #[ignore = "slow"]
 fn a_wrong_version_is_detected_without_false_alarms() {
     for (version, _) in Version::ALL {
-        let valid = campaign(version, &[]).validate(0..200);
+        let valid = campaign(version, &[]).validate(Breadth::Basic, 0..200);
         valid.unwrap_or_else(|error| panic!("{version}: {}", error.render()));
     }
     let disagreements = |overrides: &[String]| {
-        let results = campaign("valkey-9.1", overrides).run(1..21, &|_| ()).unwrap();
+        let results =
+            campaign("valkey-9.1", overrides).run(Breadth::Basic, 1..21, &|_| ()).unwrap();
         results.iter().filter(|result| result.verdict.is_failure()).count()
     };
     assert_eq!(disagreements(&[]), 0);

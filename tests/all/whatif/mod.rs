@@ -10,7 +10,6 @@ mod pods;
 mod state;
 
 use sim_advice::report::whatif::WhatifReport;
-use sim_advice::whatif::advice::command_to;
 use sim_advice::whatif::{Advice, Answer, Each, FaultOutcome, Reason, TrialRunner, WhatifQuestion};
 use sim_runner::sweep::{Measure, Sweep};
 use sim_scenario::draft;
@@ -59,7 +58,11 @@ fn recovery_steps(answer: &Answer) -> Vec<Vec<String>> {
     };
     let each = answer.advice.iter().filter_map(|advice| match advice {
         Advice::TakeOver { replicas, .. } => {
-            let command = |&node: &_| command_to(&answer.plan, node, "cluster failover takeover");
+            let command = |&node: &_| {
+                let address = answer.plan.roster.address(node);
+                let (host, port) = (address.ip(), address.port());
+                format!("redis-cli -h {host} -p {port} cluster failover takeover")
+            };
             Some(replicas.iter().map(command).collect())
         }
         Advice::Start { .. } | Advice::StartSoon(_) => Some(vec![restart()]),

@@ -2,7 +2,7 @@
 //!
 //! JavaScript calls [`room`] to allocate a buffer, writes a request into it and calls [`answer`],
 //! which returns the length of the [`reply`]. Requests and replies use the JSON protocol of
-//! `redis_cluster_sim::playground`. A panic aborts the module, and its message is then available
+//! `src/playground`. A panic aborts the module, and its message is then available
 //! from [`complaint`].
 //!
 //! The only use of `unsafe` is the `no_mangle` attribute, which is sound as long as the exported
@@ -33,7 +33,7 @@ pub extern "C" fn room(length: usize) -> *mut u8 {
 pub extern "C" fn answer() -> usize {
     panic::set_hook(Box::new(|info| PANIC_MESSAGE.set(info.to_string())));
     let question = TEXT.take();
-    TEXT.set(redis_cluster_sim::playground::answer(&question));
+    TEXT.set(redis_cluster_sim::internal::answer(&question));
     TEXT.with_borrow(Vec::len)
 }
 

@@ -7,9 +7,7 @@ mod long_term;
 mod preventive;
 mod repair;
 
-pub use crate::whatif::advice::actions::rebalance;
 pub use crate::whatif::advice::repair::Repair;
-pub use crate::whatif::names::command_to;
 
 use std::cell::RefCell;
 use std::net::IpAddr;

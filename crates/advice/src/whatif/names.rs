@@ -51,12 +51,3 @@ pub fn node(plan: &Plan, node: NodeNo) -> String {
         address.to_string()
     }
 }
-
-/// Returns the redis-cli command line that sends `command` to a node. Reports use
-/// [`Answer::commands`](crate::whatif::Answer::commands), which also handles TLS and Kubernetes.
-#[doc(hidden)]
-#[must_use]
-pub fn command_to(plan: &Plan, node: NodeNo, command: &str) -> String {
-    let address = plan.roster.address(node);
-    format!("redis-cli -h {} -p {} {command}", host(plan, address.ip()), address.port())
-}

@@ -156,7 +156,6 @@ impl<P: Program> World<P> {
 
             // Clients.
             Effect::Frame(link, frame) => self.reply(node, link, frame),
-            Effect::Reply(link, reply) => self.reply(node, link, reply.into()),
             Effect::CloseClient(link) => self.close(link),
 
             // The process and its event loop.

@@ -226,11 +226,7 @@ impl<P: Program> World<P> {
             remote: RemoteServers::default(),
             keepalive_links: BTreeSet::new(),
             ids,
-            out: Outbox {
-                memory: MemoryLedger::new(setup.memory_budget),
-                frames: true,
-                ..Outbox::default()
-            },
+            out: Outbox { memory: MemoryLedger::new(setup.memory_budget), ..Outbox::default() },
             spare_messages: BoxPool::default(),
             spare_replies: BoxPool::default(),
             interceptors: Interceptors::new(),

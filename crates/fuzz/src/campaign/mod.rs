@@ -28,10 +28,10 @@ use crate::base::script::LineRole;
 use crate::campaign::dedup::unless_cancelled;
 use crate::campaign::script::SCRIPT_SEED;
 use crate::campaign::tally::Tally;
+use crate::causes::ViolationCause;
 use crate::causes::known::Weakness;
 use crate::causes::planted;
 use crate::causes::triage::FailureClass;
-use crate::causes::{RuleChange, ViolationCause};
 use crate::exhaustive::{InvalidSearch, Numbering, ScheduleSpace, SearchBounds};
 use crate::faults::kind::Kinds;
 use crate::generate::{self, TestCase};
@@ -62,10 +62,6 @@ pub type Hit = (Signature, u64);
 pub struct ShrinkCache {
     /// The shrunk test cases. `None` means that the violation could not be reproduced.
     pub shrunk: BTreeMap<Hit, Option<Shrunk>>,
-    /// Unused. It remains because it was released.
-    pub likely: BTreeMap<Hit, Option<RuleChange>>,
-    /// Unused. It remains because it was released.
-    pub explained: BTreeMap<Hit, bool>,
     /// The findings so far, each paired with its [`Finding::also`].
     pub found: Vec<(Hit, Vec<Signature>)>,
 }

@@ -81,10 +81,6 @@ pub struct Tally {
     /// The first step of the script that fails without a check.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed_step: Option<UncheckedFailure>,
-    /// Always `None`. The order of a procedure's steps does not excuse the cluster that it leaves.
-    #[doc(hidden)]
-    #[serde(skip)]
-    pub safe_before_line: Option<usize>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

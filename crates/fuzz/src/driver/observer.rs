@@ -57,9 +57,6 @@ pub enum CampaignActivity {
     Shrinking(Arc<ShrinkPhase>),
     ShrinkingCounterexample,
     TestingRemedies(Arc<PhaseProgress>),
-    /// No campaign has this activity.
-    #[doc(hidden)]
-    SearchingBeforeStop(Arc<PhaseProgress>),
     SearchingScript(Arc<PhaseProgress>),
     RerunningFindings(Arc<PhaseProgress>),
 }

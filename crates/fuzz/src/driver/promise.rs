@@ -237,7 +237,7 @@ impl CampaignRun {
         let _activity = observer.begin(CampaignActivity::TestingRemedies(Arc::clone(&progress)));
         let first_unused_seed = self.state.first_unused_seed();
         token.apply_in(&self.jobs, || {
-            self.campaign.search_remedy_with_progress(
+            self.campaign.search_remedy(
                 &self.state.tally,
                 counterexamples,
                 first_unused_seed,

@@ -15,7 +15,6 @@
 //! of threads.
 
 mod compare;
-mod compat;
 pub(crate) mod expectation;
 pub(crate) mod generate;
 pub(crate) mod outcome;
@@ -88,18 +87,18 @@ impl Campaign<'_> {
     ///
     /// # Errors
     /// Fails if an override is invalid, or if the server cannot run an idle cluster.
-    pub fn run_with(
+    pub fn run(
         &self,
         breadth: Breadth,
         seeds: Range<u64>,
         done: &(dyn Fn(&CaseResult) + Sync),
     ) -> Result<Vec<CaseResult>, CampaignError> {
-        self.validate_with(breadth, seeds.clone())?;
+        self.validate(breadth, seeds.clone())?;
         // Without this check, an unusable program would be reported once for every scenario.
         self.idle_cluster()?.check_reference()?;
         let seeds: Vec<u64> = seeds.collect();
         let seeds = seeds.into_par_iter().with_max_len(1).map(Seed);
-        let results = seeds.map(|seed| self.test(seed, self.scenario_with(breadth, seed)?));
+        let results = seeds.map(|seed| self.test(seed, self.scenario(breadth, seed)?));
         results.inspect(|result| result.iter().for_each(done)).collect()
     }
 
@@ -107,10 +106,9 @@ impl Campaign<'_> {
     ///
     /// # Errors
     /// Fails with the errors of the first invalid scenario.
-    pub fn validate_with(&self, breadth: Breadth, seeds: Range<u64>) -> Result<(), Box<Rejected>> {
-        let check = |seed| {
-            Sides::of(&self.scenario_with(breadth, Seed(seed))?, self.reference)?.preflight()
-        };
+    pub fn validate(&self, breadth: Breadth, seeds: Range<u64>) -> Result<(), Box<Rejected>> {
+        let check =
+            |seed| Sides::of(&self.scenario(breadth, Seed(seed))?, self.reference)?.preflight();
         seeds.into_par_iter().find_map_first(|seed| check(seed).err()).map_or(Ok(()), Err)
     }
 
@@ -127,11 +125,7 @@ impl Campaign<'_> {
     ///
     /// # Errors
     /// Fails if an override is invalid.
-    pub fn scenario_with(
-        &self,
-        breadth: Breadth,
-        seed: Seed,
-    ) -> Result<ScenarioFile, Box<Rejected>> {
+    pub fn scenario(&self, breadth: Breadth, seed: Seed) -> Result<ScenarioFile, Box<Rejected>> {
         generate::with_overrides(
             &generate::case(seed, self.reference.version(), breadth),
             self.overrides,

@@ -139,18 +139,6 @@ impl Campaign {
         findings: &[Finding],
         first_unused_seed: Seed,
         token: &CancellationToken,
-    ) -> RemedyReport {
-        let progress = PhaseProgress::default();
-        self.search_remedy_with_progress(tally, findings, first_unused_seed, token, &progress)
-    }
-
-    /// Like [`Campaign::search_remedy`], but counts the candidates.
-    pub(crate) fn search_remedy_with_progress(
-        &self,
-        tally: &Tally,
-        findings: &[Finding],
-        first_unused_seed: Seed,
-        token: &CancellationToken,
         progress: &PhaseProgress,
     ) -> RemedyReport {
         let Some(mut search) = RemedySearch::new(self, findings, token) else {

@@ -217,7 +217,6 @@ impl Footprint for Effect {
             Effect::Send(_, packet) => packet.tally(tally),
             Effect::ReplSend(_, message) => message.tally(tally),
             Effect::Frame(_, frame) => frame.reply.tally(tally),
-            Effect::Reply(_, reply) => reply.tally(tally),
             Effect::Call { requests, .. } => tally.all(requests),
             // Ignore log lines and notices. They are emitted only when an observer is attached, and
             // observers must not affect the run.

@@ -154,12 +154,7 @@ impl Lab {
         });
         Lab {
             ids: Ids::new(),
-            out: Outbox {
-                frames: true,
-                log_level: Some(Level::Verbose),
-                notices: true,
-                ..Outbox::default()
-            },
+            out: Outbox { log_level: Some(Level::Verbose), notices: true, ..Outbox::default() },
             nodes: (0..count).map(|_| None).collect(),
             now: START_TIME,
             lines: Vec::new(),

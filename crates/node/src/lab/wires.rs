@@ -160,7 +160,6 @@ impl Lab {
                 Effect::Frame(client, frame) => {
                     self.replies.push((node, client, Some(frame.reply.into_resp2())));
                 }
-                Effect::Reply(client, reply) => self.replies.push((node, client, Some(reply))),
                 Effect::CloseClient(client) => self.replies.push((node, client, None)),
                 Effect::Call { to, requests, .. } => self.call(node, to, requests),
             }

@@ -307,21 +307,6 @@ mod tests {
     use crate::table::tests::filled;
 
     #[test]
-    fn changed_reports_replace_the_stored_ones() {
-        let (mut table, _, peers) = filled(3, 1);
-        let first = FailReport { reporter: peers[1], time: Millis(5) };
-        let second = FailReport { reporter: peers[2], time: Millis(7) };
-        table.put_report(peers[0], first);
-
-        table.change_reports(peers[0], |reports| reports.insert(0, second));
-        assert_eq!(table.fail_reports(peers[0]), [second, first]);
-        assert!(table.is_reported(peers[0]));
-
-        assert_eq!(table.change_reports(peers[0], std::mem::take), [second, first]);
-        assert!(!table.is_reported(peers[0]));
-    }
-
-    #[test]
     fn counts_follow_flags_and_links() {
         let (mut table, _, peers) = filled(3, 1);
         assert_eq!(table.counts(), PeerCounts { unlinked: 3, handshakes: 0, pfail: 0 });

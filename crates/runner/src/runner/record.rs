@@ -33,14 +33,6 @@ pub trait Sink {
     /// Called periodically as virtual time advances, even if no records are emitted.
     fn progress(&mut self, _now: Time) {}
 
-    /// Returns true to cancel a run on real servers. This is checked with each call to
-    /// [`Sink::progress`], so it also interrupts a long wait. It remains only because it was
-    /// released: new code uses a `CancellationToken`.
-    #[doc(hidden)]
-    fn is_cancelled(&self) -> bool {
-        false
-    }
-
     /// Returns true if the sink needs calls to [`Sink::look`]. This disables fast-forwarding, which
     /// slows the run down but does not change its outcome.
     #[doc(hidden)]

@@ -165,10 +165,6 @@ impl Sink for Collector<'_> {
         self.sink.progress(now);
     }
 
-    fn is_cancelled(&self) -> bool {
-        self.sink.is_cancelled()
-    }
-
     fn looks_at_links(&self) -> bool {
         self.sink.looks_at_links()
     }

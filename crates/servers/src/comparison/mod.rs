@@ -7,7 +7,6 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // Real servers use wall-clock time.
 #![allow(clippy::result_large_err)] // A `Halt` is returned once per run.
 
-mod compat;
 pub mod evidence;
 mod rows;
 mod sample;
@@ -15,7 +14,6 @@ mod selection;
 pub mod significance;
 mod symptoms;
 
-pub use crate::comparison::compat::Verification;
 pub use crate::comparison::rows::{Comparison, CompletionRow, LineDifference, TextRow, TimeRow};
 pub use crate::comparison::sample::{BackendKind, RunBackend, Sample, run_directory};
 pub use crate::comparison::selection::{

@@ -11,7 +11,6 @@ pub(crate) mod bus_protection;
 pub mod checked;
 pub mod child;
 pub mod client;
-mod compat;
 pub mod group;
 #[cfg(target_os = "linux")]
 pub mod lockstep;

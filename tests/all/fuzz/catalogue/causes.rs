@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use rayon::prelude::*;
-use redis_cluster_sim::catalogue::{Finding, Probe};
+use redis_cluster_sim::internal::{Finding, Probe};
 use sim_fuzz::causes::known::Weakness;
 use sim_fuzz::causes::{Evidence, EvidenceDepth, ViolationCause};
 use sim_fuzz::trial;

@@ -1,6 +1,6 @@
 //! Generates the tables and counts of findings in the manual and the README.
 
-use redis_cluster_sim::catalogue::{Finding, Measurement};
+use redis_cluster_sim::internal::{Finding, Measurement};
 use sim_fuzz::causes::catalogue::{RootCause, UpstreamReport, WeaknessKind};
 
 use crate::fuzz::catalogue::{SERVERS, measurements};

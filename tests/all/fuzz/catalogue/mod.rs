@@ -6,7 +6,7 @@ pub mod docs;
 use std::collections::BTreeSet;
 
 use rayon::prelude::*;
-use redis_cluster_sim::catalogue::{Finding, Measurement, Outcome, Probe};
+use redis_cluster_sim::internal::{Finding, Measurement, Outcome, Probe};
 use redis_cluster_sim::{Ending, Options, Seed, Silence, load, run};
 use sim_store::rules::Version;
 

@@ -3,7 +3,7 @@
 //!
 //! `tests/data/command_options/record.py` makes the recording and documents its format.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use sim_node::config::Mode;
@@ -18,15 +18,14 @@ const NOT_MODELLED: char = 'n';
 impl ReplyHarness {
     /// Returns a copy of the node that has no connections.
     fn copy(&self) -> ReplyHarness {
-        let mut out = self.out.clone();
-        out.frames = true;
+        let out = self.out.clone();
         ReplyHarness {
             node: self.node.clone(),
             ids: self.ids.clone(),
             out,
             children: Vec::new(),
             replies: Vec::new(),
-            connected: BTreeMap::new(),
+            connected: BTreeSet::new(),
             ..*self
         }
     }
@@ -71,7 +70,7 @@ fn check(name: &str) {
     let recording = std::fs::read_to_string(path).unwrap();
     let mut lines = recording.lines().map(|line| line.split_once(' ').unwrap());
     let column = lines.next().unwrap().1.split(' ').position(|version| version == name).unwrap();
-    let mut prepared = ReplyHarness::new(Mode::Cluster, Version::named(name).unwrap(), true);
+    let mut prepared = ReplyHarness::new(Mode::Cluster, Version::named(name).unwrap());
     let slots: Vec<String> = (0..16_384).map(|slot| slot.to_string()).collect();
     prepared.first_reply(&format!("CLUSTER ADDSLOTS {}", slots.join(" ")));
     prepared.wait(4_000);

@@ -6,14 +6,11 @@ mod documented_options;
 mod scans;
 mod settings;
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use redis_cluster_sim::codec::write_typed_reply;
-use redis_cluster_sim::resp::typed::Typist;
 use sim_engine::codec::write_frame;
 use sim_node::Node;
 use sim_node::config::{Config, Mode};
@@ -39,18 +36,11 @@ struct ReplyHarness {
     children: Vec<(Wall, u32)>,
     /// The replies sent to each client. `None` means that the node closed the connection.
     replies: Vec<(LinkId, Option<Vec<u8>>)>,
-    connected: BTreeMap<LinkId, ClientConnection>,
-}
-
-/// The client-side state of a connection.
-#[derive(Default)]
-struct ClientConnection {
-    reply_types: Typist,
-    last_command: Args,
+    connected: BTreeSet<LinkId>,
 }
 
 impl ReplyHarness {
-    fn new(mode: Mode, version: Version, frames: bool) -> ReplyHarness {
+    fn new(mode: Mode, version: Version) -> ReplyHarness {
         let mut config = Config { mode, ..Config::of(version) };
         config.set("port", "17400").unwrap();
         config.set("cluster-node-timeout", "3000").unwrap();
@@ -66,7 +56,6 @@ impl ReplyHarness {
             host: Host::default(),
         };
         let (mut ids, mut out) = (Ids::new(), Outbox::default());
-        out.frames = frames;
         let now = Wall(1_800_000_000_000_000);
         let node = Node::start(boot, &mut Ctx { now, ids: &mut ids, out: &mut out });
         let mut lab = ReplyHarness {
@@ -78,7 +67,7 @@ impl ReplyHarness {
             running: false,
             children: Vec::new(),
             replies: Vec::new(),
-            connected: BTreeMap::new(),
+            connected: BTreeSet::new(),
         };
         while !lab.running {
             lab.out.effects.clear();
@@ -100,13 +89,6 @@ impl ReplyHarness {
                     write_frame(frame, &mut bytes);
                     self.replies.push((client, Some(bytes)));
                 }
-                Effect::Reply(client, reply) => {
-                    let ClientConnection { reply_types: typist, last_command } =
-                        self.connected.get_mut(&client).unwrap();
-                    let mut bytes = Vec::new();
-                    write_typed_reply(&typist.type_reply(last_command, reply), &mut bytes);
-                    self.replies.push((client, Some(bytes)));
-                }
                 Effect::CloseClient(client) => {
                     self.connected.remove(&client);
                     self.replies.push((client, None));
@@ -125,12 +107,8 @@ impl ReplyHarness {
 
     /// Sends a command from a client, connecting first if necessary.
     fn send(&mut self, client: LinkId, words: Args) {
-        if let Entry::Vacant(unknown) = self.connected.entry(client) {
-            unknown.insert(ClientConnection::default());
+        if self.connected.insert(client) {
             self.input(Input::ClientAccepted(client));
-        }
-        if let Some(conversation) = self.connected.get_mut(&client) {
-            conversation.last_command.clone_from(&words);
         }
         self.input(Input::Command(client, words.into()));
     }
@@ -290,9 +268,9 @@ fn remove_prose(command: &Args, reply: &mut Vec<String>) {
 
 /// Replays a recording against a simulated node. Returns the recording with the simulated replies
 /// in place of the real ones.
-fn replay(recording: &str, version: Version, frames: bool) -> String {
+fn replay(recording: &str, version: Version) -> String {
     let mode = if recording.contains("#! plain") { Mode::Standalone } else { Mode::Cluster };
-    let mut lab = ReplyHarness::new(mode, version, frames);
+    let mut lab = ReplyHarness::new(mode, version);
     if let Some(count) = recording.lines().find_map(|it| it.strip_prefix("#! cluster-databases ")) {
         lab.node.config.set("cluster-databases", count).unwrap();
     }
@@ -384,7 +362,7 @@ fn compare(dir: &Path, version: Version, failures: &mut BTreeMap<PathBuf, String
         }
         let expected = fs::read_to_string(&path).unwrap();
         commands += expected.lines().filter(|line| line.contains("> ")).count();
-        let differences = differences(&expected, &replay(&expected, version, true));
+        let differences = differences(&expected, &replay(&expected, version));
         if !differences.is_empty() {
             failures.insert(path, differences.join("\n"));
         }
@@ -407,20 +385,6 @@ fn replies_match_the_default_version() {
     let commands = compare(&recordings_dir(), Version::default(), &mut failures);
     assert_none(&failures);
     assert!(commands > 1_000, "only {commands} commands were compared");
-}
-
-/// Host implementations written for earlier releases of this crate do not accept frames. They rely
-/// on `Typist` to recover the RESP3 types.
-#[test]
-fn legacy_hosts_get_resp3_types() {
-    let version = Version::named("redis-8.10").unwrap();
-    for name in sample(
-        1,
-        ["resp3.txt", "resp3_sorted_sets.txt", "resp3_streams.txt", "push_lookalikes.txt"],
-    ) {
-        let expected = fs::read_to_string(recordings_dir().join("redis-8.10").join(name)).unwrap();
-        assert_eq!(differences(&expected, &replay(&expected, version, false)), [""; 0], "{name}");
-    }
 }
 
 /// Each subdirectory is named after the version that it was recorded with.

@@ -12,7 +12,7 @@ struct ScannedNode(ReplyHarness);
 
 impl ScannedNode {
     fn new(version: &str) -> ScannedNode {
-        let mut lab = ReplyHarness::new(Mode::Cluster, Version::named(version).unwrap(), true);
+        let mut lab = ReplyHarness::new(Mode::Cluster, Version::named(version).unwrap());
         let slots = (0..16_384).map(|slot| slot.to_string());
         lab.send(client(1), args(["CLUSTER".into(), "ADDSLOTS".into()].into_iter().chain(slots)));
         lab.wait(4_000);

@@ -24,7 +24,7 @@ fn recorded() -> impl Iterator<Item = (ReplyHarness, Vec<Vec<&'static str>>)> {
             let rows: Vec<_> =
                 rows.filter(|row| row[1].split(' ').any(|it| it == version)).collect();
             assert!(rows.len() > 140, "{version}");
-            let mut lab = ReplyHarness::new(Mode::Cluster, Version::named(version).unwrap(), true);
+            let mut lab = ReplyHarness::new(Mode::Cluster, Version::named(version).unwrap());
             ask(&mut lab, &["CONFIG", "SET", "cluster-node-timeout", "15000"]);
             (lab, rows)
         },
@@ -81,7 +81,7 @@ fn config_set_replies_like_the_real_server_or_is_not_modelled() {
 
 #[test]
 fn a_setting_without_effect_is_refused_and_changes_nothing() {
-    let mut lab = ReplyHarness::new(Mode::Cluster, Version::named("valkey-9.1").unwrap(), true);
+    let mut lab = ReplyHarness::new(Mode::Cluster, Version::named("valkey-9.1").unwrap());
     let before = ask(&mut lab, &["CONFIG", "GET", "*"]);
     for (settings, name) in [
         ("tcp-keepalive 60", "tcp-keepalive"),
@@ -115,7 +115,7 @@ fn writes_fail_once_the_data_has_grown_past_maxmemory() {
     for command in
         ["SET k{n} {v}", "RPUSH k {v}", "HSET k {n} {v}", "ZADD k 1 {n}{v}", "XADD k * f {v}"]
     {
-        let mut lab = ReplyHarness::new(Mode::Standalone, Version::default(), true);
+        let mut lab = ReplyHarness::new(Mode::Standalone, Version::default());
         ask(&mut lab, &["SET", "old", &value.repeat(20)]);
         let limit = used_memory(&mut lab) + 200_000;
         ask(&mut lab, &["CONFIG", "SET", "maxmemory", &limit.to_string()]);

@@ -212,6 +212,8 @@ fn help_searches_for_words_that_start_with_a_dash() {
     project.sim("help redis-cli --cluster fix").assert(0, &["fix"]);
     project.sim("help --survive").assert(0, &["--survive"]).assert_lacks("Usage");
 
+    project.sim("help --help").assert(0, &["Usage: sim"]);
+
     // The options of every command still apply, and `--out` writes nothing.
     project.sim("help --color always quorum").assert(0, &["\x1b[", "majority"]);
     project.sim("help quorum --color=never").assert(0, &["majority"]).assert_lacks("\x1b[");

@@ -1,7 +1,7 @@
 //! The actions that make up each piece of advice. The same actions are simulated and printed.
 
 use crate::remedy::{Action, FailoverMode};
-use crate::whatif::{Advice, Answer, names};
+use crate::whatif::{Advice, Answer};
 use sim_engine::network::NodeNo;
 use sim_scenario::plan::Plan;
 
@@ -69,13 +69,4 @@ pub(super) fn config_set(
 ) -> Action {
     let on = nodes.map(|node| answer.address(node)).collect();
     Action::ConfigSet { on, name, value: value.to_owned() }
-}
-
-/// Returns the redis-cli command that spreads the slots evenly over all masters. Reports use
-/// [`Answer::commands`], which also handles TLS and Kubernetes.
-#[doc(hidden)]
-#[must_use]
-pub fn rebalance(plan: &Plan, entry_node: NodeNo) -> String {
-    let asked = names::node(plan, entry_node);
-    format!("redis-cli --cluster rebalance {asked} --cluster-use-empty-masters")
 }

@@ -26,11 +26,11 @@ impl Program for EchoServer {
         match text.split(' ').next() {
             Some("moved") => {
                 let error = text.replacen("moved", "MOVED", 1);
-                ctx.out.effects.push(Effect::Reply(client, Reply::Error(error)));
+                ctx.out.effects.push(Effect::Frame(client, Reply::Error(error).into()));
             }
             Some("hang-up") => ctx.out.effects.push(Effect::CloseClient(client)),
             Some("silence") => {}
-            _ => ctx.out.effects.push(Effect::Reply(client, Reply::bulk(text))),
+            _ => ctx.out.effects.push(Effect::Frame(client, Reply::bulk(text).into())),
         }
     }
 

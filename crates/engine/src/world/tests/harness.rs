@@ -127,7 +127,7 @@ impl ScriptedProgram {
             b"ping" => {}
             other => panic!("unknown test command {}", String::from_utf8_lossy(other)),
         }
-        out.effects.push(Effect::Reply(client, Reply::ok()));
+        out.effects.push(Effect::Frame(client, Reply::ok().into()));
     }
 }
 
@@ -184,7 +184,7 @@ impl Program for ScriptedProgram {
             Input::Terminate => Seen::Terminate,
             Input::CallDone(result) => {
                 let caller = self.caller.take().expect("a call should be in progress");
-                ctx.out.effects.push(Effect::Reply(caller, Reply::ok()));
+                ctx.out.effects.push(Effect::Frame(caller, Reply::ok().into()));
                 match result.error {
                     None => Seen::Answered(result.replies.len()),
                     Some(error) => Seen::CallFailed(error, result.replies.len()),

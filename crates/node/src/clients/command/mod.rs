@@ -2,7 +2,7 @@
 //!
 //! `table` lists every command. Data type commands are implemented in [`sim_store::commands`], and
 //! commands that need node state are implemented here. Replies are emitted as
-//! [effects](crate::effect::Effect::Reply).
+//! [effects](crate::effect::Effect::Frame).
 
 mod acl;
 mod blocking;

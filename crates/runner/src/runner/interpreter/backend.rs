@@ -2,8 +2,7 @@
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::{
-    CliProgress, ClusterView, InquiryResult, Observed, Patience, QueryVerdict, ScriptState,
-    WaitGoal,
+    CliProgress, ClusterView, Observed, Patience, QueryVerdict, ScriptState, WaitGoal,
 };
 use crate::runner::record::{RecordEvent, Sink};
 use sim_engine::invariants::Invariant;
@@ -157,10 +156,6 @@ pub trait Backend<'p> {
     /// Announces a pattern, so that the backend can check later that it had an effect. `group_of`
     /// assigns each node to a partition, or is empty if the pattern always cuts the same paths.
     fn track_pattern(&mut self, _pattern: &FaultPattern, _group_of: Vec<usize>) {}
-    /// Is never called, because patterns go through [`Backend::apply`]. It remains so that existing
-    /// implementations compile.
-    #[doc(hidden)]
-    fn schedule_pattern(&mut self, _schedule: FaultPattern, _group_of: Vec<usize>) {}
     /// Returns true if a hold is active and has not caught its message yet.
     fn is_waiting_to_hold(&self, _filter: MessageFilter) -> bool {
         false
@@ -207,12 +202,6 @@ pub trait Backend<'p> {
         _step_end: Time,
     ) -> Option<RunResult<QueryVerdict>> {
         None
-    }
-    /// Is never called, because the interpreter sets the timeouts of queries. It remains so that
-    /// existing implementations compile.
-    #[doc(hidden)]
-    fn query(&mut self, _inquiry: &ClientQuery) -> RunResult<InquiryResult> {
-        Ok(Err("this backend does not implement queries".to_owned()))
     }
 
     /// Returns the output of `redis-server --version`.

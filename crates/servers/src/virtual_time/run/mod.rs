@@ -377,7 +377,7 @@ impl<'a> VirtualRun<'a> {
 
         self.next_progress = now + PROGRESS;
         self.sink.progress(now);
-        if cancellation::is_cancelled() || self.sink.is_cancelled() {
+        if cancellation::is_cancelled() {
             return Err(Halt::Cancelled);
         }
         Ok(())
