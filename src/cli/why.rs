@@ -12,32 +12,32 @@ use sim_runner::report::why::{PromptsReport, WhyReport};
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Ending;
 use sim_runner::story::narration::Names;
-use sim_runner::story::why::{Answer, NoAnswer, Query, prompts, zero};
+use sim_runner::story::why::{self, Answer, NoAnswer, Question, prompts, zero};
 use sim_runner::story::{RecordingOptions, Story, account};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 
 struct Explained<'p> {
     story: Story<'p>,
-    query: Query,
+    question: Question,
     answer: Result<Answer, NoAnswer>,
 }
 
 pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     let plan = load_to_run(&args.scenario)?;
     let Some(text) = &args.question else { return suggest_questions(args, &plan, out, err) };
-    let query = Query::parse(text, &plan).map_err(|error| with_suggestions(error, &plan))?;
+    let question = Question::parse(text, &plan).map_err(|error| with_suggestions(error, &plan))?;
     // Validate the time before running the scenario.
     time("--at", args.at.as_ref(), &plan)?;
 
     // If the run has no answer, another reading of the question may have one.
-    let mut explained = find(args, &plan, &query)?;
+    let mut explained = find(args, &plan, &question)?;
     if explained.answer.is_err()
-        && let Some(fallback) = query.fallback()
+        && let Some(fallback) = question.fallback()
     {
         explained = find(args, &plan, &fallback)?;
     }
-    let Explained { story, query, answer } = explained;
+    let Explained { story, question, answer } = explained;
     let status = report_failure(&story, &plan, err);
     if args.format == WhyFormat::Text {
         write_failed_steps(&story, out)?;
@@ -47,7 +47,7 @@ pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
     let report = WhyReport { question: text, answer: &answer };
     match args.format {
         WhyFormat::Text => {
-            phases::write_for_query(&story, &query, &answer, width(), out)?;
+            phases::write_for_answer(&story, &question, &answer, width(), out)?;
             report.text_within(width(), out)?;
         }
         WhyFormat::Json => report.json(out)?,
@@ -82,13 +82,13 @@ fn report_failure(story: &Story<'_>, plan: &Plan, err: &mut dyn io::Write) -> Ex
 }
 
 /// Runs the scenario and answers the question from its recorded events.
-fn find<'p>(args: &WhyArgs, plan: &'p Plan, query: &Query) -> CliResult<Explained<'p>> {
+fn find<'p>(args: &WhyArgs, plan: &'p Plan, question: &Question) -> CliResult<Explained<'p>> {
     let options =
-        Options { without_logs: true, judged: query.needs_checker(), ..Options::default() };
-    let story = record(plan, &options, &query.recording_options());
+        Options { without_logs: true, judged: question.needs_checker(), ..Options::default() };
+    let story = record(plan, &options, &question.recording_options());
     let at = timeline_time("--at", args.at.as_ref(), &story, zero(&story))?;
-    let answer = query.answer(&story, at);
-    Ok(Explained { story, query: query.clone(), answer })
+    let answer = why::answer(&story, question, at);
+    Ok(Explained { story, question: question.clone(), answer })
 }
 
 /// Adds this run's questions to the error for a question that cannot be parsed.

@@ -12,7 +12,7 @@ use sim_runner::report::why::{PromptsReport, WhyReport};
 use sim_runner::report::width::Width;
 use sim_runner::runner::record::{Record, RecordEvent, Silence, Sink};
 use sim_runner::runner::{self, Options};
-use sim_runner::story::why::{self, Query};
+use sim_runner::story::why::{self, Question};
 use sim_runner::story::{RecordingOptions, Timeline};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
@@ -34,17 +34,16 @@ pub(super) fn why(plan: &Plan, query: &str) -> Result<String, String> {
         return suggest_questions(plan);
     }
 
-    let question = Query::parse(query, plan).map_err(|rejected| reason(&rejected))?;
+    let question = Question::parse(query, plan).map_err(|rejected| reason(&rejected))?;
     let judged = question.needs_checker();
     let options = Options { without_logs: true, judged, ..Options::default() };
     let story = audited_story(plan, &options, &question.recording_options(), true, &mut Silence);
-    let answer = question
-        .answer(&story, None)
+    let answer = why::answer(&story, &question, None)
         .map_err(|error| format!("{}; {}", error.message, error.hint))?;
 
     let report = WhyReport { question: query, answer: &answer };
     let mut out = Vec::new();
-    phases::write_for_query(&story, &question, &answer, Width::default(), &mut out)
+    phases::write_for_answer(&story, &question, &answer, Width::default(), &mut out)
         .map_err(|error| error.to_string())?;
     report.text(&mut out).map_err(|error| error.to_string())?;
     Ok(text(out))

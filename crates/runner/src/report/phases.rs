@@ -9,7 +9,7 @@ use crate::report::width::Width;
 use crate::story::narration::Names;
 use crate::story::phases::{Outage, Phase, Wait};
 use crate::story::timeline::Timeline;
-use crate::story::why::{Answer, Query, Question};
+use crate::story::why::{Answer, Question};
 use crate::story::{Story, account};
 use sim_scenario::units::plural;
 use sim_store::shared_sort::SharedSort;
@@ -154,40 +154,27 @@ pub fn write_for_answer(
     width: Width,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    /// Replicas change their state slightly before or after the masters do.
-    const MARGIN: Span = Span::millis(500);
-
-    let is_about_outage = match question {
-        Question::Outage(slot) => slot.is_none(),
-        Question::Why(subject) | Question::WhyNot(subject) => subject.is_cluster_state(),
-        _ => false,
+    let Some(at) = answer.from else { return Ok(()) };
+    let outage = match question {
+        Question::Outage(None) => outage_near(story, at),
+        Question::Why(subject) | Question::WhyNot(subject) if subject.is_cluster_state() => {
+            outage_near(story, at)
+        }
+        Question::SlowFailover(_) | Question::Recovery => Outage::at(story, at),
+        _ => None,
     };
-    let Some(at) = answer.from.filter(|_| is_about_outage) else { return Ok(()) };
-
-    let distance = |outage: &Outage| at.0.abs_diff(at.clamp(outage.from, outage.to).0);
-    let nearest = Outage::all(story).into_iter().min_by_key(distance);
-    let Some(outage) = nearest.filter(|outage| distance(outage) <= MARGIN.0) else { return Ok(()) };
+    let Some(outage) = outage else { return Ok(()) };
     write_outage(story, &outage, &answer.names, width, out)
 }
 
-/// Like [`write_for_answer`], for any query.
-pub fn write_for_query(
-    story: &Story<'_>,
-    query: &Query,
-    answer: &Answer,
-    width: Width,
-    out: &mut dyn Write,
-) -> io::Result<()> {
-    match query {
-        Query::Question(question) => write_for_answer(story, question, answer, width, out),
-        Query::SlowFailover(_) | Query::Recovery => {
-            match answer.from.and_then(|at| Outage::at(story, at)) {
-                Some(outage) => write_outage(story, &outage, &answer.names, width, out),
-                None => Ok(()),
-            }
-        }
-        _ => Ok(()),
-    }
+/// Returns the outage that a change of a node's cluster state at `at` belongs to.
+fn outage_near(story: &Story<'_>, at: Time) -> Option<Outage> {
+    /// Replicas change their state slightly before or after the masters do.
+    const MARGIN: Span = Span::millis(500);
+
+    let distance = |outage: &Outage| at.0.abs_diff(at.clamp(outage.from, outage.to).0);
+    let nearest = Outage::all(story).into_iter().min_by_key(distance);
+    nearest.filter(|outage| distance(outage) <= MARGIN.0)
 }
 
 fn write_outage(

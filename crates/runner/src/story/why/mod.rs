@@ -29,7 +29,6 @@ mod violation;
 
 pub use chain::Reason;
 pub use incident::Incident;
-pub use query::Query;
 pub use question::{FORMS, Question};
 pub use subject::Subject;
 pub use suggestions::{Prompt, prompts};
@@ -164,6 +163,10 @@ pub fn answer(
                 }),
             }
         }
+        Question::Suspicion(node) => explainer.suspicion(*node, at),
+        Question::EpochChange(node) => explainer.epoch_change(*node, at),
+        Question::SlowFailover(node) => explainer.slow_failover(*node, at),
+        Question::Recovery => explainer.recovery(at),
     }
 }
 

@@ -4,7 +4,6 @@
 //! different question by mistake.
 
 use crate::story::why::incident::Incident;
-use crate::story::why::query::Query;
 use crate::story::why::question::Question;
 use crate::story::why::subject::Subject;
 use sim_engine::network::NodeNo;
@@ -108,9 +107,9 @@ enum QuestionTopic {
 }
 
 /// Parses a question in plain English.
-pub(super) fn read(text: &str, roster: &Roster) -> Result<Query, NotUnderstood> {
+pub(super) fn read(text: &str, roster: &Roster) -> Result<Question, NotUnderstood> {
     if let Some(key) = lost_key(text, roster) {
-        return Ok(Query::Question(Question::Lost(Some(key.to_owned()))));
+        return Ok(Question::Lost(Some(key.to_owned())));
     }
 
     let mut words = normalised_words(text);
@@ -149,7 +148,7 @@ pub(super) fn read(text: &str, roster: &Roster) -> Result<Query, NotUnderstood> 
 
     // Only a question about an outage can name a slot.
     if nodes.is_empty() && is_about_outage(&topics, is_negated) {
-        return Ok(Query::Question(Question::Outage(slot)));
+        return Ok(Question::Outage(slot));
     }
     if slot.is_some() {
         return Err(NotUnderstood::UnsupportedQuestion);
@@ -158,12 +157,17 @@ pub(super) fn read(text: &str, roster: &Roster) -> Result<Query, NotUnderstood> 
         topics.retain(|&topic| topic != QuestionTopic::Slowness);
         topics.push(QuestionTopic::Slowness);
     }
-    let query = question(&nodes, &topics, is_negated).map(Query::Question);
-    query.or(further_query(&nodes, &topics, is_negated)).ok_or(NotUnderstood::UnsupportedQuestion)
+    question(&nodes, &topics, is_negated)
+        .or(further_question(&nodes, &topics, is_negated))
+        .ok_or(NotUnderstood::UnsupportedQuestion)
 }
 
 /// Builds a question about PFAIL, an epoch, the length of a failover or a recovery.
-fn further_query(nodes: &[NodeNo], topics: &[QuestionTopic], is_negated: bool) -> Option<Query> {
+fn further_question(
+    nodes: &[NodeNo],
+    topics: &[QuestionTopic],
+    is_negated: bool,
+) -> Option<Question> {
     use QuestionTopic::{
         Change, Cluster, Epoch, Failover, Recovery, Refusal, Service, Slots, Slowness, Suspicion,
     };
@@ -173,14 +177,14 @@ fn further_query(nodes: &[NodeNo], topics: &[QuestionTopic], is_negated: bool) -
     }
     let node = nodes.first().copied();
     Some(match topics {
-        [Suspicion] => Query::Suspicion(node?),
+        [Suspicion] => Question::Suspicion(node?),
         // "Up" is a keyword of another topic, as in "why did the epoch go up?".
         [Epoch] | [Epoch, Change | Service] | [Change, Epoch] | [Cluster, Epoch, Change] => {
-            Query::EpochChange(node)
+            Question::EpochChange(node)
         }
-        [Failover, Slowness] | [Slowness, Failover] => Query::SlowFailover(node),
+        [Failover, Slowness] | [Slowness, Failover] => Question::SlowFailover(node),
         [Recovery] | [Cluster | Refusal | Service | Slots, Recovery] if node.is_none() => {
-            Query::Recovery
+            Question::Recovery
         }
         _ => return None,
     })

@@ -1,85 +1,17 @@
-//! The questions that the released [`Question`] cannot express.
+//! Explains PFAIL flags, epoch changes, slow failovers and recoveries.
 
 use crate::story::causes::is_repair;
 use crate::story::phases::{Outage, Phase};
-use crate::story::why::{
-    Answer, Explainer, Incident, NoAnswer, Question, SEE_TIMELINE, UNKNOWN_CAUSE, answer,
-    natural_language,
-};
-use crate::story::{Act, RecordingOptions, Story, account};
+use crate::story::why::{Answer, Explainer, Incident, NoAnswer, SEE_TIMELINE, UNKNOWN_CAUSE};
+use crate::story::{Act, account};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{AdminCommand, NodeRole, PromotionBasis, Suspicion};
-use sim_scenario::diagnostic::Rejected;
-use sim_scenario::plan::Plan;
 use sim_store::time::{Span, Time};
 
 const SAVE_TIME: Span = Span::millis(20);
 const IMPORTED: &str = "it imported a slot, and its claim to that slot must be the newest";
-
-/// Any question that `sim why` understands.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Query {
-    Question(Question),
-    /// Asks why any node flagged this one as PFAIL.
-    Suspicion(NodeNo),
-    /// Asks why the config epoch of a master changed.
-    EpochChange(Option<NodeNo>),
-    /// Asks where the time of a failover went. The node is the winner or the old master.
-    SlowFailover(Option<NodeNo>),
-    /// Asks what ended an outage.
-    Recovery,
-}
-
-impl Query {
-    /// Parses a question.
-    ///
-    /// # Errors
-    /// Returns a diagnostic with a hint if the question is not recognised.
-    pub fn parse(text: &str, plan: &Plan) -> Result<Query, Box<Rejected>> {
-        Question::parse(text, plan)
-            .map(Query::Question)
-            .or_else(|rejected| natural_language::read(text, &plan.roster).or(Err(rejected)))
-    }
-
-    /// Returns the recording options needed to answer the question.
-    #[must_use]
-    pub fn recording_options(&self) -> RecordingOptions {
-        match self {
-            Query::Question(question) => question.recording_options(),
-            _ => RecordingOptions::default(),
-        }
-    }
-
-    /// Returns true if the run must check invariants.
-    #[must_use]
-    pub fn needs_checker(&self) -> bool {
-        matches!(self, Query::Question(Question::Broken(_)))
-    }
-
-    /// See [`Question::fallback`].
-    #[must_use]
-    pub fn fallback(&self) -> Option<Query> {
-        let Query::Question(question) = self else { return None };
-        question.fallback().map(Query::Question)
-    }
-
-    /// Like [`answer`], for any query.
-    ///
-    /// # Errors
-    /// Returns an error if the question's premise never held, or did not hold at that time.
-    pub fn answer(&self, story: &Story<'_>, at: Option<Time>) -> Result<Answer, NoAnswer> {
-        match *self {
-            Query::Question(ref question) => answer(story, question, at),
-            Query::Suspicion(node) => Explainer::new(story).suspicion(node, at),
-            Query::EpochChange(node) => Explainer::new(story).epoch_change(node, at),
-            Query::SlowFailover(node) => Explainer::new(story).slow_failover(node, at),
-            Query::Recovery => Explainer::new(story).recovery(at),
-        }
-    }
-}
 
 fn not_found(message: &str, until: Option<Time>) -> NoAnswer {
     let period = if until.is_some() { "by that time" } else { "in this run" };
@@ -88,7 +20,7 @@ fn not_found(message: &str, until: Option<Time>) -> NoAnswer {
 
 impl Explainer<'_> {
     /// Explains the first timeout on a node, or the last one up to `at`.
-    fn suspicion(&self, node: NodeNo, at: Option<Time>) -> Result<Answer, NoAnswer> {
+    pub(super) fn suspicion(&self, node: NodeNo, at: Option<Time>) -> Result<Answer, NoAnswer> {
         let name = self.names.of_node(node);
         let found = self.find_event(at, |event| match event.act {
             Act::Notice(_, Notice::Pfail { about, why: Suspicion::Silent { .. } }) => {
@@ -111,7 +43,11 @@ impl Explainer<'_> {
     }
 
     /// Explains the first change of a master's config epoch, or the last one up to `at`.
-    fn epoch_change(&self, node: Option<NodeNo>, at: Option<Time>) -> Result<Answer, NoAnswer> {
+    pub(super) fn epoch_change(
+        &self,
+        node: Option<NodeNo>,
+        at: Option<Time>,
+    ) -> Result<Answer, NoAnswer> {
         let found = self.find_event(at, |event| match event.act {
             Act::Notice(by, Notice::ConfigEpoch { of, .. }) => {
                 self.story.node(of) == Some(by) && node.is_none_or(|node| node == by)
@@ -208,7 +144,7 @@ impl Explainer<'_> {
     }
 
     /// Explains the end of the longest outage, or of the last one that ended up to `at`.
-    fn recovery(&self, at: Option<Time>) -> Result<Answer, NoAnswer> {
+    pub(super) fn recovery(&self, at: Option<Time>) -> Result<Answer, NoAnswer> {
         let outages = Outage::all(self.story);
         let mut ended = outages.iter().filter(|outage| !outage.is_ongoing);
         let found = match at {
@@ -232,7 +168,11 @@ impl Explainer<'_> {
     }
 
     /// Explains a failover by the longest phase before the promotion.
-    fn slow_failover(&self, node: Option<NodeNo>, at: Option<Time>) -> Result<Answer, NoAnswer> {
+    pub(super) fn slow_failover(
+        &self,
+        node: Option<NodeNo>,
+        at: Option<Time>,
+    ) -> Result<Answer, NoAnswer> {
         let mut answer = self.happened(Incident::Failover(node), at)?;
         let Some(promoted) = answer.from.filter(|_| answer.is_moment) else { return Ok(answer) };
         let Some(outage) = Outage::at(self.story, promoted) else {

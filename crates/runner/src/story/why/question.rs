@@ -7,7 +7,6 @@ use crate::story::RecordingOptions;
 use crate::story::why::incident::Incident;
 use crate::story::why::natural_language;
 use crate::story::why::natural_language::NotUnderstood;
-use crate::story::why::query::Query;
 use crate::story::why::service::CLUSTER_OK;
 use crate::story::why::subject::Subject;
 use sim_engine::invariants::Invariant;
@@ -42,6 +41,14 @@ pub enum Question {
     Broken(Invariant),
     /// Asks why clients could not read or write. The question can be limited to one slot.
     Outage(Option<Slot>),
+    /// Asks why any node flagged this one as PFAIL.
+    Suspicion(NodeNo),
+    /// Asks why the config epoch of a master changed.
+    EpochChange(Option<NodeNo>),
+    /// Asks where the time of a failover went. The node is the winner or the old master.
+    SlowFailover(Option<NodeNo>),
+    /// Asks what ended an outage.
+    Recovery,
 }
 
 /// The supported forms of questions, for use in hints.
@@ -67,8 +74,30 @@ impl Question {
             Question::Incident(_)
             | Question::Missing(_)
             | Question::Lost(_)
-            | Question::Broken(_) => RecordingOptions::default(),
+            | Question::Broken(_)
+            | Question::Suspicion(_)
+            | Question::EpochChange(_)
+            | Question::SlowFailover(_)
+            | Question::Recovery => RecordingOptions::default(),
         }
+    }
+
+    /// Returns true if the run must check invariants.
+    #[must_use]
+    pub fn needs_checker(&self) -> bool {
+        matches!(self, Question::Broken(_))
+    }
+
+    /// Returns true if a text that also parses as a condition, such as "cluster recovers", means
+    /// that condition and not this question.
+    fn yields_to_condition(&self) -> bool {
+        matches!(
+            self,
+            Question::Suspicion(_)
+                | Question::EpochChange(_)
+                | Question::SlowFailover(_)
+                | Question::Recovery
+        )
     }
 
     /// Returns a looser version of the question, for use if its premise is false. By "the cluster
@@ -98,16 +127,20 @@ impl Question {
 
         // Try plain English before the synonyms for conditions, so that "7002 failed" is read as a
         // question about an incident and not about a flag.
-        let unknown_word = match natural_language::read(text, &plan.roster) {
-            Ok(Query::Question(question)) => return Ok(question),
-            Err(NotUnderstood::UnknownWord(word)) => Some(word),
-            Ok(_) | Err(NotUnderstood::UnsupportedQuestion) => None,
+        let plain_english = match natural_language::read(text, &plan.roster) {
+            Ok(question) if !question.yields_to_condition() => return Ok(question),
+            other => other,
         };
         let with_synonyms =
             read(text, &source, plan, |cursor| phrases::parse_condition(cursor, condition));
         let mut diagnostic = match with_synonyms {
             Ok(question) => return Ok(question),
             Err(diagnostic) => diagnostic,
+        };
+        let unknown_word = match plain_english {
+            Ok(question) => return Ok(question),
+            Err(NotUnderstood::UnknownWord(word)) => Some(word),
+            Err(NotUnderstood::UnsupportedQuestion) => None,
         };
 
         // An error about the syntax of conditions would not help with a plain-English question.
