@@ -107,7 +107,8 @@ impl StoryReader<'_> {
     /// Converts the event with this index in the run. Returns `None` if the page does not show it.
     fn read(&self, index: usize, event: &StoryEvent) -> Option<PageEventKind> {
         match event.act {
-            Act::Typed(ref text) => {
+            Act::Typed(ref input) => {
+                let text = &input.text;
                 // Only the commands that have a row in the timeline are shown.
                 self.line(index, |row| matches!(row, RowContent::Typed(_)))?;
                 Some(PageEventKind::Typed { text: text.clone() })

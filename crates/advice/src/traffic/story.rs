@@ -64,11 +64,15 @@ pub fn audited_story<'a>(
 
     let audit = audit.take();
     let findings = audit.writes(&world);
-    for lost in &findings.lost {
-        let lost_at = lost.lost_at.unwrap_or(story.ended);
-        story.client_loss_times.entry(lost.key.clone()).or_insert(lost_at);
+    let mut clients = audit.summarise(findings, &world, &Names::of(&plan.roster));
+
+    // If the script has also lost a write to a key, its time of the loss takes precedence.
+    for of_script in story.clients.iter().flat_map(|script| &script.losses) {
+        if let Some(loss) = clients.losses.iter_mut().find(|loss| loss.key == of_script.key) {
+            loss.lost_at = of_script.lost_at;
+        }
     }
-    story.clients = Some(audit.summarise(findings, &world, &Names::of(&plan.roster)));
+    story.clients = Some(clients);
     story
 }
 
@@ -82,7 +86,7 @@ impl TrafficAudit {
         ClientTraffic {
             summary: self.summary_line(&findings, &events),
             rows: rows(events, names),
-            losses: first_loss_per_key(&findings),
+            losses: first_loss_per_key(&findings, world.now()),
             undecided: findings.undecided_keys,
         }
     }
@@ -161,7 +165,7 @@ impl TrafficAudit {
     }
 }
 
-fn first_loss_per_key(findings: &WriteFindings) -> Vec<ClientLoss> {
+fn first_loss_per_key(findings: &WriteFindings, end: Time) -> Vec<ClientLoss> {
     let mut seen = BTreeSet::new();
     let mut losses = Vec::new();
     for lost in &findings.lost {
@@ -172,6 +176,7 @@ fn first_loss_per_key(findings: &WriteFindings) -> Vec<ClientLoss> {
                 command: lost.command.to_uppercase(),
                 acknowledged: lost.acknowledged,
                 cause: lost.cause,
+                lost_at: lost.lost_at.unwrap_or(end),
             });
         }
     }

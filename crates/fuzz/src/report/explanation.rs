@@ -217,7 +217,8 @@ fn add_steps(reasons: &mut Vec<Reason>, story: &Story<'_>, timeline: &Timeline, 
 fn command_steps(story: &Story<'_>) -> Vec<Reason> {
     let mut steps = Vec::new();
     for event in &story.turns {
-        if let Act::Typed(text) = &event.act {
+        if let Act::Typed(input) = &event.act {
+            let text = &input.text;
             steps.push(Reason {
                 at: event.at,
                 until: event.at,

@@ -39,4 +39,6 @@ pub struct ClientLoss {
     /// When the write was acknowledged, and by which node.
     pub acknowledged: (Time, NodeNo),
     pub cause: Cause,
+    /// The time by which the write had been lost.
+    pub lost_at: Time,
 }

@@ -1,6 +1,5 @@
 //! Tracks the running redis-cli processes, to find the one that caused an event.
 
-use std::collections::BTreeMap;
 use std::mem::discriminant;
 use std::sync::Arc;
 
@@ -10,13 +9,22 @@ use sim_engine::network::NodeNo;
 use sim_node::effect::{Exit, Notice};
 use sim_scenario::step::{CliRunMode, RedisCli};
 
-/// The origins of a story's [`Act::Typed`] events, by index. The released variant has only a text.
-#[derive(Debug, Default)]
-pub(super) struct ScriptInputs {
-    pub(super) clis: BTreeMap<usize, Arc<RedisCli>>,
-    /// The ends of the redis-cli processes, by the event that shows the command line.
-    pub(super) exits: BTreeMap<usize, CliExit>,
-    pub(super) pod_events: BTreeMap<usize, (NodeNo, PodChange)>,
+/// The payload of an [`Act::Typed`] event.
+#[derive(Debug, Clone)]
+pub struct ScriptInput {
+    pub text: String,
+    /// The redis-cli process that this command starts, or that reads this line.
+    pub(super) cli: Option<Arc<RedisCli>>,
+    /// The end of the redis-cli process that this command starts.
+    pub(super) exit: Option<CliExit>,
+    /// The pod and its change, if the text describes the progress of a pod step.
+    pub(super) pod_event: Option<(NodeNo, PodChange)>,
+}
+
+impl ScriptInput {
+    pub(super) fn new(text: String) -> ScriptInput {
+        ScriptInput { text, cli: None, exit: None, pod_event: None }
+    }
 }
 
 #[derive(Debug, Clone, Copy)]

@@ -1,6 +1,6 @@
 //! Owned copies of a run's events, which remain available after the run ends.
 
-use crate::story::Observation;
+use crate::story::{Observation, ScriptInput};
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, RecordPayload, View};
 use sim_node::config::Mode;
@@ -28,7 +28,7 @@ pub struct StoryEvent {
 #[derive(Debug, Clone)]
 pub enum Act {
     /// A command was entered at the terminal.
-    Typed(String),
+    Typed(Box<ScriptInput>),
     /// A fault was injected or reverted.
     Fault(Fault),
     /// A process was started.

@@ -48,6 +48,7 @@ use std::rc::Rc;
 use std::sync::OnceLock;
 
 pub use crate::story::causes::Causes;
+pub use crate::story::commands::ScriptInput;
 pub use crate::story::event::{Act, StoryEvent};
 pub use crate::story::moments::{Moment, moments};
 pub use crate::story::observation::{AbortStatus, Observation};
@@ -59,7 +60,6 @@ use crate::runner::record::{Sink, Summary};
 use crate::runner::{self, Options};
 use crate::story::causes::Impairments;
 use crate::story::clients::ClientTraffic;
-use crate::story::commands::ScriptInputs;
 use crate::story::contents::{KeySample, KeyWatch};
 use crate::story::contests::Contest;
 use crate::story::deliveries::{Deliveries, WithDeliveries};
@@ -99,9 +99,6 @@ pub struct Story<'a> {
     pub workloads: Vec<workload::Summary>,
     /// The traffic of other clients, or `None` on real servers, where it is not audited.
     pub clients: Option<ClientTraffic>,
-    /// The time by which each loss in `clients` had happened, by key. It is stored here because the
-    /// fields of the released type `ClientLoss` are fixed.
-    pub client_loss_times: BTreeMap<String, Time>,
     /// The changes in the truth value of the watched condition. The first entry is its initial
     /// value.
     pub changes: Vec<Change>,
@@ -127,7 +124,6 @@ pub struct Story<'a> {
     /// Lists of nodes that notices refer to.
     groups: BTreeMap<GroupIx, Vec<NodeIx>>,
     real_servers: Option<String>,
-    inputs: ScriptInputs,
     reschedulings: BTreeMap<usize, Rescheduling>,
     impairments: Impairments,
     failures: Failures,
@@ -261,10 +257,8 @@ impl<'a> Story<'a> {
         let mut recorder = recorder.take();
         let write_log = recorder.writes.take();
         let script_writes = write_log.map(|log| log.finish(&finished.world)).unwrap_or_default();
-        let (clients, client_loss_times) = script_writes.by_key(ended);
         let story = Story {
-            clients: Some(clients),
-            client_loss_times,
+            clients: Some(script_writes.by_key(ended)),
             script_writes,
             open_slots: open_slots(&finished.world),
             changes,
@@ -295,7 +289,6 @@ impl<'a> Story<'a> {
             service: ServiceRecord::default(),
             workloads: recorder.workloads,
             clients: None,
-            client_loss_times: BTreeMap::new(),
             changes: Vec::new(),
             breaches: Vec::new(),
             witness_slots: BTreeMap::new(),
@@ -308,7 +301,6 @@ impl<'a> Story<'a> {
             ids: recorder.ids,
             groups: recorder.groups,
             real_servers: recorder.real_servers,
-            inputs: recorder.inputs,
             reschedulings: recorder.reschedulings.by_event,
             failures: Failures::default(),
             script_writes: ScriptWrites::default(),
@@ -346,7 +338,12 @@ impl<'a> Story<'a> {
     /// Returns the redis-cli invocation for an [`Act::Typed`] event, if it has one.
     #[must_use]
     pub fn cli(&self, event: usize) -> Option<&RedisCli> {
-        self.inputs.clis.get(&event).map(AsRef::as_ref)
+        self.input(event)?.cli.as_deref()
+    }
+
+    fn input(&self, event: usize) -> Option<&ScriptInput> {
+        let Act::Typed(input) = &self.turns.get(event)?.act else { return None };
+        Some(input)
     }
 
     /// Returns how the event with this index moves a pending election, if it does.
@@ -357,7 +354,7 @@ impl<'a> Story<'a> {
     }
 
     fn is_pod_event(&self, event: usize) -> bool {
-        self.inputs.pod_events.contains_key(&event)
+        self.input(event).is_some_and(|input| input.pod_event.is_some())
     }
 
     fn operations(&self) -> &Operations {

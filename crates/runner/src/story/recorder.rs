@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crate::runner;
 use crate::runner::failed_step::FailedStep;
 use crate::runner::record::{self, CliStart, Sink, StepProgress};
-use crate::story::commands::{CliExit, CliOutcome, RunningCommands, ScriptInputs};
+use crate::story::commands::{CliExit, CliOutcome, RunningCommands, ScriptInput};
 use crate::story::contents::KeyWatch;
 use crate::story::event::{Act, StoryEvent};
 use crate::story::hindrances::Hindrances;
@@ -55,7 +55,6 @@ pub(super) struct Recorder {
     refusals: bool,
     commands: BTreeMap<LinkId, String>,
     running: RunningCommands,
-    pub(super) inputs: ScriptInputs,
     pub(super) reschedulings: Reschedulings,
     /// Detects stale addresses after nodes have moved.
     watch: AddressWatch,
@@ -153,17 +152,18 @@ impl Recorder {
     pub(super) fn record_script_event(&mut self, record: &record::Record) {
         match &record.what {
             record::RecordEvent::Command(text) => {
-                self.record_external_event(record.at, Act::Typed(text.clone()))
+                self.record_input(record.at, ScriptInput::new(text.clone()));
             }
             // The start has rows of its own.
             record::RecordEvent::Pod(event) if event.change != record::PodChange::Started => {
-                self.inputs.pod_events.insert(self.events.len(), (event.node, event.change));
-                self.record_external_event(record.at, Act::Typed(event.text.clone()));
+                let mut input = ScriptInput::new(event.text.clone());
+                input.pod_event = Some((event.node, event.change));
+                self.record_input(record.at, input);
             }
             record::RecordEvent::Typed(text) => self.record_repl_input(record.at, text),
             record::RecordEvent::Exited(job, code) => {
                 let command = self.running.end(*job);
-                let cli = command.and_then(|command| self.inputs.clis.get(&command));
+                let cli = command.and_then(|command| self.input_mut(command)?.cli.as_ref());
                 let outcome = match code {
                     _ if cli.is_some_and(|cli| !cli.filters.is_empty()) => CliOutcome::Piped,
                     0 => CliOutcome::Succeeded,
@@ -182,15 +182,28 @@ impl Recorder {
 
     fn record_exit(&mut self, command: Option<usize>, outcome: CliOutcome) {
         let exit = CliExit { events: self.events.len(), outcome };
-        self.inputs.exits.extend(command.map(|command| (command, exit)));
+        if let Some(input) = command.and_then(|command| self.input_mut(command)) {
+            input.exit = Some(exit);
+        }
+    }
+
+    fn record_input(&mut self, at: Time, input: ScriptInput) {
+        self.record_external_event(at, Act::Typed(Box::new(input)));
+    }
+
+    fn input_mut(&mut self, event: usize) -> Option<&mut ScriptInput> {
+        let Act::Typed(input) = &mut self.events[event].act else { return None };
+        Some(input)
     }
 
     pub(super) fn record_cli_start(&mut self, start: &CliStart) {
         if let Some(text) = &start.delayed_step {
-            self.record_external_event(start.at, Act::Typed(text.clone()));
+            self.record_input(start.at, ScriptInput::new(text.clone()));
         }
         let event = self.events.len() - 1;
-        self.inputs.clis.insert(event, Arc::new(start.cli.clone()));
+        if let Some(input) = self.input_mut(event) {
+            input.cli = Some(Arc::new(start.cli.clone()));
+        }
         self.running.start(start, event);
     }
 
@@ -201,8 +214,9 @@ impl Recorder {
             && let Act::Typed(program) = &self.events[command.first_event].act
         {
             command.event = self.events.len();
-            self.inputs.clis.insert(command.event, Arc::clone(&command.cli));
-            self.record_external_event(at, Act::Typed(format!("{program}> {line}")));
+            let mut input = ScriptInput::new(format!("{}> {line}", program.text));
+            input.cli = Some(Arc::clone(&command.cli));
+            self.record_input(at, input);
         }
     }
 

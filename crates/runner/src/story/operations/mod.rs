@@ -11,7 +11,7 @@ mod slots;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::runner::record::PodChange;
-use crate::story::commands::CliOutcome;
+use crate::story::commands::{CliExit, CliOutcome};
 use crate::story::operations::members::Members;
 use crate::story::operations::processes::Processes;
 use crate::story::operations::slots::SlotOwners;
@@ -280,16 +280,13 @@ impl OperationLog<'_> {
     }
 
     fn record_command(&mut self, event: &StoryEvent, owners: &mut SlotOwners) {
-        let story = self.story;
         match &event.act {
-            Act::Typed(text) => {
-                if let Some((_, PodChange::Stalled { .. })) =
-                    story.inputs.pod_events.get(&self.index)
-                {
-                    self.operations.unfinished.push(Unfinished::Pod(text.clone()));
+            Act::Typed(input) => {
+                if let Some((_, PodChange::Stalled { .. })) = input.pod_event {
+                    self.operations.unfinished.push(Unfinished::Pod(input.text.clone()));
                 }
-                if let Some(cli) = story.cli(self.index) {
-                    self.record_cli(cli, owners);
+                if let Some(cli) = &input.cli {
+                    self.record_cli(cli, input.exit, owners);
                 }
             }
             &Act::Notice(_, Notice::Obeyed(command)) if self.is_creating() => {
@@ -303,8 +300,7 @@ impl OperationLog<'_> {
         }
     }
 
-    fn record_cli(&mut self, cli: &RedisCli, owners: &mut SlotOwners) {
-        let exit = self.story.inputs.exits.get(&self.index).copied();
+    fn record_cli(&mut self, cli: &RedisCli, exit: Option<CliExit>, owners: &mut SlotOwners) {
         let end = exit.map_or(self.story.turns.len(), |exit| exit.events);
         let outcome = exit.map(|exit| exit.outcome);
         let has_failed = matches!(outcome, Some(CliOutcome::Failed | CliOutcome::Killed));

@@ -52,9 +52,8 @@ impl Processes {
 
     pub(super) fn record(&mut self, log: &mut OperationLog<'_>, event: &StoryEvent) {
         match event.act {
-            Act::Typed(_) => {
-                let pod_event = log.story.inputs.pod_events.get(&log.index);
-                if let Some(&(node, PodChange::Deleted)) = pod_event {
+            Act::Typed(ref input) => {
+                if let Some((node, PodChange::Deleted)) = input.pod_event {
                     self.deleted_pods.insert(node);
                 }
             }

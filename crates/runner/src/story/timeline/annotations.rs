@@ -44,7 +44,7 @@ impl Hindsight {
                 hindsight.commands.insert(command);
             }
             match event.act {
-                Act::Typed(_) if story.is_pod_event(index) => {
+                Act::Typed(ref input) if input.pod_event.is_some() => {
                     hindsight.commands.insert(index);
                 }
                 Act::Notice(node, Notice::Reported { about, by }) => {
@@ -151,8 +151,10 @@ fn end_of_startup(story: &Story<'_>) -> usize {
 
     // `--cluster create` assigns the replicas after the slots.
     let mut end = served;
-    for (&command, exit) in story.inputs.exits.range(..served) {
-        if story.cli(command).is_some_and(|cli| cli.cluster_command() == Some("create")) {
+    for input in (0..served).filter_map(|event| story.input(event)) {
+        if let Some(exit) = input.exit
+            && input.cli.as_ref().is_some_and(|cli| cli.cluster_command() == Some("create"))
+        {
             end = end.max(exit.events);
         }
     }

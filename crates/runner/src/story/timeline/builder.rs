@@ -197,7 +197,8 @@ impl<'s> TimelineBuilder<'s> {
     /// Returns the row content for an event, or `None` if the event is not shown.
     fn content_of(&mut self, index: usize, event: &StoryEvent) -> Option<RowContent> {
         match event.act {
-            Act::Typed(ref text) => {
+            Act::Typed(ref input) => {
+                let text = &input.text;
                 // The full timeline omits commands that had no effect.
                 let is_shown =
                     self.selected_events.is_some() || self.hindsight.commands.contains(&index);

@@ -92,7 +92,7 @@ impl Explainer<'_> {
             description: format!("{} {}", loss.command, loss.key),
             acknowledged: Some(loss.acknowledged),
             cause: loss.cause,
-            lost_at: *self.story.client_loss_times.get(&loss.key).unwrap_or(&self.story.ended),
+            lost_at: loss.lost_at,
         })
     }
 

@@ -86,7 +86,7 @@ impl Explainer<'_> {
             (Some("master_link_status"), Act::Notice(_, notice)) => {
                 is_queried && matches!(notice, Notice::MasterLink { .. } | Notice::Loaded)
             }
-            (_, Act::Typed(_)) => self.story.cli(index).is_some(),
+            (_, Act::Typed(input)) => input.cli.is_some(),
             _ => is_queried,
         }
     }

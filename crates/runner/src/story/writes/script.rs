@@ -386,27 +386,27 @@ fn quoted(args: &[Vec<u8>]) -> String {
 }
 
 impl ScriptWrites {
-    /// Returns the first loss of each key, and the time by which it had happened.
-    pub(in crate::story) fn by_key(&self, end: Time) -> (ClientTraffic, BTreeMap<String, Time>) {
+    /// Returns the first loss of each key.
+    pub(in crate::story) fn by_key(&self, end: Time) -> ClientTraffic {
         let mut traffic = ClientTraffic::default();
-        let mut times = BTreeMap::new();
+        let mut seen = BTreeSet::new();
         let text = |key: &Vec<u8>| String::from_utf8_lossy(key).into_owned();
         for write in &self.lost {
             for key in write.keys.iter().map(text) {
-                if times.contains_key(&key) {
+                if !seen.insert(key.clone()) {
                     continue;
                 }
-                times.insert(key.clone(), write.lost_at.unwrap_or(end));
                 traffic.losses.push(ClientLoss {
                     key,
                     command: write.name.to_uppercase(),
                     acknowledged: write.acknowledged,
                     cause: write.cause,
+                    lost_at: write.lost_at.unwrap_or(end),
                 });
             }
         }
 
         traffic.undecided = self.undecided.iter().flat_map(|write| &write.keys).map(text).collect();
-        (traffic, times)
+        traffic
     }
 }
