@@ -143,7 +143,7 @@ pub(super) fn print_diagnostics(plan: &Plan) {
 /// Prints the notes of a scenario that runs on the model, on stderr.
 pub(super) fn print_model_notes(plan: &Plan) {
     print_notes(&plan.notes);
-    print_notes(&plan.test.approximations);
+    print_notes(&plan.approximations);
     print_notes(revision_note(plan).as_slice());
     let mut choices = plan.nodes.iter().filter_map(|node| node.server.as_ref());
     if choices.any(|choice| matches!(choice.value, ServerChoice::Label(_))) {

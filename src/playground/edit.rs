@@ -34,9 +34,9 @@ pub(super) fn act(
     // A step's position seeds its random choices, so the new step must not count.
     let mut max_preceding = usize::MAX;
     if let Some(plan) = &original
-        && (plan.test.inserted_steps > 0 || plan.steps.iter().any(is_seeded_by_position))
+        && (plan.inserted_steps > 0 || plan.steps.iter().any(is_seeded_by_position))
     {
-        max_preceding = plan.test.inserted_steps;
+        max_preceding = plan.inserted_steps;
         document["script"]["inserted"] = toml_edit::value(max_preceding as i64 + 1);
     }
 

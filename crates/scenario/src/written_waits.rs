@@ -30,7 +30,7 @@ impl Plan {
     #[doc(hidden)]
     #[must_use]
     pub fn has_dependent_lines(&self) -> bool {
-        self.test.auto_wait || self.steps.iter().any(is_dependent)
+        self.auto_wait || self.steps.iter().any(is_dependent)
     }
 }
 

@@ -23,7 +23,9 @@ fn plan(steps: &[&str]) -> Plan {
 
 /// Executes a plan's steps one call at a time, and returns the fingerprint of the run.
 fn step_by_step(plan: &Plan) -> Result<u64> {
-    let mut cluster = Cluster::from_plan(&Plan { steps: Vec::new(), ..plan.clone() })?;
+    let mut without_steps = plan.clone();
+    without_steps.steps.clear();
+    let mut cluster = Cluster::from_plan(&without_steps)?;
     for step in &plan.steps {
         let lines = step.lines();
         cluster.steps(&lines.iter().map(String::as_str).collect::<Vec<_>>())?;

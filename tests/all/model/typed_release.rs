@@ -23,7 +23,7 @@ fn plan(version: &str, step: &str, tables: &str) -> Plan {
 }
 
 fn notes(version: &str, step: &str, tables: &str) -> Vec<String> {
-    plan(version, step, tables).test.approximations
+    plan(version, step, tables).approximations
 }
 
 #[test]

@@ -121,7 +121,7 @@ impl Campaign {
         if !self.profile.takes_shortcuts {
             return;
         }
-        plan.test.ignores_outsiders = self.profile.has_sixth_generator() && self.searches_script();
+        plan.ignores_outsiders = self.profile.has_sixth_generator() && self.searches_script();
 
         let counts_only_failures = self.ground.iter().all(BaseScenario::counts_only_failures);
         for workload in &mut plan.workloads {

@@ -117,7 +117,8 @@ fn has_run(plan: &Plan, node: NodeNo) -> bool {
 
 /// Removes the faults, and the later waits for a condition that they may have brought about.
 fn without_faults(plan: &Plan) -> Plan {
-    let mut plan = Plan { strict: false, ..plan.clone() };
+    let mut plan = plan.clone();
+    plan.strict = false;
     let mut has_fault = false;
     plan.steps.retain(|planned| {
         has_fault |= is_fault(planned);

@@ -65,8 +65,8 @@ pub fn enable(plan: &mut Plan) -> bool {
         waits[step] = Some(PlannedStep { origin: StepOrigin::AutoWait, ..wait });
     }
 
-    plan.test.auto_wait = true;
-    plan.test.inserted_steps += waits.iter().take(plan.test.inserted_steps).flatten().count();
+    plan.auto_wait = true;
+    plan.inserted_steps += waits.iter().take(plan.inserted_steps).flatten().count();
     for (step, wait) in std::mem::take(&mut plan.steps).into_iter().zip(waits) {
         plan.steps.push(step);
         plan.steps.extend(wait);

@@ -94,13 +94,13 @@ impl ScriptBuilder {
         });
         let table = Located::new(ScriptTable { steps: steps.collect(), ..ScriptTable::default() });
 
-        let Plan { source, test, header, steps: earlier, notes, .. } = &mut self.plan;
+        let Plan { source, parse_warnings, header, steps: earlier, notes, .. } = &mut self.plan;
         let mut reader = ValueReader::with_notes(source, std::mem::take(notes));
         let script = script::read(&table, earlier, &self.roster, header, &mut reader);
 
         let ValueReader { errors, notes: all_notes, warnings, .. } = reader;
         *notes = all_notes;
-        test.warnings.extend(warnings);
+        parse_warnings.extend(warnings);
         self.errors.extend(errors);
         self.gaps.extend(script.gaps.iter().map(|gap| earlier.len() + gap));
         for step in script.steps {

@@ -46,7 +46,7 @@ pub fn parse(plan: &mut Plan, lines: &[&str]) -> Result<Vec<PlannedStep>, Vec<Di
     if !errors.is_empty() {
         return Err(errors);
     }
-    plan.test.warnings.extend(warnings);
+    plan.parse_warnings.extend(warnings);
     Ok(steps)
 }
 

@@ -65,6 +65,7 @@ use sim_store::time::{Span, Time, Wall};
 
 /// A validated scenario that is ready to run. Created by [`load`](crate::load).
 #[derive(Debug, Clone)]
+#[non_exhaustive]
 #[warn(missing_docs)]
 pub struct Plan {
     /// The source text, for locating steps in diagnostics.
@@ -118,6 +119,21 @@ pub struct Plan {
     /// The names and locations of the keys that only apply to simulated nodes, such as `defects`.
     #[doc(hidden)]
     pub model_keys: Vec<Located<&'static str>>,
+    /// The value of `script.inserted`.
+    #[doc(hidden)]
+    pub inserted_steps: usize,
+    /// The value of `script.auto-wait`. The steps already include its waits.
+    #[doc(hidden)]
+    pub auto_wait: bool,
+    /// Whether a run may end early although a node runs outside the cluster. The fuzzer sets this.
+    #[doc(hidden)]
+    pub ignores_outsiders: bool,
+    /// The notes about approximated releases, which apply only to a run on the model.
+    #[doc(hidden)]
+    pub approximations: Vec<String>,
+    /// The warnings from parsing, which cannot be derived from the steps.
+    #[doc(hidden)]
+    pub parse_warnings: Vec<Diagnostic>,
 }
 
 /// The global settings of a scenario.
@@ -416,6 +432,11 @@ fn assemble(
         unknown_directives: Vec::new(),
         nodes_confs: nodes_confs(file),
         model_keys: model_keys(file),
+        inserted_steps: 0,
+        auto_wait: false,
+        ignores_outsiders: false,
+        approximations: Vec::new(),
+        parse_warnings: Vec::new(),
     };
 
     if has_all_nodes {
@@ -427,9 +448,9 @@ fn assemble(
     }
 
     errors.extend(newer_commands::check_support(&plan).errors);
-    plan.test.warnings = warnings;
-    plan.test.approximations = approximations::notes(&plan, file);
-    plan.test.inserted_steps = value_or(&file.script.value.inserted, 0) as usize;
+    plan.parse_warnings = warnings;
+    plan.approximations = approximations::notes(&plan, file);
+    plan.inserted_steps = value_or(&file.script.value.inserted, 0) as usize;
     replication::check(&mut plan, file);
     plan.allow_ignored_settings();
     if file.script.value.has_auto_wait() {

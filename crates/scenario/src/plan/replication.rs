@@ -40,7 +40,7 @@ pub(super) fn check(plan: &mut Plan, file: &ScenarioFile) {
     }
 
     if plan.formation.is_some_and(|formation| formation.start == Start::Settled) {
-        plan.test.warnings.extend(problems);
+        plan.parse_warnings.extend(problems);
     } else {
         plan.notes.extend(problems.into_iter().map(|problem| problem.message));
     }

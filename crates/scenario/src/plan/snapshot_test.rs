@@ -19,18 +19,6 @@ pub struct TestSettings {
     pub denies_warnings: bool,
     /// Whether the script may end before a fault is detected.
     pub ends_before_detection: bool,
-    /// The value of `script.inserted`, which is kept here because `Plan` cannot gain a field.
-    pub inserted_steps: usize,
-    /// The value of `script.auto-wait`, likewise. The plan's steps include its waits.
-    pub auto_wait: bool,
-    /// Whether a run may end early although a node runs outside the cluster. The fuzzer sets this.
-    #[doc(hidden)]
-    pub ignores_outsiders: bool,
-    /// The warnings from parsing, which cannot be derived from the steps. They are kept here because
-    /// `Plan` cannot gain a field.
-    pub warnings: Vec<Diagnostic>,
-    /// The notes about approximated releases, which apply only to a run on the model.
-    pub approximations: Vec<String>,
     /// The ignored directives and the known differences that cause no warning.
     pub unmodelled: Vec<Located<String>>,
     /// The expected exit code of the run.
@@ -79,12 +67,7 @@ pub(super) fn read(table: Option<&TestTable>, reader: &mut ValueReader<'_>) -> T
         omits_epochs: value_or(&table.omit_epochs, false),
         denies_warnings: value_or(&table.deny_warnings, false),
         ends_before_detection: value_or(&table.ends_before_detection, false),
-        inserted_steps: 0,
-        auto_wait: false,
-        ignores_outsiders: false,
         unmodelled: table.unmodelled.as_ref().map_or_else(Vec::new, |names| names.value.clone()),
-        warnings: Vec::new(),
-        approximations: Vec::new(),
         exit_code,
         ignore: table.ignore.as_ref().map(|reason| reason.value.clone()),
         model_only: table.model_only.as_ref().map(|reason| reason.value.clone()),

@@ -47,7 +47,7 @@ pub(super) fn infer(
         let span = cluster.value.masters.span.clone();
         let warning = Diagnostic::new(message, span, "these nodes do not form a cluster");
         let hint = "set `formed = true` for a running cluster, or `formed = false` for empty nodes";
-        plan.test.warnings.push(warning.hint(hint));
+        plan.parse_warnings.push(warning.hint(hint));
     }
     (plan, errors)
 }

@@ -16,7 +16,7 @@ impl Plan {
     /// and to real servers.
     #[must_use]
     pub fn warnings(&self) -> Vec<Diagnostic> {
-        let mut warnings = self.test.warnings.clone();
+        let mut warnings = self.parse_warnings.clone();
         warnings.extend(newer_commands::check_support(self).warnings);
         warnings.extend(self.missing_password());
         warnings.extend(self.promotion_of_a_master());

@@ -326,12 +326,12 @@ pub(crate) fn numbered_steps(
     plan: &Plan,
     indices: Range<usize>,
 ) -> impl Iterator<Item = (usize, u64, &PlannedStep)> {
-    let earlier = plan.steps[..indices.start].iter().skip(plan.test.inserted_steps);
+    let earlier = plan.steps[..indices.start].iter().skip(plan.inserted_steps);
     let mut next_number = earlier.filter(|step| !step.step.is_assertion()).count() as u64;
 
     indices.map(move |index| {
         let step = &plan.steps[index];
-        if index < plan.test.inserted_steps {
+        if index < plan.inserted_steps {
             return (index, FIRST_INSERTED_NUMBER + index as u64, step);
         }
         let number = next_number;

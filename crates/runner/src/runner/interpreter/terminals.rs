@@ -353,7 +353,7 @@ impl dyn TerminalHost<'_> + '_ {
         self.show_whole_lines(terminal)?;
         let begin = self.now();
         let backend = self as &mut dyn Backend<'_>;
-        let already = if backend.plan().test.auto_wait {
+        let already = if backend.plan().auto_wait {
             backend.wait_automatically()?
         } else {
             backend.wait_until_settled(None)?

@@ -159,7 +159,7 @@ impl<'a> Runner<'a> {
         options: &'a Options,
         sink: &'a mut dyn Sink,
     ) -> Runner<'a> {
-        stage.ignores_outsiders = plan.test.ignores_outsiders;
+        stage.ignores_outsiders = plan.ignores_outsiders;
         let is_live = options.live_logs != LiveLogs::None;
         let logs = LogStore::new(plan.nodes.len(), &plan.steps, is_live);
         Runner {

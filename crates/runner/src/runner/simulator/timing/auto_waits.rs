@@ -24,7 +24,7 @@ pub(super) struct PendingWaits(Vec<(RiskyPart, Option<Suspended>)>);
 impl PendingWaits {
     pub(super) fn begin_step(&mut self, run: &Runner<'_>, index: usize) {
         let steps = &run.plan.steps[..run.plan.steps.len().min(index + LOOK_AHEAD)];
-        if !run.plan.test.auto_wait || steps[index].round.is_some_and(|round| round > 2) {
+        if !run.plan.auto_wait || steps[index].round.is_some_and(|round| round > 2) {
             return;
         }
         for find in [hazards::before_deadline, hazards::after_timed_fault, hazards::between_forgets]

@@ -26,7 +26,7 @@ impl Runner<'_> {
                 suspects.push((index, cli));
             }
         }
-        let &(last, _) = suspects.last().filter(|_| !self.plan.test.auto_wait)?;
+        let &(last, _) = suspects.last().filter(|_| !self.plan.auto_wait)?;
 
         let mut plan = self.plan.clone();
         let positions = enable_auto_wait(&mut plan);

@@ -137,7 +137,7 @@ impl Runner<'_> {
 
         let mut cures = Vec::new();
         let has_wait = self.listings.lead.as_ref().is_some_and(Step::is_wait);
-        if !has_wait && !self.plan.test.auto_wait {
+        if !has_wait && !self.plan.auto_wait {
             cures.push((Cure::AutoWait, format!("{AUTO_WAIT_CURE}.{side_effect}")));
         }
         cures.push((Cure::Settle, format!("{CURE}.{side_effect}")));

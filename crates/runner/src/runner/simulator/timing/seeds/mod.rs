@@ -36,7 +36,7 @@ impl SeedDifference {
 
         // One key is easier to add than several waits, provided that it helps.
         let mut edited = plan.clone();
-        let has_new_waits = !plan.test.auto_wait && auto_wait::enable(&mut edited);
+        let has_new_waits = !plan.auto_wait && auto_wait::enable(&mut edited);
         let waiting = SeedRuns { plan: &edited, ..written };
         let needs_key = has_new_waits
             && agrees_without_epochs(waiting)
@@ -87,7 +87,7 @@ impl SeedDifference {
     }
 
     fn describe_cure(&self, plan: &Plan, steps: &[usize], seeds: usize) -> String {
-        let adds_auto_wait = self.edited.test.auto_wait && !plan.test.auto_wait;
+        let adds_auto_wait = self.edited.auto_wait && !plan.auto_wait;
         let omits_epochs = self.edited.test.omits_epochs && !plan.test.omits_epochs;
         let mut edits = Vec::new();
         if adds_auto_wait {
