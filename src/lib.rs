@@ -152,6 +152,7 @@ pub mod records {
 /// The entry points of the `sim` program and the browser build, and the items that their tests need.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::api::cluster::world_of;
     #[cfg(feature = "terminal")]
     pub use crate::catalogue::{Finding, Measurement, Outcome, Probe};
     pub use crate::challenge::{AttemptResult, Challenge, ChallengeLink};

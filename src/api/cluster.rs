@@ -546,8 +546,7 @@ impl Cluster {
     }
 
     /// Returns the engine's state. Scheduled steps do not run while it is advanced directly.
-    #[doc(hidden)]
-    pub fn stage(&mut self) -> &mut Stage {
+    fn stage(&mut self) -> &mut Stage {
         self.run.stage_mut()
     }
 
@@ -569,6 +568,12 @@ impl Cluster {
         // A node that is about to start has not read its nodes.conf yet.
         Ok(node.cluster().ok_or(FaultError::NotRunning)?)
     }
+}
+
+/// Returns the simulation behind a cluster, for tests that compare it with the API's results.
+#[must_use]
+pub fn world_of(cluster: &Cluster) -> &World {
+    cluster.world()
 }
 
 impl fmt::Debug for Cluster {

@@ -38,7 +38,7 @@ pub struct Fuzzer {
     run: CampaignRun,
 }
 
-// `Fuzzer` was released with these auto traits, which its thread pool lacks.
+// These auto traits are part of the documented API, but the thread pool lacks them.
 impl UnwindSafe for Fuzzer {}
 impl RefUnwindSafe for Fuzzer {}
 

@@ -35,9 +35,7 @@ pub mod shell;
 pub mod source;
 mod spelling;
 pub mod step;
-#[doc(hidden)]
 pub mod step_lines;
-#[doc(hidden)]
 pub mod steps_only;
 pub mod suggest;
 pub mod template;

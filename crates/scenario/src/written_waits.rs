@@ -40,7 +40,6 @@ fn is_dependent(planned: &PlannedStep) -> bool {
 
 impl PlannedStep {
     /// Returns lines that have the same effect outside a loop, and without `auto-wait`.
-    #[doc(hidden)]
     #[must_use]
     pub fn unrolled_lines(&self) -> Vec<String> {
         lines_with(self, &[WAIT])

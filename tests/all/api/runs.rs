@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use redis_cluster_sim::internal::world_of;
 use redis_cluster_sim::{
     Cluster, Ending, ErrorKind, Fuzzer, Measure, Options, Plan, Result, Seed, Seeds, Silence, Span,
     Sweep, Time, load, run, transcript,
@@ -30,7 +31,7 @@ fn step_by_step(plan: &Plan) -> Result<u64> {
         let lines = step.lines();
         cluster.steps(&lines.iter().map(String::as_str).collect::<Vec<_>>())?;
     }
-    Ok(cluster.stage().world.fingerprint())
+    Ok(world_of(&cluster).fingerprint())
 }
 
 #[test]

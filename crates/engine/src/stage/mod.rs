@@ -5,7 +5,6 @@
 //! event in the world, the actors get a chance to react.
 
 pub mod external;
-#[doc(hidden)]
 pub mod machines;
 mod quiescence;
 
@@ -38,10 +37,8 @@ pub struct Stage {
     /// The client groups of the workloads.
     pub crew: ClientGroups,
     pub external: ExternalClients,
-    #[doc(hidden)]
     pub actions: MachineActions,
     /// Whether the cluster can be quiescent while a node runs outside it, as after `del-node`.
-    #[doc(hidden)]
     pub ignores_outsiders: bool,
     /// The active fault patterns, in start order.
     patterns: Vec<FaultPattern>,
@@ -99,7 +96,6 @@ impl Stage {
     ///
     /// # Panics
     /// Panics if a running redis-cli has no [journal](Tools::keep_journals).
-    #[doc(hidden)]
     #[must_use]
     pub fn duplicate(&self) -> Stage {
         let mut world = self.world.duplicate();
@@ -145,7 +141,6 @@ impl Stage {
 
     /// Runs the events before `end` for as long as they are refused bus connections that change
     /// nothing but the state of their link.
-    #[doc(hidden)]
     pub fn run_quiet_refusals(&mut self, end: Time) {
         let others = [self.actors_wake_at(), self.next_fault(), self.external.next()];
         self.world.run_quiet_refusals(others.into_iter().flatten().fold(end, Time::min));

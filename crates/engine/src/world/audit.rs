@@ -38,7 +38,6 @@ impl<P: Program> World<P> {
     }
 
     /// Audits the final state of a run. A short run with a large state only audits some parts.
-    #[doc(hidden)]
     pub fn audit_at_end(&self) {
         if !cfg!(debug_assertions) {
             return;

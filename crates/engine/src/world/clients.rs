@@ -337,7 +337,6 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if the event budget is exhausted.
-    #[doc(hidden)]
     pub fn run_until_client_event(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         let before = self.clients.events;
         while self.step_or_advance(limit)? {

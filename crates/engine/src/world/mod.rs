@@ -406,7 +406,6 @@ impl<P: Program> World<P> {
 
     /// Registers the copy of an observer with the copy of its world. The nodes do not repeat the
     /// views that the original has already seen.
-    #[doc(hidden)]
     pub fn reattach(&mut self, observer: Box<dyn Observer>) {
         self.observers.add(observer);
         self.out.keys.is_enabled = self.observers.ledger.is_some();

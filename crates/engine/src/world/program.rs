@@ -118,7 +118,6 @@ pub trait Program: Sized {
     fn surviving_keys(self, death: Death) -> Option<Keyspace>;
 
     /// Returns the program as a [`Node`] if it is one, so that the engine can audit it.
-    #[doc(hidden)]
     fn as_node(&self) -> Option<&Node> {
         None
     }

@@ -107,7 +107,6 @@ impl<P: Program> World<P> {
         }
     }
 
-    #[doc(hidden)]
     #[must_use]
     #[inline]
     pub fn has_refusals(&self) -> bool {

@@ -217,7 +217,6 @@ impl Profile {
 
     /// Returns a profile whose search of a procedure tries every fault at every point, merges no
     /// cuts, and lets the clients run to the end. It is the reference for testing those shortcuts.
-    #[doc(hidden)]
     #[must_use]
     pub fn without_shortcuts(self) -> Profile {
         Profile { takes_shortcuts: false, ..self }

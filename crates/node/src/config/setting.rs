@@ -73,6 +73,7 @@ pub enum AppendFsync {
 
 /// The reason why a value is invalid. `Display` prints it.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Mismatch {
     /// A reason that Redis reports in its error reply.
     #[doc(hidden)]

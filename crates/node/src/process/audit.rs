@@ -7,7 +7,6 @@ use sim_store::id::Ids;
 
 impl Node {
     /// Panics if a counter, a cache or an index differs from the state that it is derived from.
-    #[doc(hidden)]
     pub fn audit(&self, ids: &Ids) {
         // A crash can interrupt an update.
         if self.process.stage == BootStage::Ended {

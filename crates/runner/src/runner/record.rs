@@ -127,8 +127,9 @@ pub struct Record {
     pub what: RecordEvent,
 }
 
-/// The payload of a [`Record`]. Some variants are internal, so a `match` needs a wildcard arm.
+/// The payload of a [`Record`]. Some variants are internal.
 #[derive(Debug, Clone)]
+#[non_exhaustive]
 pub enum RecordEvent {
     /// The start of the run.
     Begin {
@@ -239,7 +240,8 @@ pub struct StepDuration {
     pub already: Option<String>,
 }
 
-// The fields are released, so a prefix of `already` marks a skipped step.
+// The documented API lets programs build this struct from its two fields, so it cannot have a
+// third. A prefix of `already` marks a skipped step instead.
 impl StepDuration {
     const SKIPPED: &str = "skipped: ";
 

@@ -216,7 +216,6 @@ impl<'a> LiveSession<'a> {
 
     /// Returns the steps that have failed since the last call. A manual failover fails some time after
     /// its step, when it times out.
-    #[doc(hidden)]
     pub fn take_failed_steps(&mut self) -> Vec<FailedStep> {
         if self.run.as_ref().is_some_and(|run| run.script.awaits_failover()) {
             self.with_runner(&mut Silence, |runner| runner.interpreter().poll_failovers());

@@ -321,7 +321,6 @@ impl PlannedStep {
     }
 
     /// Returns true for a fault with a written `for`, which ends while the script continues.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_timed_fault(&self) -> bool {
         match self.step {

@@ -160,7 +160,6 @@ impl Step {
     }
 
     /// Returns true if this step sends a command that names a key.
-    #[doc(hidden)]
     #[must_use]
     pub fn uses_key(&self) -> bool {
         let mut specs = self.commands().into_iter().filter_map(|words| spec_of(&args(words)));

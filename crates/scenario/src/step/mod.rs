@@ -217,7 +217,6 @@ impl Step {
     }
 
     /// Returns the `within` of a wait.
-    #[doc(hidden)]
     #[must_use]
     pub fn deadline(&self) -> Option<Span> {
         match *self {

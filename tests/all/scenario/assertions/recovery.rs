@@ -1,5 +1,6 @@
 //! When `wait until cluster recovers` ends, a write to each shard through each node is answered.
 
+use redis_cluster_sim::internal::world_of;
 use redis_cluster_sim::{Cluster, Span};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::{ProcessStatus, World};
@@ -57,7 +58,7 @@ fn recover(faults: &RandomFaults, seed: u64) -> Option<Recovery> {
     let mut has_relapsed = false;
     loop {
         cluster.wait_until(limit, "cluster recovers").ok()?;
-        let world = &cluster.stage().world;
+        let world = world_of(&cluster);
         let Some((node, slot)) = unanswered_write(&plan, world, faults.masters) else {
             return Some(Recovery { failure: None, has_relapsed });
         };

@@ -131,13 +131,11 @@ impl Tools {
     }
 
     /// Makes new processes record their inputs, so that they can be copied while they run.
-    #[doc(hidden)]
     pub fn keep_journals(&mut self) {
         self.keeps_journals = true;
     }
 
     /// Undoes [`Tools::keep_journals`], also for the running processes.
-    #[doc(hidden)]
     pub fn drop_journals(&mut self) {
         self.keeps_journals = false;
         for tool in self.tools.values_mut() {
@@ -270,7 +268,6 @@ impl Tools {
     }
 
     /// Returns the processes that have not terminated, in start order.
-    #[doc(hidden)]
     #[must_use]
     pub fn running(&self) -> &[ToolNo] {
         &self.running

@@ -23,7 +23,6 @@ impl Tools {
     ///
     /// # Errors
     /// Returns an error if the event budget is exhausted.
-    #[doc(hidden)]
     pub fn run_until<P: Program>(
         &mut self,
         world: &mut World<P>,
@@ -42,7 +41,6 @@ impl Tools {
     ///
     /// # Errors
     /// Returns an error if the event budget is exhausted.
-    #[doc(hidden)]
     pub fn run_tool<P: Program>(
         &mut self,
         world: &mut World<P>,

@@ -20,7 +20,6 @@ use sim_scenario::plan::Plan;
 use sim_scenario::plan::recording::is_recorded_session;
 use sim_store::time::Time;
 
-#[doc(hidden)]
 pub struct PausedRun {
     stage: Stage,
     script: ScriptState,
@@ -31,7 +30,6 @@ pub struct PausedRun {
 }
 
 /// The end of a run that was paused.
-#[doc(hidden)]
 pub struct Continuation {
     pub finished: Finished,
     pub has_running_redis_cli: bool,

@@ -5,7 +5,6 @@ use crate::slot::Slot;
 
 impl Keyspace {
     /// Panics if the bookkeeping of any database is inconsistent.
-    #[doc(hidden)]
     pub fn audit(&self) {
         for (_, database) in self.databases() {
             database.audit_selected();
