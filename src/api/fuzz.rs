@@ -319,6 +319,6 @@ impl FuzzFinding {
 
 impl fmt::Display for FuzzFinding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {} (seed {})", self.invariant(), self.0.signature.way, self.0.seed.0)
+        write!(f, "{}: {} (seed {})", self.invariant(), self.0.signature.message(), self.0.seed.0)
     }
 }

@@ -159,14 +159,14 @@ fn summary(
 
     if let Some(violation) = violation {
         let text = match violation.nodes.as_slice() {
-            [] => violation.way.to_string(),
+            [] => violation.kind.message().to_string(),
             &[node, peer] if violation.invariant == Invariant::FailNeedsAMajority => {
                 let names = &timeline.names;
                 let decision =
                     format!("{} marked {} as FAIL", names.of_node(node), names.of_node(peer));
-                format!("{} ({decision})", violation.way)
+                format!("{} ({decision})", violation.kind.message())
             }
-            nodes => format!("{} ({})", violation.way, timeline.names.list(nodes)),
+            nodes => format!("{} ({})", violation.kind.message(), timeline.names.list(nodes)),
         };
         let time = violation.at.since(timeline.zero);
         let index = events.partition_point(|(event_time, _)| *event_time <= time);

@@ -40,4 +40,4 @@ pub use base::topology::{Topology, TopologyShard};
 pub use base::{BaseScenario, InvalidBaseScenario};
 pub use faults::cut::two_way_cut;
 pub use generate::embed_files;
-pub use trial::signature::Signature;
+pub use trial::signature::{Signature, SignatureKind};

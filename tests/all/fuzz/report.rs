@@ -11,7 +11,7 @@ use sim_fuzz::report::{
 };
 use sim_fuzz::shrink::Shrunk;
 use sim_fuzz::trial::harm::{CaseHarm, HarmCount, HarmKind};
-use sim_fuzz::{Signature, trial};
+use sim_fuzz::{Signature, SignatureKind, trial};
 use sim_scenario::file::ScenarioFile;
 use sim_store::rng::Seed;
 use sim_store::time::Span;
@@ -55,8 +55,9 @@ impl Results {
     }
 
     fn add(&mut self, seed: u64, cause: ViolationCause, lost_writes: u64, downtime: u64) {
-        let message = format!("violation {seed} {}", "with a long description").into();
-        let signature = Signature { invariant: Invariant::Durability, way: message };
+        let message = format!("violation {seed} {}", "with a long description");
+        let signature =
+            Signature { invariant: Invariant::Durability, kind: SignatureKind::Text(message) };
         let harm = Harm { lost_writes, downtime: Span::secs(downtime), ..Harm::default() };
         self.add_unshrunk(signature.clone(), seed, harm);
         let (file, versions) = (self.file.clone(), Vec::new());
@@ -150,7 +151,10 @@ fn findings_are_sorted_by_lost_writes_and_then_by_downtime() {
 #[test]
 fn failures_that_were_not_shrunk_are_listed() {
     let mut results = Results::new();
-    let signature = Signature { invariant: Invariant::Durability, way: "a write is lost".into() };
+    let signature = Signature {
+        invariant: Invariant::Durability,
+        kind: SignatureKind::Text("a write is lost".into()),
+    };
     results.add_unshrunk(signature, 17, Harm { lost_keys: 3, ..Harm::default() });
     let screen = results.screen(&ReportContext::default());
     let entry = "Not shrunk: durability: a write is lost\n  \
@@ -342,7 +346,10 @@ fn diagnosed(steps: &[&str], invariant: Invariant, harm: Harm) -> String {
     let file = sim_scenario::parse("a.toml", text.as_bytes(), &[]).unwrap();
     let cause = ViolationCause::Unknown;
     let shrunk = Shrunk { file, proposals: 0, cause, versions: Vec::new(), harm, on_server: None };
-    replay::diagnosed(&shrunk, &Signature { invariant, way: "a violation".into() })
+    replay::diagnosed(
+        &shrunk,
+        &Signature { invariant, kind: SignatureKind::Text("a violation".into()) },
+    )
 }
 
 #[test]

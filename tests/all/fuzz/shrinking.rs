@@ -124,7 +124,7 @@ fn a_replay_names_every_kind_of_violation_of_its_invariant() {
     let broken = trial::judge(&plan).broken;
     for id in ["dropped-by-winner", "master-restarted-without-write"] {
         let signature = broken.iter().find(|signature| signature.id() == id).unwrap();
-        assert!(error.contains(&*signature.way), "{error}");
+        assert!(error.contains(signature.message()), "{error}");
     }
 }
 

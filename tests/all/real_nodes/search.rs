@@ -4,9 +4,9 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
 use sim_engine::invariants::Invariant;
-use sim_fuzz::Signature;
 use sim_fuzz::on_server::FuzzedServer;
 use sim_fuzz::trial;
+use sim_fuzz::{Signature, SignatureKind};
 
 use crate::real_nodes::run::with_fake_server;
 use crate::real_nodes::servers;
@@ -144,7 +144,10 @@ fn an_exit_during_the_final_queries_fails_the_run() {
 #[ignore = "real servers"]
 fn a_replay_without_evidence_does_not_refute_a_finding() {
     let server = FuzzedServer::probe(servers().last().unwrap()).unwrap();
-    let target = Signature { invariant: Invariant::FailNeedsAMajority, way: "".into() };
+    let target = Signature {
+        invariant: Invariant::FailNeedsAMajority,
+        kind: SignatureKind::Text(String::new()),
+    };
     let text = SMALL.replace("[]", "['kill 7005', 'wait 3s']");
 
     for (level, expected) in [("notice", Some(0)), ("warning", None)] {

@@ -9,7 +9,7 @@ use crate::invariants::Invariant;
 macro_rules! violation_kinds {
     ($($invariant:ident { $($variant:ident = $id:literal, $message:literal;)+ })+) => {
         /// A specific way to violate an invariant.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[non_exhaustive]
         pub enum ViolationKind {
             $($($variant,)+)+
@@ -24,13 +24,17 @@ macro_rules! violation_kinds {
                 }
             }
 
-            const fn id(self) -> &'static str {
+            /// Returns the stable ID, such as `voted-twice`.
+            #[must_use]
+            pub const fn id(self) -> &'static str {
                 match self {
                     $($(ViolationKind::$variant => $id,)+)+
                 }
             }
 
-            pub(super) const fn message(self) -> &'static str {
+            /// Returns the description, whose wording may change.
+            #[must_use]
+            pub const fn message(self) -> &'static str {
                 match self {
                     $($(ViolationKind::$variant => $message,)+)+
                 }
@@ -280,7 +284,8 @@ violation_kinds! {
 
 impl ViolationKind {
     /// Returns the end-to-end property that this kind belongs to.
-    pub(super) const fn property(self) -> Option<Invariant> {
+    #[must_use]
+    pub const fn property(self) -> Option<Invariant> {
         match self {
             // Existing scenarios expect this kind under `replicated-writes-survive`.
             ViolationKind::ReplacedMasterKeptWriting => Some(Invariant::SingleOwner),
@@ -293,13 +298,18 @@ impl ViolationKind {
         self.invariant() == invariant || self.property() == Some(invariant)
     }
 
-    pub(super) fn from_id(id: &str) -> Option<ViolationKind> {
+    /// Returns the kind that a campaign has stored under `id`.
+    #[must_use]
+    pub fn from_id(id: &str) -> Option<ViolationKind> {
         ViolationKind::ALL.iter().copied().find(|kind| kind.id() == id)
     }
-}
 
-// Stored campaigns and the released structs identify a kind by text. The functions below serve
-// them; the checker itself uses only the enum.
+    /// Returns the kind whose current message this is.
+    #[must_use]
+    pub fn from_message(message: &str) -> Option<ViolationKind> {
+        ViolationKind::ALL.iter().copied().find(|kind| kind.message() == message)
+    }
+}
 
 /// Returns the message for a kind of violation, or `None` if the ID is unknown.
 #[must_use]
@@ -310,14 +320,7 @@ pub fn violation_message(id: &str) -> Option<&'static str> {
 /// Returns the stable ID for a violation message. An unknown message is its own ID.
 #[must_use]
 pub fn violation_id(message: &str) -> &str {
-    let kind = ViolationKind::ALL.iter().find(|kind| kind.message() == message);
-    kind.map_or(message, |kind| kind.id())
-}
-
-/// Returns the end-to-end property that a kind of violation belongs to.
-#[must_use]
-pub fn violation_property(id: &str) -> Option<Invariant> {
-    ViolationKind::from_id(id)?.property()
+    ViolationKind::from_message(message).map_or(message, |kind| kind.id())
 }
 
 /// Earlier messages, which stored snapshots may contain.
@@ -361,7 +364,7 @@ mod tests {
             let id = kind.id();
             assert!(id.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-'), "{id}");
             assert_eq!(ViolationKind::from_id(id), Some(kind));
-            assert_eq!(violation_id(kind.message()), id);
+            assert_eq!(ViolationKind::from_message(kind.message()), Some(kind));
         }
     }
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::invariants::messages::ViolationKind;
 use crate::invariants::shard_log::ShardLog;
-use crate::invariants::{Exemption, Invariant, InvariantKind, violation_id, violation_property};
+use crate::invariants::{Exemption, Invariant, InvariantKind};
 use crate::network::NodeNo;
 use crate::service::{Downtime, Obstacle, OutagePeriod, ServiceLog, ServiceRecord};
 use crate::world::data::DataRecord;
@@ -23,36 +23,32 @@ pub struct Violation {
     pub at: Time,
     /// The event that caused the violation, or [`EventId::OUTSIDE`] if no single event did.
     pub event: EventId,
-    /// The message that describes the violation. The wording may change; match on
-    /// [`Violation::id`].
-    pub way: &'static str,
+    pub kind: ViolationKind,
     /// The nodes involved.
     pub nodes: Vec<NodeNo>,
+    /// A slot whose ownership shows the violation, if it concerns slots.
+    pub witness: Option<Slot>,
+    /// The slot range that has no working master, if that is the violation.
+    unserved: Option<(Slot, Slot)>,
 }
 
 impl Violation {
-    /// Returns the kind, or `None` if no built-in check reported this violation.
-    #[must_use]
-    pub fn kind(&self) -> Option<ViolationKind> {
-        ViolationKind::from_id(self.id())
-    }
-
     /// Returns the stable ID of this kind of violation, such as `voted-twice`.
     #[must_use]
     pub fn id(&self) -> &'static str {
-        violation_id(self.way)
+        self.kind.id()
     }
 
     /// Returns the end-to-end property that was violated, if any.
     #[must_use]
     pub fn property(&self) -> Option<Invariant> {
-        violation_property(self.id())
+        self.kind.property()
     }
 
     /// Returns true if `invariant` is this violation's invariant or its property.
     #[must_use]
     pub fn violates(&self, invariant: Invariant) -> bool {
-        self.invariant == invariant || self.property() == Some(invariant)
+        self.kind.violates(invariant)
     }
 }
 
@@ -115,21 +111,10 @@ pub(super) struct LostWrite {
     pub(super) acknowledged: Option<Time>,
 }
 
-/// A violation with its private details. [`Violation`] is a released struct with only public fields.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct ViolationEntry {
-    kind: ViolationKind,
-    violation: Violation,
-    /// The slot range that has no working master, if that is the violation.
-    unserved: Option<(Slot, Slot)>,
-    /// A slot whose ownership shows the violation.
-    witness: Option<Slot>,
-}
-
 /// The violations of a run, and the invariants that it tested.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Report {
-    violations: Vec<ViolationEntry>,
+    violations: Vec<Violation>,
     /// The number of checks, indexed by invariant.
     checked: Vec<u64>,
     /// The invariants that are not satisfied yet, but whose deadline has not passed.
@@ -164,7 +149,7 @@ impl Report {
             return;
         }
         self.skipped.insert(invariant);
-        self.violations.retain(|entry| entry.violation.invariant != invariant);
+        self.violations.retain(|violation| violation.invariant != invariant);
         if let Some(count) = self.checked.get_mut(invariant as usize) {
             *count = 0;
         }
@@ -219,30 +204,23 @@ impl Report {
         }
     }
 
-    /// Returns, for each violation that concerns slots, one slot whose ownership shows it.
-    #[must_use]
-    pub fn witness_slots(&self) -> BTreeMap<ViolationKind, Slot> {
-        self.violations.iter().filter_map(|entry| Some((entry.kind, entry.witness?))).collect()
-    }
-
     fn add(&mut self, kind: ViolationKind, at: Time, event: EventId, mut nodes: Vec<NodeNo>) {
         nodes.dedup();
-        let violation =
-            Violation { invariant: kind.invariant(), at, event, way: kind.message(), nodes };
-        self.push(ViolationEntry { kind, violation, unserved: None, witness: None });
+        let invariant = kind.invariant();
+        self.push(Violation { invariant, at, event, kind, nodes, witness: None, unserved: None });
     }
 
     /// Adds a violation, unless there already is one of its kind.
-    fn push(&mut self, entry: ViolationEntry) {
-        if self.violations.iter().all(|other| other.kind != entry.kind) {
-            self.violations.push(entry);
+    fn push(&mut self, violation: Violation) {
+        if self.violations.iter().all(|other| other.kind != violation.kind) {
+            self.violations.push(violation);
         }
     }
 
     /// Adds the violations of `other`, but not its counts.
     pub(super) fn add_violations_of(&mut self, other: Report) {
-        for entry in other.violations {
-            self.push(entry);
+        for violation in other.violations {
+            self.push(violation);
         }
     }
 
@@ -305,7 +283,7 @@ impl Report {
 
     /// Marks the violated invariants as undecided, because the cluster still has time to recover.
     pub(super) fn defer(&mut self) {
-        for ViolationEntry { kind, .. } in std::mem::take(&mut self.violations) {
+        for Violation { kind, .. } in std::mem::take(&mut self.violations) {
             self.undecided.insert(kind.invariant());
             self.undecided.extend(kind.property());
         }
@@ -316,7 +294,7 @@ impl Report {
         let first = self.violations().map(|violation| violation.at).filter(|&at| at > now).min()?;
 
         // Set the due violations aside, because `defer` takes all that are left.
-        let due = self.violations.extract_if(.., |entry| entry.violation.at <= now).collect();
+        let due = self.violations.extract_if(.., |violation| violation.at <= now).collect();
         self.defer();
         self.violations = due;
         Some(first)
@@ -328,12 +306,12 @@ impl Report {
 
     /// Removes the violations that occurred at or after `time`.
     pub(super) fn retract_violations_since(&mut self, time: Time) {
-        self.violations.retain(|entry| entry.violation.at < time);
+        self.violations.retain(|violation| violation.at < time);
     }
 
     /// Returns the first violation of each kind.
     pub fn violations(&self) -> impl ExactSizeIterator<Item = &Violation> {
-        self.violations.iter().map(|entry| &entry.violation)
+        self.violations.iter()
     }
 
     /// Returns the exemptions that applied in the final state of the run.
@@ -399,8 +377,7 @@ impl Report {
     /// Returns the slots that a violation leaves unserved, or else those of its nodes' shards.
     fn slots_of(&self, violation: &Violation) -> SlotSet {
         let mut slots = SlotSet::default();
-        let entry = self.violations.iter().find(|entry| entry.violation == *violation);
-        if let Some((first, last)) = entry.and_then(|entry| entry.unserved) {
+        if let Some((first, last)) = violation.unserved {
             slots.insert_run(first, last);
         } else if let Some(shards) = &self.shards {
             for &node in &violation.nodes {
@@ -463,7 +440,7 @@ impl Report {
     }
 
     fn is_violated(&self, invariant: Invariant) -> bool {
-        self.violations.iter().any(|entry| entry.kind.violates(invariant))
+        self.violations.iter().any(|violation| violation.kind.violates(invariant))
     }
 
     /// Returns how many times an invariant was checked. Zero means that the run did not test it.

@@ -48,7 +48,7 @@ impl Symptom {
     pub(super) fn is_shared_by(&self, other: &Symptom) -> bool {
         match (self, other) {
             (Symptom::Crash(new), Symptom::Crash(old)) => {
-                without_line_numbers(&new.way) == without_line_numbers(&old.way)
+                without_line_numbers(new.message()) == without_line_numbers(old.message())
             }
             // The reproducer's `expect invariant` step has to pass on the baseline.
             (Symptom::Violation(new), Symptom::Violation(old)) if new.promise().is_none() => {
@@ -87,7 +87,7 @@ fn without_line_numbers(site: &str) -> String {
 impl fmt::Display for Symptom {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Symptom::Crash(signature) => f.write_str(&signature.way),
+            Symptom::Crash(signature) => f.write_str(signature.message()),
             Symptom::Violation(signature) => match signature.promise() {
                 Some(step) => write!(f, "`{step}` fails"),
                 None => signature.fmt(f),

@@ -381,7 +381,7 @@ fn failure_lines(regression: &Regression) -> Vec<String> {
     let headline = explanation.lines().next().unwrap_or_default();
     let message = symptom
         .signature()
-        .map_or_else(|| symptom.to_string(), |signature| signature.way.to_string());
+        .map_or_else(|| symptom.to_string(), |signature| signature.message().to_owned());
 
     let mut details = explanation.lines();
     let mut lines = if headline.contains(&message) {

@@ -194,7 +194,7 @@ fn violation(
         "seed_text": seed.to_string(),
         "invariant": signature.invariant.name(),
         "violation": signature.id(),
-        "text": signature.way,
+        "text": signature.message(),
         "replay": command.lines(id, usize::MAX).concat().trim_start(),
     })
 }

@@ -130,16 +130,18 @@ fn growth(tally: &Tally) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Signature;
     use crate::campaign::tally::Hits;
+    use crate::{Signature, SignatureKind};
     use sim_engine::invariants::Invariant;
 
     #[test]
     fn chart_steps_at_each_first_seed() {
         let mut tally = Tally { plans: 11, ..Tally::default() };
         for (message, first) in [("one", 0), ("two", 5)] {
-            let signature =
-                Signature { invariant: Invariant::OneVotePerEpoch, way: message.into() };
+            let signature = Signature {
+                invariant: Invariant::OneVotePerEpoch,
+                kind: SignatureKind::Text(message.into()),
+            };
             let hits = Hits { count: 1, first: Some(first), ..Hits::default() };
             tally.broken.insert(signature, hits);
         }

@@ -65,7 +65,7 @@ fn diagnosis(finding: &Finding, replays: &ReplayCache) -> String {
 fn header(broken: &Signature, explanation: &ViolationExplanation) -> String {
     let invariant = broken.invariant;
     let mut header = format!("# {invariant}: {}.\n", invariant.description());
-    header.push_str(&format!("# Violation: {}.\n", broken.way));
+    header.push_str(&format!("# Violation: {}.\n", broken.message()));
     for line in explanation.why.lines() {
         header.push_str(&format!("#   {line}\n"));
     }

@@ -1,6 +1,5 @@
 //! Signatures, which identify violations across runs.
 
-use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fmt;
 
@@ -8,7 +7,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::trial::legacy;
-use sim_engine::invariants::{Invariant, Report, Violation, violation_property};
+use sim_engine::invariants::{Invariant, Report, Violation, ViolationKind};
 use sim_engine::workload::Figure;
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::Plan;
@@ -23,21 +22,40 @@ const CRASH_PREFIX: &str = "the server crashed: ";
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Signature {
     pub invariant: Invariant,
-    /// The violation message. The wording may change between releases, so store
-    /// [`Signature::id`] instead.
-    pub way: Cow<'static, str>,
+    pub kind: SignatureKind,
+}
+
+/// The kind of violation that a [`Signature`] stands for.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum SignatureKind {
+    /// A kind that the checker reports.
+    Checked(ViolationKind),
+    /// The text of a promise. In a stored campaign, it can also be the message of a retired kind,
+    /// or an unknown ID.
+    Text(String),
+}
+
+impl SignatureKind {
+    /// Parses the ID, or the current or legacy message, that a campaign has stored.
+    fn parse(text: &str) -> SignatureKind {
+        let id = legacy::id(text).unwrap_or(text);
+        match ViolationKind::from_id(id).or_else(|| ViolationKind::from_message(text)) {
+            Some(kind) => SignatureKind::Checked(kind),
+            None => SignatureKind::Text(legacy::message(id).unwrap_or(text).to_owned()),
+        }
+    }
 }
 
 impl Signature {
     #[must_use]
     pub fn of(violation: &Violation) -> Signature {
-        Signature { invariant: violation.invariant, way: violation.way.into() }
+        Signature { invariant: violation.invariant, kind: SignatureKind::Checked(violation.kind) }
     }
 
     /// Returns the signature of a failed `expect` step, given the step's text.
     #[must_use]
     pub fn of_promise(step: &str) -> Signature {
-        Signature { invariant: Invariant::Promise, way: step.to_owned().into() }
+        Signature { invariant: Invariant::Promise, kind: SignatureKind::Text(step.to_owned()) }
     }
 
     /// Returns the signature of a real server's crash, such as a failed assertion. Every scenario
@@ -55,13 +73,21 @@ impl Signature {
     /// Returns the text of the `expect` step if this is a broken promise.
     #[must_use]
     pub fn promise(&self) -> Option<&str> {
-        (self.invariant == Invariant::Promise).then_some(&self.way)
+        (self.invariant == Invariant::Promise).then_some(self.message())
     }
 
     /// Returns true if the violation makes `expect invariant` fail for `invariant`.
     #[must_use]
     pub fn violates(&self, invariant: Invariant) -> bool {
-        self.invariant == invariant || violation_property(self.id()) == Some(invariant)
+        self.invariant == invariant || self.property() == Some(invariant)
+    }
+
+    /// Returns the end-to-end property of a kind that the checker reports.
+    fn property(&self) -> Option<Invariant> {
+        match self.kind {
+            SignatureKind::Checked(kind) => kind.property(),
+            SignatureKind::Text(_) => None,
+        }
     }
 
     /// Returns true if the violated property is one that clients can observe.
@@ -73,7 +99,19 @@ impl Signature {
     /// Returns the stable ID of this kind of violation, such as `voted-twice`.
     #[must_use]
     pub fn id(&self) -> &str {
-        legacy::id_of(&self.way)
+        match &self.kind {
+            SignatureKind::Checked(kind) => kind.id(),
+            SignatureKind::Text(text) => legacy::id_of(text),
+        }
+    }
+
+    /// Returns the violation message. The wording may change, so store [`Signature::id`] instead.
+    #[must_use]
+    pub fn message(&self) -> &str {
+        match &self.kind {
+            SignatureKind::Checked(kind) => kind.message(),
+            SignatureKind::Text(text) => text,
+        }
     }
 
     /// Parses `invariant: id`. The violation's current or legacy message is accepted in place of
@@ -83,16 +121,15 @@ impl Signature {
         if invariant == Invariant::Promise.name() {
             return Some(Signature::of_promise(kind));
         }
-        let message = legacy::message(legacy::id(kind).unwrap_or(kind));
-        let message = message.map_or_else(|| kind.to_owned().into(), Cow::Borrowed);
-        Some(Signature { invariant: Invariant::named(invariant)?, way: message })
+        Some(Signature {
+            invariant: Invariant::named(invariant)?,
+            kind: SignatureKind::parse(kind),
+        })
     }
 
     /// Returns the violation in `report` that has this signature.
     pub(crate) fn find_in<'r>(&self, report: &'r Report) -> Option<&'r Violation> {
-        report
-            .violations()
-            .find(|violation| violation.invariant == self.invariant && violation.way == self.way)
+        report.violations().find(|violation| Signature::of(violation) == *self)
     }
 
     /// Returns the sort key for signatures that have the same invariant.
@@ -102,7 +139,7 @@ impl Signature {
     /// does not affect any results.
     fn sort_key(&self) -> (&str, &str) {
         let id = self.id();
-        (legacy::messages(id).next().unwrap_or(id), &self.way)
+        (legacy::messages(id).next().unwrap_or(id), self.message())
     }
 }
 
@@ -120,7 +157,7 @@ impl PartialOrd for Signature {
 
 impl fmt::Display for Signature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.invariant, self.way)
+        write!(f, "{}: {}", self.invariant, self.message())
     }
 }
 
@@ -140,7 +177,7 @@ impl<'de> Deserialize<'de> for Signature {
 
 /// Returns the end-to-end property that a violation or a user's promise in `plan` concerns.
 pub(crate) fn property(plan: &Plan, signature: &Signature) -> Option<Invariant> {
-    let Some(promise) = signature.promise() else { return violation_property(signature.id()) };
+    let Some(promise) = signature.promise() else { return signature.property() };
     match &plan.steps.iter().find(|step| step.text == promise)?.step {
         Step::ExpectWorkload(_, assertion) => match assertion.figure {
             Figure::Kept
@@ -185,6 +222,14 @@ mod tests {
     }
 
     #[test]
+    fn stored_texts_of_a_current_kind_parse_as_that_kind() {
+        let kind = ViolationKind::VotedTwice;
+        for text in [kind.id(), kind.message(), "it has voted twice"] {
+            assert_eq!(signature(text).kind, SignatureKind::Checked(kind));
+        }
+    }
+
+    #[test]
     fn promises_are_stored_by_their_text() {
         let promise = Signature::of_promise("expect on 7000 get a = \"b: c\"");
         let stored = toml::Value::try_from(&promise).unwrap();
@@ -195,7 +240,7 @@ mod tests {
     #[test]
     fn order_does_not_depend_on_current_messages() {
         let [first, second] = ["config-epoch-sent-unsaved", "vote-request-sent-unsaved"];
-        assert!(signature(first).way < signature(second).way);
+        assert!(signature(first).message() < signature(second).message());
         assert!(signature(first) > signature(second));
     }
 }

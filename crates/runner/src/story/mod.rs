@@ -67,7 +67,7 @@ use crate::story::operations::Operations;
 use crate::story::recorder::{Recorder, ScriptRecorder};
 use crate::story::shard::{Failover, Failures};
 use crate::story::writes::ScriptWrites;
-use sim_engine::invariants::{Violation, ViolationKind};
+use sim_engine::invariants::Violation;
 use sim_engine::network::NodeNo;
 use sim_engine::service::ServiceRecord;
 use sim_engine::workload;
@@ -79,7 +79,7 @@ use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::RedisCli;
 use sim_store::id::{GroupIx, Ids, NodeId, NodeIx};
-use sim_store::slot::{Slot, SlotSet};
+use sim_store::slot::SlotSet;
 use sim_store::time::Time;
 
 /// The recorded history of a finished run.
@@ -104,8 +104,6 @@ pub struct Story<'a> {
     pub changes: Vec<Change>,
     /// The invariant violations, if invariants were checked.
     pub breaches: Vec<Violation>,
-    /// For each violation that concerns slots, one slot whose ownership shows it.
-    witness_slots: BTreeMap<ViolationKind, Slot>,
     /// The delivery status of each message, if deliveries were recorded.
     pub deliveries: Deliveries,
     /// Sampled values of the keys used in the script's commands. Empty unless deliveries were
@@ -263,7 +261,6 @@ impl<'a> Story<'a> {
             open_slots: open_slots(&finished.world),
             changes,
             breaches: report.violations().cloned().collect(),
-            witness_slots: report.witness_slots(),
             contents,
             data: finished.world.data_record(),
             failed_steps: script_recorder.failed_steps,
@@ -291,7 +288,6 @@ impl<'a> Story<'a> {
             clients: None,
             changes: Vec::new(),
             breaches: Vec::new(),
-            witness_slots: BTreeMap::new(),
             deliveries: Deliveries::default(),
             contents: Vec::new(),
             data: DataRecord::default(),

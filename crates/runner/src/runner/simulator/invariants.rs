@@ -62,10 +62,10 @@ pub fn invariant_failure(
         let mut error = invariant_error(invariant, "violated", &detail, plan, span);
 
         // The violation for which a scenario was shrunk need not be its first one.
-        let mut kinds = vec![first.way];
+        let mut kinds = vec![first.kind];
         for (violation, _) in violations.filter(|&(_, other)| other == invariant) {
-            if !kinds.contains(&violation.way) {
-                kinds.push(violation.way);
+            if !kinds.contains(&violation.kind) {
+                kinds.push(violation.kind);
                 *error.hint.get_or_insert_default() +=
                     &format!("\nalso violated: {}", describe_violation(violation, plan));
             }
@@ -115,5 +115,5 @@ fn invariant_error(
 pub(crate) fn describe_violation(violation: &Violation, plan: &Plan) -> String {
     let nodes: Vec<String> = violation.nodes.iter().map(|&node| plan.name(node)).collect();
     let of = if nodes.is_empty() { String::new() } else { format!(" ({})", nodes.join(", ")) };
-    format!("at +{}: {}{of}", human(Span(violation.at.0)), violation.way)
+    format!("at +{}: {}{of}", human(Span(violation.at.0)), violation.kind.message())
 }

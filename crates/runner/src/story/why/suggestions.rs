@@ -54,7 +54,7 @@ pub fn prompts(story: &Story<'_>) -> Vec<Prompt> {
     // Violations are always listed.
     for violation in &story.breaches {
         let question = format!("broken {}", violation.invariant);
-        all.push(Prompt { at: violation.at, what: violation.way.to_owned(), question });
+        all.push(Prompt { at: violation.at, what: violation.kind.message().to_owned(), question });
     }
     all.shared_sort_by_key(|prompt| prompt.at);
     all

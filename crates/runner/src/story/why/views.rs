@@ -37,7 +37,7 @@ impl Explainer<'_> {
     pub(super) fn evidence_in_views(&self, violation: &Violation) -> Option<ViewEvidence> {
         use ViolationKind as Kind;
 
-        let kind = violation.kind()?;
+        let kind = violation.kind;
         let end = self.events_until(violation.at);
         let view = &self.view_before(end);
         match (kind, violation.nodes.as_slice()) {
@@ -52,7 +52,7 @@ impl Explainer<'_> {
                 | Kind::MovedSlotUnassigned
                 | Kind::FailoverReverted,
                 nodes,
-            ) => Some(self.slot_history(*self.story.witness_slots.get(&kind)?, nodes, end)),
+            ) => Some(self.slot_history(violation.witness?, nodes, end)),
             (Kind::ElectedWithStaleMasterSet | Kind::FailWithStaleMasterSet, &[node, ..]) => {
                 Some(self.counted_masters(view, node))
             }
@@ -159,7 +159,7 @@ impl Explainer<'_> {
             return Some(ViewEvidence::from_note(note.to_owned()));
         }
 
-        let is_startup_delay = violation.kind() == Some(ViolationKind::ServedEarlyAfterStart);
+        let is_startup_delay = violation.kind == ViolationKind::ServedEarlyAfterStart;
         let delay_start = self.story.turns[..end].iter().rfind(|event| match event.act {
             Act::Started(started, _) => is_startup_delay && started == node,
             Act::Notice(actor, Notice::State { ok: false, .. }) => {

@@ -18,7 +18,7 @@ impl Explainer<'_> {
     /// Explains a violation by the writes that were lost, by the decisions that caused it, or else
     /// as a state that lasted too long.
     pub(super) fn violated(&self, violation: &Violation) -> Answer {
-        let mut claim = violation.way.to_owned();
+        let mut claim = violation.kind.message().to_owned();
         if !violation.nodes.is_empty() {
             claim += &format!(" ({})", self.names.all(&violation.nodes, "and"));
         }
@@ -45,7 +45,7 @@ impl Explainer<'_> {
         // End the chain at the time of the violation, which may have no row: many decisions are not
         // shown, and a missed deadline is not an event.
         if answer.reasons.last().is_none_or(|last| last.until < violation.at) {
-            let text = format!("the check fails: {}", violation.way);
+            let text = format!("the check fails: {}", violation.kind.message());
             // Link this step to the previous one only if a decision is known to have caused it.
             let mut after = Vec::new();
             if !decisions.is_empty() {
