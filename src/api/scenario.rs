@@ -2,7 +2,7 @@
 
 use crate::api::error::{Error, ErrorKind, Result};
 use sim_runner::report::snapshot;
-use sim_runner::runner::warnings::{self, ScenarioWarnings};
+use sim_runner::runner::warnings::{self, CollectOptions, ScenarioWarnings};
 use sim_runner::runner::{self, Halt, Options};
 use sim_scenario::diagnostic::{Diagnostic, one_line};
 use sim_scenario::plan::Plan;
@@ -16,12 +16,13 @@ use sim_scenario::plan::Plan;
 /// `test.only` selects nothing. To inspect a run that is meant to fail, use [`run`](crate::run()).
 pub fn transcript(plan: &Plan) -> Result<String> {
     let run = snapshot::capture(plan, |sink| {
-        let (summary, warnings) =
-            warnings::collect(sink, |sink| runner::run(plan, &Options::default(), sink).summary);
+        let (summary, found) = warnings::collect(sink, CollectOptions::default(), |sink| {
+            runner::run(plan, &Options::default(), sink).summary
+        });
         if let Some(failure) = summary.failure {
             return Err(explained(plan, Halt::Failed(summary.ending, failure)));
         }
-        check_warnings(plan, warnings)?;
+        check_warnings(plan, found.warnings)?;
         Ok(summary)
     })?;
 

@@ -21,7 +21,7 @@ use sim_runner::report::transcript::Transcript;
 use sim_runner::runner::record::{Ending, Silence, Sink};
 use sim_runner::runner::stopwatch::Stopwatch;
 use sim_runner::runner::warnings::ScenarioWarnings;
-use sim_runner::runner::warnings::{collect_all, collect_with_notes};
+use sim_runner::runner::warnings::{self, CollectOptions};
 use sim_runner::runner::{self, Finished, LiveLogs, Options};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
@@ -223,35 +223,34 @@ fn execute<T>(
     let out = progress.above(out);
     if args.quiet {
         // The other notes need replays, and are about the transcript.
-        let mut failures = Vec::new();
-        let finished = collect_all(
-            &mut ProgressSink { sink: Silence, progress },
-            None,
-            Some(&mut failures),
-            run,
-        );
-        failures.retain(|failure| !failure.has_warning);
-        notes.extend(failures.iter().map(|failure| failure.note(plan, "")));
-        return Ok(finished);
+        let wanted = CollectOptions { failed_steps: true, notes: false };
+        let (result, found) =
+            warnings::collect(&mut ProgressSink { sink: Silence, progress }, wanted, run);
+        let failures = found.failed_steps.iter().filter(|failure| !failure.has_warning);
+        notes.extend(failures.map(|failure| failure.note(plan, "")));
+        return Ok((result, found.warnings));
     }
 
-    match args.format {
+    let wanted = CollectOptions { notes: true, failed_steps: false };
+    let (result, found) = match args.format {
         RunFormat::Text => {
             let mut progress_sink =
                 ProgressSink { sink: Transcript::new(out).within(width()), progress };
-            let finished = collect_with_notes(&mut progress_sink, Some(notes), run);
+            let finished = warnings::collect(&mut progress_sink, wanted, run);
             progress_sink.sink.finish()?;
-            Ok(finished)
+            finished
         }
         RunFormat::Json => {
             let sink = JsonLines::new(out, plan);
             let sink = if args.servers.is_given() { sink.without_bus_counters() } else { sink };
             let mut progress_sink = ProgressSink { sink, progress };
-            let finished = collect_with_notes(&mut progress_sink, Some(notes), run);
+            let finished = warnings::collect(&mut progress_sink, wanted, run);
             progress_sink.sink.finish()?;
-            Ok(finished)
+            finished
         }
-    }
+    };
+    notes.extend(found.notes);
+    Ok((result, found.warnings))
 }
 
 fn live_logs(names: &[String], plan: &Plan) -> CliResult<LiveLogs> {

@@ -8,6 +8,7 @@ use crate::cli::error::ExitStatus;
 use sim_engine::stage::Stage;
 use sim_engine::world::{self, Observer, Wants};
 use sim_runner::runner::record::{Ending, Record, Sink};
+use sim_runner::runner::warnings::{CollectOptions, RunDiagnostics};
 use sim_runner::runner::{self, Finished, Options, Sampler, warnings};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
@@ -51,9 +52,16 @@ pub(super) fn run(plan: &Plan, work_max: u64) -> (Option<EarlyStop>, Vec<Diagnos
         of_script: Cell::new(0),
         of_cluster: Cell::new(0),
     };
-    let (Finished { summary, world, .. }, warnings) = warnings::collect(&mut &budget, |sink| {
-        runner::run_sampled(&limited, &Options::default(), sink, Box::new(NoObserver), &mut &budget)
-    });
+    let (Finished { summary, world, .. }, RunDiagnostics { warnings, .. }) =
+        warnings::collect(&mut &budget, CollectOptions::default(), |sink| {
+            runner::run_sampled(
+                &limited,
+                &Options::default(),
+                sink,
+                Box::new(NoObserver),
+                &mut &budget,
+            )
+        });
 
     let lacks_memory = world.memory_overrun().is_some() && plan.header.memory_budget > MEMORY_MAX;
     let stop = if summary.ending == Ending::CANCELLED || lacks_memory {

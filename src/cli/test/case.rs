@@ -21,7 +21,7 @@ use crate::cli::warnings::WarningArgs;
 use sim_runner::report::snapshot::{self, SnapshotRun};
 use sim_runner::runner::failed_step::FailureTally;
 use sim_runner::runner::stopwatch::Stopwatch;
-use sim_runner::runner::warnings::ScenarioWarnings;
+use sim_runner::runner::warnings::{CollectOptions, ScenarioWarnings};
 use sim_runner::runner::{self, Options, warnings};
 use sim_runner::sweep::Seeds;
 use sim_scenario::diagnostic::{Rejected, render};
@@ -233,15 +233,14 @@ impl<'a> TestCase<'a> {
         let is_stored =
             seed == plan.header.seed && (ready.output.is_some() || ready.stored.is_none());
         let SnapshotRun { text, summary, unused_phrases } = snapshot::capture(plan, |sink| {
-            let notes = is_stored.then_some(&mut notes);
-            let (summary, warnings) =
-                warnings::collect_all(sink, notes, Some(&mut failures), |sink| {
-                    match self.mode.real {
-                        Some(servers) => real::run(servers, plan, &options, sink),
-                        None => Ok(runner::run(plan, &options, sink).summary),
-                    }
-                });
-            ready.warnings().add_run(seed, warnings);
+            let wanted = CollectOptions { notes: is_stored, failed_steps: true };
+            let (summary, found) = warnings::collect(sink, wanted, |sink| match self.mode.real {
+                Some(servers) => real::run(servers, plan, &options, sink),
+                None => Ok(runner::run(plan, &options, sink).summary),
+            });
+            ready.warnings().add_run(seed, found.warnings);
+            notes = found.notes;
+            failures = found.failed_steps;
             summary
         })?;
         if is_stored {

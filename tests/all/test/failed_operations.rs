@@ -1,7 +1,7 @@
 //! An operation that fails is never stored in silence, whatever follows it.
 
 use sim_runner::runner::record::Silence;
-use sim_runner::runner::warnings::collect_with_notes;
+use sim_runner::runner::warnings::{self, CollectOptions};
 use sim_runner::runner::{self, Options};
 use sim_scenario::step::{Operation, StepKind};
 
@@ -67,12 +67,13 @@ fn remarks(operation: &str, next: &str, auto_wait: bool) -> Vec<String> {
     );
     let plan = sim_scenario::load("a.toml", text.as_bytes(), &[]).unwrap();
 
-    let mut remarks = Vec::new();
-    let (summary, warnings) = collect_with_notes(&mut Silence, Some(&mut remarks), |sink| {
+    let wanted = CollectOptions { notes: true, failed_steps: false };
+    let (summary, found) = warnings::collect(&mut Silence, wanted, |sink| {
         runner::run(&plan, &Options::default(), sink).summary
     });
     assert!(summary.failure.is_none(), "{script}: {:?}", summary.failure);
-    let failures = warnings.into_iter().filter(|warning| warning.message.contains("failed"));
+    let mut remarks = found.notes;
+    let failures = found.warnings.into_iter().filter(|warning| warning.message.contains("failed"));
     remarks.extend(failures.map(|warning| warning.message));
     remarks
 }
@@ -146,9 +147,11 @@ fn no_shipped_scenario_gets_a_note_about_a_failure_or_an_automatic_wait() {
                 continue;
             }
             noted.extend(plan.notes.iter().filter(|note| note.contains("does not run")).cloned());
-            collect_with_notes(&mut Silence, Some(&mut noted), |sink| {
+            let wanted = CollectOptions { notes: true, failed_steps: false };
+            let (_, found) = warnings::collect(&mut Silence, wanted, |sink| {
                 runner::run(&plan, &Options::default(), sink)
             });
+            noted.extend(found.notes);
         }
     }
     // Some of them show a listing in transition on purpose.

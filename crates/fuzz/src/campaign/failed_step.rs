@@ -9,7 +9,7 @@ use crate::campaign::Campaign;
 use crate::trial;
 use sim_runner::runner::failed_step::FailedStep;
 use sim_runner::runner::record::{Silence, Sink};
-use sim_runner::runner::warnings::collect_all;
+use sim_runner::runner::warnings::{self, CollectOptions};
 use sim_scenario::plan::Plan;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,9 +35,9 @@ impl Campaign {
         let base = self.ground.as_ref()?;
         let plan = trial::load(&self.script()?).ok()?;
         let Some(procedure) = &base.procedure else {
-            let mut failures = Vec::new();
-            collect_all(&mut Silence, None, Some(&mut failures), |sink| run(&plan, sink));
-            return UncheckedFailure::of(failures.first()?, &plan, base, lines);
+            let wanted = CollectOptions { failed_steps: true, notes: false };
+            let ((), found) = warnings::collect(&mut Silence, wanted, |sink| run(&plan, sink));
+            return UncheckedFailure::of(found.failed_steps.first()?, &plan, base, lines);
         };
 
         let rehearsals = &procedure.rehearsals;

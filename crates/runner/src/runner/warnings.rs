@@ -102,55 +102,56 @@ impl ScenarioWarnings {
     }
 }
 
-/// Calls `run` with a sink that behaves like `sink`. Returns the result and the run's warnings.
+/// Selects the results that [`collect`] gathers besides the warnings.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct CollectOptions {
+    /// Whether to collect the [notes](Sink::notes), which can need replays of the run.
+    pub notes: bool,
+    /// Whether to collect the [failed steps](Sink::failed_steps).
+    pub failed_steps: bool,
+}
+
+/// The diagnostics of a run. The lists that were not requested are empty.
+#[derive(Debug, Default)]
+pub struct RunDiagnostics {
+    pub warnings: Vec<Diagnostic>,
+    pub notes: Vec<String>,
+    pub failed_steps: Vec<FailedStep>,
+}
+
+/// Calls `run` with a sink that behaves like `sink`. Returns the result and the run's diagnostics.
 pub fn collect<T>(
     sink: &mut dyn Sink,
+    options: CollectOptions,
     run: impl FnOnce(&mut dyn Sink) -> T,
-) -> (T, Vec<Diagnostic>) {
-    collect_with_notes(sink, None, run)
-}
-
-/// Like [`collect`], and adds the run's [notes](Sink::notes) to `notes`, if that is given.
-pub fn collect_with_notes<'a, T>(
-    sink: &'a mut dyn Sink,
-    notes: Option<&'a mut Vec<String>>,
-    run: impl FnOnce(&mut dyn Sink) -> T,
-) -> (T, Vec<Diagnostic>) {
-    collect_all(sink, notes, None, run)
-}
-
-/// Like [`collect_with_notes`], and adds the run's [failed steps](Sink::failed_steps) to
-/// `failed_steps`, if that is given.
-pub fn collect_all<'a, T>(
-    sink: &'a mut dyn Sink,
-    notes: Option<&'a mut Vec<String>>,
-    failed_steps: Option<&'a mut Vec<FailedStep>>,
-    run: impl FnOnce(&mut dyn Sink) -> T,
-) -> (T, Vec<Diagnostic>) {
-    let mut collector = Collector { sink, warnings: Vec::new(), notes, failed_steps };
+) -> (T, RunDiagnostics) {
+    let mut collector = Collector { sink, options, found: RunDiagnostics::default() };
     let result = run(&mut collector);
-    (result, collector.warnings)
+    (result, collector.found)
 }
 
 struct Collector<'a> {
     sink: &'a mut dyn Sink,
-    warnings: Vec<Diagnostic>,
-    notes: Option<&'a mut Vec<String>>,
-    failed_steps: Option<&'a mut Vec<FailedStep>>,
+    options: CollectOptions,
+    found: RunDiagnostics,
 }
 
 #[warn(clippy::missing_trait_methods, reason = "every method must be forwarded")]
 impl Sink for Collector<'_> {
     fn warnings(&mut self) -> Option<&mut Vec<Diagnostic>> {
-        Some(&mut self.warnings)
+        Some(&mut self.found.warnings)
     }
 
     fn notes(&mut self) -> Option<&mut Vec<String>> {
-        self.notes.as_deref_mut()
+        self.options.notes.then_some(&mut self.found.notes)
     }
 
     fn failed_steps(&mut self) -> Option<&mut Vec<FailedStep>> {
-        self.failed_steps.as_deref_mut().or(self.sink.failed_steps())
+        if self.options.failed_steps {
+            Some(&mut self.found.failed_steps)
+        } else {
+            self.sink.failed_steps()
+        }
     }
 
     fn record(&mut self, record: &Record) -> ControlFlow<()> {

@@ -1,6 +1,7 @@
 //! Warnings about assertions that pass without evidence, at Redis's default node timeout.
 
 use sim_runner::runner::record::Silence;
+use sim_runner::runner::warnings::{self, CollectOptions};
 use sim_runner::runner::{self, Finished, Options};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
@@ -97,7 +98,10 @@ const SOUND: &[&str] = &[
 ];
 
 fn run_with_warnings(plan: &Plan) -> (Finished, Vec<Diagnostic>) {
-    runner::warnings::collect(&mut Silence, |sink| runner::run(plan, &Options::default(), sink))
+    let (finished, found) = warnings::collect(&mut Silence, CollectOptions::default(), |sink| {
+        runner::run(plan, &Options::default(), sink)
+    });
+    (finished, found.warnings)
 }
 
 /// Returns the warnings of a run, which must succeed.
