@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 use crate::challenge::input::{PlayerStep, PlayerStepKind, classify, scenario_with};
 use crate::challenge::{Challenge, outcome, steps};
 use sim_runner::runner::Options;
-use sim_runner::runner::record::{CliStart, Job, Record, RecordEvent, Sink};
+use sim_runner::runner::record::{CliStart, Job, Record, RecordEvent, Sink, SinkHooks};
 use sim_runner::story::Story;
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::source::Source;
@@ -259,12 +259,6 @@ struct DelayedOutput {
 }
 
 impl Sink for DelayedOutput {
-    fn cli_started(&mut self, start: &CliStart) {
-        if start.delayed_step.is_some() {
-            self.jobs.push((start.at, String::new()));
-        }
-    }
-
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         if let RecordEvent::Output(Job::Beside(number), _, text) = &record.what
             && let Some((_, printed)) = self.jobs.get_mut(*number as usize)
@@ -272,6 +266,18 @@ impl Sink for DelayedOutput {
             printed.push_str(text);
         }
         ControlFlow::Continue(())
+    }
+
+    fn hooks(&mut self) -> &mut dyn SinkHooks {
+        self
+    }
+}
+
+impl SinkHooks for DelayedOutput {
+    fn cli_started(&mut self, start: &CliStart) {
+        if start.delayed_step.is_some() {
+            self.jobs.push((start.at, String::new()));
+        }
     }
 }
 

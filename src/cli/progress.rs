@@ -13,7 +13,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crate::cli::input::note;
-use sim_runner::runner::record::{CliStart, Record, Sink, StepProgress};
+use sim_runner::runner::record::{CliStart, Record, Sink, SinkHooks, StepProgress};
 use sim_runner::runner::stopwatch::Stopwatch;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_store::time::Time;
@@ -311,16 +311,22 @@ impl<S: Sink> Sink for ProgressSink<'_, S> {
         self.sink.record(record)
     }
 
+    fn progress(&mut self, now: Time) {
+        self.progress.set(now.0);
+    }
+
+    fn hooks(&mut self) -> &mut dyn SinkHooks {
+        self
+    }
+}
+
+impl<S: Sink> SinkHooks for ProgressSink<'_, S> {
     fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
-        self.sink.step_progress(at, step, progress);
+        self.sink.hooks().step_progress(at, step, progress);
     }
 
     fn cli_started(&mut self, start: &CliStart) {
-        self.sink.cli_started(start);
-    }
-
-    fn progress(&mut self, now: Time) {
-        self.progress.set(now.0);
+        self.sink.hooks().cli_started(start);
     }
 }
 

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use crate::page::clients::ClientActivity;
 use crate::page::{Data, Logged, PageRun, ScriptRow, ToolRun};
 use sim_engine::network::NodeNo;
-use sim_runner::runner::record::{CliStart, Record, RecordEvent, Sink, StepProgress};
+use sim_runner::runner::record::{CliStart, Record, RecordEvent, Sink, SinkHooks, StepProgress};
 use sim_runner::runner::{LiveLogs, Options};
 use sim_runner::story::{Story, Timeline};
 use sim_scenario::plan::{Plan, PlannedStep};
@@ -38,18 +38,24 @@ impl Sink for Logs<'_> {
         self.sink.record(record)
     }
 
+    fn progress(&mut self, now: Time) {
+        self.sink.progress(now);
+    }
+
+    fn hooks(&mut self) -> &mut dyn SinkHooks {
+        self
+    }
+}
+
+impl SinkHooks for Logs<'_> {
     fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
         self.clients.step_progress(at, step, progress);
-        self.sink.step_progress(at, step, progress);
+        self.sink.hooks().step_progress(at, step, progress);
     }
 
     fn cli_started(&mut self, start: &CliStart) {
         self.clients.cli_started(start);
-        self.sink.cli_started(start);
-    }
-
-    fn progress(&mut self, now: Time) {
-        self.sink.progress(now);
+        self.sink.hooks().cli_started(start);
     }
 }
 

@@ -8,7 +8,7 @@ use crate::cli::watch::WatchedRun;
 use sim_runner::report::lesson::LearnerView;
 use sim_runner::report::transcript::Transcript;
 use sim_runner::report::width::Width;
-use sim_runner::runner::record::{CliStart, Job, Outcome, Record, RecordEvent, Sink};
+use sim_runner::runner::record::{CliStart, Job, Outcome, Record, RecordEvent, Sink, SinkHooks};
 use sim_runner::story::Moment;
 use sim_scenario::plan::Plan;
 use sim_store::time::Time;
@@ -35,10 +35,6 @@ impl Sink for RecordList {
 }
 
 impl Sink for LessonLog<'_> {
-    fn cli_started(&mut self, start: &CliStart) {
-        self.timed_commands.extend(start.delayed_step.clone());
-    }
-
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         if let RecordEvent::Note(text) = &record.what
             && let Some(lesson) = &self.view.plan.lesson
@@ -47,6 +43,16 @@ impl Sink for LessonLog<'_> {
             self.asked_at.get_or_insert(record.at);
         }
         self.view.record(record)
+    }
+
+    fn hooks(&mut self) -> &mut dyn SinkHooks {
+        self
+    }
+}
+
+impl SinkHooks for LessonLog<'_> {
+    fn cli_started(&mut self, start: &CliStart) {
+        self.timed_commands.extend(start.delayed_step.clone());
     }
 }
 

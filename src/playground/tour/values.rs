@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use sim_engine::network::NodeNo;
 use sim_engine::world::World;
-use sim_runner::runner::record::{Record, Sink};
+use sim_runner::runner::record::{Record, Sink, SinkHooks};
 use sim_store::keys::value::Value;
 
 /// A change of the key on one node.
@@ -32,7 +32,17 @@ impl Sink for ValueRecorder {
         false
     }
 
-    fn looks_on(&self) -> bool {
+    fn hooks(&mut self) -> &mut dyn SinkHooks {
+        self
+    }
+}
+
+impl SinkHooks for ValueRecorder {
+    fn may_look(&mut self) -> bool {
+        true
+    }
+
+    fn looks_on(&mut self) -> bool {
         self.key.is_some()
     }
 

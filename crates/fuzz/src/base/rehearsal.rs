@@ -19,7 +19,7 @@ use sim_engine::world::observe::{self, Observer, Wants};
 use sim_node::config::Config;
 use sim_runner::runner::failed_step::FailedStep;
 use sim_runner::runner::interpreter::ClusterView;
-use sim_runner::runner::record::{Record, RecordEvent, Sink, StepProgress, Summary};
+use sim_runner::runner::record::{Record, RecordEvent, Sink, SinkHooks, StepProgress, Summary};
 use sim_runner::runner::{self, Options, Sampler, WorldView};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::roster::Roster;
@@ -182,6 +182,12 @@ impl Sink for OperationClock {
         false
     }
 
+    fn hooks(&mut self) -> &mut dyn SinkHooks {
+        self
+    }
+}
+
+impl SinkHooks for OperationClock {
     fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
         if let StepProgress::Begins(index) = progress
             && step.step.kind().changes_cluster()
@@ -208,6 +214,12 @@ impl Sink for RunLog {
         ControlFlow::Continue(())
     }
 
+    fn hooks(&mut self) -> &mut dyn SinkHooks {
+        self
+    }
+}
+
+impl SinkHooks for RunLog {
     fn look_at_unfinished(&mut self, workload: &Workload, world: &World) {
         let summary = workload.summary(world);
         self.lost_writes.insert(summary.name, summary.losses.len());

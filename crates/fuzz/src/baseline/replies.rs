@@ -16,7 +16,9 @@ use crate::model_check::outcome::{self, MASK};
 use sim_engine::admin::format;
 use sim_runner::report::masking::split_token;
 use sim_runner::runner::cancellation::CancellationToken;
-use sim_runner::runner::record::{CliStart, Job, Record, RecordEvent, Sink, StepProgress};
+use sim_runner::runner::record::{
+    CliStart, Job, Record, RecordEvent, Sink, SinkHooks, StepProgress,
+};
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::{CliRunMode, Command, Step};
 use sim_store::resp::Reply;
@@ -263,6 +265,12 @@ impl Sink for ReplyRecorder {
         ControlFlow::Continue(())
     }
 
+    fn hooks(&mut self) -> &mut dyn SinkHooks {
+        self
+    }
+}
+
+impl SinkHooks for ReplyRecorder {
     fn step_progress(&mut self, _: Time, step: &PlannedStep, progress: StepProgress) {
         match progress {
             StepProgress::Begins(index) if is_comparable(step) => {

@@ -8,7 +8,7 @@ use crate::trial::signature::Signature;
 use sim_engine::workload::{self, Workload};
 use sim_engine::world::World;
 use sim_runner::runner::record::{
-    Ending, Record, RecordEvent, Silence, Sink, StepProgress, Summary,
+    Ending, Record, RecordEvent, Silence, Sink, SinkHooks, StepProgress, Summary,
 };
 use sim_runner::runner::{self, Finished, Options, cancellation};
 use sim_scenario::diagnostic::Diagnostic;
@@ -187,6 +187,16 @@ impl Sink for PromiseLog<'_> {
         ControlFlow::Continue(())
     }
 
+    fn reads(&self) -> bool {
+        false
+    }
+
+    fn hooks(&mut self) -> &mut dyn SinkHooks {
+        self
+    }
+}
+
+impl SinkHooks for PromiseLog<'_> {
     fn look_at_unfinished(&mut self, workload: &Workload, world: &World) {
         if self.audits {
             self.workloads.push(workload.summary(world));
@@ -197,10 +207,6 @@ impl Sink for PromiseLog<'_> {
         if let (StepProgress::Begins(_), Some(delay)) = (progress, step.after) {
             self.schedule_start = Some(at + delay);
         }
-    }
-
-    fn reads(&self) -> bool {
-        false
     }
 
     fn warnings(&mut self) -> Option<&mut Vec<Diagnostic>> {

@@ -8,7 +8,9 @@ use std::ops::ControlFlow;
 
 use crate::report::stable::{self, Epochs, StableNames, StableRecords};
 use crate::report::transcript::Transcript;
-use crate::runner::record::{Channel, CliStart, Job, Record, RecordEvent, Sink, Summary};
+use crate::runner::record::{
+    Channel, CliStart, Job, Record, RecordEvent, Sink, SinkHooks, Summary,
+};
 use crate::runner::{self, Options};
 use sim_engine::network::NodeNo;
 use sim_scenario::diagnostic::Diagnostic;
@@ -249,22 +251,6 @@ impl<'p> Selection<'p> {
 }
 
 impl Sink for Selection<'_> {
-    fn identify_nodes(&mut self, id_of: &dyn Fn(NodeNo) -> Option<NodeId>) {
-        self.sink.identify_nodes(id_of);
-    }
-
-    fn cli_started(&mut self, start: &CliStart) {
-        if start.delayed_step.is_some() {
-            self.is_delayed_selected |= self.is_selected;
-        } else {
-            self.is_running_selected = Some(self.is_selected);
-        }
-    }
-
-    fn pipe_input(&self, output: &[u8]) -> Option<Vec<u8>> {
-        self.sink.pipe_input(output)
-    }
-
     /// Forwards the commands and steps that a phrase selects, together with their output.
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         if self.phrases.is_empty() {
@@ -306,6 +292,28 @@ impl Sink for Selection<'_> {
             RecordEvent::Begin { .. } | RecordEvent::Note(_) => false,
         };
         if is_kept { self.sink.record(record) } else { ControlFlow::Continue(()) }
+    }
+
+    fn hooks(&mut self) -> &mut dyn SinkHooks {
+        self
+    }
+}
+
+impl SinkHooks for Selection<'_> {
+    fn identify_nodes(&mut self, id_of: &dyn Fn(NodeNo) -> Option<NodeId>) {
+        self.sink.hooks().identify_nodes(id_of);
+    }
+
+    fn cli_started(&mut self, start: &CliStart) {
+        if start.delayed_step.is_some() {
+            self.is_delayed_selected |= self.is_selected;
+        } else {
+            self.is_running_selected = Some(self.is_selected);
+        }
+    }
+
+    fn pipe_input(&mut self, output: &[u8]) -> Option<Vec<u8>> {
+        self.sink.hooks().pipe_input(output)
     }
 }
 

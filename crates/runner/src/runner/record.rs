@@ -33,68 +33,73 @@ pub trait Sink {
     /// Called periodically as virtual time advances, even if no records are emitted.
     fn progress(&mut self, _now: Time) {}
 
-    /// Returns true if the sink needs calls to [`Sink::look`]. This disables fast-forwarding, which
-    /// slows the run down but does not change its outcome.
+    /// Returns the sink's internal callbacks.
     #[doc(hidden)]
-    fn looks_on(&self) -> bool {
+    fn hooks(&mut self) -> &mut dyn SinkHooks {
+        // `Silence` has no size, so this neither allocates nor leaks.
+        Box::leak(Box::new(Silence))
+    }
+}
+
+/// The internal callbacks of a [`Sink`]. They are only called if [`Sink::hooks`] returns them.
+pub trait SinkHooks {
+    /// Returns true if [`SinkHooks::looks_on`] can return true at any time in the run. The runner
+    /// calls this once, so that other sinks are not called after each event.
+    fn may_look(&mut self) -> bool {
         false
     }
 
-    /// Returns true if [`Sink::look`] must also follow an event that only removes a refused bus link.
-    #[doc(hidden)]
-    fn looks_at_links(&self) -> bool {
+    /// Returns true if the sink needs calls to [`SinkHooks::look`]. This disables fast-forwarding,
+    /// which slows the run down but does not change its outcome.
+    fn looks_on(&mut self) -> bool {
+        false
+    }
+
+    /// Returns true if [`SinkHooks::look`] must also follow an event that only removes a refused
+    /// bus link.
+    fn looks_at_links(&mut self) -> bool {
         self.looks_on()
     }
 
     /// Inspects the world after an event. `output` is the output of the script's last command.
-    #[doc(hidden)]
     fn look(&mut self, _world: &World, _output: &str) {}
 
     /// Inspects a workload at the end of the run, if it has stopped or an expectation has failed.
-    #[doc(hidden)]
     fn look_at_unfinished(&mut self, _workload: &workload::Workload, _world: &World) {}
 
     /// Called around the execution of each step.
-    #[doc(hidden)]
     fn step_progress(&mut self, _at: Time, _step: &PlannedStep, _progress: StepProgress) {}
 
     /// Called when a step starts redis-cli. Unless the step is delayed, this follows the
     /// [`RecordEvent::Command`] that shows the command.
-    #[doc(hidden)]
     fn cli_started(&mut self, _start: &CliStart) {}
 
     /// Called with each reply that a `send`, `expect` or `wait until` step receives from a node.
     /// These replies are not printed, so they have no record.
-    #[doc(hidden)]
     fn step_reply(&mut self, _node: &str, _reply: &Reply) {}
 
     /// Called before and after each step, with a function that returns a node's current ID.
-    #[doc(hidden)]
     fn identify_nodes(&mut self, _id_of: &dyn Fn(NodeNo) -> Option<NodeId>) {}
 
     /// Returns a replacement for the output that redis-cli writes to a pipeline. It only changes
     /// the records that this sink receives, so `expect output` is not affected.
-    #[doc(hidden)]
-    fn pipe_input(&self, _output: &[u8]) -> Option<Vec<u8>> {
+    fn pipe_input(&mut self, _output: &[u8]) -> Option<Vec<u8>> {
         None
     }
 
     /// Returns the list to which the run adds its warnings, such as an assertion that passed
     /// without evidence. Warnings are not records, so they never appear in a transcript.
-    #[doc(hidden)]
     fn warnings(&mut self) -> Option<&mut Vec<Diagnostic>> {
         None
     }
 
     /// Returns the list to which the run, as it ends, adds the steps that have failed unchecked.
-    #[doc(hidden)]
     fn failed_steps(&mut self) -> Option<&mut Vec<FailedStep>> {
         None
     }
 
     /// Returns the list to which the run adds advice, such as that a listing came too early. Unlike
     /// a warning, a note never fails a run.
-    #[doc(hidden)]
     fn notes(&mut self) -> Option<&mut Vec<String>> {
         None
     }
@@ -114,6 +119,8 @@ impl Sink for Silence {
         false
     }
 }
+
+impl SinkHooks for Silence {}
 
 /// A timestamped event in a run.
 #[derive(Debug, Clone)]

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 
 use crate::runner::failed_step::FailedStep;
 use crate::runner::interpreter::ENDS_UNDETECTED;
-use crate::runner::record::{CliStart, Record, Sink, StepProgress};
+use crate::runner::record::{CliStart, Record, Sink, SinkHooks, StepProgress};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::Workload;
 use sim_engine::world::World;
@@ -105,9 +105,9 @@ impl ScenarioWarnings {
 /// Selects the results that [`collect`] gathers besides the warnings.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct CollectOptions {
-    /// Whether to collect the [notes](Sink::notes), which can need replays of the run.
+    /// Whether to collect the [notes](SinkHooks::notes), which can need replays of the run.
     pub notes: bool,
-    /// Whether to collect the [failed steps](Sink::failed_steps).
+    /// Whether to collect the [failed steps](SinkHooks::failed_steps).
     pub failed_steps: bool,
 }
 
@@ -138,22 +138,6 @@ struct Collector<'a> {
 
 #[warn(clippy::missing_trait_methods, reason = "every method must be forwarded")]
 impl Sink for Collector<'_> {
-    fn warnings(&mut self) -> Option<&mut Vec<Diagnostic>> {
-        Some(&mut self.found.warnings)
-    }
-
-    fn notes(&mut self) -> Option<&mut Vec<String>> {
-        self.options.notes.then_some(&mut self.found.notes)
-    }
-
-    fn failed_steps(&mut self) -> Option<&mut Vec<FailedStep>> {
-        if self.options.failed_steps {
-            Some(&mut self.found.failed_steps)
-        } else {
-            self.sink.failed_steps()
-        }
-    }
-
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         self.sink.record(record)
     }
@@ -166,40 +150,67 @@ impl Sink for Collector<'_> {
         self.sink.progress(now);
     }
 
-    fn looks_at_links(&self) -> bool {
-        self.sink.looks_at_links()
+    fn hooks(&mut self) -> &mut dyn SinkHooks {
+        self
+    }
+}
+
+#[warn(clippy::missing_trait_methods, reason = "every method must be forwarded")]
+impl SinkHooks for Collector<'_> {
+    fn warnings(&mut self) -> Option<&mut Vec<Diagnostic>> {
+        Some(&mut self.found.warnings)
     }
 
-    fn looks_on(&self) -> bool {
-        self.sink.looks_on()
+    fn notes(&mut self) -> Option<&mut Vec<String>> {
+        self.options.notes.then_some(&mut self.found.notes)
+    }
+
+    fn failed_steps(&mut self) -> Option<&mut Vec<FailedStep>> {
+        if self.options.failed_steps {
+            Some(&mut self.found.failed_steps)
+        } else {
+            self.sink.hooks().failed_steps()
+        }
+    }
+
+    fn looks_at_links(&mut self) -> bool {
+        self.sink.hooks().looks_at_links()
+    }
+
+    fn may_look(&mut self) -> bool {
+        self.sink.hooks().may_look()
+    }
+
+    fn looks_on(&mut self) -> bool {
+        self.sink.hooks().looks_on()
     }
 
     fn look(&mut self, world: &World, output: &str) {
-        self.sink.look(world, output);
+        self.sink.hooks().look(world, output);
     }
 
     fn look_at_unfinished(&mut self, workload: &Workload, world: &World) {
-        self.sink.look_at_unfinished(workload, world);
+        self.sink.hooks().look_at_unfinished(workload, world);
     }
 
     fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
-        self.sink.step_progress(at, step, progress);
+        self.sink.hooks().step_progress(at, step, progress);
     }
 
     fn step_reply(&mut self, node: &str, reply: &Reply) {
-        self.sink.step_reply(node, reply);
+        self.sink.hooks().step_reply(node, reply);
     }
 
     fn cli_started(&mut self, start: &CliStart) {
-        self.sink.cli_started(start);
+        self.sink.hooks().cli_started(start);
     }
 
     fn identify_nodes(&mut self, id_of: &dyn Fn(NodeNo) -> Option<NodeId>) {
-        self.sink.identify_nodes(id_of);
+        self.sink.hooks().identify_nodes(id_of);
     }
 
-    fn pipe_input(&self, output: &[u8]) -> Option<Vec<u8>> {
-        self.sink.pipe_input(output)
+    fn pipe_input(&mut self, output: &[u8]) -> Option<Vec<u8>> {
+        self.sink.hooks().pipe_input(output)
     }
 }
 

@@ -7,7 +7,9 @@ use std::collections::VecDeque;
 use std::ops::ControlFlow;
 
 use crate::runner::failed_step::FailedStep;
-use crate::runner::record::{CliStart, Record, RecordEvent, Sink, StepProgress, Summary};
+use crate::runner::record::{
+    CliStart, Record, RecordEvent, Sink, SinkHooks, StepProgress, Summary,
+};
 use crate::story::recorder::Recorder;
 use crate::story::{Act, Story};
 use sim_engine::network::NodeNo;
@@ -57,8 +59,18 @@ impl Sink for ScriptLog<'_> {
         self.sink.record(record)
     }
 
+    fn progress(&mut self, now: Time) {
+        self.sink.progress(now);
+    }
+
+    fn hooks(&mut self) -> &mut dyn SinkHooks {
+        self
+    }
+}
+
+impl SinkHooks for ScriptLog<'_> {
     fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
-        self.sink.step_progress(at, step, progress);
+        self.sink.hooks().step_progress(at, step, progress);
     }
 
     fn failed_steps(&mut self) -> Option<&mut Vec<FailedStep>> {
@@ -67,11 +79,7 @@ impl Sink for ScriptLog<'_> {
 
     fn cli_started(&mut self, start: &CliStart) {
         self.records.push(ScriptEntry::Cli(start.clone()));
-        self.sink.cli_started(start);
-    }
-
-    fn progress(&mut self, now: Time) {
-        self.sink.progress(now);
+        self.sink.hooks().cli_started(start);
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::runner;
 use crate::runner::failed_step::FailedStep;
-use crate::runner::record::{self, CliStart, Sink, StepProgress};
+use crate::runner::record::{self, CliStart, Sink, SinkHooks, StepProgress};
 use crate::story::commands::{CliExit, CliOutcome, RunningCommands, ScriptInput};
 use crate::story::contents::KeyWatch;
 use crate::story::event::{Act, StoryEvent};
@@ -342,8 +342,18 @@ impl Sink for ScriptRecorder<'_> {
         self.sink.record(record)
     }
 
+    fn progress(&mut self, now: Time) {
+        self.sink.progress(now);
+    }
+
+    fn hooks(&mut self) -> &mut dyn SinkHooks {
+        self
+    }
+}
+
+impl SinkHooks for ScriptRecorder<'_> {
     fn step_progress(&mut self, at: Time, step: &PlannedStep, progress: StepProgress) {
-        self.sink.step_progress(at, step, progress);
+        self.sink.hooks().step_progress(at, step, progress);
     }
 
     fn failed_steps(&mut self) -> Option<&mut Vec<FailedStep>> {
@@ -351,7 +361,7 @@ impl Sink for ScriptRecorder<'_> {
     }
 
     fn step_reply(&mut self, node: &str, reply: &Reply) {
-        self.sink.step_reply(node, reply);
+        self.sink.hooks().step_reply(node, reply);
     }
 
     fn cli_started(&mut self, start: &CliStart) {
@@ -359,7 +369,7 @@ impl Sink for ScriptRecorder<'_> {
             keys.watch(&start.cli.words.join(" "));
         }
         self.recorder.borrow_mut().record_cli_start(start);
-        self.sink.cli_started(start);
+        self.sink.hooks().cli_started(start);
     }
 
     fn look_at_unfinished(&mut self, workload: &workload::Workload, world: &World) {
@@ -376,15 +386,15 @@ impl Sink for ScriptRecorder<'_> {
         }
     }
 
-    fn progress(&mut self, now: Time) {
-        self.sink.progress(now);
+    fn may_look(&mut self) -> bool {
+        true
     }
 
-    fn looks_on(&self) -> bool {
+    fn looks_on(&mut self) -> bool {
         self.recording.condition.is_some() || self.looks_at_links()
     }
 
-    fn looks_at_links(&self) -> bool {
+    fn looks_at_links(&mut self) -> bool {
         let has_query = match &self.detector {
             Some(detector) => detector.reads_links(),
             None => self.recording.condition.is_some() || self.recording.reply.is_some(),

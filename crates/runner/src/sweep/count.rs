@@ -2,7 +2,7 @@
 //! downtime.
 
 use crate::runner::failed_step::FailedStep;
-use crate::runner::record::{Record, RecordEvent, Sink};
+use crate::runner::record::{Record, RecordEvent, Sink, SinkHooks};
 use crate::sweep::measure::BadMeasure;
 use crate::sweep::service::ServedTime;
 use sim_engine::workload::{Figure, Summary};
@@ -182,6 +182,12 @@ impl Sink for WriteCounts {
         ControlFlow::Continue(())
     }
 
+    fn hooks(&mut self) -> &mut dyn SinkHooks {
+        self
+    }
+}
+
+impl SinkHooks for WriteCounts {
     fn failed_steps(&mut self) -> Option<&mut Vec<FailedStep>> {
         self.failed_steps.as_mut()
     }

@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use crate::report::stable::{Epochs, StableNames, cluster_nodes};
-use crate::runner::record::{Record, RecordEvent, Sink, StepDuration};
+use crate::runner::record::{Record, RecordEvent, Sink, SinkHooks, StepDuration};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::Summary;
 use sim_scenario::plan::Plan;
@@ -55,6 +55,12 @@ impl Sink for StableRecords<'_> {
         self.sink.record(&record)
     }
 
+    fn hooks(&mut self) -> &mut dyn SinkHooks {
+        self
+    }
+}
+
+impl SinkHooks for StableRecords<'_> {
     fn identify_nodes(&mut self, id_of: &dyn Fn(NodeNo) -> Option<NodeId>) {
         for node in self.plan.roster.all() {
             if let Some(id) = id_of(node) {
@@ -63,7 +69,7 @@ impl Sink for StableRecords<'_> {
         }
     }
 
-    fn pipe_input(&self, output: &[u8]) -> Option<Vec<u8>> {
+    fn pipe_input(&mut self, output: &[u8]) -> Option<Vec<u8>> {
         let output = str::from_utf8(output).ok()?;
         Some(
             cluster_nodes::prepare_for_pipe(output, self.names, Epochs::of(self.plan)).into_bytes(),

@@ -87,7 +87,7 @@ impl dyn Backend<'_> + '_ {
             delayed_step: delayed_step.map(str::to_owned),
         };
         if let Some(sink) = self.reading_sink() {
-            sink.cli_started(&start);
+            sink.hooks().cli_started(&start);
         }
     }
 

@@ -398,7 +398,7 @@ impl dyn Backend<'_> + '_ {
     fn announce(&mut self, step: &PlannedStep, progress: StepProgress) {
         let now = self.now();
         if let Some(sink) = self.sink() {
-            sink.step_progress(now, step, progress);
+            sink.hooks().step_progress(now, step, progress);
         }
     }
 

@@ -257,7 +257,7 @@ impl dyn Backend<'_> + '_ {
                     && let Ok(reply) = &reply
                     && let Some(sink) = self.reading_sink()
                 {
-                    sink.step_reply(&name, reply);
+                    sink.hooks().step_reply(&name, reply);
                 }
                 replies.push((name, reply.map_err(NoReply::description)));
             }

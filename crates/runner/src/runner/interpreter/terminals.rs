@@ -47,8 +47,8 @@ pub trait TerminalHost<'p>: Backend<'p> {
         }
         Ok(())
     }
-    /// Returns the result of [`Sink::pipe_input`].
-    fn pipe_input(&self, _output: &[u8]) -> Option<Vec<u8>> {
+    /// Returns the result of [`SinkHooks::pipe_input`](crate::runner::record::SinkHooks::pipe_input).
+    fn pipe_input(&mut self, _output: &[u8]) -> Option<Vec<u8>> {
         None
     }
     /// Returns a hint to show if the redis-cli that is about to start fails.

@@ -46,7 +46,7 @@ impl<'a> Backend<'a> for Runner<'a> {
     }
 
     fn notify(&mut self, event: ScriptEvent<'_>) -> RunResult {
-        self.sink.identify_nodes(&|node| WorldView(&self.stage.world).id(node));
+        self.sink.hooks().identify_nodes(&|node| WorldView(&self.stage.world).id(node));
         match event {
             ScriptEvent::Reached(index) => {
                 self.allow_early_end(index);
@@ -328,8 +328,8 @@ impl<'a> TerminalHost<'a> for Runner<'a> {
         &mut self.terminals
     }
 
-    fn pipe_input(&self, output: &[u8]) -> Option<Vec<u8>> {
-        self.sink.pipe_input(output)
+    fn pipe_input(&mut self, output: &[u8]) -> Option<Vec<u8>> {
+        self.sink.hooks().pipe_input(output)
     }
 
     fn tools(&self) -> &Tools {

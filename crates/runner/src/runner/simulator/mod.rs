@@ -52,6 +52,8 @@ pub(super) struct Runner<'a> {
     plan: &'a Plan,
     options: &'a Options,
     sink: &'a mut dyn Sink,
+    /// The sink's answer to `may_look`, which keeps calls of its hooks out of the event loop.
+    sink_may_look: bool,
     pub(super) stage: Stage,
     pub(super) script: ScriptState,
     pub(super) logs: SharedLogStore,
@@ -165,6 +167,7 @@ impl<'a> Runner<'a> {
         Runner {
             plan,
             options,
+            sink_may_look: sink.hooks().may_look(),
             sink,
             stage,
             script,
@@ -241,7 +244,7 @@ impl<'a> Runner<'a> {
         world.audit_at_end();
         for workload in crew.workloads() {
             if ending == Ending::EXPECTATION_FAILED || !workload.is_running() {
-                self.sink.look_at_unfinished(workload, world);
+                self.sink.hooks().look_at_unfinished(workload, world);
             }
         }
 
@@ -268,7 +271,7 @@ impl<'a> Runner<'a> {
         self.early_end.quiet_from = early_exit::quiet_from(&self.plan.steps, self.options);
 
         self.script.defer_failed_assertions();
-        let result = if self.sink.notes().is_some() {
+        let result = if self.sink.hooks().notes().is_some() {
             self.run_reviewed_script()
         } else {
             self.interpreter().run_script()

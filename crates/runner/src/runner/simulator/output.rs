@@ -49,10 +49,14 @@ impl Runner<'_> {
         Record { at: self.stage.now(), wall: self.stage.world.wall(), what }
     }
 
+    pub(super) fn sink_looks_on(&mut self) -> bool {
+        self.sink_may_look && self.sink.hooks().looks_on()
+    }
+
     /// Passes the current world to the sink, if the sink has requested it.
     pub(crate) fn show_world_to_sink(&mut self) {
-        if self.sink.looks_on() {
-            self.sink.look(&self.stage.world, &self.script.output);
+        if self.sink_looks_on() {
+            self.sink.hooks().look(&self.stage.world, &self.script.output);
         }
     }
 }

@@ -127,7 +127,10 @@ impl Runner<'_> {
     /// Runs the refused connections that come next and before `end`, unless a callback needs to see
     /// each of them.
     fn skip_refusals(&mut self, end: Time) {
-        if self.sampler.is_some() || self.pacer.is_some() || self.sink.looks_at_links() {
+        if self.sampler.is_some()
+            || self.pacer.is_some()
+            || (self.sink_may_look && self.sink.hooks().looks_at_links())
+        {
             return;
         }
         if self.needs_no_polling() {
@@ -137,8 +140,8 @@ impl Runner<'_> {
 
     /// Returns true if nothing needs to be checked after each event. Timer-started redis-cli
     /// processes do not prevent batching, because their output is shown only when they exit.
-    fn can_batch(&self) -> bool {
-        self.needs_no_polling() && !self.sink.looks_on()
+    fn can_batch(&mut self) -> bool {
+        self.needs_no_polling() && !self.sink_looks_on()
     }
 
     fn needs_no_polling(&self) -> bool {

@@ -46,7 +46,7 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
 
     fn notify(&mut self, event: ScriptEvent<'_>) -> RunResult {
         // Reading nodes.conf does not affect a server, whereas a query could.
-        self.sink.identify_nodes(&|node| self.net.nodes.saved_id(node));
+        self.sink.hooks().identify_nodes(&|node| self.net.nodes.saved_id(node));
         match event {
             ScriptEvent::Reached(index) => {
                 self.net.nodes.refresh();
@@ -259,8 +259,8 @@ impl<'a> TerminalHost<'a> for VirtualRun<'a> {
         &mut self.terminals
     }
 
-    fn pipe_input(&self, output: &[u8]) -> Option<Vec<u8>> {
-        self.sink.pipe_input(output)
+    fn pipe_input(&mut self, output: &[u8]) -> Option<Vec<u8>> {
+        self.sink.hooks().pipe_input(output)
     }
 
     fn tools(&self) -> &Tools {

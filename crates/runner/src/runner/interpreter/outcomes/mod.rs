@@ -79,10 +79,10 @@ impl ScriptState {
 
     /// Makes the run look for the warnings and the failed steps that `sink` collects.
     pub(crate) fn enable_reports_for(&mut self, sink: &mut dyn Sink) {
-        if sink.warnings().is_some() {
+        if sink.hooks().warnings().is_some() {
             self.enable_warnings();
         }
-        if sink.failed_steps().is_some() {
+        if sink.hooks().failed_steps().is_some() {
             self.enable_outcomes();
         }
     }

@@ -125,7 +125,7 @@ impl ScriptState {
 
     /// Passes the run's warnings to a sink, if it collects them.
     pub fn report_warnings(&mut self, sink: &mut dyn Sink) {
-        if let Some(warnings) = sink.warnings() {
+        if let Some(warnings) = sink.hooks().warnings() {
             warnings.append(&mut self.warnings.found);
         }
     }

@@ -34,10 +34,10 @@ impl ScriptState {
 
     /// Passes the run's failed steps and notes to a sink, if it collects them.
     pub fn report_notes(&mut self, plan: &Plan, sink: &mut dyn Sink) {
-        if let Some(reported) = sink.failed_steps() {
+        if let Some(reported) = sink.hooks().failed_steps() {
             reported.extend(self.failed_steps().cloned());
         }
-        let Some(reported) = sink.notes() else { return };
+        let Some(reported) = sink.hooks().notes() else { return };
         let RunNotes { about_timing, about_input } = std::mem::take(&mut self.warnings.notes);
 
         // A warning or the timing says more than that a step has failed.
