@@ -1,8 +1,8 @@
 //! `sim man`, `sim help TOPIC` and `sim completions`.
 //!
 //! The pages in `docs/` are embedded in the program. A topic is a whole page, a section of a page,
-//! or a selection of rows from the tables of steps in `docs/steps.md`. Any other word is looked up
-//! in the scenario keys, the directives, the glossary and the headings, and then in the text.
+//! or a selection of rows from the tables of steps. Any other word is looked up in the scenario
+//! keys, the directives, the glossary and the headings, and then in the text.
 
 mod directives;
 mod keys;
@@ -38,6 +38,10 @@ impl Page {
     fn title(&self) -> &'static str {
         self.markdown.lines().next().unwrap_or_default().trim_start_matches("# ")
     }
+
+    fn has_worked_example(&self) -> bool {
+        self.path.starts_with("guides/") || self.markdown.contains("\n## Example: ")
+    }
 }
 
 /// The heading of a section or page that matches a query.
@@ -53,89 +57,88 @@ macro_rules! pages {
     };
 }
 
-const GUIDES: &[Page] = pages![
-    "guides/first-test",
-    "guides/explain-failover",
-    "guides/resharding",
-    "guides/predict-fault",
-    "guides/diagnose-cluster",
-    "guides/drain-worker",
-    "guides/large-cluster",
-    "guides/test-application",
-    "guides/fuzz-cluster",
-    "guides/check-procedure",
-    "guides/real-servers",
-    "guides/test-patch",
-    "guides/verify-model",
-    "guides/teach-class",
+/// The titles and pages of the parts of the manual, in the order of `docs/README.md`.
+const PARTS: [(&str, &[Page]); 11] = [
+    (
+        "Start here",
+        pages![
+            "install",
+            "protocol",
+            "guides/first-test",
+            "scenario",
+            "steps",
+            "snapshots",
+            "guides/fuzz-cluster",
+            "limits"
+        ],
+    ),
+    (
+        "Write scenarios",
+        pages![
+            "conditions",
+            "runbooks",
+            "workloads",
+            "guides/resharding",
+            "guides/large-cluster",
+            "tables/environment",
+            "rust-library"
+        ],
+    ),
+    (
+        "Explain and measure a run",
+        pages![
+            "guides/explain-failover",
+            "timelines",
+            "sweeps",
+            "downtime",
+            "tables/phases",
+            "tables/displays"
+        ],
+    ),
+    ("Operate an existing cluster", pages!["predictions", "diagnosis", "kubernetes", "listings"]),
+    ("Test an application", pages!["applications", "served-clusters"]),
+    (
+        "Search for failures",
+        pages![
+            "fuzzing",
+            "guides/check-procedure",
+            "invariants",
+            "tables/fuzz-profiles",
+            "tables/defects"
+        ],
+    ),
+    (
+        "Test real servers",
+        pages!["servers", "server-fuzzing", "model-check", "server-bugs", "tables/findings"],
+    ),
+    ("Teach", pages!["guides/teach-class", "teaching", "tables/lesson-format"]),
+    (
+        "Choose a version and judge the model",
+        pages![
+            "versions",
+            "tables/version-rules",
+            "tables/redis-commands",
+            "accuracy",
+            "tables/speed",
+            "glossary"
+        ],
+    ),
+    ("Run in CI and upgrade", pages!["exit-codes", "tables/json", "safety", "upgrading"]),
+    (
+        "Internals",
+        pages![
+            "internals/architecture",
+            "internals/extending",
+            "internals/rules",
+            "internals/virtual-time",
+            "internals/fuzzer",
+            "internals/advice",
+            "internals/pasted-commands",
+            "internals/records",
+            "internals/methods"
+        ],
+    ),
 ];
-
-const REFERENCE: &[Page] = pages![
-    "install",
-    "protocol",
-    "scenario",
-    "steps",
-    "workloads",
-    "warnings",
-    "snapshots",
-    "timelines",
-    "sweeps",
-    "rust-library",
-    "predictions",
-    "diagnosis",
-    "listings",
-    "logs",
-    "kubernetes",
-    "served-clusters",
-    "client-faults",
-    "fuzzing",
-    "invariants",
-    "server-bugs",
-    "servers",
-    "server-fuzzing",
-    "model-check",
-    "teaching",
-    "versions",
-    "limits",
-    "accuracy",
-    "downtime",
-    "exit-codes",
-    "safety",
-    "upgrading",
-    "glossary",
-];
-
-const TABLES: &[Page] = pages![
-    "tables/json",
-    "tables/environment",
-    "tables/phases",
-    "tables/displays",
-    "tables/problems",
-    "tables/pod-options",
-    "tables/fuzz-profiles",
-    "tables/invariant-checks",
-    "tables/defects",
-    "tables/findings",
-    "tables/version-rules",
-    "tables/redis-commands",
-    "tables/lesson-format",
-    "tables/speed",
-];
-
-const INTERNALS: &[Page] = pages![
-    "internals/architecture",
-    "internals/extending",
-    "internals/rules",
-    "internals/virtual-time",
-    "internals/fuzzer",
-    "internals/advice",
-    "internals/pasted-commands",
-    "internals/records",
-    "internals/methods",
-];
-
-const PARTS: [(&str, &[Page]); 4] =
-    [("Guides", GUIDES), ("Reference", REFERENCE), ("Tables", TABLES), ("Internals", INTERNALS)];
 
 /// The topic `changelog`. It is not in [`PARTS`], so that a search finds only the current manual.
 const CHANGELOG: &str = include_str!("../../CHANGELOG.md");
@@ -143,22 +146,27 @@ const CHANGELOG: &str = include_str!("../../CHANGELOG.md");
 /// Maps additional topic names to a page and a section heading. A heading of `None` selects the
 /// whole page.
 ///
-/// If a topic has several entries, all of them are shown. Never remove a topic name that has been
-/// released.
+/// If a topic has several entries, all of them are shown.
 const TOPICS: &[(&[&str], &str, Option<&str>)] = &[
     (&["installation", "start"], "install", None),
     (&["heartbeat", "heartbeats"], "protocol", Some("Gossip")),
     (&["failover-questions"], "protocol", Some("Common questions about failover")),
     (&["scenario"], "steps", None),
-    (&["whatif", "what-if"], "predict-fault", None),
-    (&["whatif", "what-if", "operators"], "predictions", None),
-    (&["diagnose"], "diagnose-cluster", None),
-    (&["diagnose", "operators"], "diagnosis", None),
+    (&["scenario", "steps"], "conditions", None),
+    (&["scenario", "steps"], "runbooks", None),
+    (&["whatif", "what-if", "operators", "predict-fault"], "predictions", None),
+    (&["diagnose", "operators", "diagnose-cluster"], "diagnosis", None),
+    (&["logs"], "diagnosis", Some("Server logs")),
+    (&["problems"], "diagnosis", Some("Problems that `sim diagnose` reports")),
     (&["operators"], "listings", None),
-    (&["serve"], "test-application", None),
+    (&["serve", "test-application"], "applications", None),
     (&["serve", "clients"], "served-clusters", None),
     (&["workload", "clients"], "workloads", None),
-    (&["verdicts"], "client-faults", None),
+    (
+        &["verdicts", "client-faults"],
+        "applications",
+        Some("Faults and verdicts for an application"),
+    ),
     (&["timeline"], "timelines", Some("Show the timeline")),
     (&["why"], "timelines", Some("Ask why")),
     (&["watch"], "timelines", Some("Watch in the terminal")),
@@ -168,14 +176,13 @@ const TOPICS: &[(&[&str], &str, Option<&str>)] = &[
     (&["sweep", "analysis", "measures"], "sweeps", None),
     (&["fuzz"], "fuzz-cluster", None),
     (&["fuzz"], "fuzzing", None),
-    (&["fuzz", "fuzzing"], "server-fuzzing", None),
+    (&["fuzz", "fuzzing", "test-patch"], "server-fuzzing", None),
     (&["fuzz", "fuzzing"], "fuzz-profiles", None),
-    (&["invariants"], "invariant-checks", None),
+    (&["invariant-checks"], "invariants", Some("Invariant checks and deadlines")),
     (&["weaknesses"], "server-bugs", None),
     (&["weaknesses"], "findings", None),
-    (&["lockstep"], "servers", None),
-    (&["verify"], "verify-model", None),
-    (&["verify", "comparison"], "model-check", None),
+    (&["lockstep", "real-servers"], "servers", None),
+    (&["verify", "comparison", "verify-model"], "model-check", None),
     (&["lesson", "lessons"], "teaching", Some("Lessons")),
     (&["lesson", "lessons"], "lesson-format", None),
     (&["challenge", "challenges"], "teaching", Some("Challenges")),
@@ -183,16 +190,18 @@ const TOPICS: &[(&[&str], &str, Option<&str>)] = &[
     (&["tradeoff", "experiment"], "teaching", Some("The timeout experiment")),
     (&["playground", "sandbox"], "teaching", Some("Playground")),
     (&["test", "testing"], "snapshots", None),
+    (&["warnings"], "snapshots", Some("Scenario warnings")),
     (&["scenario"], "environment", None),
-    (&["kubernetes"], "pod-options", None),
+    (&["drain-worker"], "kubernetes", None),
+    (&["pod-options"], "kubernetes", Some("Pod options")),
     (&["environment", "safety"], "scenario", Some("Memory budget")),
     (&["placement"], "scenario", Some("Placement of masters and replicas")),
-    (&["placement"], "drain-worker", Some("Check the placement")),
+    (&["placement"], "kubernetes", Some("Check the placement")),
     (&["timing"], "steps", Some("Timed faults")),
     (&["names"], "scenario", Some("Names")),
     (&["names"], "steps", Some("Variables and loops")),
-    (&["paste", "docker"], "steps", Some("Paste a runbook")),
-    (&["terminal"], "steps", Some("The terminal")),
+    (&["paste", "docker"], "runbooks", Some("Paste a runbook")),
+    (&["terminal"], "runbooks", Some("The terminal")),
     (&["fidelity"], "limits", None),
     (&["validation"], "accuracy", None),
     (&["validation"], "speed", None),
@@ -204,12 +213,15 @@ const TOPICS: &[(&[&str], &str, Option<&str>)] = &[
     (&["lua-fixes"], "safety", Some("Lua security fixes")),
 ];
 
+/// The pages whose tables list the steps and conditions.
+const STEP_PAGES: [&str; 3] = ["steps", "conditions", "runbooks"];
+
 /// The headings of the tables that `sim man faults` shows.
 const FAULT_HEADINGS: [&str; 4] =
     ["Processes", "Network and clocks", "Timed faults", "Crash points"];
 
-/// The pages whose tables define the names of phases and verdicts.
-const NAME_TABLES: [&str; 3] = ["phases", "problems", "client-faults"];
+/// The topics whose tables define the names of phases and verdicts.
+const NAME_TABLES: [&str; 3] = ["client-faults", "phases", "problems"];
 
 /// Writes the completion script for a shell.
 pub(super) fn completions(shell: Shell, out: &mut dyn io::Write) -> CliResult {
@@ -326,12 +338,14 @@ fn search(query: &str) -> Result<Vec<PageBlock>, CliError> {
 fn look_up(name: &str) -> Vec<PageBlock> {
     let mut text = [keys::describe(name), directives::describe(name)].concat();
     let is_wanted = |term: &str| passages::words(term) == passages::words(name);
-    for page in all_pages().filter(|page| NAME_TABLES.contains(&page.name())) {
-        for block in blocks(page.markdown) {
+    for topic in NAME_TABLES {
+        let mut blocks = listed_text(topic).into_iter();
+        let Some(PageBlock::Heading(_, title)) = blocks.next() else { continue };
+        for block in blocks {
             let PageBlock::Table(header, mut rows) = block else { continue };
             rows.retain(|row| row[0].split(", ").any(is_wanted));
             if !rows.is_empty() {
-                let source = format!("{} (`sim man {}`)", page.title(), page.name());
+                let source = format!("{title} (`sim man {topic}`)");
                 text.extend([PageBlock::Heading(2, source), PageBlock::Table(header, rows)]);
             }
         }
@@ -463,8 +477,9 @@ fn front_page() -> Vec<PageBlock> {
     let mut front = page("install");
     front.extend(blocks(
         "# Contents\n\nRead a page with `sim man PAGE`. The name of a command, a step or a scenario \
-         key also works, as do `conditions`, `faults` and `changelog`. Other words, or a question, \
-         search the text.",
+         key also works, as do `faults`, `guides` and `changelog`. Other words, or a question, \
+         search the text.\n\nA new user needs the pages under \"Start here\", in that order. The \
+         rest is reference, grouped by task.",
     ));
     for (title, pages) in PARTS {
         front.extend(contents(title, pages));
@@ -472,9 +487,9 @@ fn front_page() -> Vec<PageBlock> {
     front
 }
 
-/// Lists the names and titles of the pages in one part of the manual.
-fn contents(title: &str, pages: &[Page]) -> Vec<PageBlock> {
-    let rows: Vec<_> = pages.iter().map(|page| [page.name(), page.title()]).collect();
+/// Lists the names and titles of some pages under a heading.
+fn contents<'p>(title: &str, pages: impl IntoIterator<Item = &'p Page>) -> Vec<PageBlock> {
+    let rows: Vec<_> = pages.into_iter().map(|page| [page.name(), page.title()]).collect();
     let listing = table(&[Column::left(0); 2], &rows);
     vec![PageBlock::Heading(2, title.to_owned()), PageBlock::Code(listing)]
 }
@@ -520,9 +535,8 @@ fn listed_text(name: &str) -> Vec<PageBlock> {
 fn topic(name: &str) -> Vec<PageBlock> {
     match name {
         "manual" => front_page(),
-        "guides" => contents("Guides", GUIDES),
-        "conditions" => step_tables(|_, column, _| column.ends_with("condition")),
-        "faults" => step_tables(|heading, _, _| FAULT_HEADINGS.contains(&heading)),
+        "guides" => contents("Guides", all_pages().filter(|page| page.has_worked_example())),
+        "faults" => step_tables(|heading, _| FAULT_HEADINGS.contains(&heading)),
         // `start` is both a topic and a step.
         "start" => [listed_text(name), steps_with_word(name)].concat(),
         _ => match listed_text(name) {
@@ -538,7 +552,7 @@ fn steps_with_word(word: &str) -> Vec<PageBlock> {
     if word.is_empty() {
         return Vec::new();
     }
-    let steps = step_tables(|_, _, cell| cell.split([' ', '`']).any(|part| part == word));
+    let steps = step_tables(|_, cell| cell.split([' ', '`']).any(|part| part == word));
     if steps.is_empty() {
         return Vec::new();
     }
@@ -547,17 +561,17 @@ fn steps_with_word(word: &str) -> Vec<PageBlock> {
 
 /// Returns the rows of the tables of steps for which `keep` returns true, with their headings.
 ///
-/// `keep` receives the nearest heading, the title of the first column, and the row's first cell.
-fn step_tables(keep: impl Fn(&str, &str, &str) -> bool) -> Vec<PageBlock> {
+/// `keep` receives the nearest heading and the row's first cell.
+fn step_tables(keep: impl Fn(&str, &str) -> bool) -> Vec<PageBlock> {
     const HEADING_LEVEL: usize = 3;
 
     let mut title = String::new();
     let mut kept = Vec::new();
-    for block in page("steps") {
+    for block in STEP_PAGES.into_iter().flat_map(page) {
         match block {
             PageBlock::Heading(_, text) => title = text,
             PageBlock::Table(header, mut rows) => {
-                rows.retain(|row| keep(&title, &header[0], &row[0]));
+                rows.retain(|row| keep(&title, &row[0]));
                 if rows.is_empty() {
                     continue;
                 }
@@ -592,6 +606,17 @@ mod tests {
         }
         for heading in FAULT_HEADINGS {
             assert!(!section("steps", heading).is_empty(), "{heading}");
+        }
+    }
+
+    #[test]
+    fn the_parts_match_the_index() {
+        let mut index = include_str!("../../docs/README.md");
+        for (title, pages) in PARTS {
+            let links = pages.iter().map(|page| format!("]({}.md)", page.path));
+            for text in std::iter::once(format!("## {title}")).chain(links) {
+                (_, index) = index.split_once(&text).expect(&text);
+            }
         }
     }
 

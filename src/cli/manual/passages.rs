@@ -23,11 +23,13 @@ const STOP_WORDS: &str = "a an the i my me we you it its is are was be do does d
     need want use get";
 
 /// The pages about writing and running a scenario, which most questions concern.
-const MAIN_PAGES: [&str; 9] = [
+const MAIN_PAGES: [&str; 11] = [
     "install",
     "protocol",
     "scenario",
     "steps",
+    "conditions",
+    "runbooks",
     "snapshots",
     "limits",
     "exit-codes",

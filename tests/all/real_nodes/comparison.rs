@@ -163,7 +163,7 @@ fn a_generated_failure_is_shrunk_only_while_the_baseline_passes() {
 #[test]
 #[ignore = "real servers"]
 fn the_bisect_script_of_the_guide_finds_the_bad_commit() {
-    let guide = std::fs::read_to_string("docs/guides/test-patch.md").unwrap();
+    let guide = std::fs::read_to_string("docs/server-fuzzing.md").unwrap();
     let (_, from_script) = guide.split_once("#!/bin/sh\n").unwrap();
     let (script, _) = from_script.split_once("```").unwrap();
 

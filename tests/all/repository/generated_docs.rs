@@ -108,7 +108,7 @@ fn annotated_row(current: &str, name: &str, description: &str) -> String {
     let (_, annotations) = current
         .lines()
         .find_map(|line| line.strip_prefix(&prefix)?.strip_suffix(" |")?.split_once(" | "))
-        .unwrap_or_else(|| panic!("add a row for `{name}` to its table in docs/tables"));
+        .unwrap_or_else(|| panic!("add a row for `{name}` to its table in the manual"));
     format!("`{name}` | {description} | {annotations}")
 }
 

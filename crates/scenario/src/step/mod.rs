@@ -17,7 +17,7 @@
 //!    If real servers cannot run it, refuse it in `virtual_time/preflight.rs` and
 //!    `wall_clock/unsupported.rs` in `crates/servers/src`.
 //! 6. **Tests and manual.** Add the step to the round-trip test in `step/text/tests`, and document
-//!    it in `docs/steps.md`.
+//!    it in `docs/steps.md`, `docs/conditions.md` or `docs/runbooks.md`.
 //!
 //! The compiler will flag missing match arms in the kinds, the writer, the validator, the interpreter
 //! and the shrinker. Check those two files and predicates such as `Step::is_assertion` by hand, because

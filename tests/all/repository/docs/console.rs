@@ -11,15 +11,14 @@ use crate::support::project::{Finished, Project};
 use crate::support::size::IS_FULL;
 
 /// The pages whose examples are fast enough for an unoptimised build.
-const QUICK_PAGES: [&str; 3] =
-    ["README.md", "docs/guides/first-test.md", "docs/guides/diagnose-cluster.md"];
+const QUICK_PAGES: [&str; 3] = ["README.md", "docs/guides/first-test.md", "docs/diagnosis.md"];
 
 /// The pages whose examples need hundreds of runs or a large cluster.
 const EXPENSIVE_PAGES: [&str; 4] = [
     "docs/guides/check-procedure.md",
     "docs/guides/fuzz-cluster.md",
     "docs/guides/large-cluster.md",
-    "docs/guides/predict-fault.md",
+    "docs/predictions.md",
 ];
 
 #[test]

@@ -4,6 +4,7 @@
 mod console;
 mod search;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use sim_runner::report::sweep::SweepReport;
@@ -19,6 +20,7 @@ use crate::support::project::{Finished, Project};
 use crate::support::size::sample;
 
 const README: &str = include_str!("../../../../README.md");
+const CHANGELOG: &str = include_str!("../../../../CHANGELOG.md");
 const INDEX: &str = include_str!("../../../../docs/README.md");
 const WORKLOADS: &str = include_str!("../../../../docs/workloads.md");
 const SWEEPS: &str = include_str!("../../../../docs/sweeps.md");
@@ -26,7 +28,8 @@ const LESSONS: &str = include_str!("../../../../docs/tables/lesson-format.md");
 const SNAPSHOTS: &str = include_str!("../../../../docs/snapshots.md");
 const SCENARIO: &str = include_str!("../../../../docs/scenario.md");
 const STEPS: &str = include_str!("../../../../docs/steps.md");
-const WARNINGS: &str = include_str!("../../../../docs/warnings.md");
+const CONDITIONS: &str = include_str!("../../../../docs/conditions.md");
+const RUNBOOKS: &str = include_str!("../../../../docs/runbooks.md");
 const ENVIRONMENT: &str = include_str!("../../../../docs/tables/environment.md");
 const JSON: &str = include_str!("../../../../docs/tables/json.md");
 
@@ -64,87 +67,69 @@ fn sim_man_serves_every_page() {
     }
 }
 
+/// Each `NAME` that the program or the manual mentions as `sim help NAME` or `sim man NAME`, with a
+/// text that it must show.
+const MENTIONED_TOPICS: &[(&str, &str)] = &[
+    ("changelog", "Corrected results"),
+    ("conditions", "nodes agree"),
+    ("faults", "before fsync"),
+    ("findings", "Bugs outside the catalogue"),
+    ("first-test", "Store a snapshot"),
+    ("fuzz-profiles", "Fuzz profiles"),
+    ("fuzzing", "The campaign directory"),
+    ("guides", "predictions"),
+    ("invariants", "one-vote-per-epoch"),
+    ("lessons", "[lesson]"),
+    ("limits", "What is not modelled"),
+    ("logs", "Ambiguous causes"),
+    ("measures", "stranded-keys"),
+    ("packet", "drop 10%"),
+    ("paste", "Declare every node"),
+    ("placement", "Placement of masters and replicas"),
+    ("quorum", "A majority of the masters"),
+    ("scenario", "Crash points"),
+    ("servers", "Check that a run is deterministic"),
+    ("snapshots", "Snapshot files"),
+    ("steps", "repeat = 3"),
+    ("upgrading", "If a snapshot differs"),
+    ("workloads", "lost-by-failover"),
+];
+
 #[test]
-fn released_names_are_still_topics() {
-    let names = "\
-        advice analysis architecture challenge challenges cli clients comparison conditions \
-        defects diagnose diagnose-cluster drain-worker environment experiment \
-        explain-failover extending faults fidelity findings first-test fuzz fuzz-cluster \
-        fuzzer fuzzing glossary guides install installation invariants json kubernetes \
-        lesson lessons listings lockstep logs manual names operators outcomes page \
-        playground predict-fault real-servers rules safety scenario serve snapshots start \
-        steps sweep teach-class teaching terminal test test-application test-patch testing \
-        timeline timing tradeoff upgrading validation verdicts verify verify-model versions \
-        virtual-time watch weaknesses what-if whatif why workload workloads";
-    let project = Project::with(&[]);
-    for name in sample(3, names.split(' ')) {
-        // A heading that happens to contain the name is no substitute for the topic.
-        let help = project.sim(&format!("help {name}"));
-        help.assert(0, &[]).assert_lacks("(From `sim man");
-        assert!(!help.stdout.trim_start().starts_with("Matching sections"), "{name}");
+fn every_mentioned_topic_shows_its_text() {
+    let mut files = common::files_below("docs", "md");
+    for (directory, extension) in [("src", "rs"), ("src", "toml"), ("crates", "rs")] {
+        files.extend(common::files_below(directory, extension));
+    }
+    let texts = files.iter().map(|(_, text)| text.as_str()).chain([README, CHANGELOG]);
+
+    let mut mentioned = BTreeSet::new();
+    for text in texts {
+        for rest in ["sim help ", "sim man "].iter().flat_map(|start| text.split(start).skip(1)) {
+            let name = rest.split(|c: char| !c.is_ascii_lowercase() && c != '-').next().unwrap();
+            if name.starts_with(|c: char| c.is_ascii_lowercase()) {
+                mentioned.insert(name);
+            }
+        }
+    }
+    // These are commands, whose pages only a terminal shows. A unit test of the manual covers them.
+    mentioned.retain(|name| !["page", "tradeoff"].contains(name));
+    assert_eq!(mentioned, MENTIONED_TOPICS.iter().map(|&(name, _)| name).collect());
+
+    for (name, expected) in sample(3, MENTIONED_TOPICS) {
+        assert!(man(name).contains(expected), "`sim man {name}` lacks `{expected}`");
     }
 }
 
 #[test]
-fn released_topics_show_the_matching_section() {
-    let cases = [
-        ("install installation", "cargo install"),
-        ("scenario", "Crash points"),
-        ("timing", "abort after"),
-        ("names", "let victim"),
-        ("environment", "sync-takes"),
-        ("terminal", "not run by a real shell"),
-        ("testing snapshots", "Snapshot files"),
-        ("safety", "--deny-outside-files"),
-        ("workloads workload", "lost-by-failover"),
-        ("listings", "CLUSTER SHARDS"),
-        ("what-if", "sim whatif"),
-        ("lessons", "[lesson]"),
-        ("challenges", "[challenge]"),
-        ("fuzzing", "Fuzz profiles"),
-        ("weaknesses", "Findings"),
-        ("invariants", "one-vote-per-epoch"),
-        ("defects", "half-is-a-majority"),
-        ("json", "fingerprint"),
-        ("steps", "repeat = 3"),
-        ("conditions", "nodes agree"),
-        ("faults", "before fsync"),
-        ("start", "start 7000 7001"),
-        ("start", "cargo install"),
-        ("analysis", "stranded-keys"),
-        ("operators", "sim diagnose"),
-        ("clients", "SIM reset"),
-        ("verdicts", "applied twice"),
-        ("lockstep", "--twice"),
-        ("comparison", "--backend"),
-        ("fidelity", "What is not modelled"),
-        ("validation", "Failover times"),
-        ("outcomes", "doomed"),
-        ("cli", "Exit codes"),
-    ];
-    for (topics, expected) in sample(1, cases) {
-        for topic in topics.split(' ') {
-            assert!(man(topic).contains(expected), "`sim man {topic}` lacks `{expected}`");
-        }
-    }
+fn every_step_is_a_topic() {
     for verb in sample(2, step::verbs()) {
         assert!(man(verb).contains(verb), "{verb}");
     }
-}
 
-#[test]
-fn the_names_of_former_pages_show_their_text() {
-    let project = Project::with(&[]);
-    let cases = [
-        ("changelog", "Corrected results"),
-        ("corrections", "Corrected results"),
-        ("measures", "stranded-keys"),
-        ("lua-fixes", "CVE-2025-49844"),
-        ("failover-questions", "Why is my replica not promoted?"),
-    ];
-    for (name, expected) in cases {
-        project.sim(&format!("help {name}")).assert(0, &[expected]).assert_lacks("(From `sim man");
-    }
+    // `start` is also a name for the page on installation.
+    let start = man("start");
+    assert!(start.contains("start 7000 7001") && start.contains("cargo install"), "{start}");
 }
 
 #[test]
@@ -273,18 +258,19 @@ fn man(topic: &str) -> String {
 
 #[test]
 fn every_step_and_condition_is_described() {
+    let steps = [STEPS, CONDITIONS, RUNBOOKS].concat();
     for verb in step::verbs().filter(|verb| *verb != "#") {
         let forms = [format!("`{verb} "), format!("`{verb}`")];
-        assert!(forms.iter().any(|form| STEPS.contains(form)), "{verb}");
+        assert!(forms.iter().any(|form| steps.contains(form)), "{verb}");
     }
     for word in condition::CONDITION_KEYWORDS.iter().chain(&condition::PREDICATES) {
         assert!(
-            STEPS.contains(&format!(" {word}")) || STEPS.contains(&format!("`{word}")),
+            steps.contains(&format!(" {word}")) || steps.contains(&format!("`{word}")),
             "{word}"
         );
     }
     for (view, _) in condition::PEER_STATUSES {
-        assert!(STEPS.contains(&format!("`{view}`")), "{view}");
+        assert!(CONDITIONS.contains(&format!("`{view}`")), "{view}");
     }
 }
 
@@ -296,7 +282,7 @@ fn every_key_is_described() {
         tables.filter_map(|table| table["properties"].as_object()).flatten().map(|(key, _)| key)
     {
         let shown = ["`{}", "[{}", "[[{}"].map(|form| form.replace("{}", key));
-        let pages = [SCENARIO, ENVIRONMENT, STEPS, WARNINGS, WORKLOADS, LESSONS, SNAPSHOTS];
+        let pages = [SCENARIO, ENVIRONMENT, STEPS, RUNBOOKS, WORKLOADS, LESSONS, SNAPSHOTS];
         let is_in = |page: &str| shown.iter().any(|form| page.contains(form));
         assert!(pages.into_iter().any(is_in), "{key}");
     }
@@ -304,7 +290,7 @@ fn every_key_is_described() {
 
 #[test]
 fn every_example_scenario_runs_to_completion() {
-    for document in [SCENARIO, STEPS, WORKLOADS, LESSONS, SNAPSHOTS] {
+    for document in [SCENARIO, STEPS, CONDITIONS, RUNBOOKS, WORKLOADS, LESSONS, SNAPSHOTS] {
         let examples = blocks(document, "toml");
         assert!(!examples.is_empty());
         for example in sample(2, examples) {
@@ -330,7 +316,7 @@ fn example_scenarios_have_no_warnings() {
 
 #[test]
 fn the_example_of_a_runbook_fails_over() {
-    let project = Project::with(&[("a.toml", blocks(STEPS, "toml")[1])]);
+    let project = Project::with(&[("a.toml", blocks(RUNBOOKS, "toml")[0])]);
     let promoted = "172.20.0.4:6379@16379 master";
     project.sim("run a.toml").assert(0, &[promoted, "master,fail"]).assert_lacks("warning");
 }
@@ -485,10 +471,10 @@ fn every_measure_and_event_is_described() {
 #[test]
 fn the_front_page_of_the_manual_has_the_contents() {
     let project = Project::with(&[]);
-    let parts = ["Installation", "Guides", "Snapshot tests", "Tables", "Internals"];
+    let parts = ["Installation", "Start here", "Snapshot tests", "Write scenarios", "Internals"];
     project.sim("help manual").assert(0, &parts).assert_lacks(".TH");
     project.sim("man").assert(0, &parts);
-    project.sim("help guides").assert(0, &["teach-class"]).assert_lacks("Internals");
+    project.sim("help guides").assert(0, &["teach-class", "kubernetes"]).assert_lacks("Internals");
 }
 
 #[test]

@@ -63,10 +63,11 @@ fn every_phase_can_be_looked_up() {
 
 #[test]
 fn every_verdict_can_be_looked_up() {
-    let programs = include_str!("../../../../docs/client-faults.md");
-    let (_, results) = programs.split_once("## Read the results").unwrap();
-    let results = results.split("\n## ").next().unwrap();
-    let diagnoses = include_str!("../../../../docs/tables/problems.md");
+    let programs = include_str!("../../../../docs/applications.md");
+    let (_, results) = programs.split_once("### Read the results").unwrap();
+    let results = results.split("\n### ").next().unwrap();
+    let diagnoses = include_str!("../../../../docs/diagnosis.md");
+    let (_, diagnoses) = diagnoses.split_once("## Problems that `sim diagnose` reports").unwrap();
     let verdicts = [first_cells(results), first_cells(diagnoses)].concat();
     assert!(verdicts.len() > 40, "{verdicts:?}");
 
