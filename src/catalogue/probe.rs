@@ -12,6 +12,7 @@ use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
 use sim_servers::virtual_time::{self, RunError, Servers};
+use sim_store::fnv::fnv1a_32;
 use sim_store::rng::Seed;
 
 /// A scenario that passes if a finding's symptom appears.
@@ -79,9 +80,7 @@ impl Probe {
     pub fn digest(&self) -> String {
         let mut table: toml::Table = self.text().parse().expect("toml_edit writes valid TOML");
         table.retain(|key, _| key != "title" && key != "seed");
-        // FNV-1a, because the hashers of the standard library may change between releases.
-        let mix = |hash: u32, byte: u8| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
-        format!("{:08x}", table.to_string().bytes().fold(0x811c_9dc5, mix))
+        format!("{:08x}", fnv1a_32(table.to_string().as_bytes()))
     }
 
     /// Validates the probe, with overrides as for `--set`.

@@ -4,6 +4,7 @@
 
 pub mod commands;
 pub mod connection_map;
+pub mod fnv;
 pub mod id;
 pub mod keys;
 pub mod resp;

@@ -10,7 +10,7 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
     (
         "crates/store/src",
         &[
-            &["connection_map", "shared_sort", "time"],
+            &["connection_map", "fnv", "shared_sort", "time"],
             &["rng"],
             &["id", "slot", "resp"],
             &["resp3"],

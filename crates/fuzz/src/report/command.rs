@@ -5,21 +5,15 @@ use textwrap::core::display_width;
 use crate::Signature;
 use crate::campaign::script::SCRIPT_SEED;
 use sim_runner::report::shell;
+use sim_store::fnv::fnv1a_32;
 use sim_store::rng::Seed;
 
 /// Identifies a finding within its campaign. One test case can have several violations, so the seed
 /// is followed by a hash of the signature.
 #[must_use]
 pub fn finding_id(seed: Seed, signature: &Signature) -> String {
-    // FNV-1a, because the hashers of the standard library may change between releases.
-    const FNV_OFFSET_BASIS: u32 = 0x811c_9dc5;
-    const FNV_PRIME: u32 = 0x0100_0193;
-
     let text = format!("{}: {}", signature.invariant.name(), signature.id());
-    let mut hash = FNV_OFFSET_BASIS;
-    for byte in text.bytes() {
-        hash = (hash ^ u32::from(byte)).wrapping_mul(FNV_PRIME);
-    }
+    let hash = fnv1a_32(text.as_bytes());
     let name = if seed == SCRIPT_SEED { "script".to_owned() } else { seed.0.to_string() };
     format!("{name}-{:04x}", hash >> 16)
 }

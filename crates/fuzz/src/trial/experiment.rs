@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::trial;
 use crate::trial::change::with_seed;
 use crate::trial::signature::Signature;
+use crate::trial::statistics::fisher;
 use sim_scenario::plan::Plan;
 
 /// Shrinking never uses these seeds, so it cannot have selected for them.
@@ -63,19 +64,10 @@ impl Contrast {
         is_futile || self.helps()
     }
 
-    /// Computes Fisher's exact test, one-sided.
     fn p_value(self) -> f64 {
-        let total = self.unchanged + self.changed;
-        let ways = |changed| binomial(self.seeds, changed) * binomial(self.seeds, total - changed);
-        (0..=self.changed).map(ways).sum::<f64>() / binomial(2 * self.seeds, total)
+        let seeds = self.seeds as usize;
+        fisher((self.changed as usize, seeds), (self.unchanged as usize, seeds))
     }
-}
-
-fn binomial(n: u32, k: u32) -> f64 {
-    if k > n {
-        return 0.0;
-    }
-    (0..k).map(|i| f64::from(n - i) / f64::from(i + 1)).product()
 }
 
 /// A failing test case, with its results for the fresh seeds that have run so far.

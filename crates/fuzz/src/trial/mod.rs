@@ -14,6 +14,7 @@ mod progress;
 pub(crate) mod promise;
 pub(crate) mod server_evidence;
 pub(crate) mod signature;
+pub(crate) mod statistics;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
