@@ -18,7 +18,8 @@ impl ScriptState {
                 continue;
             }
             let name = format!("`{}`", difference.name());
-            // A warning would fail the scenarios that earlier releases pass under `deny-warnings`.
+            // The manual documents this as a note, so it must not fail a scenario under
+            // `deny-warnings`.
             if difference == KnownDifference::RestrictedImport {
                 let text = format!("{}.\nhint: {}", difference.description(), hint(&name));
                 self.add_notes([RunNote { span: self.span.clone(), text }]);
