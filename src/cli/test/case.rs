@@ -11,8 +11,8 @@ use crate::cli::output::OutputFile;
 use crate::cli::servers::RealServers;
 use crate::cli::test::discover::display_name;
 use crate::cli::test::layout::SnapshotPath;
+use crate::cli::test::migrate::{self, is_same_output};
 use crate::cli::test::outcome::{CaseOutcome, CaseResult};
-use crate::cli::test::pod_logs;
 use crate::cli::test::real;
 use crate::cli::test::seeds;
 use crate::cli::test::snap_file::{self, StoredSnapshot};
@@ -29,7 +29,6 @@ use sim_scenario::plan::Plan;
 use sim_scenario::revision::{self, MODEL_REVISION};
 use sim_scenario::visible::Visible;
 use sim_store::rng::Seed;
-use sim_store::rules::Version;
 
 /// The options that apply to every case.
 #[derive(Debug, Clone, Copy)]
@@ -215,7 +214,7 @@ impl<'a> TestCase<'a> {
         matching: Option<&StoredSnapshot>,
     ) -> Result<(), CaseOutcome> {
         let warnings = ready.warnings();
-        if matching.is_some_and(|stored| !warnings.any_existed_at(stored.revision)) {
+        if matching.is_some_and(|stored| !migrate::had_warnings(stored, &warnings)) {
             return Ok(());
         }
         match self.mode.warnings.denial(&ready.plan, &warnings) {
@@ -365,11 +364,7 @@ fn read_snapshot(
         return Err(shared_snapshot(&path.source, &stored.source, path));
     }
 
-    stored.text = pod_logs::migrate(stored.text, stored.revision, plan);
-    if plan.test.is_stable {
-        let migrated = snapshot::migrate_stable_form(&stored.text, stored.revision);
-        stored.text = snap_file::normalise(&migrated);
-    }
+    stored.text = migrate::current_text(&stored, plan);
     Ok(Some(stored))
 }
 
@@ -433,33 +428,4 @@ fn shared_snapshot(one: &str, other: &str, snapshot: &SnapshotPath) -> CliError 
     let file = display_name(&snapshot.file);
     let message = format!("{one} and {other} would share the snapshot {file}");
     CliError::usage(message, "rename one of them")
-}
-
-/// Compares a snapshot with a run. Earlier releases ran all of Redis 6.2 as 6.2.3, and all of 7.2
-/// and 7.4 as 7.2.6, so a snapshot that differs only in those numbers still passes.
-fn is_same_output(stored: &str, actual: &str) -> bool {
-    stored == actual
-        || stored.split('\n').count() == actual.split('\n').count()
-            && std::iter::zip(stored.split('\n'), actual.split('\n'))
-                .all(|(stored, actual)| is_same_line(stored, actual))
-}
-
-fn is_same_line(stored: &str, actual: &str) -> bool {
-    if stored == actual {
-        return true;
-    }
-    // Model revision 8 sometimes showed the scope of a kubectl command, or the space before it.
-    if let (Some(stored), Some(actual)) = (stored.strip_prefix("$ "), actual.strip_prefix("$ "))
-        && sim_scenario::is_same_kubectl_command(stored, actual)
-    {
-        return true;
-    }
-    Version::with_patches().any(|(name, version)| match version.series_name() {
-        "6.2.3" => stored.replace("# Redis 6.2.3, ", &format!("# Redis {version}, ")) == actual,
-        "redis-7.2" | "redis-7.4" => {
-            let renumbered = stored.replace("7.2.6", &version.to_string());
-            renumbered.replace(" to redis-7.2", &format!(" to {name}")) == actual
-        }
-        _ => false,
-    })
 }

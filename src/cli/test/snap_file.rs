@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 
 use crate::cli::error::{CliError, CliResult, os_message};
 use crate::cli::output::{OutputFile, OutputKind};
-use sim_engine::invariants::migrate_violation_messages;
 
 /// Some editors put this at the start of a file.
 const BYTE_ORDER_MARK: char = '\u{feff}';
@@ -68,7 +67,7 @@ pub(super) fn read(path: &Path) -> CliResult<Option<StoredSnapshot>> {
     let revision = revision_text(&contents).map(str::parse).transpose();
     let revision =
         revision.map_err(|_| invalid("its model revision is not a number".to_owned()))?;
-    Ok(Some(StoredSnapshot { source, revision, text: migrate(&normalise(&text.to_string())) }))
+    Ok(Some(StoredSnapshot { source, revision, text: normalise(&text.to_string()) }))
 }
 
 fn parse(path: &Path, contents: &str) -> Result<insta::Snapshot, Box<dyn Error>> {
@@ -85,15 +84,6 @@ fn parse(path: &Path, contents: &str) -> Result<insta::Snapshot, Box<dyn Error>>
 fn revision_text(contents: &str) -> Option<&str> {
     let mut header = contents.lines().skip(1).map(str::trim).take_while(|line| *line != "---");
     header.find_map(|line| line.strip_prefix(REVISION_KEY)).map(str::trim)
-}
-
-/// Updates the wording of a final error. A title may quote the old wording, and must not change.
-fn migrate(text: &str) -> String {
-    let Some(start) = text.rfind("\nerror: invariant ") else {
-        return text.to_owned();
-    };
-    let (transcript, error) = text.split_at(start);
-    transcript.to_owned() + &migrate_violation_messages(error)
 }
 
 /// Creates the directory of a snapshot and checks that the file can be written.
@@ -133,16 +123,6 @@ pub(super) fn discard_pending(path: &Path) {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn former_violation_message_is_migrated_only_in_the_error() {
-        let former = "a shard keeps failing over after the last fault";
-        let start = format!("# {former}\n\nerror: invariant `convergence` was violated\n  at +6s:");
-        assert_eq!(
-            migrate(&format!("{start} {former} (7003)\n")),
-            format!("{start} a shard failed over repeatedly after the last fault (7003)\n")
-        );
-    }
 
     #[test]
     fn written_snapshots_round_trip_through_insta() {

@@ -18,9 +18,6 @@ use sim_store::resp::Reply;
 use sim_store::rng::Seed;
 use sim_store::time::Time;
 
-/// The model revision that added the warning about a script that ends before a fault is detected.
-const ENDS_UNDETECTED_SINCE: u32 = 4;
-
 /// The warnings from loading a scenario and from any number of its runs.
 #[derive(Debug)]
 pub struct ScenarioWarnings {
@@ -77,16 +74,10 @@ impl ScenarioWarnings {
         warnings
     }
 
-    /// Returns true if a warning was already given at this model revision. Later warnings must not
-    /// fail a stored snapshot that still matches.
+    /// Returns the number of warnings that the script ends before a fault is detected.
     #[must_use]
-    pub fn any_existed_at(&self, revision: Option<u32>) -> bool {
-        let knows_all = revision.unwrap_or(0) >= ENDS_UNDETECTED_SINCE;
-        !self.before_run.is_empty()
-            || self
-                .of_runs
-                .values()
-                .any(|(_, warning)| knows_all || warning.message != ENDS_UNDETECTED)
+    pub fn undetected_fault_count(&self) -> usize {
+        self.of_runs.values().filter(|(_, warning)| warning.message == ENDS_UNDETECTED).count()
     }
 
     /// Returns the message with which the scenario fails, if it has warnings and they are denied.
