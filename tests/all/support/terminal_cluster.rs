@@ -3,14 +3,15 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use sim_engine::admin::Shell;
-use sim_engine::admin::tools::{Invocation, Status, Tools};
+use sim_engine::admin::tools::{Invocation, Status, ToolNo};
 use sim_engine::network::NodeNo;
+use sim_engine::stage::Stage;
 use sim_engine::world::{ClientEvent, FaultError, NodeSetup, Setup, World};
 use sim_node::config::Config;
 use sim_store::resp::{Args, Reply, args};
 use sim_store::rng::Seed;
 use sim_store::slot::{SLOTS, Slot, SlotSet};
-use sim_store::time::{Millis, Span};
+use sim_store::time::{Millis, Span, Time};
 
 use super::toy_cluster::{ToyCluster, ToyNode, Typed};
 
@@ -20,10 +21,15 @@ const SEEDS: u64 = 4_000;
 /// The virtual time limit for one redis-cli run.
 const TIMEOUT: Span = Span::secs(600);
 
+/// Runs until a tool exits or blocks on input, or until `limit`. Returns its status.
+pub fn run_tool(stage: &mut Stage, tool: ToolNo, limit: Time) -> Status {
+    while stage.tools.status(tool) == Status::Running && stage.step(limit).unwrap() {}
+    stage.tools.status(tool)
+}
+
 /// A simulated cluster and a terminal for running redis-cli against it.
 pub struct TerminalCluster {
-    pub world: World,
-    pub tools: Tools,
+    pub stage: Stage,
     addresses: Vec<(IpAddr, u16)>,
 }
 
@@ -35,7 +41,7 @@ impl TerminalCluster {
         let start = healthy.as_ref().unwrap_or(toy);
         let mut cluster = TerminalCluster::new(start, seed, cli_seed);
         for number in 0..toy.nodes.len() {
-            let started = cluster.world.start(NodeNo(number as u32));
+            let started = cluster.stage.world.start(NodeNo(number as u32));
             // If the recording repeats an address, the duplicate node fails to start, which is
             // harmless.
             assert!(matches!(started, Ok(()) | Err(FaultError::AddressInUse)), "{started:?}");
@@ -52,7 +58,7 @@ impl TerminalCluster {
                 cluster.call_ok(number, &[args(["CONFIG", "SET", "requirepass", password])]);
             }
             if !node.alive {
-                cluster.world.kill(NodeNo(number as u32)).unwrap();
+                cluster.stage.world.kill(NodeNo(number as u32)).unwrap();
             }
         }
         if toy.nodes.iter().any(|node| !node.alive) {
@@ -82,12 +88,12 @@ impl TerminalCluster {
             setup
         });
         let world = World::new(Setup::new(Seed(seed), setups.collect()));
-        TerminalCluster { world, tools: Tools::new(Seed(cli_seed)), addresses }
+        TerminalCluster { stage: Stage::from_world(world, Seed(cli_seed)), addresses }
     }
 
     pub fn run(&mut self, span: Span) {
-        let until = self.world.now() + span;
-        self.tools.run_until(&mut self.world, until).unwrap();
+        let until = self.stage.world.now() + span;
+        self.stage.run_until(until).unwrap();
     }
 
     /// Returns the addresses of a node's peers in CLUSTER NODES order.
@@ -102,14 +108,14 @@ impl TerminalCluster {
     /// Sends commands to a node without following redirections.
     pub fn call(&mut self, number: usize, commands: &[Args]) -> Vec<Reply> {
         let (ip, port) = self.addresses[number];
-        let client = self.world.client_connect(ip, port);
+        let client = self.stage.world.client_connect(ip, port);
         for command in commands {
-            self.world.client_send(client, command.clone());
+            self.stage.world.client_send(client, command.clone());
         }
         let mut replies = Vec::new();
         while replies.len() < commands.len() {
             self.run(Span::millis(1));
-            while let Some(event) = self.world.client_take(client) {
+            while let Some(event) = self.stage.world.client_take(client) {
                 match event {
                     ClientEvent::Reply(reply) => replies.push(reply),
                     ClientEvent::Connected => {}
@@ -117,7 +123,7 @@ impl TerminalCluster {
                 }
             }
         }
-        self.world.client_close(client);
+        self.stage.world.client_close(client);
         replies
     }
 
@@ -190,11 +196,11 @@ impl TerminalCluster {
         let typed = String::from_utf8(text).unwrap().lines().map(str::to_owned).collect();
         let invocation =
             Invocation { words: words.to_vec(), shell: shell.clone(), typed, dies_after: None };
-        let tool = self.tools.start(&mut self.world, invocation);
-        self.tools.end_input(&mut self.world, tool);
-        let limit = self.world.now() + TIMEOUT;
-        let status = self.tools.run_tool(&mut self.world, tool, limit).unwrap();
-        let text = self.tools.printed(tool, |printed| {
+        let tool = self.stage.tools.start(&mut self.stage.world, invocation);
+        self.stage.tools.end_input(&mut self.stage.world, tool);
+        let limit = self.stage.world.now() + TIMEOUT;
+        let status = run_tool(&mut self.stage, tool, limit);
+        let text = self.stage.tools.printed(tool, |printed| {
             printed.iter().map(|piece| String::from_utf8_lossy(&piece.text)).collect::<String>()
         });
         match status {
@@ -234,7 +240,7 @@ pub fn seed_for_order(toy: &ToyCluster) -> u64 {
     minimal.nodes[reference].peers.clone_from(&known);
     let has_order = |seed: &u64| {
         let mut cluster = TerminalCluster::new(&minimal, *seed, 1);
-        cluster.world.start(NodeNo(reference as u32)).unwrap();
+        cluster.stage.world.start(NodeNo(reference as u32)).unwrap();
         cluster.run(Span::millis(20));
         let mut order = cluster.order(reference);
         order.retain(|place| known.contains(place));

@@ -82,8 +82,6 @@ pub(crate) struct OpenClients {
     /// The event to record as the cause of client actions, and when it was set. It expires when
     /// time advances.
     reason: (Time, EventId),
-    /// The total number of client events.
-    events: u64,
 }
 
 #[derive(Debug, Clone)]
@@ -288,17 +286,6 @@ impl<P: Program> World<P> {
         !self.clients.notifications.is_empty()
     }
 
-    /// Removes and returns the next event of a redis-cli client, leaving other events queued.
-    pub(crate) fn take_tool_notification(&mut self) -> Option<(ToolNo, ClientNotification)> {
-        for (index, &(owner, _)) in self.clients.notifications.iter().enumerate() {
-            if let ClientOwner::Tool(tool) = owner {
-                let (_, notification) = self.clients.notifications.remove(index)?;
-                return Some((tool, notification));
-            }
-        }
-        None
-    }
-
     /// Runs until a `ClientOwner` has an event or a node emits a notice. View changes do not count.
     /// If neither happens, advances the clock to `limit` and returns false.
     ///
@@ -332,25 +319,9 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Runs until any client receives an event. If no client does, advances the clock to `limit`
-    /// and returns false. This is intended for callers that do not use a `Stage`.
-    ///
-    /// # Errors
-    /// Returns an error if the event budget is exhausted.
-    pub fn run_until_client_event(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
-        let before = self.clients.events;
-        while self.step_or_advance(limit)? {
-            if self.clients.events != before {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
     /// Queues an event in a client's mailbox, or for the owner of its connection.
     pub(super) fn client_event(&mut self, client: ClientNo, event: ClientEvent) {
         self.fingerprint.absorb_event(EventTag::Client, client.0);
-        self.clients.events += 1;
         if self.observers.wants.commands {
             self.record(RecordPayload::ClientHears { client, event: &event });
         }

@@ -4,6 +4,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::panic::catch_unwind;
 
+use crate::virtual_cluster::next_event;
 use sim_engine::world::{ClientEvent, NodeNo, Setup, World};
 use sim_node::bus::nodes_conf::FileText;
 use sim_node::config::{Config, Mode};
@@ -309,8 +310,8 @@ fn ask(world: &mut World, node: u32, words: &[&str]) -> Option<Reply> {
     let client = world.client_connect(LOCALHOST, 7_000 + node as u16);
     world.client_send(client, args(words.iter().copied()));
     let end = world.now() + Span::secs(1);
-    while world.run_until_client_event(end).ok()? {
-        if let Some(ClientEvent::Reply(reply)) = world.client_take(client) {
+    while let Some(event) = next_event(world, client, end).ok()? {
+        if let ClientEvent::Reply(reply) = event {
             return Some(reply);
         }
     }

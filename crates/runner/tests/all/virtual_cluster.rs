@@ -5,8 +5,8 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
 use sim_engine::world::{
-    ClientEvent, ClientNo, Formation, NodeNo, Observer, Record, RecordPayload, Setup, Site, Wants,
-    World,
+    BudgetSpent, ClientEvent, ClientNo, Formation, NodeNo, Observer, Record, RecordPayload, Setup,
+    Site, Wants, World,
 };
 use sim_node::config::Config;
 use sim_node::effect::Notice;
@@ -180,14 +180,7 @@ impl Cluster {
     /// Returns the client's next event, or `None` if there is none within `limit`.
     pub fn next(&mut self, client: ClientNo, limit: Span) -> Option<ClientEvent> {
         let end = self.world.now() + limit;
-        loop {
-            if let Some(event) = self.world.client_take(client) {
-                return Some(event);
-            }
-            if !self.world.run_until_client_event(end).expect("no budget is set") {
-                return None;
-            }
-        }
+        next_event(&mut self.world, client, end).expect("no budget is set")
     }
 
     /// Sends a command and waits for the reply.
@@ -236,5 +229,22 @@ impl Cluster {
     /// Returns the time of the first log line at or after `since` that contains `text`.
     pub fn logged_at(&self, node: u32, since: Time, text: &str) -> Option<Time> {
         self.lines_since(node, since).iter().find(|line| line.text.contains(text)).map(|l| l.at)
+    }
+}
+
+/// Runs until a client has an event, and takes it. Returns `None` once the clock reaches `end`.
+pub fn next_event(
+    world: &mut World,
+    client: ClientNo,
+    end: Time,
+) -> Result<Option<ClientEvent>, BudgetSpent> {
+    loop {
+        if let Some(event) = world.client_take(client) {
+            return Ok(Some(event));
+        }
+        if !world.step_until(end)? {
+            world.run_until(end)?;
+            return Ok(None);
+        }
     }
 }

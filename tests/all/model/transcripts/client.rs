@@ -114,8 +114,8 @@ fn ask_is_not_followed_18_3() {
 fn clusters_that_are_down_18_7() {
     let mut cluster = start(&layout(EVEN));
     // A node does not compute the cluster state during its first two seconds.
-    cluster.world.kill(NodeNo(4)).unwrap();
-    cluster.world.start(NodeNo(4)).unwrap();
+    cluster.stage.world.kill(NodeNo(4)).unwrap();
+    cluster.stage.world.start(NodeNo(4)).unwrap();
     cluster.run(Span::secs(1));
     assert_replays(
         &mut cluster,
@@ -174,7 +174,7 @@ fn nodes_that_are_gone_18_5() {
     // Until the failure is detected, the other nodes still redirect clients to the dead master.
     toy.at(21713).alive = true;
     let mut cluster = start(&toy);
-    cluster.world.kill(NodeNo(2)).unwrap();
+    cluster.stage.world.kill(NodeNo(2)).unwrap();
     assert_replays(
         &mut cluster,
         &["cli-c-redirect-to-dead-node", "cli-c-interactive-redirect-to-dead-node"],
@@ -188,21 +188,21 @@ fn replay_with_kill(name: &str, restarts: bool) {
     let words = transcript.words.clone();
     let shell = transcript.shell.clone();
     let invocation = Invocation { words, shell, ..Invocation::default() };
-    let tool = cluster.tools.start(&mut cluster.world, invocation);
+    let tool = cluster.stage.tools.start(&mut cluster.stage.world, invocation);
     for line in ["ping", "get k2", "quit"] {
         cluster.run(Span::secs(1));
-        assert!(matches!(cluster.tools.status(tool), Status::Asks { .. }));
-        cluster.tools.type_line(&mut cluster.world, tool, line);
+        assert!(matches!(cluster.stage.tools.status(tool), Status::Asks { .. }));
+        cluster.stage.tools.type_line(&mut cluster.stage.world, tool, line);
         cluster.run(Span::secs(1));
         if line == "ping" {
-            cluster.world.kill(NodeNo(1)).unwrap();
+            cluster.stage.world.kill(NodeNo(1)).unwrap();
             if restarts {
-                cluster.world.start(NodeNo(1)).unwrap();
+                cluster.stage.world.start(NodeNo(1)).unwrap();
                 cluster.run(Span::secs(5));
             }
         }
     }
-    let text = cluster.tools.printed(tool, |printed| {
+    let text = cluster.stage.tools.printed(tool, |printed| {
         printed.iter().map(|piece| String::from_utf8_lossy(&piece.text)).collect::<String>()
     });
     compare_texts(name, &text, &transcript);
@@ -225,19 +225,19 @@ fn connection_lost_during_a_command_exits_18_5() {
     let words = transcript.words.clone();
     let shell = transcript.shell.clone();
     let invocation = Invocation { words, shell, ..Invocation::default() };
-    let tool = cluster.tools.start(&mut cluster.world, invocation);
+    let tool = cluster.stage.tools.start(&mut cluster.stage.world, invocation);
     cluster.run(Span::secs(60));
     assert!(
-        !matches!(cluster.tools.status(tool), Status::Ended(_)),
+        !matches!(cluster.stage.tools.status(tool), Status::Ended(_)),
         "redis-cli should still be blocked"
     );
-    cluster.world.kill(NodeNo(0)).unwrap();
+    cluster.stage.world.kill(NodeNo(0)).unwrap();
     cluster.run(Span::secs(1));
-    let Status::Ended(code) = cluster.tools.status(tool) else {
+    let Status::Ended(code) = cluster.stage.tools.status(tool) else {
         panic!("redis-cli should have exited")
     };
     assert_eq!(code.0, transcript.exit);
-    let text = cluster.tools.printed(tool, |printed| {
+    let text = cluster.stage.tools.printed(tool, |printed| {
         printed.iter().map(|piece| String::from_utf8_lossy(&piece.text)).collect::<String>()
     });
     compare_texts(name, &text, &transcript);

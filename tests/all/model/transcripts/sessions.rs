@@ -7,9 +7,10 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use sim_engine::admin::tools::{Invocation, Status, Tools};
+use sim_engine::admin::tools::{Invocation, Status};
 use sim_engine::admin::{ExitCode, Shell, split_args};
 use sim_engine::network::NodeNo;
+use sim_engine::stage::Stage;
 use sim_engine::world::{NodeSetup, ProcessStatus, Setup, World};
 use sim_node::config::{Config, Mode};
 use sim_store::resp::args;
@@ -21,6 +22,7 @@ use sim_store::time::{Span, Time, Wall};
 use crate::common;
 use crate::support::masking::sort_by_address;
 use crate::support::size::sample;
+use crate::support::terminal_cluster::run_tool;
 
 /// A recorded command and its output.
 struct Section {
@@ -53,8 +55,7 @@ fn sections(version: &str) -> Vec<Section> {
 
 /// Simulated servers with the same node IDs as the recorded ones.
 struct Session {
-    world: World,
-    tools: Tools,
+    stage: Stage,
     first_port: u16,
     start: Time,
 }
@@ -79,20 +80,20 @@ impl Session {
         for node in 0..6 {
             world.start(NodeNo(node)).unwrap();
         }
-        let mut tools = Tools::new(Seed(cli_seed));
+        let mut stage = Stage::from_world(world, Seed(cli_seed));
         if let Release::Valkey(..) = version.release() {
             // All Valkey sessions were recorded with valkey-cli 8.1.8.
-            tools.install(Release::Valkey(8, 1, 8));
+            stage.tools.install(Release::Valkey(8, 1, 8));
         }
-        let start = world.now() + Span::millis(600);
-        let mut session = Session { world, tools, first_port, start };
+        let start = stage.now() + Span::millis(600);
+        let mut session = Session { stage, first_port, start };
         session.run_until(start);
         session
     }
 
     fn run_until(&mut self, time: Time) {
-        if time > self.world.now() {
-            self.tools.run_until(&mut self.world, time).unwrap();
+        if time > self.stage.world.now() {
+            self.stage.run_until(time).unwrap();
         }
     }
 
@@ -109,12 +110,12 @@ impl Session {
     fn run_tool(&mut self, words: Vec<String>) -> (String, u8) {
         let shell = Shell::default();
         let invocation = Invocation { words, shell, ..Invocation::default() };
-        let tool = self.tools.start(&mut self.world, invocation);
-        self.tools.end_input(&mut self.world, tool);
-        let limit = self.world.now() + Span::secs(60);
-        let status = self.tools.run_tool(&mut self.world, tool, limit).unwrap();
+        let tool = self.stage.tools.start(&mut self.stage.world, invocation);
+        self.stage.tools.end_input(&mut self.stage.world, tool);
+        let limit = self.stage.world.now() + Span::secs(60);
+        let status = run_tool(&mut self.stage, tool, limit);
         let Status::Ended(ExitCode(exit)) = status else { panic!("{status:?}") };
-        let text = self.tools.printed(tool, |printed| {
+        let text = self.stage.tools.printed(tool, |printed| {
             printed.iter().map(|piece| String::from_utf8_lossy(&piece.text)).collect()
         });
         (text, exit)
@@ -125,7 +126,7 @@ impl Session {
         let port = || note.rsplit(' ').next().unwrap().parse().unwrap();
         if note.starts_with("kill -9 of ") {
             let victim: u16 = port();
-            self.world.kill(self.node(victim)).unwrap();
+            self.stage.world.kill(self.node(victim)).unwrap();
             let gone = format!("127.0.0.1:{victim}@{} master,fail", victim + 10_000);
             self.wait_for("cluster nodes", |text| {
                 text.lines().any(|line| line.contains(&gone) && line.ends_with("disconnected"))
@@ -134,8 +135,8 @@ impl Session {
             self.wait_for("info replication", |text| !text.contains("master_link_status:down"));
             self.wait_for("info replication", |text| !text.contains("state=wait_bgsave"));
         } else if note.starts_with("restart of ") || note.starts_with("start of ") {
-            self.world.start(self.node(port())).unwrap();
-            let ready = self.world.now() + Span::millis(500);
+            self.stage.world.start(self.node(port())).unwrap();
+            let ready = self.stage.world.now() + Span::millis(500);
             self.run_until(ready);
         } else if note.starts_with("keys ") {
             self.fill();
@@ -145,10 +146,10 @@ impl Session {
     /// Waits until the reply of every running node satisfies `is_ready`.
     fn wait_for(&mut self, command: &str, is_ready: impl Fn(&str) -> bool) {
         for port in self.first_port..self.first_port + 6 {
-            while self.world.status(self.node(port)) == ProcessStatus::Running
+            while self.stage.world.status(self.node(port)) == ProcessStatus::Running
                 && !is_ready(&self.redis_cli(&format!("-p {port} {command}")))
             {
-                let next = self.world.now() + Span::millis(100);
+                let next = self.stage.world.now() + Span::millis(100);
                 self.run_until(next);
             }
         }
@@ -157,14 +158,14 @@ impl Session {
     /// Sends every key to every node, so that each is stored by its slot owner.
     fn fill(&mut self) {
         for port in self.first_port..self.first_port + 6 {
-            let client = self.world.client_connect([127, 0, 0, 1].into(), port);
+            let client = self.stage.world.client_connect([127, 0, 0, 1].into(), port);
             for number in 0..3_000 {
                 let set = args(["SET", &format!("key:{number}"), "x"]);
-                self.world.client_send(client, set);
+                self.stage.world.client_send(client, set);
             }
-            let end = self.world.now() + Span::millis(50);
+            let end = self.stage.world.now() + Span::millis(50);
             self.run_until(end);
-            self.world.client_close(client);
+            self.stage.world.client_close(client);
         }
     }
 
@@ -176,7 +177,7 @@ impl Session {
             self.run_until(at);
             self.apply_note(&section.text);
             // Shift the remaining sections by however long the action took.
-            let late = self.world.now().since(at);
+            let late = self.stage.world.now().since(at);
             self.start += late;
             return None;
         }
@@ -202,7 +203,7 @@ impl Session {
             }
         };
         if words.starts_with("nodes.conf") {
-            return self.world.nodes_conf(self.node(port));
+            return self.stage.world.nodes_conf(self.node(port));
         }
         Some(self.redis_cli(&format!("-p {port} {}", words.to_lowercase())))
     }
@@ -434,7 +435,8 @@ fn resp3_output_matches_each_cli_version() {
         world.start(NodeNo(0)).unwrap();
         let start = world.now() + Span::secs(1);
         world.run_until(start).unwrap();
-        let mut session = Session { world, tools: Tools::new(Seed(1)), first_port: PORT, start };
+        let stage = Stage::from_world(world, Seed(1));
+        let mut session = Session { stage, first_port: PORT, start };
         let mut replayed = String::new();
         for command in recording.lines().filter_map(|line| line.strip_prefix("$ ")) {
             let words = split_args(command.as_bytes()).unwrap();

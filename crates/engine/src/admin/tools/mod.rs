@@ -9,7 +9,6 @@ mod directories;
 mod journal;
 mod keepalive;
 mod mailbox;
-mod standalone;
 mod stdin;
 mod tool;
 mod transport;

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::network::NodeNo;
-use crate::world::{Program, Setup, World};
+use crate::world::{ClientOwner, Program, Setup, World};
 use sim_node::config::Config;
 use sim_node::effect::{Ctx, Effect, Input};
 use sim_node::process::{Boot, Death};
@@ -80,7 +80,29 @@ impl ToolHarness {
     /// Runs a tool for up to a minute of virtual time.
     fn run(&mut self, tool: ToolNo) -> Status {
         let limit = self.world.now() + Span::secs(60);
-        self.tools.run_tool(&mut self.world, tool, limit).unwrap()
+        self.run_tool(tool, limit)
+    }
+
+    /// Runs until a tool exits or blocks on input, or until `limit`.
+    fn run_tool(&mut self, tool: ToolNo, limit: Time) -> Status {
+        while self.tools.status(tool) == Status::Running && self.step(limit) {}
+        self.tools.status(tool)
+    }
+
+    fn run_until(&mut self, time: Time) {
+        while self.step(time) {}
+    }
+
+    /// Like `Stage::step`, which cannot be used because a `Stage` only runs Redis.
+    fn step(&mut self, limit: Time) -> bool {
+        let wakeup = self.tools.next_wake().filter(|&wakeup| wakeup <= limit);
+        let had_event = self.world.step_or_advance(wakeup.unwrap_or(limit)).unwrap();
+        while let Some((owner, notification)) = self.world.take_notification() {
+            let ClientOwner::Tool(tool) = owner else { panic!("unexpected client: {owner:?}") };
+            self.tools.deliver(tool, notification);
+        }
+        self.tools.advance(&mut self.world);
+        had_event || wakeup.is_some()
     }
 
     fn text(&self, tool: ToolNo) -> String {
@@ -123,7 +145,7 @@ fn repl_echoes_input_and_prompts_again_18_4() {
     let question = "127.0.0.1:7000> ".to_owned();
     // The second server redirects to itself, so the client loops forever without prompting.
     let limit = harness.world.now() + Span::secs(1);
-    assert_eq!(harness.tools.run_tool(&mut harness.world, tool, limit).unwrap(), Status::Running);
+    assert_eq!(harness.run_tool(tool, limit), Status::Running);
     harness.tools.interrupt(&mut harness.world, tool);
     assert_eq!(harness.tools.status(tool), Status::Interrupted);
 
@@ -146,7 +168,7 @@ fn slow_commands_print_elapsed_time_18_4() {
     let mut harness = ToolHarness::new();
     let tool = harness.start("-p 7000", &["silence"], None);
     let later = harness.world.now() + Span::millis(1_230);
-    harness.tools.run_until(&mut harness.world, later).unwrap();
+    harness.run_until(later);
     assert_eq!(harness.tools.status(tool), Status::Running);
     harness.world.kill(NodeNo(0)).unwrap();
     let question = "not connected> ".to_owned();
@@ -257,10 +279,10 @@ fn after_a_power_failure(words: &str, typed: &[&str], back_after: Option<Span>) 
     let mut harness = ToolHarness::new();
     let tool = harness.start(words, typed, None);
     let later = harness.world.now() + Span::secs(1);
-    harness.tools.run_until(&mut harness.world, later).unwrap();
+    harness.run_until(later);
     harness.world.power_off(NodeNo(0)).unwrap();
     if let Some(span) = back_after {
-        harness.tools.run_until(&mut harness.world, later + span).unwrap();
+        harness.run_until(later + span);
         harness.world.start(NodeNo(0)).unwrap();
     }
     assert_ne!(harness.run(tool), Status::Running);
@@ -314,9 +336,9 @@ fn lost_idle_connection_is_detected_at_next_command_18_5() {
         harness.run(tool);
         end(&mut harness.world);
         let later = harness.world.now() + Span::secs(60);
-        harness.tools.run_until(&mut harness.world, later).unwrap();
+        harness.run_until(later);
         harness.world.start(NodeNo(0)).unwrap();
-        harness.tools.run_until(&mut harness.world, later + Span::secs(1)).unwrap();
+        harness.run_until(later + Span::secs(1));
         harness.tools.type_line(&mut harness.world, tool, "again");
         let status = harness.run(tool);
         let text = harness.text(tool);

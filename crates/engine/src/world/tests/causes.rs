@@ -118,8 +118,7 @@ fn reply_is_cause_of_next_client_action() {
     harness.run(Span::millis(5));
     assert!(harness.world.client_take(client).is_some());
     harness.world.client_send(client, words("ping"));
-    harness.world.run_until_client_event(harness.world.now() + Span::secs(1)).unwrap();
-    assert!(harness.world.client_take(client).is_some());
+    assert!(harness.next_event(client, harness.world.now() + Span::secs(1)).is_some());
     let reply_event = harness.world.reason();
     harness.run(Span::secs(1));
     assert_eq!(

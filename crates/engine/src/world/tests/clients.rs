@@ -10,8 +10,7 @@ use sim_store::time::{Span, Time};
 fn connect_to_closed_port_is_refused() {
     let mut harness = WorldHarness::new(1);
     let client = harness.world.client_connect(LOCALHOST, 7009);
-    assert_eq!(harness.world.run_until_client_event(Time(u64::MAX)), Ok(true));
-    assert_eq!(harness.world.client_take(client), Some(ClientEvent::Refused));
+    assert_eq!(harness.next_event(client, Time(u64::MAX)), Some(ClientEvent::Refused));
     assert_eq!(harness.world.client_take(client), None);
 }
 
@@ -21,8 +20,8 @@ fn handshake_uses_its_own_latency() {
     setup.network.handshake = Some((Span::micros(6), Span::micros(14)));
     let mut harness = WorldHarness::with(setup);
     let begin = harness.world.now();
-    harness.world.client_connect(LOCALHOST, 7000);
-    assert_eq!(harness.world.run_until_client_event(Time(u64::MAX)), Ok(true));
+    let client = harness.world.client_connect(LOCALHOST, 7000);
+    assert!(harness.next_event(client, Time(u64::MAX)).is_some());
     let took = harness.world.now().since(begin);
     assert!((Span::micros(12)..=Span::micros(28)).contains(&took), "{took}");
 }
@@ -69,9 +68,11 @@ fn partitions_between_nodes_do_not_separate_clients() {
 }
 
 #[test]
-fn run_until_client_event_stops_at_limit() {
+fn waiting_for_an_idle_client_stops_at_limit() {
     let mut harness = WorldHarness::new(1);
+    let client = harness.world.client_connect(LOCALHOST, 7000);
+    assert!(harness.next_event(client, Time(u64::MAX)).is_some());
     let limit = harness.world.now() + Span::secs(2);
-    assert_eq!(harness.world.run_until_client_event(limit), Ok(false));
+    assert_eq!(harness.next_event(client, limit), None);
     assert_eq!(harness.world.now(), limit);
 }

@@ -261,6 +261,16 @@ impl WorldHarness {
             .expect("the event budget should be sufficient");
     }
 
+    /// Runs until a client has an event, and takes it. Returns `None` once the clock reaches `limit`.
+    pub(super) fn next_event(&mut self, client: ClientNo, limit: Time) -> Option<ClientEvent> {
+        while self.world.step_or_advance(limit).unwrap() {
+            if let Some(event) = self.world.client_take(client) {
+                return Some(event);
+            }
+        }
+        None
+    }
+
     /// Sends a command without waiting for the reply.
     pub(super) fn send(&mut self, node: u32, words: &str) {
         self.world.client_send(self.clients[node as usize], args(words.split(' ')));
