@@ -219,3 +219,14 @@ mod wall_clock {
         assert_error(&retry.receive(), "ERR the watch was interrupted");
     }
 }
+
+#[test]
+fn steps_read_the_log_files() {
+    let mut served = serve(&[]);
+    let port = served.port;
+    for command in [format!("docker logs {port}"), format!("cat {port}/redis.log")] {
+        let reply = served.sim(&format!("{command} | grep Ready"));
+        assert!(reply.text().unwrap().contains("Ready to accept connections"), "{reply:?}");
+    }
+    assert_replays(&mut served, Ending::Done);
+}

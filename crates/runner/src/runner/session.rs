@@ -25,7 +25,7 @@ use crate::runner::interpreter::WatchedCondition;
 use crate::runner::record::{Silence, Sink};
 use crate::runner::session::action_log::ActionLog;
 use crate::runner::session::export::{DoneStep, seconds};
-use crate::runner::session::log_files::LogFiles;
+pub(super) use crate::runner::session::log_files::LogFiles;
 use crate::runner::{Halt, Options, RunResult, Runner, Suspended};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::Stage;
@@ -182,6 +182,7 @@ impl<'a> LiveSession<'a> {
             Err(Halt::Failed(_, diagnostic)) => Some(diagnostic),
             Err(Halt::TimeUp) => Some(runner.script.limit_reached(&plan)),
         };
+        runner.logs.borrow_mut().session_files = Some(Rc::clone(&log_files));
         let run = runner.suspend();
         if let Some(failure) = failure {
             return Err(Box::new(Rejected { source: plan.source, diagnostics: vec![failure] }));

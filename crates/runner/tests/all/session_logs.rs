@@ -39,3 +39,16 @@ fn a_kept_log_equals_the_log_of_a_replay() {
         assert_eq!(session.log_file(NodeNo(node)), Some(printed.0));
     }
 }
+
+#[test]
+fn a_log_that_is_no_longer_kept_is_refused_with_the_reason() {
+    let cluster = format!("{CLUSTER}config.loglevel = 'debug'");
+    let load = |text: &str| sim_scenario::load("session", text.as_bytes(), &[]);
+    let file = sim_scenario::parse("session", cluster.as_bytes(), &[]).unwrap();
+    let mut session = LiveSession::begin(&file, &load).unwrap();
+    while session.log_file(NodeNo(0)).is_some() {
+        session.step("wait 1m").unwrap();
+    }
+    let error = session.step("docker logs 7002 | grep Ready").unwrap_err();
+    assert!(error.message.starts_with("the logs have exceeded the 8 MB"), "{error}");
+}

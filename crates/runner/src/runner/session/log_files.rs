@@ -1,9 +1,11 @@
 //! Keeps the log files of a session's nodes, so that reading one needs no replay.
 
 use crate::runner::record::LogLine;
-use crate::runner::session::LiveSession;
+use crate::runner::session::{LiveSession, StepError};
+use crate::runner::simulator::shows_log_file;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Observer, Record, RecordPayload, Wants};
+use sim_scenario::step::Step;
 use sim_store::id::Ids;
 use sim_store::text::log::Level;
 
@@ -12,9 +14,20 @@ const LOG_BYTES_MAX: usize = 8 << 20;
 
 /// The text of each node's log. All of it is dropped once it exceeds [`LOG_BYTES_MAX`].
 #[derive(Debug, Default)]
-pub(super) struct LogFiles {
+pub(in crate::runner) struct LogFiles {
     texts: Vec<String>,
     bytes: usize,
+}
+
+impl LogFiles {
+    /// Returns a node's log, unless it is empty or has been dropped.
+    pub(in crate::runner) fn text(&self, node: NodeNo) -> Option<String> {
+        self.texts.get(node.index()).filter(|text| !text.is_empty()).cloned()
+    }
+
+    fn is_over_limit(&self) -> bool {
+        self.bytes > LOG_BYTES_MAX
+    }
 }
 
 impl Observer for LogFiles {
@@ -25,7 +38,7 @@ impl Observer for LogFiles {
 
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
         let RecordPayload::Log { node, pid, wall, level, role, text } = record.what else { return };
-        if self.bytes > LOG_BYTES_MAX {
+        if self.is_over_limit() {
             return self.texts.clear();
         }
         let line = format!("{}\n", LogLine { node, pid, role, wall, level, text: text.to_owned() });
@@ -40,6 +53,18 @@ impl LiveSession<'_> {
     /// have grown so large that only a [replay](LiveSession::replay_plan) can produce them.
     #[must_use]
     pub fn log_file(&self, node: NodeNo) -> Option<String> {
-        self.log_files.borrow().texts.get(node.index()).filter(|text| !text.is_empty()).cloned()
+        self.log_files.borrow().text(node)
+    }
+
+    /// Refuses a step that prints a log file, if the session no longer keeps the logs.
+    pub(super) fn check_log_is_kept(&self, step: &Step) -> Result<(), StepError> {
+        if !shows_log_file(step) || !self.log_files.borrow().is_over_limit() {
+            return Ok(());
+        }
+        Err(StepError::invalid(&format!(
+            "the logs have exceeded the {} MB that a session keeps (`SIM LOG NODE` replays the \
+             session to show one)",
+            LOG_BYTES_MAX >> 20
+        )))
     }
 }

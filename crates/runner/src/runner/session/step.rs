@@ -251,6 +251,7 @@ impl LiveSession<'_> {
 
         let lines = step.lines();
         let step = self.with_variables(&plan, step)?;
+        self.check_log_is_kept(&step.step)?;
         Ok(ParsedStep { lines, plan, step })
     }
 

@@ -143,6 +143,9 @@ impl<'a> Backend<'a> for Runner<'a> {
             NodeFile::Nodes => self.stage.world.nodes_conf(node),
             NodeFile::Log => {
                 let logs = self.logs.borrow();
+                if let Some(files) = &logs.session_files {
+                    return files.borrow().text(node);
+                }
                 let text: String = logs.all_of(node).map(|line| format!("{line}\n")).collect();
                 (!text.is_empty()).then_some(text)
             }

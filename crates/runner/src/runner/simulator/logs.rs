@@ -7,6 +7,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use crate::runner::record::LogLine;
+use crate::runner::session::LogFiles;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Observer, Record, RecordPayload, Wants};
 use sim_scenario::files::NodeFile;
@@ -24,6 +25,8 @@ pub(crate) struct LogStore {
     /// The index of the current step.
     step_index: usize,
     is_unsubscribed: bool,
+    /// The log files of a session, whose steps are not known in advance.
+    pub(in crate::runner) session_files: Option<Rc<RefCell<LogFiles>>>,
 }
 
 /// The retained part of one node's log.
@@ -91,7 +94,7 @@ impl LogStore {
             }
         }
 
-        LogStore { logs, fresh: live.then(Vec::new), step_index: 0, is_unsubscribed: false }
+        LogStore { logs, fresh: live.then(Vec::new), ..LogStore::default() }
     }
 
     /// Retains every line, for a run whose steps are not known in advance.

@@ -297,9 +297,13 @@ impl<'a> Runner<'a> {
 /// Returns true if a step prints a node's log file. A later step may check that output, so logs
 /// must be collected.
 fn shows_a_log_file(plan: &Plan) -> bool {
-    plan.steps.iter().any(|planned| match &planned.step {
+    plan.steps.iter().any(|planned| shows_log_file(&planned.step))
+}
+
+pub(super) fn shows_log_file(step: &Step) -> bool {
+    match step {
         Step::Command(Command::Show(document)) => document.file == NodeFile::Log,
         Step::Command(Command::PipedLogs(..)) => true,
         _ => false,
-    })
+    }
 }
