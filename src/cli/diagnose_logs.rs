@@ -27,7 +27,6 @@ const SCENARIO: OutputKind = OutputKind {
 const EXPECTED: &str = "expected the output of `redis-cli cluster nodes`, the log of a Redis or \
                         Valkey cluster node, or `-` for standard input";
 
-const READ_BUFFER_BYTES: usize = 1 << 16;
 const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
 /// The number of lines that are sampled to recognise the log of another program.
 const SAMPLE_LINES: usize = 200;
@@ -138,8 +137,7 @@ fn read(args: &DiagnoseArgs) -> CliResult<(Option<LogReader>, Vec<NamedText>)> {
     for path in &args.files {
         let read_error =
             |error| CliError::Read { name: name(path), error, hint: EXPECTED.to_owned() };
-        let file = input::open(path).map_err(read_error)?;
-        let mut input = io::BufReader::with_capacity(READ_BUFFER_BYTES, file);
+        let mut input = input::open(path).map_err(read_error)?;
         let content =
             reader.read(&name(path), &mut input, BYTES_MAX as usize).map_err(read_error)?;
 

@@ -18,6 +18,7 @@ use same_file::Handle;
 use crate::cli::error::os_message;
 use sim_scenario::FileSource;
 use sim_scenario::plan::recording;
+use sim_scenario::text;
 use sim_scenario::visible::Visible;
 
 /// The maximum size of an input file. Without a limit, reading a file such as `/dev/zero` would
@@ -63,6 +64,15 @@ pub(super) fn read(path: &Path) -> io::Result<Vec<u8>> {
         return Err(io::Error::other(format!("the file is larger than {limit} bytes")));
     }
     Ok(bytes)
+}
+
+/// Decodes a file that has no parser with diagnostics of its own. Any invalid byte is an error.
+pub(super) fn decode(bytes: &[u8]) -> io::Result<String> {
+    let (text, error) = text::decode_verbatim(bytes);
+    let Some(error) = error else { return Ok(text) };
+    let line = text[..error.span.start].matches('\n').count() + 1;
+    let message = format!("line {line}: {}; save it as UTF-8", error.message);
+    Err(io::Error::new(io::ErrorKind::InvalidData, message))
 }
 
 /// Returns true if this process has read the regular file at `path`, even if it was read through a

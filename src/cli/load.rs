@@ -74,7 +74,7 @@ fn explain_rejection(path: &Path, text: &[u8], mut rejected: Box<Rejected>) -> C
 fn runs_redis(text: &[u8]) -> bool {
     const PROGRAMS: [&str; 4] = ["redis-cli ", "redis-server ", "valkey-cli ", "valkey-server "];
 
-    String::from_utf8_lossy(text).lines().any(|line| {
+    draft::decode(text).lines().any(|line| {
         let command = line.trim_start_matches(['#', ' ', '\t']);
         // The stack trace of a crash report also has lines that start with the program.
         PROGRAMS.iter().any(|program| command.starts_with(program)) && !line.contains("[0x")
@@ -131,7 +131,7 @@ fn listing_hint(path: &Path) -> String {
 
 fn is_server_log(text: &[u8]) -> bool {
     // A scenario may quote log lines, but a log has no script.
-    sim_advice::incident::is_log(text) && !String::from_utf8_lossy(text).contains("steps")
+    sim_advice::incident::is_log(text) && !draft::decode(text).contains("steps")
 }
 
 /// Prints the notes and warnings of a scenario that runs on the model, on stderr.

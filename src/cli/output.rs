@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::input;
 use sim_fuzz::driver::atomic_file::{fill, replace, temporary};
+use sim_scenario::draft;
 
 /// The number of bytes read from each end of an existing file to recognise its kind.
 const EXCERPT_BYTES: u64 = 4 << 10;
@@ -119,7 +120,7 @@ fn excerpt(mut file: &File, length: u64) -> io::Result<String> {
     file.take(EXCERPT_BYTES).read_to_end(&mut bytes)?;
     file.seek(SeekFrom::Start(length.saturating_sub(EXCERPT_BYTES).max(EXCERPT_BYTES)))?;
     file.take(EXCERPT_BYTES).read_to_end(&mut bytes)?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    Ok(draft::decode(&bytes))
 }
 
 /// Checks that a directory for results is empty or does not exist.

@@ -184,7 +184,9 @@ fn open(path: &Path) -> CliResult<(OutputFile, Vec<Measurement>)> {
     if !file.has_previous() {
         return Ok((file, Vec::new()));
     }
-    let earlier = input::read(path).and_then(|bytes| Ok(Measurement::parse_all(&bytes)?));
+    let earlier = input::read(path)
+        .and_then(|bytes| input::decode(&bytes))
+        .and_then(|text| Ok(Measurement::parse_all(text.as_bytes())?));
     let hint = "repair or remove the file".to_owned();
     Ok((
         file,

@@ -18,7 +18,7 @@ pub fn cluster(name: &str, bytes: &[u8]) -> Result<ListedCluster, Box<Rejected>>
     read_all(&files, |texts| listing::read(texts[0].1))
 }
 
-/// Decodes a file that is in UTF-8, UTF-16 or a legacy encoding.
+/// Returns the text of [`text::decode`], for callers that tolerate encoding errors.
 #[must_use]
 pub fn decode(bytes: &[u8]) -> String {
     text::decode(bytes).0
@@ -28,30 +28,41 @@ pub fn decode(bytes: &[u8]) -> String {
 /// callback receives each file's text together with its offset in the combined source.
 ///
 /// # Errors
-/// Fails if the `read` callback fails.
+/// Fails if a file has no usable text, or if the `read` callback fails.
 pub fn read_all<T>(
     files: &[(String, Vec<u8>)],
     read: impl FnOnce(&[(usize, &str)]) -> Result<T, Vec<ListingError>>,
 ) -> Result<T, Box<Rejected>> {
-    let texts: Vec<String> = files.iter().map(|(_, bytes)| decode(bytes)).collect();
+    let texts: Vec<_> = files.iter().map(|(_, bytes)| text::decode(bytes)).collect();
 
     // Combine the files into one source, in which the first is the main file.
     let mut source = Source::new("", "");
     let mut texts_with_offsets = Vec::new();
-    for ((name, _), text) in files.iter().zip(&texts) {
+    let mut encoding_errors = Vec::new();
+    for ((name, _), (text, encoding_error)) in files.iter().zip(&texts) {
+        let mut offset = 0;
         if texts_with_offsets.is_empty() {
             source = Source::new(name, text);
-            texts_with_offsets.push((0, text.as_str()));
         } else {
-            let offset = source.add(name, text);
-            texts_with_offsets.push((offset, text.as_str()));
+            offset = source.add(name, text);
+        }
+        texts_with_offsets.push((offset, text.as_str()));
+
+        if let Some(mut error) = encoding_error.clone() {
+            error.span = offset + error.span.start..offset + error.span.end;
+            if text.is_empty() {
+                return reject(source, vec![error]);
+            }
+            encoding_errors.push(error);
         }
     }
 
     read(&texts_with_offsets).or_else(|errors| {
         // Offsets are relative to the start of the first file.
         let start_of_source = Located { span: 0..0, value: String::new() };
-        reject(source, listing_mistakes(&start_of_source, errors))
+        // Invalid bytes are harmless in the text around a listing, but may be why it was rejected.
+        encoding_errors.extend(listing_mistakes(&start_of_source, errors));
+        reject(source, encoding_errors)
     })
 }
 

@@ -39,7 +39,7 @@ pub mod step_lines;
 pub mod steps_only;
 pub mod suggest;
 pub mod template;
-mod text;
+pub mod text;
 mod tree;
 pub mod units;
 pub mod visible;

@@ -1,93 +1,39 @@
-//! Decodes files in UTF-8 or UTF-16, with or without a byte-order mark, and normalises their line
-//! endings.
+//! Decodes input as UTF-8, or as UTF-16 if it starts with that byte-order mark.
 
 use crate::diagnostic::Diagnostic;
 
-/// The characters for bytes 0x80 to 0x9f in Windows-1252. Every other byte maps to the Unicode code
-/// point with the same value.
-const WINDOWS_1252: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
+const SAVE_AS_UTF_8: &str = "save the file as UTF-8";
 
-/// Decodes a file and returns the text along with any encoding error. Line endings are normalised
-/// to LF or CRLF.
-pub(super) fn decode(bytes: &[u8]) -> (String, Option<Diagnostic>) {
-    let (text, error) = match bytes {
-        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => (String::new(), Some(utf_32())),
-        [0xff, 0xfe, rest @ ..] => utf_16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf_16(rest, u16::from_be_bytes),
-        // TOML starts with an ASCII character, so the position of the zero byte reveals the byte
-        // order.
-        [first, 0, ..] if *first != 0 => utf_16(bytes, u16::from_le_bytes),
-        [0, second, ..] if *second != 0 => utf_16(bytes, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] => utf_8(rest),
-        _ => utf_8(bytes),
-    };
+/// Like [`decode_verbatim`], and normalises line endings to LF or CRLF.
+#[must_use]
+pub fn decode(bytes: &[u8]) -> (String, Option<Diagnostic>) {
+    let (text, error) = decode_verbatim(bytes);
     (with_newlines(text), error)
 }
 
-/// Decodes UTF-16. Invalid input is replaced, and its first occurrence is reported.
-fn utf_16(bytes: &[u8], code_unit: fn([u8; 2]) -> u16) -> (String, Option<Diagnostic>) {
-    let (pairs, odd_byte) = bytes.as_chunks();
-    let mut text = String::with_capacity(pairs.len());
-    let mut first_invalid = None;
-    for decoded in char::decode_utf16(pairs.iter().map(|&pair| code_unit(pair))) {
-        if decoded.is_err() {
-            first_invalid.get_or_insert(text.len());
-        }
-        text.push(decoded.unwrap_or(char::REPLACEMENT_CHARACTER));
+/// Returns the text without its byte-order mark, and the first encoding error.
+///
+/// Invalid bytes become U+FFFD, so a caller can ignore the error where they may be harmless. If no
+/// part of the input is usable, the text is empty.
+#[must_use]
+pub fn decode_verbatim(bytes: &[u8]) -> (String, Option<Diagnostic>) {
+    let (text, encoding, has_errors) = encoding_rs::UTF_8.decode(bytes);
+
+    // Zero bytes are valid UTF-8, but a parser's error about them would not name the cause.
+    if text.chars().take(2).any(|c| c == '\0') {
+        let message = "the file is neither UTF-8 text nor UTF-16 with a byte-order mark";
+        let error = Diagnostic::new(message, 0..0, "found a zero byte at the start of the file");
+        return (String::new(), Some(error.hint(SAVE_AS_UTF_8)));
     }
-    if !odd_byte.is_empty() {
-        first_invalid.get_or_insert(text.len());
-        text.push(char::REPLACEMENT_CHARACTER);
+    if !has_errors {
+        return (text.into_owned(), None);
     }
 
-    let error = first_invalid.map(|offset| {
-        let span = offset..offset + char::REPLACEMENT_CHARACTER.len_utf8();
-        Diagnostic::new("the file is not valid UTF-16", span, "invalid character")
-            .hint("save the file as UTF-8")
-    });
-    (text, error)
-}
-
-fn utf_32() -> Diagnostic {
-    Diagnostic::new(
-        "UTF-32 is not supported",
-        0..0,
-        "the file starts with a UTF-32 byte-order mark",
-    )
-    .hint("save the file as UTF-8")
-}
-
-/// Decodes UTF-8. Invalid bytes fall back to Windows-1252, so that the error message shows the
-/// character the author most likely typed.
-fn utf_8(bytes: &[u8]) -> (String, Option<Diagnostic>) {
-    let mut text = String::with_capacity(bytes.len());
-    let mut error = None;
-    for chunk in bytes.utf8_chunks() {
-        text.push_str(chunk.valid());
-        for &byte in chunk.invalid() {
-            let at = text.len();
-            let c = windows_1252(byte);
-            text.push(c);
-            error.get_or_insert_with(|| not_utf_8(byte, c, at));
-        }
-    }
-    (text, error)
-}
-
-fn not_utf_8(byte: u8, c: char, at: usize) -> Diagnostic {
-    let label = format!("invalid byte {byte:#04x}");
-    let code_page = if c.is_control() {
-        "the file may be binary or use a legacy encoding".to_owned()
-    } else {
-        format!("the file may use a legacy encoding (in Windows-1252 this byte is `{c}`)")
-    };
-    Diagnostic::new("the file is not valid UTF-8", at..at + c.len_utf8(), label)
-        .hint(format!("{code_page}; save it as UTF-8"))
-}
-
-fn windows_1252(byte: u8) -> char {
-    let special = byte.checked_sub(0x80).and_then(|at| WINDOWS_1252.chars().nth(at.into()));
-    special.unwrap_or(char::from(byte))
+    let start = text.find(char::REPLACEMENT_CHARACTER).unwrap_or_default();
+    let span = start..start + char::REPLACEMENT_CHARACTER.len_utf8();
+    let message = format!("the file is not valid {}", encoding.name());
+    let error = Diagnostic::new(message, span, "invalid character").hint(SAVE_AS_UTF_8);
+    (text.into_owned(), Some(error))
 }
 
 /// Converts lone carriage returns, the line ending of classic Mac OS, to newlines. A lone carriage
@@ -115,11 +61,12 @@ mod tests {
     }
 
     #[test]
-    fn utf_8_and_utf_16_decode_with_or_without_a_bom() {
-        for text in [TEXT, &format!("\u{feff}{TEXT}")] {
-            assert_eq!(decode(text.as_bytes()), (TEXT.to_owned(), None));
-            assert_eq!(decode(&utf_16(u16::to_le_bytes, text)), (TEXT.to_owned(), None));
-            assert_eq!(decode(&utf_16(u16::to_be_bytes, text)), (TEXT.to_owned(), None));
+    fn utf_8_and_marked_utf_16_decode() {
+        let marked = format!("\u{feff}{TEXT}");
+        let little_endian = utf_16(u16::to_le_bytes, &marked);
+        let big_endian = utf_16(u16::to_be_bytes, &marked);
+        for bytes in [TEXT.as_bytes(), marked.as_bytes(), &little_endian, &big_endian] {
+            assert_eq!(decode(bytes), (TEXT.to_owned(), None));
         }
         assert_eq!(decode(b""), (String::new(), None));
     }
@@ -127,14 +74,26 @@ mod tests {
     #[test]
     fn invalid_encodings_are_reported_with_a_span() {
         let (text, error) = decode(b"# Gr\xf6\xdfe \x80\nseed = 7\n");
-        assert_eq!(text, "# Größe €\nseed = 7\n");
+        assert_eq!(text, "# Gr\u{fffd}\u{fffd}e \u{fffd}\nseed = 7\n");
         let error = error.unwrap();
-        assert_eq!((error.span, error.label.as_str()), (4..6, "invalid byte 0xf6"));
-        assert!(error.hint.unwrap().contains("Windows-1252 this byte is `ö`"));
+        assert_eq!((error.span, error.message.as_str()), (4..7, "the file is not valid UTF-8"));
+
         let mut damaged = utf_16(u16::to_le_bytes, "\u{feff}a = 1\n");
         damaged.extend([0x00, 0xd8, 0x0a, 0x00, 0x41]);
-        assert_eq!(decode(&damaged).1.unwrap().span, 6..9);
-        assert!(decode(b"\xff\xfe\0\0a\0\0\0").1.unwrap().message.contains("UTF-32"));
+        let error = decode(&damaged).1.unwrap();
+        assert_eq!((error.span, error.message.as_str()), (6..9, "the file is not valid UTF-16LE"));
+    }
+
+    #[test]
+    fn unmarked_utf_16_and_utf_32_have_no_usable_text() {
+        let little_endian = utf_16(u16::to_le_bytes, TEXT);
+        let big_endian = utf_16(u16::to_be_bytes, TEXT);
+        let utf_32: [&[u8]; 2] = [b"\xff\xfe\0\0a\0\0\0", b"\0\0\xfe\xff\0\0\0a"];
+        for bytes in [&little_endian, &big_endian, utf_32[0], utf_32[1]] {
+            let (text, error) = decode(bytes);
+            assert_eq!(text, "");
+            assert_eq!(error.unwrap().hint.as_deref(), Some(SAVE_AS_UTF_8));
+        }
     }
 
     #[test]

@@ -9,6 +9,7 @@ use crate::cli::input::{self, ScenarioFiles};
 use crate::cli::load;
 use sim_fuzz::profile::Profile;
 use sim_fuzz::{BaseScenario, InvalidBaseScenario, embed_files};
+use sim_scenario::draft;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 
@@ -92,7 +93,7 @@ fn with_assumptions(
     profile: &Profile,
 ) -> Vec<String> {
     let mut overrides = set.to_vec();
-    let table = String::from_utf8_lossy(text).parse::<toml::Table>();
+    let table = draft::decode(text).parse::<toml::Table>();
     if table.is_ok_and(|table| table.contains_key("cluster") && !table.contains_key("script")) {
         overrides.insert(0, "script.steps=[]".to_owned());
     }

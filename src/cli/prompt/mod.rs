@@ -7,11 +7,12 @@ mod replay;
 
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _};
 
-use crate::cli::error::CliResult;
+use crate::cli::error::{CliError, CliResult};
 use crate::cli::prompt::replay::Replay;
 pub(super) use crate::cli::prompt::replay::{PRESENT_MARKER, StepRefusal};
 use sim_runner::report::lesson::LessonWriter;
 use sim_scenario::plan::Plan;
+use sim_scenario::text;
 use sim_scenario::visible::Visible;
 use sim_store::time::{Span, Time};
 
@@ -162,7 +163,7 @@ pub(super) fn current_attempt(lines: &[String]) -> &[String] {
 }
 
 /// Prints a prompt and reads a line. Returns `None` at the end of the input.
-pub(super) fn read_line(prompt: &str, out: &mut dyn io::Write) -> io::Result<Option<String>> {
+pub(super) fn read_line(prompt: &str, out: &mut dyn io::Write) -> CliResult<Option<String>> {
     write!(out, "{prompt}")?;
     out.flush()?;
 
@@ -171,7 +172,13 @@ pub(super) fn read_line(prompt: &str, out: &mut dyn io::Write) -> io::Result<Opt
         writeln!(out)?;
         return Ok(None);
     }
-    let line = String::from_utf8_lossy(&bytes).trim().to_owned();
+    // Lines are split before they are decoded, which rules out UTF-16.
+    if bytes.contains(&0) && !io::stdin().is_terminal() {
+        writeln!(out)?;
+        let message = "standard input has a zero byte, so it is not UTF-8 text";
+        return Err(CliError::usage(message, "save the input as UTF-8"));
+    }
+    let line = text::decode_verbatim(&bytes).0.trim().to_owned();
     // A terminal has already echoed the line.
     if !io::stdin().is_terminal() {
         writeln!(out, "{}", Visible(&line))?;

@@ -10,6 +10,7 @@ use crate::cli::error::{CliError, CliResult};
 use crate::cli::input;
 use crate::cli::load::pipe_hint;
 use crate::cli::test::layout::{SCENARIOS, SNAPSHOTS};
+use sim_scenario::draft;
 
 /// The scenario files found under the paths given on the command line.
 #[derive(Debug, Default)]
@@ -98,7 +99,7 @@ fn may_be_scenario(path: &Path) -> bool {
         return false;
     }
     let bytes = input::read(path).unwrap_or_default();
-    let Ok(table) = toml::from_slice::<toml::Table>(&bytes) else { return true };
+    let Ok(table) = draft::decode(&bytes).parse::<toml::Table>() else { return true };
     let has = |key: &str| table.get(key).is_some_and(|value| value.is_table() || value.is_array());
     table.is_empty() || ["script", "steps", "cluster", "node"].into_iter().any(has)
 }

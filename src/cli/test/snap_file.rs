@@ -6,10 +6,9 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use crate::cli::error::{CliError, CliResult, os_message};
+use crate::cli::input;
 use crate::cli::output::{OutputFile, OutputKind};
 
-/// Some editors put this at the start of a file.
-const BYTE_ORDER_MARK: char = '\u{feff}';
 /// The key under `info`, which is the part of the header that insta leaves to its users.
 const REVISION_KEY: &str = "model_revision:";
 
@@ -30,7 +29,7 @@ pub(super) struct StoredSnapshot {
 }
 
 fn has_header(text: &str) -> bool {
-    text.trim_start_matches(BYTE_ORDER_MARK).lines().next() == Some("---")
+    text.lines().next() == Some("---")
 }
 
 /// Normalises line endings and trailing whitespace. Servers and some checkouts use CRLF, and
@@ -55,13 +54,14 @@ pub(super) fn read(path: &Path) -> CliResult<Option<StoredSnapshot>> {
         Err(error) => return Err(invalid(os_message(&error))),
     }
 
+    let bytes = fs::read(path).map_err(|error| invalid(os_message(&error)))?;
+    let contents = input::decode(&bytes).map_err(|error| invalid(error.to_string()))?;
     // insta would parse a file without a header as its legacy format.
-    let contents = fs::read_to_string(path).map_err(|error| invalid(os_message(&error)))?;
     if !has_header(&contents) {
         return Err(invalid("the first line is not `---`".to_owned()));
     }
 
-    let snapshot = parse(path, &contents).map_err(|error| invalid(error.to_string()))?;
+    let snapshot = parse(path, &bytes, &contents).map_err(|error| invalid(error.to_string()))?;
     let text = snapshot.as_text().ok_or_else(|| invalid("it is binary".to_owned()))?;
     let source = snapshot.metadata().source().unwrap_or_default().to_owned();
     let revision = revision_text(&contents).map(str::parse).transpose();
@@ -70,13 +70,13 @@ pub(super) fn read(path: &Path) -> CliResult<Option<StoredSnapshot>> {
     Ok(Some(StoredSnapshot { source, revision, text: normalise(&text.to_string()) }))
 }
 
-fn parse(path: &Path, contents: &str) -> Result<insta::Snapshot, Box<dyn Error>> {
-    let Some(unmarked) = contents.strip_prefix(BYTE_ORDER_MARK) else {
+fn parse(path: &Path, bytes: &[u8], contents: &str) -> Result<insta::Snapshot, Box<dyn Error>> {
+    if bytes == contents.as_bytes() {
         return insta::Snapshot::from_file(path);
-    };
-    // insta only parses files, and does not recognise a header after the mark.
+    }
+    // insta only parses files, and only in UTF-8 without a byte-order mark.
     let mut copy = tempfile::NamedTempFile::new()?;
-    copy.write_all(unmarked.as_bytes())?;
+    copy.write_all(contents.as_bytes())?;
     insta::Snapshot::from_file(copy.path())
 }
 

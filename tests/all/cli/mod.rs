@@ -1,6 +1,7 @@
 //! End-to-end tests of the command line: stdout, stderr and exit codes.
 
 mod aliases;
+mod encodings;
 mod file_access;
 mod flags;
 mod limits;

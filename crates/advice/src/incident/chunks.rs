@@ -32,11 +32,9 @@ impl LineChunks {
         let follows_cr = self.bytes.ends_with(b"\r");
         let has_end = self.fill(input)?;
 
-        // The zero bytes are those of UTF-16.
         let kind = match self.bytes[..] {
             [] => return Ok(None),
-            [0] => return Ok(Some(ChunkKind::Terminator)),
-            [b'\n'] | [0, b'\n'] if follows_cr => ChunkKind::Terminator,
+            [b'\n'] if follows_cr => ChunkKind::Terminator,
             _ if self.is_open => ChunkKind::Overflow,
             _ => ChunkKind::Line,
         };
@@ -69,10 +67,6 @@ impl LineChunks {
 
     pub(super) fn text(&self) -> Cow<'_, str> {
         let mut text = String::from_utf8_lossy(&self.bytes);
-        if self.bytes.contains(&0) {
-            // PowerShell redirects output as UTF-16, and the lines that matter are ASCII.
-            return text.replace(['\0', '\u{fffd}'], "").into();
-        }
         if !text.is_ascii() || text.contains(['\\', '&']) {
             for (pasted, original) in WEB_FORMS {
                 text = text.replace(pasted, original).into();

@@ -1,7 +1,9 @@
 //! Streams files in bounded memory, and keeps the lines that matter.
 
 use std::collections::BTreeMap;
-use std::io::{self, BufRead};
+use std::io::{self, BufReader, Read};
+
+use encoding_rs_io::DecodeReaderBytes;
 
 use crate::incident::catalogue::{self, LogTopic, MessageClass, TopicWeight};
 use crate::incident::fact::LogFact;
@@ -9,8 +11,10 @@ use crate::incident::line::{self, LogLevel, ServerLine, Writer};
 use crate::incident::scan::FileScan;
 use crate::incident::stack::StackTrace;
 use crate::incident::tally::{LineGroup, LineTally};
+use sim_scenario::draft;
 use sim_scenario::listing::Origin;
 
+const READ_BUFFER_BYTES: usize = 1 << 16;
 const QUOTE_CHARS: usize = 320;
 const ENTRIES_MAX: usize = 50_000;
 const SOURCES_MAX: usize = 2_000;
@@ -194,8 +198,8 @@ pub struct Remainder {
 /// Returns true if `text` starts like a server's log.
 #[must_use]
 pub fn is_log(text: &[u8]) -> bool {
-    let start = String::from_utf8_lossy(&text[..text.len().min(1 << 16)]);
-    start.split(['\n', '\r']).any(|text| line::parse(&line::without_colours(text)).is_some())
+    let start = draft::decode(&text[..text.len().min(1 << 16)]);
+    start.lines().any(|text| line::parse(&line::without_colours(text)).is_some())
 }
 
 impl LogReader {
@@ -206,12 +210,14 @@ impl LogReader {
     pub fn read(
         &mut self,
         name: &str,
-        input: &mut dyn BufRead,
+        input: &mut dyn Read,
         limit: usize,
     ) -> io::Result<Remainder> {
         let file = self.files.len();
         self.files.push(printable(name));
-        FileScan::run(self, file, input, limit)
+        // This transcodes a file that has a byte-order mark, and passes any other through.
+        let mut input = BufReader::with_capacity(READ_BUFFER_BYTES, DecodeReaderBytes::new(input));
+        FileScan::run(self, file, &mut input, limit)
     }
 
     /// Records that another reader accounts for the [`Remainder`] of a file. Otherwise, its lines

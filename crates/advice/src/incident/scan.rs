@@ -63,7 +63,9 @@ impl FileScan {
 
         while let Some(kind) = chunks.advance(input)? {
             let text = chunks.text();
-            let text = text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
+            // Concatenated files keep their byte-order marks, and a power failure can leave a run of
+            // zero bytes before the next line.
+            let text = text.trim_start_matches(['\u{feff}', '\0']).trim_end_matches(['\r', '\n']);
             match kind {
                 ChunkKind::Line => is_log_line = scan.consume_line(reader, text),
                 ChunkKind::Overflow if is_log_line && !text.trim().is_empty() => {

@@ -2,6 +2,7 @@
 //! passwords themselves never reach the simulated servers.
 
 use sim_scenario::FileSource;
+use sim_scenario::draft;
 
 const PASSWORD: &str = "requirepass";
 const REPLICA_PASSWORD: [&str; 2] = ["masterauth", "primaryauth"];
@@ -84,7 +85,7 @@ impl Credentials {
         self.files_read += 1;
         let Ok(bytes) = files.read(file) else { return };
 
-        for line in String::from_utf8_lossy(&bytes).lines() {
+        for line in draft::decode(&bytes).lines() {
             let Some((name, value)) = line.trim().split_once(char::is_whitespace) else { continue };
             if is_credential(name) {
                 let value = unquoted(value).to_owned();

@@ -116,7 +116,14 @@ impl ConfReader<'_, '_> {
                 continue;
             }
             let span = if is_verbatim { start..start + content.len() } else { text.span.clone() };
+            let earlier_errors = self.errors.len();
             self.read_line(content, span, &mut has_saved);
+            if content.contains(char::REPLACEMENT_CHARACTER)
+                && let Some(error) = self.errors.get_mut(earlier_errors)
+            {
+                let hint = "the line has a character that was not decoded; save the file as UTF-8";
+                error.hint = Some(hint.to_owned());
+            }
         }
     }
 
