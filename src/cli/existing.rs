@@ -95,7 +95,11 @@ impl ConfigFile {
         if let Some(path) = config
             && let Ok(bytes) = read(path)
         {
-            file.import(name(path), &draft::decode(&bytes))?;
+            // So is the encoding error of a file without any usable text.
+            let (text, error) = sim_scenario::text::decode(&bytes);
+            if error.is_none() || !text.is_empty() {
+                file.import(name(path), &text)?;
+            }
         }
         Ok(file)
     }

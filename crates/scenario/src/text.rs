@@ -36,6 +36,12 @@ pub fn decode_verbatim(bytes: &[u8]) -> (String, Option<Diagnostic>) {
     (text.into_owned(), Some(error))
 }
 
+/// Returns a hint for an error about `text`, if invalid bytes were replaced in it.
+pub(crate) fn replacement_hint(text: &str) -> Option<String> {
+    let hint = format!("`\u{fffd}` stands for bytes that could not be decoded; {SAVE_AS_UTF_8}");
+    text.contains(char::REPLACEMENT_CHARACTER).then_some(hint)
+}
+
 /// Converts lone carriage returns, the line ending of classic Mac OS, to newlines. A lone carriage
 /// return is invalid in TOML.
 fn with_newlines(text: String) -> String {

@@ -2,6 +2,7 @@
 
 use crate::diagnostic::Diagnostic;
 use crate::file::Directive;
+use crate::text::replacement_hint;
 use crate::{shape, suggest, units};
 use sim_node::config::{self, ConfigError};
 use sim_store::rules::Version;
@@ -63,8 +64,9 @@ pub fn bad_directive(directive: &Directive, error: &ConfigError, version: Versio
         }
         ConfigError::Value { mismatch, .. } => {
             let message = format!("invalid value `{}` for `{}`", value.value, name.value);
-            Diagnostic::new(message, value.span.clone(), mismatch.to_string())
-                .maybe_hint(as_number(&name.value, &value.value))
+            let hint =
+                replacement_hint(&value.value).or_else(|| as_number(&name.value, &value.value));
+            Diagnostic::new(message, value.span.clone(), mismatch.to_string()).maybe_hint(hint)
         }
     }
 }

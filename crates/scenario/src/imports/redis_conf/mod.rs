@@ -15,6 +15,7 @@ use crate::imports::Imports;
 use crate::imports::redis_conf::others::{CREDENTIALS, NODE_SPECIFIC};
 use crate::located::Located;
 use crate::source::{ByteSpan, Source};
+use crate::text::replacement_hint;
 use sim_engine::codec::split_args;
 use sim_node::config::{self, Config, ConfigError, Support};
 use sim_store::rules::Version;
@@ -118,11 +119,8 @@ impl ConfReader<'_, '_> {
             let span = if is_verbatim { start..start + content.len() } else { text.span.clone() };
             let earlier_errors = self.errors.len();
             self.read_line(content, span, &mut has_saved);
-            if content.contains(char::REPLACEMENT_CHARACTER)
-                && let Some(error) = self.errors.get_mut(earlier_errors)
-            {
-                let hint = "the line has a character that was not decoded; save the file as UTF-8";
-                error.hint = Some(hint.to_owned());
+            if let Some(error) = self.errors.get_mut(earlier_errors) {
+                error.hint = replacement_hint(content).or(error.hint.take());
             }
         }
     }
