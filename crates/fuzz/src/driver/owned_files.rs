@@ -228,7 +228,8 @@ impl OwnedFiles {
     fn keep_copy(&self, name: &str) -> CampaignResult<()> {
         let path = self.root.join(name);
         let copy = self.root.join(first_variant(name, "old", |name| self.is_vacant(name)));
-        fs::copy(&path, &copy).map_err(cannot_write(&copy))?;
+        let bytes = fs::read(&path).map_err(cannot_write(&copy))?;
+        atomic_file::replace(&copy, |file| file.write_all(&bytes)).map_err(cannot_write(&copy))?;
         self.kept().push(KeptFile::Copied { path, copy });
         Ok(())
     }
