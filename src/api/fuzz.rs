@@ -252,7 +252,7 @@ fn base_scenario(text: &str, profile: &Profile) -> Result<BaseScenario> {
     // The fuzzer accepts some scenarios that do not load, such as one with an empty script.
     let loaded = sim_scenario::load("scenario", text.as_bytes(), &overrides);
     let base = match BaseScenario::of(file) {
-        Ok(base) if !base.has_invalid_script(profile) => base,
+        Ok(base) if !base.has_invalid_script() => base,
         Ok(_) | Err(InvalidBaseScenario::Invalid) => {
             // Prefer the loader's error, which points at the cause.
             loaded?;

@@ -60,7 +60,7 @@ pub use crate::pasted::tool::is_same_kubectl_command;
 use crate::plan::Plan;
 use crate::source::Source;
 use crate::tree::TreeTable;
-pub use crate::written_waits::{with_reopened_sessions, with_written_waits};
+pub use crate::written_waits::with_written_waits;
 use sim_store::shared_sort::SharedSort;
 
 /// Parses and validates a scenario.

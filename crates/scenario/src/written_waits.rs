@@ -14,43 +14,6 @@ use crate::step::{Command, Step};
 /// must have been loaded from a [serialisation](ScenarioFile::to_toml) of the same script.
 #[must_use]
 pub fn with_written_waits(file: &ScenarioFile, plan: &Plan) -> ScenarioFile {
-    write_waits(file, plan, PlannedStep::unrolled_lines)
-}
-
-/// Like [`with_written_waits`], but opens a session again after each wait, and so loses its state.
-/// The campaigns of earlier releases have this form.
-#[doc(hidden)]
-#[must_use]
-pub fn with_reopened_sessions(file: &ScenarioFile, plan: &Plan) -> ScenarioFile {
-    write_waits(file, plan, |planned| lines_with(planned, &[WAIT, &planned.resolved_text()]))
-}
-
-impl Plan {
-    /// Returns true if [`with_written_waits`] would change the script.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn has_dependent_lines(&self) -> bool {
-        self.auto_wait || self.steps.iter().any(is_dependent)
-    }
-}
-
-fn is_dependent(planned: &PlannedStep) -> bool {
-    matches!(planned.context, LineContext::Completed | LineContext::OpensShell)
-}
-
-impl PlannedStep {
-    /// Returns lines that have the same effect outside a loop, and without `auto-wait`.
-    #[must_use]
-    pub fn unrolled_lines(&self) -> Vec<String> {
-        lines_with(self, &[WAIT])
-    }
-}
-
-fn write_waits(
-    file: &ScenarioFile,
-    plan: &Plan,
-    lines_of: fn(&PlannedStep) -> Vec<String>,
-) -> ScenarioFile {
     let mut written = file.clone();
     if !plan.has_dependent_lines() {
         return written;
@@ -77,9 +40,9 @@ fn write_waits(
             if is_loop && !body.iter().any(|step| has_wait(step) || is_dependent(step)) {
                 split_sequences(std::slice::from_ref(entry), &plan.source, &plan.roster)
             } else {
-                body.iter().flat_map(lines_of).map(entry_of).collect()
+                body.iter().flat_map(PlannedStep::unrolled_lines).map(entry_of).collect()
             };
-        entries.extend(wait.iter().flat_map(lines_of).map(entry_of));
+        entries.extend(wait.iter().flat_map(PlannedStep::unrolled_lines).map(entry_of));
 
         set_spans(&mut entries, &original.span);
         script.steps.extend(entries);
@@ -87,26 +50,43 @@ fn write_waits(
     written
 }
 
-fn ends_with_auto_wait(steps: &[PlannedStep]) -> bool {
-    steps.last().is_some_and(PlannedStep::is_auto_wait)
+impl Plan {
+    /// Returns true if [`with_written_waits`] would change the script.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_dependent_lines(&self) -> bool {
+        self.auto_wait || self.steps.iter().any(is_dependent)
+    }
 }
 
-/// Returns the lines of a step, with `wait` in place of each wait within its session.
-fn lines_with(planned: &PlannedStep, wait: &[&str]) -> Vec<String> {
-    let mut lines = planned.lines();
-    if let Step::Command(Command::RedisCli(cli)) = &planned.step {
-        for (index, typed) in cli.typed.iter().enumerate().rev() {
-            if typed.follows_auto_wait {
-                lines.splice(index + 1..index + 1, wait.iter().map(|&line| line.to_owned()));
+fn is_dependent(planned: &PlannedStep) -> bool {
+    matches!(planned.context, LineContext::Completed | LineContext::OpensShell)
+}
+
+impl PlannedStep {
+    /// Returns lines that have the same effect outside a loop, and without `auto-wait`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unrolled_lines(&self) -> Vec<String> {
+        let mut lines = self.lines();
+        if let Step::Command(Command::RedisCli(cli)) = &self.step {
+            for (index, typed) in cli.typed.iter().enumerate().rev() {
+                if typed.follows_auto_wait {
+                    lines.insert(index + 1, WAIT.to_owned());
+                }
             }
         }
-    }
-    if let Some(round) = planned.round {
-        for line in &mut lines {
-            *line = line.replace("{round}", &round.to_string());
+        if let Some(round) = self.round {
+            for line in &mut lines {
+                *line = line.replace("{round}", &round.to_string());
+            }
         }
+        lines
     }
-    lines
+}
+
+fn ends_with_auto_wait(steps: &[PlannedStep]) -> bool {
+    steps.last().is_some_and(PlannedStep::is_auto_wait)
 }
 
 fn entry_of(line: String) -> Located<ScriptStep> {

@@ -48,7 +48,6 @@ pub(super) fn load(path: &Path, args: &SearchArgs, profile: &Profile) -> CliResu
         let file = listing.with_starting_state(base.file(), set)?;
         base = BaseScenario::of(file).map_err(|error| unusable(path, error))?;
     }
-    let base = base.for_generator(profile).map_err(|error| unusable(path, error))?;
 
     let source = match loaded {
         Ok(plan) => {
@@ -60,7 +59,7 @@ pub(super) fn load(path: &Path, args: &SearchArgs, profile: &Profile) -> CliResu
     };
     let base = base.with_source(source);
     // The steps of a procedure only get their roles once the search is set up.
-    if args.schedules.survive.is_empty() || !base.is_procedure(profile) {
+    if args.schedules.survive.is_empty() || !base.is_procedure() {
         review(&base, args, profile)?;
     }
     Ok(base)
@@ -123,10 +122,8 @@ fn to_base(
     files: &ScenarioFiles,
     profile: &Profile,
 ) -> Result<BaseScenario, InvalidBaseScenario> {
-    // The version determines which directives of a redis.conf apply. Campaigns started with the
-    // first test case generator stored the scenario unchanged, and must still match on resuming.
+    // The version determines which directives of a redis.conf apply.
     if let Some(version) = profile.version
-        && !profile.is_first_generator()
         && let Some(cluster) = &mut file.cluster
     {
         cluster.value.version = Some(Located::new(version.to_owned()));
@@ -134,7 +131,7 @@ fn to_base(
 
     let file = embed_files(file, files).ok_or(InvalidBaseScenario::Invalid)?;
     let base = BaseScenario::of(file)?;
-    if base.has_invalid_script(profile) {
+    if base.has_invalid_script() {
         return Err(InvalidBaseScenario::Invalid);
     }
     Ok(base)

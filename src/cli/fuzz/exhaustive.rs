@@ -12,9 +12,7 @@ use crate::cli::jobs;
 use crate::cli::progress::Progress;
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::driver::CampaignRun;
-use sim_fuzz::exhaustive::{
-    InvalidSearch, PartitionDuration, PartitionUnit, SearchBounds, SurvivalOptions,
-};
+use sim_fuzz::exhaustive::{InvalidSearch, PartitionUnit, SearchBounds, SurvivalOptions};
 use sim_fuzz::trial::PhaseProgress;
 use sim_scenario::durations::approx_duration;
 use sim_scenario::units::plural;
@@ -28,18 +26,8 @@ pub(super) fn apply(search: &SearchArgs, campaign: Campaign) -> CliResult<Campai
     }
     let Some(partitions) = args.exhaustive else { return Ok(campaign) };
 
-    let must_heal = campaign.profile.withholds_faults()
-        && campaign.ground.as_ref().is_some_and(|base| base.needs_all_nodes());
-    if must_heal && args.durations.contains(&PartitionDuration::Forever) {
-        let message = "a permanent partition would fail an `expect` step that checks the nodes";
-        return Err(CliError::usage(message, "remove that step, or `forever` from `--durations`"));
-    }
-
     let mut bounds = SearchBounds::up_to(partitions);
     for grid in &mut bounds.grids {
-        if must_heal {
-            grid.durations.remove(&PartitionDuration::Forever);
-        }
         override_if_given(&mut grid.durations, &args.durations);
         grid.runs = args.runs.unwrap_or(grid.runs);
     }
@@ -61,11 +49,8 @@ fn surviving(args: &ExhaustiveArgs, campaign: Campaign) -> CliResult<Campaign> {
     if options.units.is_empty() {
         options.units = [PartitionUnit::Node, PartitionUnit::Host, PartitionUnit::Zone].into();
     }
-    // A campaign of an earlier release was started without these options taking effect.
-    if campaign.profile.has_fourth_generator() {
-        options.shapes.extend(&args.shapes);
-        options.runs = args.runs;
-    }
+    options.shapes.extend(&args.shapes);
+    options.runs = args.runs;
 
     let runs = Arc::new(PhaseProgress::default());
     let shown = Arc::clone(&runs);

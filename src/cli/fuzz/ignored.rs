@@ -65,9 +65,7 @@ pub(super) fn warn_of_full_json(is_full: bool, format: FuzzFormat) {
 /// Prints a warning for each option that has no effect on the test cases of `campaign`.
 pub(super) fn warn_of_settings(args: &SearchArgs, campaign: &Campaign) {
     let profile = &campaign.profile;
-    if profile.is_survival() && !profile.has_fourth_generator() {
-        warn(&survival_options(args), "on the test cases of an earlier release");
-    } else if profile.is_survival() {
+    if profile.is_survival() {
         for &shape in &args.schedules.shapes {
             let is_absent = shape != PartitionShape::TwoWay && !campaign.has_partial_cut(shape);
             warn(&[(&format!("--shapes {shape}"), is_absent)], "on so few failure domains");

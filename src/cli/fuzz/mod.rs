@@ -40,7 +40,7 @@ use sim_fuzz::driver::{
 };
 use sim_fuzz::faults::kind::FaultKind;
 use sim_fuzz::on_server::FuzzedServer;
-use sim_fuzz::profile::{Profile, VariedSetting};
+use sim_fuzz::profile::{GENERATOR, Profile, VariedSetting};
 use sim_fuzz::report::{effects, replay};
 use sim_fuzz::shrink::Effort;
 use sim_fuzz::{BaseScenario, embed_files, shrink, trial};
@@ -311,16 +311,15 @@ fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok()
 }
 
-/// Returns true if the campaign in `dir` was started with the first release's default profile.
-fn uses_first_default(dir: &Path) -> bool {
-    directory::profile(dir).is_some_and(|mut profile| {
-        profile.version = None;
-        profile == Profile::first_default()
-    })
-}
-
 /// Builds the campaign's profile and base scenario from the command-line arguments.
 fn campaign(args: &SearchArgs, server: Option<&FuzzedServer>) -> CliResult<Campaign> {
+    let mut campaign = declared_campaign(args, server)?;
+    campaign.profile.generator = GENERATOR;
+    Ok(campaign)
+}
+
+/// Like [`campaign`], but the profile still names the generator for which it was written.
+fn declared_campaign(args: &SearchArgs, server: Option<&FuzzedServer>) -> CliResult<Campaign> {
     let mut profile = load_profile(args)?;
     if let Some(text) = &args.version {
         let (name, _) = versions::named(text)?;
@@ -329,11 +328,13 @@ fn campaign(args: &SearchArgs, server: Option<&FuzzedServer>) -> CliResult<Campa
     for change in profile.rules.iter().filter(|change| change.rule.is_retired()) {
         input::warn(&change.rule.retirement_warning());
     }
-
-    // A stored campaign keeps the generator that it was started with.
-    if let Some(stored) = args.out.as_deref().and_then(directory::profile) {
-        profile.use_generator_of(&stored);
+    if profile.generator != GENERATOR {
+        input::warn(&format!(
+            "the profile is for generator {}, which is retired; searches use generator {GENERATOR}",
+            profile.generator
+        ));
     }
+
     if let Some(server) = server {
         on_server::restrict(server, &mut profile)?;
     }
@@ -353,7 +354,7 @@ fn campaign(args: &SearchArgs, server: Option<&FuzzedServer>) -> CliResult<Campa
     let campaign = exhaustive::apply(args, campaign)?;
     if let Some(base) = &campaign.ground
         && campaign.profile.is_survival()
-        && base.is_procedure(&campaign.profile)
+        && base.is_procedure()
     {
         base::review(base, args, &campaign.profile)?;
     }
@@ -363,9 +364,6 @@ fn campaign(args: &SearchArgs, server: Option<&FuzzedServer>) -> CliResult<Campa
 
 /// Resolves `--profile`, which names a built-in profile or a file.
 fn load_profile(args: &SearchArgs) -> CliResult<Profile> {
-    if args.profile == "default" && args.out.as_deref().is_some_and(uses_first_default) {
-        return Ok(Profile::first_default());
-    }
     if let Some(profile) = Profile::named(&args.profile) {
         return Ok(profile);
     }

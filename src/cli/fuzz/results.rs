@@ -15,7 +15,7 @@ use crate::cli::signal::Signals;
 use sim_fuzz::campaign::verdict::{CampaignStatus, FailOn};
 use sim_fuzz::campaign::{Campaign, Finding};
 use sim_fuzz::driver::directory::{self, CampaignDir, HTML_REPORT, TEXT_REPORT};
-use sim_fuzz::driver::{CampaignRun, CampaignState, KeptFile, earlier};
+use sim_fuzz::driver::{CampaignRun, CampaignState, KeptFile, migrate};
 use sim_fuzz::report::verdict::random_bounds;
 use sim_fuzz::report::{CampaignReport, ReplayCache, ReportContext, exhaustive, page};
 use sim_scenario::units::human;
@@ -106,9 +106,13 @@ pub(super) fn warn_of_kept_files(dir: &CampaignDir) {
 /// Returns the exit status. The caller decides about missing test cases, which a shard always has.
 pub(super) fn exit_status(status: CampaignStatus, run: &CampaignRun) -> CliResult {
     if status == CampaignStatus::UntestedPromise && run.state.is_of_earlier_checker() {
+        let origin = if run.state.has_older_format() {
+            "is in an older format"
+        } else {
+            "is from a retired generator"
+        };
         return Err(CliError::Partial {
-            message: "the campaign is in an older format, and has no stored result for a promise"
-                .to_owned(),
+            message: format!("the campaign {origin}, and has no stored result for a promise"),
             hint: "rerun the campaign's command to test its promises".to_owned(),
             exit_code: INCOMPLETE,
         });
@@ -149,7 +153,7 @@ fn replayable<'a>(campaign: &'a Campaign, state: &CampaignState) -> Option<&'a C
 fn context(campaign: &Campaign, state: &CampaignState) -> ReportContext {
     let mut notes = Vec::new();
     if state.is_of_earlier_checker() {
-        notes.extend(earlier::NOTE.map(str::to_owned));
+        notes.extend(migrate::NOTE.map(str::to_owned));
     } else if let Some(space) = &campaign.profile.exhaustive {
         notes.extend(exhaustive::verdict(space, &state.tally));
     } else if let Some(seeds) = state.seed_range() {

@@ -12,8 +12,9 @@ use sim_fuzz::campaign::exposure::ScriptCaseId;
 use sim_fuzz::campaign::script::{SCRIPT_SEED, script_failure};
 use sim_fuzz::campaign::{Campaign, ShrinkCache};
 use sim_fuzz::driver::directory;
+use sim_fuzz::driver::migrate::{LAST_WITH_ALL_GENERATORS, RetiredCases};
 use sim_fuzz::on_server::FuzzedServer;
-use sim_fuzz::profile::Profile;
+use sim_fuzz::profile::{GENERATOR, Profile};
 use sim_fuzz::report::{ReplayCommand, finding_id, replay};
 use sim_scenario::visible::Visible;
 use sim_store::rng::Seed;
@@ -53,22 +54,29 @@ fn scenario_text(id: &str, args: &SearchArgs) -> CliResult<String> {
     }
 
     if let Some(case) = ScriptCaseId::parse(id) {
-        let ShownCampaign { campaign, .. } = ShownCampaign::load(args, None)?;
-        let file = campaign
-            .exposure_case(case)
-            .or_else(|| earlier_campaigns(&campaign, args).find_map(|old| old.exposure_case(case)));
-        return Ok(replay::text(&file.ok_or_else(|| unknown_id(id))?));
+        let ShownCampaign { campaign, retired, .. } = ShownCampaign::load(args, None)?;
+        if let Some(retired) = retired {
+            return Err(retired_case(id, retired, args));
+        }
+        if case.seed.is_none() && args.out.is_none() {
+            return Err(retired_id(id, "only retired generators have IDs of this form"));
+        }
+        let file = campaign.exposure_case(case).ok_or_else(|| unknown_id(id, args))?;
+        return Ok(replay::text(&file));
     }
 
     let seed = parse_seed(id)?;
     let server = super::on_server::probe(args.on_server.as_ref())?;
-    let ShownCampaign { campaign, cache, can_rebuild } =
+    let ShownCampaign { campaign, cache, can_rebuild, retired } =
         ShownCampaign::load(args, server.as_ref())?;
-    let range_error = check_range(&campaign, seed, id).err();
+    let range_error = check_range(&campaign, seed, id, args).err();
+    let retired_error = retired.map(|retired| retired_case(id, retired, args));
     let is_finding = id.contains('-');
     if !is_finding {
-        let Some(error) = range_error else { return Ok(replay::text(&campaign.plan(seed))) };
-        return before_first_stop(&campaign, args, seed).ok_or(error);
+        return match retired_error.or(range_error) {
+            Some(error) => Err(error),
+            None => Ok(replay::text(&campaign.plan(seed))),
+        };
     }
 
     let pool = jobs::pool(&args.jobs)?;
@@ -76,75 +84,53 @@ fn scenario_text(id: &str, args: &SearchArgs) -> CliResult<String> {
     if text.is_none() && can_rebuild && range_error.is_none() {
         text = pool.install(|| rebuilt(&campaign, server.as_ref(), seed, id))?;
     }
-    if text.is_none() {
-        text = pool.install(|| of_earlier_release(&campaign, args, server.as_ref(), seed, id));
-    }
     super::on_server::check_host(server.as_ref().and_then(FuzzedServer::host_problem))?;
-    text.ok_or_else(|| range_error.unwrap_or_else(|| unknown_id(id)))
+    text.ok_or_else(|| retired_error.or(range_error).unwrap_or_else(|| unknown_id(id, args)))
 }
 
-fn check_range(campaign: &Campaign, seed: Seed, id: &str) -> CliResult<()> {
-    match exhaustive::numbers(campaign) {
-        Some(numbers) if !numbers.contains(&seed.0) && seed != SCRIPT_SEED => {
-            let hint =
-                format!("this search has the test cases {} to {}", numbers.start(), numbers.end());
-            Err(CliError::Usage { message: format!("invalid `--show {id}`"), hint })
-        }
-        _ => Ok(()),
+fn check_range(campaign: &Campaign, seed: Seed, id: &str, args: &SearchArgs) -> CliResult<()> {
+    let Some(numbers) = exhaustive::numbers(campaign) else { return Ok(()) };
+    if numbers.contains(&seed.0) || seed == SCRIPT_SEED {
+        return Ok(());
     }
-}
 
-/// Returns the same search with each earlier generator that supports it, the newest first. There are
-/// none for a stored campaign, which knows its generator.
-fn earlier_campaigns(campaign: &Campaign, args: &SearchArgs) -> impl Iterator<Item = Campaign> {
-    let profiles = campaign.profile.with_earlier_generators().into_iter();
-    profiles.filter(|_| args.out.is_none()).filter_map(|profile| {
-        let ground = campaign.ground.as_ref().map(|base| base.for_generator(&profile));
-        exhaustive::apply(args, Campaign { ground: ground.transpose().ok()?, profile }).ok()
-    })
-}
-
-/// Returns the test case that earlier releases had under a number below those of a procedure.
-fn before_first_stop(campaign: &Campaign, args: &SearchArgs, seed: Seed) -> Option<String> {
-    let numbers = exhaustive::numbers(campaign).filter(|numbers| seed.0 < *numbers.start())?;
-    let earlier =
-        earlier_campaigns(campaign, args).find(|earlier| !earlier.profile.has_sixth_generator())?;
-    exhaustive::numbers(&earlier).filter(|numbers| numbers.contains(&seed.0))?;
-    input::note(&format!(
-        "this is a test case of earlier releases; the current ones are {} to {}",
-        numbers.start(),
-        numbers.end()
-    ));
-    Some(replay::text(&earlier.plan(seed)))
-}
-
-/// Recreates a finding with the newest earlier generator that has it.
-fn of_earlier_release(
-    campaign: &Campaign,
-    args: &SearchArgs,
-    server: Option<&FuzzedServer>,
-    seed: Seed,
-    id: &str,
-) -> Option<String> {
-    let has_case = |campaign: &Campaign| check_range(campaign, seed, id).is_ok();
-    let mut tried = Vec::from_iter(has_case(campaign).then(|| campaign.plan(seed)));
-    for earlier in earlier_campaigns(campaign, args).filter(has_case) {
-        let case = earlier.plan(seed);
-        if tried.contains(&case) {
-            continue;
-        }
-
-        tried.push(case);
-        if let Ok(Some(text)) = rebuilt(&earlier, server, seed, id) {
-            return Some(text);
-        }
+    let range = format!("this search has the test cases {} to {}", numbers.start(), numbers.end());
+    if seed.0 < *numbers.start() && args.out.is_none() {
+        return Err(retired_id(
+            id,
+            &format!("{range}, and only retired generators have lower numbers"),
+        ));
     }
-    None
+    Err(CliError::usage(format!("invalid `--show {id}`"), &range))
 }
 
-fn unknown_id(id: &str) -> CliError {
-    let hint = "pass the scenario and the options of the search that reported it, or its `--out`";
-    CliError::usage(format!("this campaign has no finding `{id}`"), hint)
+/// Returns the error for a test case of a campaign or profile that needs retired code.
+fn retired_case(id: &str, retired: RetiredCases, args: &SearchArgs) -> CliError {
+    let mut hint = format!("run this command with {}", retired.last_release());
+    if args.out.is_none() {
+        hint += &format!(
+            ", or set `generator = {GENERATOR}` in the profile if this version has reported the test case"
+        );
+    }
+    CliError::usage(format!("cannot reproduce test case `{id}`: {retired}"), &hint)
+}
+
+/// Returns the error for an ID that the current generator never prints.
+fn retired_id(id: &str, cause: &str) -> CliError {
+    let hint = format!(
+        "if an earlier release has reported it, run this command with {LAST_WITH_ALL_GENERATORS}"
+    );
+    CliError::usage(format!("cannot reproduce test case `{id}`: {cause}"), &hint)
+}
+
+fn unknown_id(id: &str, args: &SearchArgs) -> CliError {
+    let mut hint =
+        "pass the scenario and the options of the search that reported it, or its `--out`"
+            .to_owned();
+    if args.out.is_none() {
+        hint += &format!("; for the ID of a retired generator, use {LAST_WITH_ALL_GENERATORS}");
+    }
+    CliError::usage(format!("this campaign has no finding `{id}`"), &hint)
 }
 
 fn parse_seed(id: &str) -> CliResult<Seed> {
@@ -162,19 +148,29 @@ fn parse_seed(id: &str) -> CliResult<Seed> {
 struct ShownCampaign {
     campaign: Campaign,
     cache: ShrinkCache,
-    /// False for a stored campaign that ran on a real server.
+    /// False for a stored campaign that ran on a real server, or that has retired test cases.
     can_rebuild: bool,
+    /// Set if the numbers stand for other test cases than `campaign` generates.
+    retired: Option<RetiredCases>,
 }
 
 impl ShownCampaign {
     fn load(args: &SearchArgs, server: Option<&FuzzedServer>) -> CliResult<ShownCampaign> {
         let Some(dir) = &args.out else {
-            let campaign = super::campaign(args, server)?;
-            return Ok(ShownCampaign { campaign, cache: ShrinkCache::new(), can_rebuild: true });
+            let campaign = super::declared_campaign(args, server)?;
+            let retired = RetiredCases::of_profile(&campaign);
+            // A search with such a profile prints IDs too, and their hash confirms the violation.
+            return Ok(ShownCampaign {
+                campaign,
+                cache: ShrinkCache::new(),
+                can_rebuild: true,
+                retired,
+            });
         };
         let (campaign, state) = directory::merged(std::slice::from_ref(dir))?;
-        let can_rebuild = state.server.is_none();
-        Ok(ShownCampaign { campaign, cache: state.shrink_cache, can_rebuild })
+        let retired = state.retired_cases();
+        let can_rebuild = state.server.is_none() && retired.is_none();
+        Ok(ShownCampaign { campaign, cache: state.shrink_cache, can_rebuild, retired })
     }
 }
 

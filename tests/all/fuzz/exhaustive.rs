@@ -78,7 +78,7 @@ fn search_that_runs_out_of_time_is_incomplete_and_resumes() {
 
 #[test]
 #[ignore = "slow"]
-fn stored_search_keeps_its_numbering_until_it_is_resumed() {
+fn a_retired_numbering_is_refused_until_the_search_is_resumed() {
     let dir = scratch_dir("exhaustive-stored");
     let search = format!("fuzz {BRIEF} --durations 0.2T --out hunt");
     sim(&dir, &search, 0);
@@ -88,7 +88,8 @@ fn stored_search_keeps_its_numbering_until_it_is_resumed() {
     let mut state: serde_json::Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
     state["v"] = 5.into();
     fs::write(path, state.to_string()).unwrap();
-    assert!(first_case().contains("for 100ms"));
+    let (_, refusal) = sim(&dir, "fuzz --out hunt --show 0", 2);
+    assert!(refusal.contains("format 5, whose numbering") && refusal.contains("c99497dd"));
     let (stored, _) = sim(&dir, "fuzz merge hunt", 0);
     assert!(stored.contains("stored results") && !stored.contains("none among"), "{stored}");
 

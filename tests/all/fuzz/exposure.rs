@@ -116,7 +116,7 @@ fn the_gate_needs_an_operation() {
     let project =
         Project::with(&[("a.toml", "cluster = { masters = 3, replicas-per-master = 1 }")]);
     project.sim("fuzz a.toml --survive=script").assert(2, &["needs a script with an operation"]);
-    project.sim("fuzz a.toml --survive --show during-0").assert(2, &["no finding `during-0`"]);
+    project.sim("fuzz a.toml --survive --show during-1-0").assert(2, &["no finding `during-1-0`"]);
     project.sim("fuzz a.toml --survive=scripts").assert(2, &["or `script`"]);
 }
 

@@ -175,7 +175,9 @@ fn a_finding_that_needs_a_defect_is_new_whatever_it_resembles() {
 #[ignore = "slow"]
 fn a_remedy_must_cover_every_counterexample() {
     // In the first test case, the power fails before the fsync. In the second, an empty replica takes over.
-    let project = Project::with(&[("p.toml", "generator = 2")]);
+    let profile = "dead-for-good = 0\npermanent-cuts = 0\n[weights]\nlose-disk = 0\nlose-config = 0\n\
+                   tear-config = 0\nreuse-address = 0\nforget = 0\nremove-node = 0";
+    let project = Project::with(&[("p.toml", profile)]);
     for seed in [433, 1415] {
         project
             .sim(&format!("fuzz @node_down --profile p.toml --seeds {seed}..{seed} --fail-on promises --out {seed}"))

@@ -1,9 +1,9 @@
-//! Tests of fuzzing profiles, and that each seed keeps generating the same test case across
-//! releases.
+//! Tests of fuzzing profiles, and that each seed keeps its test case within a revision of the
+//! generator.
 
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::faults::kind::FaultKind;
-use sim_fuzz::profile::Profile;
+use sim_fuzz::profile::{GENERATOR, Profile};
 use sim_fuzz::report::replay;
 use sim_fuzz::trial;
 use sim_store::rng::Seed;
@@ -12,8 +12,8 @@ use crate::support::size::sample;
 
 /// The default profile from version 0.1.0, which did not support adding nodes or changing settings.
 const EARLIER_PROFILE: &str = include_str!("../../data/campaign/profile.toml");
-/// The test cases that version 0.1.0 generated from that profile for seeds 0 to 50.
-const EARLIER_PLANS: &str = include_str!("../../data/campaign/plans.txt");
+/// The test cases of the default profile for seeds 0 to 50.
+const PLANS: &str = include_str!("../../data/campaign/plans.txt");
 
 fn campaign(profile: &str) -> Campaign {
     let profile = Profile::read("profile.toml", profile.as_bytes()).unwrap();
@@ -21,14 +21,15 @@ fn campaign(profile: &str) -> Campaign {
 }
 
 #[test]
-fn old_campaign_seeds_generate_the_same_test_cases() {
-    let campaign = campaign(EARLIER_PROFILE);
+fn seeds_keep_their_test_cases_until_the_generator_is_raised() {
+    assert_eq!(GENERATOR, 7, "store the new generator's test cases in plans.txt");
+    let campaign = campaign("");
     let plan = |seed| replay::text(&campaign.plan(Seed(seed)));
     let plans: String = (0..=50).map(plan).collect();
-    for (now, before) in plans.lines().zip(EARLIER_PLANS.lines()) {
-        assert_eq!(now, before);
+    for (now, before) in plans.lines().zip(PLANS.lines()) {
+        assert_eq!(now, before, "a change to the test cases must raise `GENERATOR`");
     }
-    assert_eq!(plans, EARLIER_PLANS);
+    assert_eq!(plans, PLANS);
 }
 
 #[test]

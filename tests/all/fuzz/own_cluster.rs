@@ -102,12 +102,9 @@ fn node_timeout_comes_from_the_resolved_settings() {
     let node = format!(
         "{cluster}\n[[node]]\nport = 7001\nmember = true\nconfig.cluster-node-timeout = 60000"
     );
-    let steps =
-        |text, profile| lines(&campaign(&scenario(text, &["wait 1s"]), profile).plan(Seed(3)));
-    assert_eq!(steps(&conf, ""), steps(&config, ""));
-    assert_eq!(steps(&node, ""), steps(&config, ""));
-    // Stored campaigns keep their test cases.
-    assert_eq!(steps(&conf, "generator = 1"), steps(cluster, "generator = 1"));
+    let steps = |text| lines(&campaign(&scenario(text, &["wait 1s"]), "").plan(Seed(3)));
+    assert_eq!(steps(&conf), steps(&config));
+    assert_eq!(steps(&node), steps(&config));
 }
 
 #[test]

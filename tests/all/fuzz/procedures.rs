@@ -103,14 +103,6 @@ fn a_refused_command_is_named_first() {
 fn a_check_of_the_nodes_is_not_repeated_after_a_fault() {
     let project = script(&["failover 7003", "wait 2s", "expect 7003 is master"]);
     search(&project, "").assert(0, &["expect 7003 is master checked only where the script has it"]);
-
-    // The previous generator repeats it, and its IDs still open.
-    project.write("earlier.toml", "generator = 6");
-    let earlier = search(&project, " --profile earlier.toml");
-    let mut words = earlier.assert(1, &[]).stdout.split_whitespace();
-    words.find(|word| *word == "--show");
-    search(&project, &format!(" --show {}", words.next().unwrap()))
-        .assert(0, &["Violation: expect 7003 is master"]);
 }
 
 /// A sound procedure and a flawed one, each with the start of its report.

@@ -1,9 +1,8 @@
-//! The `--show` commands that releases have printed keep working without a campaign directory.
-//!
-//! The IDs must not be regenerated.
+//! Without a campaign directory, `--show` refuses the IDs of retired generators.
 
-use crate::common;
 use crate::support::project::Project;
+
+const RELEASE: &str = "sim 0.1.0 (commit c99497dd)";
 
 fn scenario(setup: &str, limit_ms: u32) -> String {
     format!(
@@ -11,32 +10,6 @@ fn scenario(setup: &str, limit_ms: u32) -> String {
          workload = [{{ name = 'app', rate = 10, started = true }}]\nconfig.appendonly = true\n\
          script.steps = [{setup} 'expect workload app longest-outage-ms < {limit_ms}']"
     )
-}
-
-#[track_caller]
-fn assert_replay_fails(scenario: &str, arguments: &str) {
-    let project = Project::with(&[("a.toml", scenario)]);
-    let shown = project.sim(&format!("fuzz a.toml {arguments}"));
-    project.write("replay.toml", &shown.assert(0, &[]).stdout);
-    project.sim("run --quiet replay.toml").assert(1, &["expect workload"]);
-}
-
-#[test]
-#[ignore = "slow"]
-fn ids_of_5ea50230_replay_with_and_without_setup_steps() {
-    assert_replay_fails(&scenario("'set foo bar',", 23_000), "--survive --show 7-4019");
-
-    let base = common::path("tests/data/campaign/format10/ground.toml");
-    let search = "--exhaustive 1 --shapes two-way --durations 5T --show 0-6156";
-    assert_replay_fails(&std::fs::read_to_string(base).unwrap(), search);
-}
-
-#[test]
-#[ignore = "slow"]
-fn ids_of_06989d32_replay_with_and_without_setup_steps() {
-    for setup in ["'set foo bar',", ""] {
-        assert_replay_fails(&scenario(setup, 20_000), "--survive=node --runs 1 --show 0-d36f");
-    }
 }
 
 #[test]
@@ -47,14 +20,33 @@ fn an_id_that_no_generator_has_is_refused() {
     project.sim("fuzz a.toml --survive --show 9999-0000").assert(2, &["has the test cases 0 to"]);
 }
 
-/// The test cases of 06989d32 end a procedure at its first stop, so their IDs must still do that.
 #[test]
 #[ignore = "slow"]
-fn ids_of_a_procedure_keep_their_steps() {
+fn the_ids_of_a_procedure_from_retired_generators_are_refused() {
     let project = crate::fuzz::single_faults::project("host_maintenance");
     let show = |id| project.sim(&format!("fuzz a.toml --survive --runs 1 --show {id}"));
-    show("7-c929").assert(0, &["kill host h2"]).assert_lacks("stop host h1");
-    show("3").assert(0, &["kill 7003", "earlier releases"]).assert_lacks("stop host h1");
-    show("during-191").assert(0, &["\"stop host h1\",\n  \"kill 7002\""]);
+    for id in ["7-c929", "3", "during-191"] {
+        let refusal = show(id);
+        refusal.assert(2, &["cannot reproduce", "retired generators", RELEASE]);
+        assert_eq!(refusal.stdout, "");
+    }
     show("100003").assert(0, &["kill 7003", "start host h1"]);
+}
+
+#[test]
+fn a_profile_of_a_retired_generator_opens_with_a_warning() {
+    const WARNING: &str = "which is retired; searches use generator 7";
+
+    let project = Project::with(&[]);
+    let with_generator = |generator: u32, arguments: &str| {
+        project.write("p.toml", &format!("generator = {generator}"));
+        project.sim(&format!("fuzz --profile p.toml {arguments}"))
+    };
+    let current = project.sim("fuzz --show 5").stdout;
+    with_generator(7, "--show 5").assert(0, &[]).assert_lacks(WARNING);
+    assert_eq!(with_generator(3, "--show 5").assert(0, &[WARNING]).stdout, current);
+    with_generator(1, "--show 5").assert(2, &["the profile is for generator 1, and", RELEASE]);
+
+    with_generator(1, "--seeds 5..5 --for 1us --out hunt").assert(0, &[WARNING]);
+    assert_eq!(project.sim("fuzz --out hunt --show 5").stdout, current);
 }

@@ -143,11 +143,13 @@ fn a_lost_majority_is_not_blamed_on_a_bug() {
 #[test]
 #[ignore = "slow"]
 fn a_failure_that_does_not_recur_gets_no_remedy() {
-    // With one seed, the client of the earlier generator keeps sending to nodes that are cut off.
+    // With a few seeds, this client keeps sending to nodes that are cut off.
     let project = project("unlucky_client");
-    project.write("earlier.toml", "generator = 3");
-    survive(&project, "--profile earlier.toml")
-        .assert(1, &["the failure does not recur with fresh seeds", "which lack restarts"])
+    let unlucky = "started = true, reuse-connections = false, write-each-shard = '24h'";
+    let text = project.read("a.toml").replace("started = true", unlucky).replace("30000", "25000");
+    project.write("a.toml", &text);
+    unwrapped(project.sim("fuzz a.toml --survive=zone --runs 20"))
+        .assert(1, &["the failure does not recur with fresh seeds"])
         .assert_lacks("replicas-per-master");
 }
 

@@ -8,7 +8,8 @@
 //! of their `ground.toml`, and `format9-survive` was started with `--survive --runs 30`. The tests
 //! of `format9-valkey`, `format10-listing` and `format12-runbook` repeat their commands,
 //! as do those of `format12-sleep`, `format13` and `format13-survive`. `format12-exposed` was written
-//! with `--survive=node --runs 1`.
+//! with `--survive=node --runs 1`, and `format13-generator3` with `--survive=zone --runs 1` and a
+//! profile that has `generator = 3`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -22,6 +23,7 @@ use crate::support::project::Project;
 
 const LABEL: &str = "stored results of an earlier version of sim";
 const SET_ASIDE: &str = "all test cases run again";
+const RELEASE: &str = "run this command with sim 0.1.0 (commit c99497dd)";
 const REFUSED: &str = "contains a campaign with";
 
 /// Copies the campaigns into a new temporary directory.
@@ -91,6 +93,15 @@ fn assert_stderr(output: &Output, text: &str) {
     assert!(String::from_utf8_lossy(&output.stderr).contains(text), "{output:?}");
 }
 
+/// Checks that `--show` refuses a test case, and names the cause and the release that prints it.
+#[track_caller]
+fn assert_retired(root: &Path, campaign: &str, id: &str, cause: &str) {
+    let output = fuzz(root, &format!("--out {campaign} --show {id}"));
+    assert!(output.status.code() == Some(2) && output.stdout.is_empty(), "{output:?}");
+    assert_stderr(&output, cause);
+    assert_stderr(&output, RELEASE);
+}
+
 #[test]
 #[ignore = "slow"]
 fn earlier_shards_merge_with_their_stored_findings() {
@@ -106,7 +117,10 @@ fn earlier_shards_merge_with_their_stored_findings() {
     let restart = "replicated-writes-survive: master-restarted-without-write";
     assert_eq!(saved["tally"]["broken"][restart]["count"], 2, "one hit in each shard");
     let name = "replicated-writes-survive-master-restarted-without-write-kill";
-    assert!(root.join("merged/findings").join(name).is_dir());
+    let finding = root.join("merged/findings").join(name);
+    assert!(!fs::read_to_string(finding.join("scenario.toml")).unwrap().contains("first.toml"));
+    assert!(!finding.join("first.toml").exists(), "the generator of that test case is retired");
+    assert_retired(&root, "merged", "3", "generator 1");
     assert!(report(&root, "merge merged").contains(LABEL), "the merged results are still old");
 }
 
@@ -237,10 +251,9 @@ fn the_test_cases_of_a_pasted_runbook_replay() {
     let exported = fs::read_to_string(root.join("format12-runbook/case100007.toml")).unwrap();
     assert_runbook_fails(&exported, &["start redis-1", "partition redis-2 | rest for 10s"]);
 
-    for origin in ["--out format12-runbook", RUNBOOK_SEARCH] {
-        let shown = report(&root, &format!("{origin} --show during-1-201"));
-        assert_runbook_fails(&shown, &["stop redis-1", "kill redis-4"]);
-    }
+    let shown = report(&root, &format!("{RUNBOOK_SEARCH} --show during-1-201"));
+    assert_runbook_fails(&shown, &["stop redis-1", "kill redis-4"]);
+    assert_retired(&root, "format12-runbook", "during-1-201", "generator 6");
 }
 
 #[test]
@@ -272,32 +285,60 @@ fn assert_reports_replays_and_resumes(name: &str) {
 
 #[test]
 #[ignore = "slow"]
-fn a_search_of_failure_domains_keeps_its_test_cases() {
+fn a_search_of_failure_domains_keeps_its_findings() {
     let root = fixtures("format9-survive");
-    let released = fs::read_to_string(root.join("format9-survive/case25.toml")).unwrap();
-    let check_ids = |domain: &str| {
-        assert_eq!(report(&root, "--out format9-survive --show 25"), released);
-        let finding = report(&root, "--out format9-survive --show 6-76a0");
-        assert!(finding.contains(&format!("after 1088ms kill {domain}")), "{finding}");
-    };
-    check_ids("7000 7002 7004");
+    assert_retired(&root, "format9-survive", "25", "generator 3");
+    assert_retired(&root, "format9-survive", "25-76a0", "generator 3");
+    let finding = report(&root, "--out format9-survive --show 6-76a0");
+    assert!(finding.contains("after 1088ms kill 7000 7002 7004"), "{finding}");
 
-    let search = "format9-survive/ground.toml --survive --runs 30 --out format9-survive";
+    let search = "format9-survive/ground.toml --survive --runs 2 --out format9-survive";
     let resumed = fuzz(&root, search);
-    let notes = String::from_utf8_lossy(&resumed.stderr);
-    assert!(notes.contains("in 48 test cases"), "{resumed:?}");
-    assert!(notes.contains("`--runs` has no effect"), "{resumed:?}");
+    assert_stderr(&resumed, SET_ASIDE);
     assert!(String::from_utf8_lossy(&resumed.stdout).contains("restarts"), "{resumed:?}");
-    check_ids("zone a");
+    assert_eq!(report(&root, "--out format9-survive/earlier-checker --show 6-76a0"), finding);
+}
+
+#[test]
+fn the_current_format_with_a_retired_generator_is_archived() {
+    const NAME: &str = "format13-generator3";
+
+    let project = project_with(&[NAME]);
+    let before = project.read(&format!("{NAME}/campaign.json"));
+    project.sim(&format!("fuzz merge {NAME}")).assert(1, &[LABEL, "--show 0-76a0"]);
+    project.sim(&format!("fuzz --out {NAME} --show 0-76a0")).assert(0, &["kill zone a"]);
+    project.sim(&format!("fuzz --out {NAME} --show 1")).assert(2, &["generator 3", RELEASE]);
+
+    let search = format!("fuzz {NAME}/ground.toml --survive=zone --runs 1 --out {NAME} --for 1us");
+    assert!(project.sim(&search).stderr.contains(SET_ASIDE));
+    assert_eq!(project.read(&format!("{NAME}/earlier-checker/campaign.json")), before);
+    assert!(project.read(&format!("{NAME}/profile.toml")).contains("generator = 7"));
+
+    // An interruption before the new state was saved leaves the old state beside the new profile.
+    project.write(&format!("{NAME}/campaign.json"), &before);
+    assert!(project.sim(&search).stderr.contains(SET_ASIDE));
+    project.sim(&search).assert_lacks(SET_ASIDE);
+}
+
+#[test]
+fn a_retired_generator_with_the_same_test_cases_still_shows_them() {
+    let project = project_with(&["format2", "format3"]);
+    let current = project.sim("fuzz --profile format3/profile.toml --show 10").stdout;
+    assert_eq!(project.sim("fuzz --out format3 --show 10").assert(0, &[]).stdout, current);
+    project.sim("fuzz --out format2 --show 10").assert(2, &["generator 1", RELEASE]);
 }
 
 #[test]
 #[ignore = "slow"]
 fn a_resumed_shard_merges_with_a_new_one() {
     let root = fixtures("generators");
-    fs::write(root.join("third.toml"), "generator = 3").unwrap();
-    report(&root, "--profile third.toml --seeds 0..3 --shard 0/2 --out old");
     report(&root, "--seeds 0..3 --shard 0/2 --out old");
+    let profile = root.join("old/profile.toml");
+    let text = fs::read_to_string(&profile).unwrap();
+    fs::write(profile, text.replace("generator = 7", "generator = 3")).unwrap();
+
+    report(&root, "--seeds 0..3 --shard 0/2 --out old");
+    assert!(!root.join("old/earlier-checker").exists(), "both generators have these test cases");
     report(&root, "--seeds 0..3 --shard 1/2 --out new");
     assert!(report(&root, "merge old new").contains("in 4 test cases"));
 }
@@ -333,11 +374,10 @@ fn a_series_that_has_got_its_own_model_resumes() {
 
 #[test]
 #[ignore = "slow"]
-fn a_campaign_of_a_listing_keeps_its_test_cases_and_resumes() {
+fn a_campaign_of_a_listing_keeps_its_findings_and_resumes() {
     let root = fixtures("format10-listing");
     let campaign = root.join("format10-listing");
-    let released = fs::read_to_string(campaign.join("case6.toml")).unwrap();
-    assert_eq!(report(&root, "--out format10-listing --show 6"), released);
+    assert_retired(&root, "format10-listing", "6", "format 10, whose numbering");
     assert!(report(&root, "--out format10-listing --show 4-c929").contains("kill 10.1.2.13:6379"));
 
     // Format 9 differs only in being earlier than that of any build with this test.

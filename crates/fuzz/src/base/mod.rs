@@ -43,8 +43,6 @@ pub(crate) fn longest_recovery(node_timeout: Span) -> Span {
 #[derive(Debug, Clone)]
 pub struct BaseScenario {
     pub(crate) file: ScenarioFile,
-    /// The cluster before the setup steps.
-    pub(crate) formed: Arc<Topology>,
     /// The cluster after the setup steps.
     pub(crate) topology: Arc<Topology>,
     pub(crate) timeout: Span,
@@ -55,8 +53,6 @@ pub struct BaseScenario {
     pub(crate) script: Option<Arc<UserScript>>,
     /// Set if test cases run the whole script before their fault.
     pub(crate) procedure: Option<Arc<RehearsedProcedure>>,
-    /// The scenario before its waits were written out and a promise was added.
-    pub(crate) input: Option<Arc<ScenarioFile>>,
     /// The text to which the spans in `file` refer, if it is known.
     pub(crate) source: Option<Arc<Source>>,
 }

@@ -131,7 +131,7 @@ pub(crate) fn replayed_lines(planned: &PlannedStep) -> Vec<String> {
     if needs_logs(&planned.step) { left_out(planned) } else { planned.unrolled_lines() }
 }
 
-pub(crate) fn needs_logs(step: &Step) -> bool {
+fn needs_logs(step: &Step) -> bool {
     match step {
         Step::Log(_) | Step::Command(Command::PipedLogs(..)) => true,
         Step::Command(Command::Show(document)) => document.file == NodeFile::Log,

@@ -15,7 +15,7 @@ pub const ID_PREFIX: &str = "during-";
 /// Identifies a fault during the script, as `during-SEED-NUMBER`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScriptCaseId {
-    /// `None` in the IDs of the fifth generator and earlier ones, which use the scenario's seed.
+    /// `None` in the IDs of retired generators, which stored reports still name.
     #[serde(default)]
     pub seed: Option<u64>,
     pub number: usize,
@@ -202,8 +202,7 @@ impl Window {
 impl Campaign {
     /// Returns the base scenario, if the campaign injects faults during its script.
     pub(crate) fn procedure_base(&self) -> Option<&BaseScenario> {
-        let is_wanted = self.profile.is_survival() && self.profile.has_fourth_generator();
-        self.ground.as_ref().filter(|base| is_wanted && base.has_procedure())
+        self.ground.as_ref().filter(|base| self.profile.is_survival() && base.has_procedure())
     }
 
     /// Returns true if the campaign injects faults during the script.

@@ -24,7 +24,6 @@ use std::sync::Arc;
 use rayon::prelude::*;
 
 use crate::base::BaseScenario;
-use crate::base::script::LineRole;
 use crate::campaign::dedup::unless_cancelled;
 use crate::campaign::script::SCRIPT_SEED;
 use crate::campaign::tally::Tally;
@@ -32,7 +31,7 @@ use crate::causes::ViolationCause;
 use crate::causes::known::Weakness;
 use crate::causes::planted;
 use crate::causes::triage::FailureClass;
-use crate::exhaustive::{InvalidSearch, Numbering, ScheduleSpace, SearchBounds};
+use crate::exhaustive::{InvalidSearch, ScheduleSpace, SearchBounds};
 use crate::faults::kind::Kinds;
 use crate::generate::{self, TestCase};
 use crate::profile::Profile;
@@ -168,23 +167,9 @@ impl Campaign {
     ///
     /// # Errors
     /// Fails if the bounds allow no schedules or too many.
-    pub fn exhaustive(self, bounds: SearchBounds) -> Result<Campaign, InvalidSearch> {
-        self.exhaustive_with(bounds, Numbering::Current)
-    }
-
-    /// Like [`Campaign::exhaustive`], but with the numbering of a stored campaign.
-    ///
-    /// # Errors
-    /// Fails if the bounds allow no schedules or too many.
-    pub fn exhaustive_with(
-        mut self,
-        bounds: SearchBounds,
-        numbering: Numbering,
-    ) -> Result<Campaign, InvalidSearch> {
+    pub fn exhaustive(mut self, bounds: SearchBounds) -> Result<Campaign, InvalidSearch> {
         let is_due = |base: &mut BaseScenario| {
-            !bounds.survive.is_empty()
-                && base.is_procedure(&self.profile)
-                && base.procedure.is_none()
+            !bounds.survive.is_empty() && base.is_procedure() && base.procedure.is_none()
         };
         if let Some(base) = self.ground.take_if(is_due) {
             self.ground = Some(base.rehearsed(&self.profile, &PhaseProgress::default()));
@@ -194,7 +179,7 @@ impl Campaign {
             Some(base) => base.clone(),
             None => generate::smallest_cluster(&self.profile)?,
         };
-        let space = ScheduleSpace::new(base, &self.profile, bounds, numbering)?;
+        let space = ScheduleSpace::new(base, &self.profile, bounds)?;
         self.profile.exhaustive = Some(Arc::new(space));
         Ok(self)
     }
@@ -203,17 +188,9 @@ impl Campaign {
     pub(crate) fn has_same_cases(&self, other: &Campaign) -> bool {
         let is_rehearsed =
             |campaign: &Campaign| campaign.ground.iter().any(|base| base.procedure.is_some());
-        if self.ground != other.ground || is_rehearsed(self) != is_rehearsed(other) {
-            return false;
-        }
-        let last_relevant = match &self.ground {
-            Some(base) if base.procedure.is_some() => 7,
-            Some(base) if self.profile.is_survival() && base.has_line(LineRole::Setup) => 5,
-            Some(base) if base.measures_outages(&self.profile) => 4,
-            _ => 3,
-        };
-        self.profile.with_generators_up_to(last_relevant)
-            == other.profile.with_generators_up_to(last_relevant)
+        self.ground == other.ground
+            && is_rehearsed(self) == is_rehearsed(other)
+            && self.profile == other.profile
     }
 
     #[must_use]

@@ -40,7 +40,7 @@ impl Campaign {
     ) -> Result<Campaign, InvalidSearch> {
         let Campaign { profile, ground } = self;
         let base = ground.ok_or(InvalidBaseScenario::NotFormed)?;
-        let is_procedure = base.is_procedure(&profile);
+        let is_procedure = base.is_procedure();
         let with_promise = |base: &BaseScenario| {
             if is_procedure {
                 base.with_final_promise()
@@ -58,7 +58,7 @@ impl Campaign {
 
         // A promise may hold before the first stop of a procedure, but not at its end.
         let needs_promise = base.needs_default_promise()
-            || (is_procedure && base.with_whole_setup(&profile).needs_default_promise());
+            || (is_procedure && base.with_whole_setup().needs_default_promise());
         let base = if needs_promise { with_promise(&base)? } else { base };
 
         let campaign = search(base.clone())?;
@@ -99,7 +99,7 @@ impl Campaign {
         let mut plan = plan.clone();
         self.allow_early_end(&mut plan);
 
-        let shares_setup = self.ground.iter().any(|base| base.shares_setup(&self.profile));
+        let shares_setup = self.ground.iter().any(BaseScenario::shares_setup);
         let forked =
             if shares_setup { setups::judge(self.case(seed).settings, &plan) } else { None };
         let mut trial = forked.unwrap_or_else(|| trial::judge_and_audit(&plan));
@@ -121,7 +121,7 @@ impl Campaign {
         if !self.profile.takes_shortcuts {
             return;
         }
-        plan.ignores_outsiders = self.profile.has_sixth_generator() && self.searches_script();
+        plan.ignores_outsiders = self.searches_script();
 
         let counts_only_failures = self.ground.iter().all(BaseScenario::counts_only_failures);
         for workload in &mut plan.workloads {

@@ -123,12 +123,6 @@ impl CampaignVerdict {
         let Some(base) = &campaign.ground else { return verdict };
         verdict.recovery = base.recovery_period(&campaign.profile);
         for promise in base.promise_list() {
-            // The first generator ignores the script, but always checks the invariants.
-            if campaign.profile.is_first_generator()
-                && !matches!(promise.check, PromiseCheck::Invariants(_))
-            {
-                continue;
-            }
             verdict.promises.push(PromiseResult {
                 count: tally.promises.get(&promise.text).copied().unwrap_or_default(),
                 fails_in_script: matches!(&script, Some(ScriptResult::Failed(failure)) if promise.is_broken_by(failure)),

@@ -1,8 +1,8 @@
 //! Finds out whether the placement of the nodes explains the outage in a run.
 
 use crate::base::topology::Topology;
+use crate::exhaustive::PartitionUnit;
 use crate::exhaustive::domains::{FailureDomain, Shortage};
-use crate::exhaustive::{Numbering, PartitionUnit};
 use crate::trial::promise::{failed_step, is_promise};
 use crate::trial::{self, LoggedTrial};
 use sim_engine::network::{NodeNo, Site};
@@ -69,8 +69,7 @@ impl LayoutFault {
 impl LostNodes {
     fn of(nodes: &[NodeNo], topology: &Topology, plan: &Plan) -> LostNodes {
         for unit in [PartitionUnit::Node, PartitionUnit::Host, PartitionUnit::Zone] {
-            let mut domains =
-                FailureDomain::all(unit, topology, plan, Numbering::Current).into_iter();
+            let mut domains = FailureDomain::all(unit, topology, plan).into_iter();
             if let Some(domain) = domains.find(|domain| domain.nodes == nodes) {
                 return LostNodes::Domain(Box::new(domain));
             }

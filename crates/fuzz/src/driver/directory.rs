@@ -14,11 +14,12 @@ use crate::driver::error::{
     CampaignError, CampaignResult, CampaignSetting, MergeObstacle, cannot_write,
 };
 use crate::driver::format::{CampaignFile, VERSION};
+use crate::driver::migrate::{self, RetiredCases};
 use crate::driver::owned_files::{KeptFile, OwnedFiles, RECORD, variant};
 use crate::driver::seeds::TriedSeeds;
 use crate::driver::server_record::check_same_server;
 use crate::driver::state::CampaignState;
-use crate::profile::Profile;
+use crate::profile::{GENERATOR, Profile};
 use crate::report::replay::{self, Replay};
 use crate::report::{ReplayCache, directory_name_in};
 use sim_store::shared_sort::SharedSort;
@@ -73,9 +74,16 @@ impl CampaignDir {
 
         let dir = CampaignDir::at(path);
         let stored = read_state(path)?;
-        check_same_search(path, &stored, &initial)?;
-        if stored.v < VERSION {
-            check_same_faults(path, campaign)?;
+        // An interrupted move has passed these checks, and may have replaced the settings since.
+        let mut is_outdated = true;
+        if !dir.is_archived(stored.v) {
+            is_outdated = stored.v < VERSION || has_retired_cases(path, &stored, campaign)?;
+            check_same_search(path, &stored, &initial, is_outdated)?;
+        }
+        if is_outdated {
+            if !migrate::has_same_faults(&read_profile(path)?, &campaign.profile) {
+                return Err(mismatch(path, CampaignSetting::Profile));
+            }
             let archive = dir.set_aside(stored.v)?;
             dir.write_settings(campaign)?;
             dir.save(&initial)?;
@@ -232,21 +240,33 @@ impl CampaignDir {
         Ok(())
     }
 
+    /// Returns the subdirectory for the earlier results of format `version`.
+    fn archive_path(&self, version: u32) -> PathBuf {
+        let archive = self.path().join(EARLIER);
+        // The default archive may already hold the results of yet another version.
+        if read_state(&archive).is_ok_and(|stored| stored.v != version) {
+            return self.path().join(format!("{EARLIER}-{version}"));
+        }
+        archive
+    }
+
+    /// Returns true if an interrupted move has copied the state file, but has not replaced it.
+    fn is_archived(&self, version: u32) -> bool {
+        let copy = fs::read(self.archive_path(version).join(STATE));
+        copy.ok() == fs::read(self.path().join(STATE)).ok()
+    }
+
     /// Moves an earlier checker's results to a subdirectory, and returns its path.
     ///
     /// The state file is copied and stays in place until the caller replaces it, so an interrupted
     /// move is simply repeated.
     fn set_aside(&self, version: u32) -> CampaignResult<PathBuf> {
         let dir = self.path();
-        let mut archive = dir.join(EARLIER);
-        // The default archive may already hold the results of yet another version.
-        if read_state(&archive).is_ok_and(|stored| stored.v != version) {
-            archive = dir.join(format!("{EARLIER}-{version}"));
-        }
+        let archive = self.archive_path(version);
         fs::create_dir_all(&archive).map_err(cannot_write(&archive))?;
 
         // An interrupted attempt may have copied the settings and then updated the originals.
-        let is_repeated = fs::read(archive.join(STATE)).ok() == fs::read(dir.join(STATE)).ok();
+        let is_repeated = self.is_archived(version);
         for name in SETTINGS {
             let original = dir.join(name);
             let copy = archive.join(name);
@@ -293,12 +313,18 @@ fn finding_files(
     state: &CampaignState,
     finding: &Finding,
     replays: &ReplayCache,
-) -> [(&'static str, String); 3] {
+) -> Vec<(&'static str, String)> {
     let hits = state.tally.broken.get(&finding.signature).map_or(0, |hits| hits.count);
     let frequency = (hits, state.tally.plans);
-    let Replay { scenario, timeline } = replay::explained_with(finding, frequency, replays);
     let unshrunk = state.case_text(campaign, finding.seed);
-    [("scenario.toml", scenario), ("timeline.txt", timeline), ("first.toml", unshrunk)]
+    let Replay { scenario, timeline } =
+        replay::explained_with(finding, frequency, unshrunk.is_some(), replays);
+
+    let mut files = vec![("scenario.toml", scenario), ("timeline.txt", timeline)];
+    if let Some(text) = unshrunk {
+        files.push(("first.toml", text));
+    }
+    files
 }
 
 /// Returns the user's text of the base scenario, if the campaign in `path` has stored it.
@@ -309,11 +335,6 @@ pub fn input(path: &Path) -> Option<String> {
 /// Returns the stored text of an unshrunk test case. `id` is its argument of `--show`.
 pub fn stored_case(path: &Path, id: &str) -> CampaignResult<Option<String>> {
     Ok(read_state(path)?.case_texts.remove(id))
-}
-
-/// Returns the profile of the campaign in `path`, if there is one.
-pub fn profile(path: &Path) -> Option<Profile> {
-    read_profile(path).ok()
 }
 
 /// Loads the campaign in `path` and its saved state.
@@ -334,16 +355,41 @@ fn read_profile(path: &Path) -> CampaignResult<Profile> {
 
 /// Combines the parsed state file with the settings in `path`.
 fn restore(path: &Path, stored: CampaignFile) -> CampaignResult<(Campaign, CampaignState)> {
-    let profile = read_profile(path)?;
-    let base = read_base_scenario(path)?;
+    let mut campaign = read_settings(path)?;
+    let bounds = stored.exhaustive.clone();
+    let retired_cases = RetiredCases::of_stored(&campaign, bounds.as_ref(), stored.v);
+    campaign.profile.generator = migrate::equivalent_generator(&campaign, bounds.as_ref());
 
-    let mut campaign = Campaign { profile, ground: base };
-    if let Some(bounds) = stored.exhaustive.clone() {
-        campaign = campaign
-            .exhaustive_with(bounds, stored.numbering())
-            .map_err(|error| not_resumable(path, error))?;
+    if let Some(bounds) = bounds {
+        match campaign.clone().exhaustive(bounds) {
+            Ok(exhaustive) => campaign = exhaustive,
+            // The current generator may reject the bounds, but stored results need no test case.
+            Err(_) if retired_cases.is_some() => {}
+            Err(error) => return Err(not_resumable(path, error)),
+        }
     }
-    Ok((campaign, stored.into()))
+    Ok((campaign, CampaignState { retired_cases, ..stored.into() }))
+}
+
+fn read_settings(path: &Path) -> CampaignResult<Campaign> {
+    Ok(Campaign { profile: read_profile(path)?, ground: read_base_scenario(path)? })
+}
+
+/// Returns true if the campaign is from a retired generator, unless `requested` has its test cases.
+fn has_retired_cases(
+    path: &Path,
+    stored: &CampaignFile,
+    requested: &Campaign,
+) -> CampaignResult<bool> {
+    if read_profile(path)?.generator == GENERATOR {
+        return Ok(false);
+    }
+
+    // That generator may have derived other settings from the same command.
+    let campaign = read_settings(path)?;
+    Ok(RetiredCases::of_stored(&campaign, stored.exhaustive.as_ref(), stored.v).is_some()
+        || campaign.ground != requested.ground
+        || campaign.profile.lists_faults != requested.profile.lists_faults)
 }
 
 fn read_base_scenario(path: &Path) -> CampaignResult<Option<BaseScenario>> {
@@ -362,14 +408,22 @@ fn check_same_search(
     path: &Path,
     stored: &CampaignFile,
     requested: &CampaignState,
+    is_outdated: bool,
 ) -> CampaignResult<()> {
     check_same_server(path, stored.server.as_ref(), requested.server.as_ref())?;
-    if stored.exhaustive != requested.exhaustive {
+    let has_same_bounds = stored.exhaustive == requested.exhaustive
+        || (is_outdated
+            && migrate::has_same_bounds(
+                &read_profile(path)?,
+                stored.exhaustive.as_ref(),
+                requested.exhaustive.as_ref(),
+            ));
+    if !has_same_bounds {
         return Err(mismatch(path, CampaignSetting::Bounds));
     }
 
     // An exhaustive search derives its first number from the scenario, in a way that has changed.
-    let compares_first = stored.v == VERSION || stored.exhaustive.is_none();
+    let compares_first = !is_outdated || stored.exhaustive.is_none();
     let shard = |tried: &TriedSeeds| (compares_first.then_some(tried.first), tried.part);
     if !stored.tried.iter().map(shard).eq(requested.tried.iter().map(shard)) {
         return Err(mismatch(path, CampaignSetting::Seeds));
@@ -390,21 +444,6 @@ fn check_same_settings(
     // The search space is compared by its bounds.
     stored.profile.exhaustive.clone_from(&requested.profile.exhaustive);
     if stored.profile != requested.profile {
-        return Err(mismatch(path, CampaignSetting::Profile));
-    }
-    Ok(())
-}
-
-/// Compares the profile of a campaign in an older format, apart from the model and its rules.
-///
-/// The same command can now select another model, or give another base scenario. Neither is
-/// compared, which is safe because none of the stored results is reused.
-fn check_same_faults(path: &Path, requested: &Campaign) -> CampaignResult<()> {
-    let mut stored = read_profile(path)?;
-    stored.version = requested.profile.version;
-    stored.rules.clone_from(&requested.profile.rules);
-    stored.exhaustive.clone_from(&requested.profile.exhaustive);
-    if stored != requested.profile {
         return Err(mismatch(path, CampaignSetting::Profile));
     }
     Ok(())

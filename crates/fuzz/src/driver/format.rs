@@ -1,4 +1,4 @@
-//! The format of `campaign.json`, including the forms that older builds wrote.
+//! The format of `campaign.json`.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,33 +9,25 @@ use crate::Signature;
 use crate::campaign::script::{SCRIPT_SEED, ScriptResult};
 use crate::campaign::tally::Tally;
 use crate::campaign::{Hit, ShrinkCache};
-use crate::causes::{self, Evidence, ViolationCause};
+use crate::causes::{Evidence, ViolationCause};
+use crate::driver::migrate;
 use crate::driver::seeds::TriedSeeds;
 use crate::driver::server_record::ServerRecord;
 use crate::driver::state::CampaignState;
-use crate::exhaustive::{Numbering, SearchBounds};
+use crate::exhaustive::SearchBounds;
 use crate::on_server::ServerEvidence;
 use crate::report::replay;
 use crate::shrink::Shrunk;
-use crate::trial::{self, harm};
+use crate::trial::harm;
 use sim_engine::invariants::Harm;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 use sim_scenario::revision::MODEL_REVISION;
 use sim_store::rules::Version;
 
-/// The format version of the file. It follows the model revision, of which 2 wrote version 6. Older
-/// versions are still accepted, but their results are kept apart (see `driver::earlier`). Version 1
-/// identifies violations by message instead of by ID. Up to version 3, the end of a fault also ended
-/// the faults that overlapped it.
-/// Up to version 4, convergence ignored replication, and downtime ignored refused and held writes.
-/// Up to version 5, several checks had false alarms, and a finding had the harm of its whole run.
-/// Up to version 7, clients stopped with the last fault, and promises were not counted.
+/// The format version of the file, which follows the model revision. Older versions are still
+/// accepted, but their results are kept apart (see `driver::migrate`).
 pub(super) const VERSION: u32 = MODEL_REVISION + 5;
-/// The last format version whose exhaustive searches use [`Numbering::Original`].
-const LAST_WITH_ORIGINAL_NUMBERING: u32 = 5;
-/// The last format version whose exhaustive searches use [`Numbering::HostAliases`].
-const LAST_WITH_HOST_ALIASES: u32 = 10;
 
 /// The serialised form of [`CampaignState`].
 #[derive(Serialize, Deserialize)]
@@ -116,11 +108,8 @@ impl StoredShrink {
             file.title = Some(Located::new(self.breaks.to_string()));
         }
 
-        let cause = self
-            .cause
-            .clone()
-            .or_else(|| Some(causes::name(&trial::load(&file).ok()?, &self.breaks)));
-        let cause = cause.unwrap_or(ViolationCause::Unknown);
+        let cause =
+            self.cause.clone().unwrap_or_else(|| migrate::missing_cause(&file, &self.breaks));
         let versions = self.known_versions().collect();
         let harm = self.harm.unwrap_or_else(|| harm::of_scenario(&file));
         let on_server = self.on_server.clone();
@@ -167,16 +156,6 @@ impl CampaignFile {
     pub(super) fn to_json(&self) -> io::Result<String> {
         Ok(serde_json::to_string(self)?)
     }
-
-    pub(super) fn numbering(&self) -> Numbering {
-        if self.v <= LAST_WITH_ORIGINAL_NUMBERING {
-            Numbering::Original
-        } else if self.v <= LAST_WITH_HOST_ALIASES {
-            Numbering::HostAliases
-        } else {
-            Numbering::Current
-        }
-    }
 }
 
 impl From<&CampaignState> for CampaignFile {
@@ -192,7 +171,7 @@ impl From<&CampaignState> for CampaignFile {
 
         CampaignFile {
             // Violations are always written as IDs, which version 1 lacks.
-            v: state.generation(),
+            v: migrate::generation(state.version),
             program: env!("CARGO_PKG_VERSION").to_owned(),
             exhaustive: state.exhaustive.clone(),
             tried: state.tried.clone(),
@@ -217,10 +196,11 @@ impl From<CampaignFile> for CampaignState {
 
         CampaignState {
             version: file.v,
+            retired_cases: None,
             exhaustive: file.exhaustive,
             tried: file.tried,
             tally: file.tally,
-            shrink_cache: ShrinkCache { shrunk, found, ..ShrinkCache::new() },
+            shrink_cache: ShrinkCache { shrunk, found },
             evidence: file.evidence.into_iter().collect(),
             script: file.script,
             script_lines: file.script_lines,

@@ -8,11 +8,11 @@
 pub mod atomic_file;
 mod budget;
 pub mod directory;
-pub mod earlier;
 mod error;
 mod estimate;
 mod experiments;
 mod format;
+pub mod migrate;
 mod named_cases;
 mod observer;
 mod owned_files;

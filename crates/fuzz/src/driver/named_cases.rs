@@ -37,12 +37,15 @@ impl CampaignState {
         self.case_texts.len() > count_before
     }
 
-    /// Returns the unshrunk test case of `seed`.
-    pub(super) fn case_text(&self, campaign: &Campaign, seed: Seed) -> String {
-        match self.case_texts.get(&seed.0.to_string()) {
-            Some(text) => text.clone(),
-            None => replay::text(&campaign.plan(seed)),
+    /// Returns the unshrunk test case of `seed`, unless it is neither stored nor reproducible.
+    pub(super) fn case_text(&self, campaign: &Campaign, seed: Seed) -> Option<String> {
+        if let Some(text) = self.case_texts.get(&seed.0.to_string()) {
+            return Some(text.clone());
         }
+        if self.retired_cases.is_some() {
+            return None;
+        }
+        Some(replay::text(&campaign.plan(seed)))
     }
 
     fn named_seeds(&self, campaign: &Campaign) -> BTreeSet<u64> {

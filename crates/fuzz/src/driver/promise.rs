@@ -129,6 +129,10 @@ impl CampaignRun {
     /// Returns true if the layout of the cluster explains the first counterexample, so that none of
     /// the candidate remedies is worth trying.
     fn is_fault_of_layout(&self) -> bool {
+        // The number of a retired test case now stands for another fault.
+        if self.state.retired_cases.is_some() {
+            return false;
+        }
         let Some((signature, seed)) = self.first_broken_promise() else { return false };
         self.campaign.shortage(&self.state.tally, &signature, Seed(seed)).is_some()
     }

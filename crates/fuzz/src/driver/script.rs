@@ -17,6 +17,11 @@ use sim_scenario::plan::Plan;
 impl CampaignRun {
     /// Runs the base scenario's script as written, unless its result is known.
     pub(super) fn run_script(&mut self) -> CampaignResult<()> {
+        // A retired generator may have read the script differently, so its verdict stays as stored.
+        if self.state.retired_cases.is_some() {
+            return Ok(());
+        }
+
         self.find_failed_step();
         if self.state.tally.written.is_none() {
             self.state.tally.written = self.campaign.written_runs(&self.state.script_lines);

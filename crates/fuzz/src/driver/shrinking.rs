@@ -10,8 +10,8 @@ use crate::campaign::verdict::FailOn;
 use crate::campaign::{Finding, Hit, ShrinkProgress};
 
 use crate::driver::directory::FindingsUpdate;
-use crate::driver::earlier;
 use crate::driver::error::{CampaignError, CampaignResult};
+use crate::driver::migrate;
 use crate::driver::observer::{CampaignActivity, CampaignObserver};
 use crate::driver::search::{
     CampaignOutcome, CampaignRun, SAVE_INTERVAL, UnfinishedWork, time_left,
@@ -155,7 +155,7 @@ impl CampaignRun {
         gate: &PassGate,
     ) -> Vec<Finding> {
         // Results of an earlier version of the checker are reported as they were stored.
-        if let Some(stored) = earlier::findings(&self.state) {
+        if let Some(stored) = migrate::findings(&self.state) {
             return stored;
         }
         self.state.begin_shrinking();

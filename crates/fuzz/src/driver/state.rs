@@ -8,8 +8,8 @@ use crate::campaign::tally::Tally;
 use crate::campaign::verdict::{CampaignVerdict, FailOn};
 use crate::campaign::{Campaign, Finding, Hit, ShrinkCache, dedup, selection};
 use crate::causes::Evidence;
-use crate::driver::earlier;
 use crate::driver::format::VERSION;
+use crate::driver::migrate::{self, RetiredCases};
 use crate::driver::seeds::{self, Gap, SeedShard, TriedSeeds};
 use crate::driver::server_record::ServerRecord;
 use crate::exhaustive::SearchBounds;
@@ -21,6 +21,8 @@ use sim_store::rng::Seed;
 pub struct CampaignState {
     /// The format version of the build that produced the results.
     pub(super) version: u32,
+    /// Set if the results are those of test cases that this build cannot generate.
+    pub(super) retired_cases: Option<RetiredCases>,
     /// The bounds of an exhaustive search, whose test cases are numbered like seeds.
     pub(super) exhaustive: Option<SearchBounds>,
     pub(super) tried: Vec<TriedSeeds>,
@@ -52,6 +54,7 @@ impl CampaignState {
         let tried = vec![TriedSeeds { first, part, count: 0, last }];
         CampaignState {
             version: VERSION,
+            retired_cases: None,
             exhaustive: campaign.profile.exhaustive.as_ref().map(|space| space.bounds().clone()),
             tried,
             tally: Tally::default(),
@@ -68,15 +71,23 @@ impl CampaignState {
         }
     }
 
-    /// Returns a number that is equal for comparable results. Formats 1 and 2 differ only in their
-    /// encoding.
-    pub(super) fn generation(&self) -> u32 {
-        self.version.max(2)
+    /// Returns a value that is equal for comparable results, and greater for newer ones.
+    pub(super) fn generation(&self) -> (u32, bool) {
+        (migrate::generation(self.version), self.retired_cases.is_none())
     }
 
-    /// Returns true if the results come from an earlier version of the simulator or its checker.
+    /// Returns true if the results come from an earlier version of the simulator, its checker or its
+    /// generator.
     pub fn is_of_earlier_checker(&self) -> bool {
+        self.has_older_format() || self.retired_cases.is_some()
+    }
+
+    pub fn has_older_format(&self) -> bool {
         self.version < VERSION
+    }
+
+    pub fn retired_cases(&self) -> Option<RetiredCases> {
+        self.retired_cases
     }
 
     /// Returns true if the campaign has a fixed range of seeds.
@@ -124,7 +135,7 @@ impl CampaignState {
 
     /// Returns the findings that need no further shrinking, and whether they cover all failures.
     pub fn stored_findings(&mut self, replays: &ReplayCache) -> (Vec<Finding>, bool) {
-        let (mut findings, is_complete) = match earlier::findings(self) {
+        let (mut findings, is_complete) = match migrate::findings(self) {
             Some(findings) => (findings, true),
             None => {
                 self.begin_shrinking();
@@ -166,7 +177,7 @@ impl CampaignState {
             .filter(|signature| sample.iter().all(|(other, _)| other != signature))
             .collect();
         if self.is_of_earlier_checker() {
-            verdict.use_stored_promises(&self.tally, self.version);
+            migrate::restore_promises(self, &mut verdict);
         }
         verdict
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::topology::{Topology, TopologyShard};
-use crate::exhaustive::{Numbering, PartitionUnit};
+use crate::exhaustive::PartitionUnit;
 use crate::trial;
 use sim_engine::network::NodeNo;
 use sim_scenario::file::{ScenarioFile, ScriptStep};
@@ -42,13 +42,8 @@ pub(crate) enum Shortage {
 
 impl FailureDomain {
     /// Returns the domains of one kind. They are the groups that a step such as `kill zone a` names.
-    pub(crate) fn all(
-        unit: PartitionUnit,
-        topology: &Topology,
-        plan: &Plan,
-        numbering: Numbering,
-    ) -> Vec<FailureDomain> {
-        let mut domains = FailureDomain::among(&topology.nodes(), unit, plan, numbering);
+    pub(crate) fn all(unit: PartitionUnit, topology: &Topology, plan: &Plan) -> Vec<FailureDomain> {
+        let mut domains = FailureDomain::among(&topology.nodes(), unit, plan);
         for domain in &mut domains {
             domain.shortage = Shortage::without(&domain.nodes, topology, plan);
         }
@@ -60,13 +55,12 @@ impl FailureDomain {
         members: &[NodeNo],
         unit: PartitionUnit,
         plan: &Plan,
-        numbering: Numbering,
     ) -> Vec<FailureDomain> {
         let groups = match unit {
             PartitionUnit::Node => {
                 members.iter().map(|&node| (plan.name(node), vec![node])).collect()
             }
-            PartitionUnit::Host => hosts(plan, members, numbering),
+            PartitionUnit::Host => hosts(plan, members),
             PartitionUnit::Zone => named_groups(plan, GroupKind::Zone),
         };
 
@@ -74,7 +68,7 @@ impl FailureDomain {
         for (name, mut nodes) in groups {
             nodes.retain(|node| members.contains(node));
             nodes.sort_unstable();
-            // An earlier numbering has a host both by its address and by its hostname.
+            // Two names can stand for the same nodes.
             if !nodes.is_empty() && domains.iter().all(|other| other.nodes != nodes) {
                 domains.push(FailureDomain { unit, name, nodes, shortage: None });
             }
@@ -148,11 +142,8 @@ impl HostName {
 
 /// Returns the hosts that the scenario names. A listed node can have several names for its host,
 /// and only counts under the best one.
-pub(super) fn named_hosts(plan: &Plan, numbering: Numbering) -> Vec<(String, Vec<NodeNo>)> {
+pub(super) fn named_hosts(plan: &Plan) -> Vec<(String, Vec<NodeNo>)> {
     let mut hosts = named_groups(plan, GroupKind::Host);
-    if numbering != Numbering::Current {
-        return hosts;
-    }
 
     let mut kinds: BTreeMap<NodeNo, Vec<HostName>> = BTreeMap::new();
     for (name, nodes) in &hosts {
@@ -168,8 +159,8 @@ pub(super) fn named_hosts(plan: &Plan, numbering: Numbering) -> Vec<(String, Vec
 }
 
 /// Returns the named hosts, and one for each IP address of the other nodes.
-fn hosts(plan: &Plan, members: &[NodeNo], numbering: Numbering) -> Vec<(String, Vec<NodeNo>)> {
-    let named = named_hosts(plan, numbering);
+fn hosts(plan: &Plan, members: &[NodeNo]) -> Vec<(String, Vec<NodeNo>)> {
+    let named = named_hosts(plan);
     let mut by_address: BTreeMap<String, Vec<NodeNo>> = BTreeMap::new();
     for &node in members.iter().filter(|node| named.iter().all(|(_, nodes)| !nodes.contains(node)))
     {

@@ -3,7 +3,6 @@
 use crate::base::BaseScenario;
 use crate::base::promises::{concerns_data, tests_for_zero};
 use crate::base::script::LineRole;
-use crate::exhaustive::Numbering;
 use crate::exhaustive::partial_cuts::NodeClass;
 use crate::exhaustive::symmetry::first_equal;
 use sim_engine::network::NodeNo;
@@ -31,12 +30,9 @@ pub(super) struct ShardClass {
 }
 
 /// Returns true if every node may behave differently, regardless of its settings and role.
-pub(super) fn distinguishes_nodes(plan: &Plan, numbering: Numbering) -> bool {
+pub(super) fn distinguishes_nodes(plan: &Plan) -> bool {
     if names_nodes(plan) {
         return true;
-    }
-    if numbering == Numbering::Original {
-        return false;
     }
 
     // The order of IDs decides epoch collisions, replica migration and tied ranks. Only IDs that
@@ -64,11 +60,10 @@ pub(super) fn comparable_config(node: &NodePlan) -> Config {
 
 /// Returns the class of each shard in `plan.masters`. The search may treat shards of one class as
 /// interchangeable.
-pub(super) fn shard_classes(plan: &Plan, numbering: Numbering) -> Vec<ShardClass> {
+pub(super) fn shard_classes(plan: &Plan) -> Vec<ShardClass> {
     // A single key or slot can decide whether a count crosses a threshold. If the script checks
     // such a count, each shard gets a class of its own.
-    let is_size_decisive = numbering != Numbering::Original
-        && plan.steps.iter().any(|planned| checks_threshold(&planned.step));
+    let is_size_decisive = plan.steps.iter().any(|planned| checks_threshold(&planned.step));
 
     let mut classes = Vec::new();
     for shard in &plan.masters {
@@ -80,14 +75,11 @@ pub(super) fn shard_classes(plan: &Plan, numbering: Numbering) -> Vec<ShardClass
         });
     }
 
-    // Compare the shards' key counts. The original numbering only checks whether there are any keys.
+    // Compare the shards' key counts.
     for workload in &plan.workloads {
         let counts = key_counts(&workload.settings, plan.masters.iter().map(|shard| &shard.slots));
         for (class, &count) in classes.iter_mut().zip(&counts) {
-            class.loads.push(match numbering {
-                Numbering::Original => count.min(1),
-                Numbering::HostAliases | Numbering::Current => band_start(count, &counts),
-            });
+            class.loads.push(band_start(count, &counts));
         }
     }
     classes

@@ -9,7 +9,7 @@ use crate::exhaustive::bounds::PartitionUnit;
 use crate::exhaustive::domains::{named_groups, named_hosts};
 use crate::exhaustive::identity::ShardClass;
 use crate::exhaustive::symmetry::{LabelledGraph, first_equal};
-use crate::exhaustive::{Equivalence, Numbering, identity};
+use crate::exhaustive::{Equivalence, identity};
 use sim_engine::network::{NodeNo, Site};
 use sim_node::config::Config;
 use sim_scenario::plan::{Plan, ServerChoice};
@@ -34,9 +34,8 @@ impl ClusterLayout {
         plan: &Plan,
         members: &[NodeNo],
         unit: PartitionUnit,
-        numbering: Numbering,
     ) -> Option<ClusterLayout> {
-        let units = units(plan, members, unit, numbering)?;
+        let units = units(plan, members, unit)?;
 
         // Listing the nodes shard by shard lets the search for symmetries reject candidates early.
         let mut vertices = Vec::new();
@@ -47,7 +46,7 @@ impl ClusterLayout {
             }
         }
 
-        let colours = colours(plan, &vertices, members, numbering);
+        let colours = colours(plan, &vertices, members);
         Some(ClusterLayout {
             units,
             unit_of: vertices.iter().map(|vertex| vertex.unit).collect(),
@@ -58,7 +57,7 @@ impl ClusterLayout {
 
     /// Returns which nodes the search treats as interchangeable: none, the replicas within a shard,
     /// or whole shards. A unit is a group of nodes that a partition never separates.
-    pub(super) fn equivalence(&self, numbering: Numbering) -> Equivalence {
+    pub(super) fn equivalence(&self) -> Equivalence {
         let mut moves_unit = false;
         let mut moves_shard = false;
         for permutation in self.graph.automorphisms().generators {
@@ -74,10 +73,7 @@ impl ClusterLayout {
         if !moves_shard {
             return Equivalence::Replicas;
         }
-        match numbering {
-            Numbering::HostAliases | Numbering::Current => Equivalence::SimilarShards,
-            Numbering::Original => Equivalence::ShardsOfAnySize,
-        }
+        Equivalence::SimilarShards
     }
 }
 
@@ -107,18 +103,13 @@ struct NodeTraits<'a> {
 
 /// Colours the vertices for the symmetry search. A colour is the index of the first vertex whose
 /// node has the same traits, and only nodes of one colour can be swapped.
-fn colours(
-    plan: &Plan,
-    vertices: &[Vertex],
-    members: &[NodeNo],
-    numbering: Numbering,
-) -> Vec<usize> {
+fn colours(plan: &Plan, vertices: &[Vertex], members: &[NodeNo]) -> Vec<usize> {
     // A member that joins during the setup has no vertex, so no symmetry can be trusted.
     let running = vertices.iter().filter(|vertex| vertex.unit.is_some()).count();
-    let all_differ = identity::distinguishes_nodes(plan, numbering) || running != members.len();
+    let all_differ = identity::distinguishes_nodes(plan) || running != members.len();
 
     let masters = plan.masters.iter().map(|shard| shard.node);
-    let classes: BTreeMap<_, _> = masters.zip(identity::shard_classes(plan, numbering)).collect();
+    let classes: BTreeMap<_, _> = masters.zip(identity::shard_classes(plan)).collect();
 
     let mut traits = Vec::new();
     for &Vertex { node, master, .. } in vertices {
@@ -175,15 +166,10 @@ fn groups(plan: &Plan, kind: GroupKind) -> impl Iterator<Item = &[NodeNo]> {
 }
 
 /// Groups `members` by `unit`. Returns `None` if one of them has no such host or zone.
-fn units(
-    plan: &Plan,
-    members: &[NodeNo],
-    unit: PartitionUnit,
-    numbering: Numbering,
-) -> Option<Vec<Vec<NodeNo>>> {
+fn units(plan: &Plan, members: &[NodeNo], unit: PartitionUnit) -> Option<Vec<Vec<NodeNo>>> {
     let groups = match unit {
         PartitionUnit::Node => return Some(members.iter().map(|&node| vec![node]).collect()),
-        PartitionUnit::Host => named_hosts(plan, numbering),
+        PartitionUnit::Host => named_hosts(plan),
         PartitionUnit::Zone => named_groups(plan, GroupKind::Zone),
     };
 

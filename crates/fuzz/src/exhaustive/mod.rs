@@ -72,18 +72,6 @@ pub enum InvalidSearch {
     Rejected(Box<Rejected>),
 }
 
-/// The mapping from the number of a test case to its schedule.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Numbering {
-    /// The numbering of campaigns stored in formats 1 to 5. It ignores shard sizes and node IDs, so
-    /// it is only fit for replaying their test cases.
-    Original,
-    /// The numbering of formats 6 to 10. Each address and hostname in a listing counts as a host,
-    /// even if the node's worker is known.
-    HostAliases,
-    Current,
-}
-
 /// The nodes that a search treats as interchangeable, given equal settings and placement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Equivalence {
@@ -92,8 +80,6 @@ pub enum Equivalence {
     Replicas,
     /// Also shards whose key counts are within [`KEY_SKEW_PERCENT`] of each other.
     SimilarShards,
-    /// Also shards of any size, as in [`Numbering::Original`].
-    ShardsOfAnySize,
 }
 
 /// The numbered test cases of an exhaustive search.
@@ -133,10 +119,9 @@ impl ScheduleSpace {
         base: BaseScenario,
         plan: &Plan,
         bounds: SearchBounds,
-        numbering: Numbering,
     ) -> Result<ScheduleSpace, InvalidSearch> {
         let unit = bounds.unit;
-        let layout = ClusterLayout::of(plan, &base.topology().nodes(), unit, numbering)
+        let layout = ClusterLayout::of(plan, &base.topology().nodes(), unit)
             .ok_or(InvalidSearch::Unassigned(unit))?;
         let units = layout.units.len();
         if UnitSplit::count(&bounds.shapes, units) == 0 {
@@ -153,16 +138,13 @@ impl ScheduleSpace {
         for (length, grid) in (1..).zip(&bounds.grids) {
             let timings = Timings::new(length, &grid.durations, &bounds.gaps, base.timeout());
             let mut block = ScheduleBlock::new(timings, &sequences, grid.runs);
-            let mut overlapping = None;
-            if numbering != Numbering::Original {
-                block.sort_likeliest_first(&sequences, &risks);
-                overlapping = block.split_off_overlapping(&sequences);
-            }
+            block.sort_likeliest_first(&sequences, &risks);
+            let overlapping = block.split_off_overlapping(&sequences);
             blocks.push(block);
             blocks.extend(overlapping);
         }
 
-        let equivalence = layout.equivalence(numbering);
+        let equivalence = layout.equivalence();
         let space = ScheduleSpace {
             bounds,
             base,

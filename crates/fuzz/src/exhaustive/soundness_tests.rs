@@ -105,6 +105,22 @@ fn missed_by(
     missed
 }
 
+/// Returns the negative control: a search that combines shards of any size, because it takes its
+/// symmetries from a plan without keys, thresholds and node IDs.
+fn space_without_sizes(
+    base: &BaseScenario,
+    profile: &Profile,
+    bounds: &SearchBounds,
+) -> ScheduleSpace {
+    let mut plan = base.test_case(profile, Seed(0), Vec::new(), Span::ZERO).plan().unwrap();
+    plan.workloads.clear();
+    plan.steps.clear();
+    for node in &mut plan.nodes {
+        node.id = None;
+    }
+    ScheduleSpace::enumerate(base.clone(), &plan, bounds.clone()).unwrap()
+}
+
 #[test]
 #[ignore = "slow"]
 fn reduced_search_finds_the_failures_of_the_unreduced_one() {
@@ -119,9 +135,7 @@ fn reduced_search_finds_the_failures_of_the_unreduced_one() {
     for seed in 0..48 {
         let text = random_scenario(seed);
         let base = BaseScenario::of(trial::parse(&text).unwrap()).unwrap();
-        let [current, original] = [Numbering::Current, Numbering::Original].map(|numbering| {
-            ScheduleSpace::new(base.clone(), &profile, bounds.clone(), numbering).unwrap()
-        });
+        let current = ScheduleSpace::new(base.clone(), &profile, bounds.clone()).unwrap();
         let is_reduced = current.equivalence() != Equivalence::Nothing;
         if !is_reduced && seed != UNEVEN_SHARDS {
             continue;
@@ -132,7 +146,8 @@ fn reduced_search_finds_the_failures_of_the_unreduced_one() {
         if is_reduced && !expected.is_empty() {
             reduced_and_failing += 1;
         }
-        missed_without_sizes += missed_by(&original, &profile, &expected).len();
+        let unsound = space_without_sizes(&base, &profile, &bounds);
+        missed_without_sizes += missed_by(&unsound, &profile, &expected).len();
     }
     assert!(reduced_and_failing >= 3, "only {reduced_and_failing} clusters test the reduction");
     assert!(missed_without_sizes > 0, "the clusters should expose an unsound reduction");

@@ -7,7 +7,7 @@ use crate::base::{BaseScenario, TIMEOUT_MAX};
 use crate::exhaustive::domains::FailureDomain;
 use crate::exhaustive::splits::SplitSequences;
 use crate::exhaustive::{
-    CASES_MAX, Equivalence, InvalidSearch, Numbering, PartitionShape, PartitionUnit, ScheduleSpace,
+    CASES_MAX, Equivalence, InvalidSearch, PartitionShape, PartitionUnit, ScheduleSpace,
     SearchBounds, identity, partial_cuts,
 };
 use crate::faults::cut::{paths, two_way_cut};
@@ -31,15 +31,13 @@ const RESTART_RECOVERY: Span = Span::secs(10);
 const LAG_MARGIN: Span = Span::secs(5);
 /// The most network latencies in a first write: a handshake, a read, the write and its WAIT.
 const LATENCIES_PER_WRITE: u64 = 8;
-/// The number of a procedure's first test case. Lower numbers are those that earlier releases have
-/// printed, whose test cases end the script at its first stop or restart.
+/// The number of a procedure's first test case. Retired generators gave the lower numbers to other
+/// test cases, so `--show` refuses them.
 const FIRST_AFTER_PROCEDURE: u64 = 100_000;
 
 /// The one-way and bridged cuts of a search.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PartialCuts {
-    /// Neither these nor restarts, as before the fourth generator.
-    None,
     Distinct,
     OfEachShard,
 }
@@ -134,15 +132,11 @@ impl ScheduleSpace {
         base: BaseScenario,
         plan: &Plan,
         bounds: SearchBounds,
-        numbering: Numbering,
         cuts: PartialCuts,
     ) -> Result<ScheduleSpace, InvalidSearch> {
         let topology = base.topology();
         let size = topology.nodes().len();
-        let all = bounds
-            .survive
-            .iter()
-            .flat_map(|&unit| FailureDomain::all(unit, topology, plan, numbering));
+        let all = bounds.survive.iter().flat_map(|&unit| FailureDomain::all(unit, topology, plan));
         let (whole, domains): (Vec<_>, Vec<_>) = all.partition(|domain| domain.nodes.len() == size);
         if domains.is_empty()
             && let Some(&unit) = bounds.survive.first()
@@ -186,17 +180,14 @@ impl ScheduleSpace {
         }
 
         // The first counterexample is the one with the lowest number, so the rarer faults come last.
-        if cuts != PartialCuts::None {
-            survival.lose_each_domain(LossKind::Restart);
-            let classes = identity::node_classes(&base, plan, cuts == PartialCuts::Distinct);
-            survival.losses.extend(partial_cuts::distinct(&survival.domains, topology, &classes));
+        survival.lose_each_domain(LossKind::Restart);
+        let classes = identity::node_classes(&base, plan, cuts == PartialCuts::Distinct);
+        survival.losses.extend(partial_cuts::distinct(&survival.domains, topology, &classes));
 
-            // A client fetches the slot map, and then writes to one shard after another.
-            let requests = 1 + topology.shards.len() as u64;
-            let first_round =
-                plan.header.network.latency_high.times(LATENCIES_PER_WRITE * requests);
-            survival.warm_up = survival.warm_up.max(Span::millis(first_round.as_millis()));
-        }
+        // A client fetches the slot map, and then writes to one shard after another.
+        let requests = 1 + topology.shards.len() as u64;
+        let first_round = plan.header.network.latency_high.times(LATENCIES_PER_WRITE * requests);
+        survival.warm_up = survival.warm_up.max(Span::millis(first_round.as_millis()));
 
         let space = ScheduleSpace {
             bounds,
@@ -394,7 +385,7 @@ fn all_partitions(
         return None;
     }
     let two_way = SearchBounds { shapes: [PartitionShape::TwoWay].into(), ..bounds.clone() };
-    let space = ScheduleSpace::enumerate(base.clone(), plan, two_way, Numbering::Current).ok()?;
+    let space = ScheduleSpace::enumerate(base.clone(), plan, two_way).ok()?;
     if space.schedules() > PARTITIONS_MAX {
         return None;
     }

@@ -34,8 +34,7 @@ fn plan(text: &str) -> Plan {
 
 fn layout(text: &str, unit: PartitionUnit) -> ClusterLayout {
     let plan = plan(text);
-    ClusterLayout::of(&plan, &plan.roster.members().collect::<Vec<_>>(), unit, Numbering::Current)
-        .unwrap()
+    ClusterLayout::of(&plan, &plan.roster.members().collect::<Vec<_>>(), unit).unwrap()
 }
 
 fn search(
@@ -195,16 +194,6 @@ fn first_schedule_separates_a_master_and_one_of_its_replicas() {
     let campaign = search(SearchBounds::up_to(1), (3, 2)).unwrap();
     let text = trial::text(&campaign.plan(Seed(0)));
     assert!(text.contains("after 1s partition 7000 7003 | rest for 10s"), "{text}");
-}
-
-#[test]
-fn original_numbering_is_unchanged() {
-    let campaign = Campaign { profile: Profile::default(), ground: None };
-    let campaign = campaign.exhaustive_with(SearchBounds::up_to(2), Numbering::Original).unwrap();
-    assert_eq!(campaign.profile.exhaustive.as_ref().unwrap().cases(), 72_333);
-    let text = trial::text(&campaign.plan(Seed(30_000)));
-    assert!(text.contains("7000 7002 7005 -> 7001 7003 for 3s"), "{text}");
-    assert!(text.contains("after 4s cut 7001 7004 7005 -> 7000 7002 7003 for 10s"), "{text}");
 }
 
 #[test]

@@ -74,10 +74,7 @@ impl Campaign {
         &self,
         ScriptCaseId { seed, number }: ScriptCaseId,
     ) -> Option<ScenarioFile> {
-        if seed.is_some() != self.profile.has_sixth_generator() {
-            return None;
-        }
-        let procedure = Procedure::of(self, seed)?;
+        let procedure = Procedure::of(self, Some(seed?))?;
         let survey = points::survey(&procedure)?;
         let point = survey.points.get(number / procedure.losses.len())?;
         let loss = &procedure.losses[number % procedure.losses.len()];

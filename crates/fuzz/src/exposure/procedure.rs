@@ -1,13 +1,12 @@
 //! Builds the scenarios that run a script up to some point, and then inject a fault.
 
 use crate::base::BaseScenario;
-use crate::base::procedure::{needs_logs, replayed_lines};
+use crate::base::procedure::replayed_lines;
 use crate::base::promises::{ClientTail, PROMISE_OF_SERVICE, concerns_data, concerns_service};
 use crate::base::scope::PromiseScope;
 use crate::base::script::{LineRole, ScriptLine};
 use crate::campaign::Campaign;
 use crate::campaign::exposure::ScriptFault;
-use crate::exhaustive::Numbering;
 use crate::exhaustive::domains::FailureDomain;
 use crate::exhaustive::survival::{Loss, Survival};
 use crate::exposure::points::{Point, Stop};
@@ -17,7 +16,7 @@ use sim_engine::network::NodeNo;
 use sim_scenario::file::{ScenarioFile, ScriptTable};
 use sim_scenario::located::Located;
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::step::{Step, StepKind, TimedStep, UnwritableStep};
+use sim_scenario::step::{Step, TimedStep, UnwritableStep};
 use sim_store::time::Span;
 
 pub(super) struct Procedure<'a> {
@@ -73,11 +72,7 @@ impl<'a> Procedure<'a> {
         let mut line_indices = Vec::new();
         let mut lines = Vec::new();
         for (line, planned) in &script.executed {
-            let own_lines = if profile.has_sixth_generator() {
-                replayed_lines(planned)
-            } else {
-                earlier_lines(planned)
-            };
+            let own_lines = replayed_lines(planned);
             if !own_lines.is_empty() {
                 line_indices.push(*line);
                 lines.extend(own_lines);
@@ -111,7 +106,7 @@ impl<'a> Procedure<'a> {
             campaign,
             survival: profile.survival()?,
             losses: losses(campaign, &plan),
-            promises: promises(base, profile.has_sixth_generator()),
+            promises: promises(base),
             settings,
             plan,
             line_indices,
@@ -246,21 +241,12 @@ fn extend_limit(file: &mut ScenarioFile, by: Span) {
     file.limit = Some(Located::new((time_limit(file) + by).to_string()));
 }
 
-/// Returns the lines of a step in the test cases of earlier generators.
-fn earlier_lines(planned: &PlannedStep) -> Vec<String> {
-    let is_check = planned.step.kind() == StepKind::Assertion && planned.lasts.is_none();
-    if is_check || needs_logs(&planned.step) || matches!(planned.step, Step::Note(_)) {
-        return Vec::new();
-    }
-    planned.lines()
-}
-
 /// Returns every combination of a failure domain and a kind of fault.
 fn losses(campaign: &Campaign, plan: &Plan) -> Vec<ScriptLoss> {
     let members = Vec::from_iter(plan.roster.members());
     let mut domains: Vec<FailureDomain> = Vec::new();
     for &unit in campaign.profile.exhaustive.iter().flat_map(|space| &space.bounds().survive) {
-        for domain in FailureDomain::among(&members, unit, plan, Numbering::Current) {
+        for domain in FailureDomain::among(&members, unit, plan) {
             if domains.iter().all(|other| other.nodes != domain.nodes) {
                 domains.push(domain);
             }
@@ -275,7 +261,7 @@ fn losses(campaign: &Campaign, plan: &Plan) -> Vec<ScriptLoss> {
 }
 
 /// Returns the promises about service and data. The others only say that the procedure has finished.
-fn promises(base: &BaseScenario, observes_outages: bool) -> Vec<ScriptPromise> {
+fn promises(base: &BaseScenario) -> Vec<ScriptPromise> {
     let after_kill = PromiseScope { dead: base.topology.nodes(), ..PromiseScope::default() };
     let is_final_check =
         |line: &&ScriptLine| line.role == LineRole::Promise && !line.is_standing_promise();
@@ -302,7 +288,7 @@ fn promises(base: &BaseScenario, observes_outages: bool) -> Vec<ScriptPromise> {
     }
 
     let is_unpromised = !promises.is_empty();
-    let is_blind = observes_outages && promises.iter().all(|promise| promise.concerns_data);
+    let is_blind = promises.iter().all(|promise| promise.concerns_data);
     if promises.is_empty() || is_blind {
         promises.push(ScriptPromise {
             text: PROMISE_OF_SERVICE.to_owned(),

@@ -369,10 +369,9 @@ impl Merger<'_> {
 
     fn example(&self, outcome: &Outcome) -> Example {
         let losses = &self.procedure.losses;
-        let has_seed = self.procedure.campaign.profile.has_sixth_generator();
         Example {
             id: ScriptCaseId {
-                seed: has_seed.then_some(self.procedure.plan.header.seed.0),
+                seed: Some(self.procedure.plan.header.seed.0),
                 number: outcome.point * losses.len() + outcome.loss,
             },
             line: self.line(self.points[outcome.point].step),

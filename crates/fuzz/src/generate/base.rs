@@ -37,39 +37,6 @@ impl BaseScenario {
     /// # Errors
     /// Fails if the scenario has no running cluster, or if its size or node timeout is out of range.
     pub fn of(file: ScenarioFile) -> Result<BaseScenario, InvalidBaseScenario> {
-        BaseScenario::with_waits(file, sim_scenario::with_written_waits)
-    }
-
-    /// Returns the base that the generator of `profile` makes from the same input.
-    ///
-    /// # Errors
-    /// Fails if that generator does not support the scenario.
-    pub fn for_generator(&self, profile: &Profile) -> Result<BaseScenario, InvalidBaseScenario> {
-        let Some(input) = self.input.as_deref().filter(|_| !profile.has_seventh_generator()) else {
-            return Ok(self.clone());
-        };
-        let write_waits = if profile.has_sixth_generator() {
-            sim_scenario::with_written_waits
-        } else {
-            sim_scenario::with_reopened_sessions
-        };
-        let base = BaseScenario::with_waits(input.clone(), write_waits)?;
-        Ok(base.derived_from(self))
-    }
-
-    /// Takes over the records of the input from which `original` was made.
-    pub(super) fn derived_from(self, original: &BaseScenario) -> BaseScenario {
-        BaseScenario {
-            input: original.input.clone().or_else(|| Some(Arc::new(original.file.clone()))),
-            source: original.source.clone(),
-            ..self
-        }
-    }
-
-    fn with_waits(
-        file: ScenarioFile,
-        write_waits: fn(&ScenarioFile, &Plan) -> ScenarioFile,
-    ) -> Result<BaseScenario, InvalidBaseScenario> {
         let (loadable_file, plan) = loadable(&file).ok_or(InvalidBaseScenario::Invalid)?;
         if !file.script.value.steps.is_empty() {
             // Test cases select and move lines, so no line may depend on another.
@@ -77,8 +44,7 @@ impl BaseScenario {
                 .or_else(|_| trial::load(&loadable_file));
             match as_written {
                 Ok(as_written) if as_written.has_dependent_lines() => {
-                    let base = BaseScenario::of(write_waits(&file, &as_written))?;
-                    return Ok(BaseScenario { input: Some(Arc::new(file)), ..base });
+                    return BaseScenario::of(sim_scenario::with_written_waits(&file, &as_written));
                 }
                 Err(_) if file.script.value.has_auto_wait() => {
                     return Err(InvalidBaseScenario::Invalid);
@@ -100,16 +66,13 @@ impl BaseScenario {
         }
 
         // The script runs on the loadable copy, which may name another version than the original.
-        let formed = Arc::new(Topology::formed(&plan));
         let mut base = BaseScenario {
             file: loadable_file,
-            topology: Arc::clone(&formed),
-            formed,
+            topology: Arc::new(Topology::formed(&plan)),
             timeout,
             is_mixed: configs.windows(2).any(|pair| pair[0].version != pair[1].version),
             script: None,
             procedure: None,
-            input: None,
             source: None,
         };
         base.read_script();
@@ -121,6 +84,11 @@ impl BaseScenario {
             1 => Err(InvalidBaseScenario::Alone),
             _ => Ok(base),
         }
+    }
+
+    /// Takes over the source text from which `original` was made.
+    pub(super) fn derived_from(self, original: &BaseScenario) -> BaseScenario {
+        BaseScenario { source: original.source.clone(), ..self }
     }
 
     /// Adds the promise that the cluster recovers, unless the scenario has promises and all of them
@@ -250,21 +218,6 @@ impl BaseScenario {
         self.test_case(profile, seed, Vec::new(), self.timeout).plan()
     }
 
-    /// Returns the base as the first generator saw it. That generator ignored the script, and read
-    /// the node timeout only from `[config]`.
-    pub(super) fn for_first_generator(&self) -> BaseScenario {
-        let timeout = self.file.config.0.iter().rfind(|directive| directive.is(TIMEOUT));
-        let timeout = timeout.and_then(|directive| directive.value.value.parse().ok());
-        let topology = if self.formed.shards.is_empty() { &self.topology } else { &self.formed };
-        BaseScenario {
-            topology: Arc::clone(topology),
-            timeout: timeout.map_or(Span::secs(15), Span::millis),
-            is_mixed: false,
-            script: None,
-            ..self.clone()
-        }
-    }
-
     /// Generates a random cluster within the ranges of `profile`.
     pub(super) fn generate(profile: &Profile, rng: &mut SmallStream) -> BaseScenario {
         let masters = between(rng, profile.masters);
@@ -290,17 +243,13 @@ impl BaseScenario {
             ..ScenarioFile::default()
         };
 
-        let formed = Arc::new(Topology::even(masters, replicas));
-        let topology = Arc::clone(&formed);
         BaseScenario {
             file,
-            formed,
-            topology,
+            topology: Arc::new(Topology::even(masters, replicas)),
             timeout,
             is_mixed: false,
             script: None,
             procedure: None,
-            input: None,
             source: None,
         }
     }

@@ -38,7 +38,7 @@ pub(crate) struct TestCase {
     /// The base scenario's script, if it has setup steps or promises.
     script: Option<Arc<UserScript>>,
     pub(crate) scope: PromiseScope,
-    /// Whether paths are written in their shortest form. Stored campaigns keep the long one.
+    /// Whether paths are written in their shortest form.
     pub(super) has_short_lines: bool,
 }
 
@@ -113,7 +113,7 @@ impl BaseScenario {
     /// Returns the scenario with its own script, on the servers that `profile` asks for. Returns `None`
     /// if the script cannot run by itself.
     pub(crate) fn as_written(&self, profile: &Profile) -> Option<ScenarioFile> {
-        if profile.is_first_generator() || !self.script.as_ref()?.has_actions() {
+        if !self.script.as_ref()?.has_actions() {
             return None;
         }
         let mut file = match profile.version {
@@ -178,15 +178,12 @@ impl BaseScenario {
     }
 
     /// Returns true if, in a search of failure domains, one run of the setup serves every failure.
-    pub(crate) fn shares_setup(&self, profile: &Profile) -> bool {
-        profile.has_fifth_generator() && self.has_line(LineRole::Setup)
+    pub(crate) fn shares_setup(&self) -> bool {
+        self.has_line(LineRole::Setup)
     }
 
     /// Returns the base with the changes that `profile` requires.
     pub(super) fn for_profile(&self, profile: &Profile) -> BaseScenario {
-        if profile.is_first_generator() {
-            return self.for_first_generator();
-        }
         let mut base = self.clone();
 
         // Durability can only be tested with writes, but their keys could change a checked reply.
@@ -198,7 +195,7 @@ impl BaseScenario {
             }
         }
 
-        if profile.has_fourth_generator() && self.measures_outages(profile) {
+        if self.measures_outages(profile) {
             // The length of an outage must not depend on the write rate, or on a client's random
             // choice of nodes. A count of writes, however, is only valid at the user's rate.
             let interval = if self.depends_on_rate() { FIRST_ROUND_ONLY } else { SHARD_INTERVAL };
@@ -238,10 +235,7 @@ impl BaseScenario {
             }
         }
 
-        let mut scope = PromiseScope::default();
-        if !profile.withholds_faults() {
-            scope = PromiseScope::of(&faults);
-        }
+        let scope = PromiseScope::of(&faults);
         if !scope.dead.is_empty() && self.has_promises() {
             for workload in &mut self.file.workload {
                 workload.value.stopped_for_good = Some(Located::new(true));
@@ -329,10 +323,6 @@ fn start_at(start: Span, faults: &mut [TimedStep], end: Span) -> Span {
 /// property. A run may end as soon as they are decided.
 pub(crate) fn quiet_period(profile: &Profile, timeout: Span, faults: &[TimedStep]) -> Span {
     let minimum = profile.rest.max(timeout.times(8));
-    if profile.is_first_generator() {
-        return minimum;
-    }
-
     let ban = if faults.iter().any(forgets_node) { FORGET_BAN } else { Span::ZERO };
     minimum.max(settling_bound(timeout) + ban)
 }

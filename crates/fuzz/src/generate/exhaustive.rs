@@ -2,7 +2,7 @@
 
 use crate::base::{BaseScenario, InvalidBaseScenario};
 use crate::exhaustive::survival::PartialCuts;
-use crate::exhaustive::{InvalidSearch, Numbering, ScheduleSpace, SearchBounds};
+use crate::exhaustive::{InvalidSearch, ScheduleSpace, SearchBounds};
 use crate::generate::{TIMEOUT, TestCase, settings};
 use crate::profile::Profile;
 use sim_scenario::file::{ClusterTable, Directive, Directives, ScenarioFile};
@@ -15,7 +15,6 @@ impl ScheduleSpace {
         base: BaseScenario,
         profile: &Profile,
         bounds: SearchBounds,
-        numbering: Numbering,
     ) -> Result<ScheduleSpace, InvalidSearch> {
         bounds.validate(base.timeout())?;
 
@@ -27,14 +26,14 @@ impl ScheduleSpace {
             procedure.update_configs(&mut plan);
         }
         if !bounds.survive.is_empty() {
-            let cuts = match (profile.has_fourth_generator(), profile.takes_shortcuts) {
-                (false, _) => PartialCuts::None,
-                (true, true) => PartialCuts::Distinct,
-                (true, false) => PartialCuts::OfEachShard,
+            let cuts = if profile.takes_shortcuts {
+                PartialCuts::Distinct
+            } else {
+                PartialCuts::OfEachShard
             };
-            return ScheduleSpace::of_domains(base, &plan, bounds, numbering, cuts);
+            return ScheduleSpace::of_domains(base, &plan, bounds, cuts);
         }
-        ScheduleSpace::enumerate(base, &plan, bounds, numbering)
+        ScheduleSpace::enumerate(base, &plan, bounds)
     }
 
     /// Returns the test case with the number `seed`.
@@ -48,18 +47,14 @@ impl ScheduleSpace {
         let is_partial = loss.kind.partial_shape().is_some();
         let is_data_only = !survival.counts_outage(loss);
         let base = self.base().for_profile(profile);
-        let tail = if is_data_only && profile.has_fourth_generator() {
-            base.data_only_tail()
-        } else {
-            base.client_tail(true)
-        };
+        let tail = if is_data_only { base.data_only_tail() } else { base.client_tail(true) };
 
         let (steps, end) = survival.schedule(seed, tail.length);
         let mut case = base.into_case(profile, profile.version, seed, steps, end, tail);
         case.scope.is_data_only = is_data_only;
         case.scope.is_cut_until_clients_stop = is_partial && !is_data_only;
-        case.has_short_lines = profile.has_fourth_generator();
-        if self.base().shares_setup(profile) {
+        case.has_short_lines = true;
+        if self.base().shares_setup() {
             let round = survival.round(seed);
             let procedure = self.base().procedure.as_ref();
             let seed = procedure.map_or(round, |procedure| procedure.seed_of_round(round));

@@ -32,7 +32,6 @@ pub use crate::generate::imports::embed_files;
 pub(crate) use crate::generate::nodes::{id as id_of_added, is_outsider};
 
 use crate::base::BaseScenario;
-use crate::base::script::ScriptLine;
 use crate::faults::kind::FaultKind;
 use crate::generate::concurrent_elections::RivalPicker;
 use crate::generate::moves::MoveCommand;
@@ -88,14 +87,12 @@ pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -
     schedule.fail_domains(profile.domain_faults, Stream::Domains.of(seed));
     schedule.bridge_cuts(profile.bridged_cuts, Stream::BridgedCuts.of(seed));
     schedule.lengthen_cuts(profile.long_cuts, profile.longest_cut, Stream::LongCuts.of(seed));
-    if !(base.needs_all_nodes() && profile.withholds_faults()) {
-        let may_bump_epoch = profile.weight(FaultKind::BumpEpoch) > 0;
-        schedule.add_permanent_cut(
-            profile.permanent_cuts,
-            may_bump_epoch,
-            Stream::PermanentCut.of(seed),
-        );
-    }
+    let may_bump_epoch = profile.weight(FaultKind::BumpEpoch) > 0;
+    schedule.add_permanent_cut(
+        profile.permanent_cuts,
+        may_bump_epoch,
+        Stream::PermanentCut.of(seed),
+    );
     if base.needs_all_nodes() {
         schedule.repeat_joins();
     }
@@ -118,10 +115,8 @@ pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -
     base.file.node.extend(nodes.tables());
     let tail = base.client_tail(false);
     let mut case = base.into_case(profile, initial_version, seed, steps, end, tail);
-    if !profile.withholds_faults() {
-        case.scope.leaves_outsiders |= added.iter().any(|kind| REMOVE_NODES.contains(kind));
-        case.scope.adds_nodes = added.iter().any(|kind| ADD_NODES.contains(kind));
-    }
+    case.scope.leaves_outsiders |= added.iter().any(|kind| REMOVE_NODES.contains(kind));
+    case.scope.adds_nodes = added.iter().any(|kind| ADD_NODES.contains(kind));
     case
 }
 
@@ -134,28 +129,20 @@ fn random_schedule<'a>(
     is_generated: bool,
     rng: &'a mut SmallStream,
 ) -> ScheduleBuilder<'a> {
-    let may_lose_nodes = !(base.needs_all_nodes() && profile.withholds_faults());
     let move_command =
         if base.is_mixed { None } else { MoveCommand::of(base.version(profile.version)) };
-    let has_standing_promise =
-        base.script.iter().flat_map(|script| &script.lines).any(ScriptLine::is_standing_promise);
-    let kinds = pick_kinds(profile, rng, |kind| match kind {
-        FaultKind::MoveSlots => move_command.is_some(),
-        _ if ADD_NODES.contains(&kind) => !(has_standing_promise && profile.withholds_faults()),
-        _ => may_lose_nodes || !REMOVE_NODES.contains(&kind),
-    });
+    let kinds =
+        pick_kinds(profile, rng, |kind| kind != FaultKind::MoveSlots || move_command.is_some());
     let fault_count = between(rng, profile.steps);
 
     let nodes = CaseNodes::of(&base.topology);
-    let dead_max = if may_lose_nodes { profile.dead_for_good } else { 0 };
     let upgrades = upgrades(base, profile, is_generated);
-    let mut schedule = ScheduleBuilder::new(nodes, base.timeout, dead_max, upgrades, rng);
+    let mut schedule =
+        ScheduleBuilder::new(nodes, base.timeout, profile.dead_for_good, upgrades, rng);
     schedule.moves = move_command;
-    // Version 1 of the generator always allows crash points and the loss of the core.
-    schedule.has_crash_points =
-        profile.weight(FaultKind::CrashPoint) > 0 || profile.is_first_generator();
+    schedule.has_crash_points = profile.weight(FaultKind::CrashPoint) > 0;
     schedule.rivals = Some(RivalPicker::new(seed, profile.failovers_together));
-    schedule.may_lose_core = is_generated || profile.is_first_generator();
+    schedule.may_lose_core = is_generated;
     schedule.must_kill = profile.listed_faults().any(|kind| kind == FaultKind::KillForGood);
 
     for _ in 0..fault_count {

@@ -22,9 +22,8 @@ const REHEARSALS: u64 = 12;
 impl BaseScenario {
     /// Returns true if `--survive` runs the whole script before each fault.
     #[must_use]
-    pub fn is_procedure(&self, profile: &Profile) -> bool {
-        profile.has_sixth_generator()
-            && self.script.as_deref().is_some_and(UserScript::is_procedure)
+    pub fn is_procedure(&self) -> bool {
+        self.script.as_deref().is_some_and(UserScript::is_procedure)
     }
 
     /// Ends the script by checking that all slots are served, once the cluster has settled.
@@ -49,7 +48,7 @@ impl BaseScenario {
     /// Runs the procedure with several seeds, and returns a base whose test cases start after it.
     /// If the procedure passes but leaves fewer than two members, the base is returned unchanged.
     pub(crate) fn rehearsed(self, profile: &Profile, progress: &PhaseProgress) -> BaseScenario {
-        let mut base = self.with_whole_setup(profile).derived_from(&self);
+        let mut base = self.with_whole_setup();
         let Some(Ok(plan)) = base.as_written(profile).as_ref().map(trial::load) else {
             return self;
         };
@@ -81,16 +80,14 @@ impl BaseScenario {
     }
 
     /// Returns the base with the roles that the lines have in a procedure.
-    pub(crate) fn with_whole_setup(&self, profile: &Profile) -> BaseScenario {
+    pub(crate) fn with_whole_setup(&self) -> BaseScenario {
         let mut base = self.clone();
         let (Some(script), Some((_, as_written))) = (&self.script, self.parse_script()) else {
             return base;
         };
         let mut script = UserScript { background_time: None, ..UserScript::clone(script) };
         script.assign_procedure_roles();
-        if profile.has_seventh_generator() {
-            script.confine_checks_of_nodes();
-        }
+        script.confine_checks_of_nodes();
 
         // Marking runs a test case, which is built from the preliminary roles.
         base.script = Some(Arc::new(script.clone()));

@@ -15,10 +15,10 @@ use sim_scenario::step::{Step, StepKind};
 const QUOTED_MAX: usize = 5;
 
 impl BaseScenario {
-    /// Returns true if test cases need the scenario's script and it is invalid.
+    /// Returns true if the scenario's script is invalid.
     #[must_use]
-    pub fn has_invalid_script(&self, profile: &Profile) -> bool {
-        self.script.is_none() && !profile.is_first_generator()
+    pub fn has_invalid_script(&self) -> bool {
+        self.script.is_none()
     }
 
     /// Runs the setup steps and the promises without any fault. `source` is the text from which the
@@ -27,7 +27,7 @@ impl BaseScenario {
     /// # Errors
     /// Fails if one of these steps fails, because every test case would then fail too.
     pub fn check(&self, profile: &Profile, source: &Source) -> Result<(), Box<Rejected>> {
-        let Some(script) = self.script_for(profile) else { return Ok(()) };
+        let Some(script) = self.script.as_deref() else { return Ok(()) };
         // The report of a procedure starts with a failure that needs no fault.
         if !self.has_script() || !self.failed_rehearsals().is_empty() {
             return Ok(());
@@ -57,17 +57,12 @@ impl BaseScenario {
         sim_scenario::reject(source.clone(), vec![error])
     }
 
-    /// Returns the script, unless it is invalid or the profile's generator ignores it.
-    fn script_for(&self, profile: &Profile) -> Option<&UserScript> {
-        if profile.is_first_generator() { None } else { self.script.as_deref() }
-    }
-
     /// Returns notes on the steps that test cases do not run as written. `source` is the text from
     /// which the scenario was parsed.
     #[must_use]
     pub fn notes(&self, profile: &Profile, source: &Source) -> Vec<String> {
         let mut notes = self.survival_notes(profile, source);
-        let script = self.script_for(profile);
+        let script = self.script.as_deref();
         let unused = script.map(|script| quote_steps(script, source, LineRole::Unused));
         if let Some(steps) = unused.filter(|steps| !steps.is_empty()) {
             notes.push(format!("replaced by the generated schedule: {}", steps.join(", ")));
@@ -79,13 +74,7 @@ impl BaseScenario {
     /// that it replaces.
     #[must_use]
     pub fn survival_notes(&self, profile: &Profile, source: &Source) -> Vec<String> {
-        let Some(script) = self.script_for(profile) else {
-            if self.file.script.value.steps.is_empty() {
-                return Vec::new();
-            }
-            let note = "the script is ignored, because the profile has `generator = 1`";
-            return vec![note.to_owned()];
-        };
+        let Some(script) = self.script.as_deref() else { return Vec::new() };
 
         let mut notes = Vec::from_iter(self.outage_note());
         for (role, treatment) in [
@@ -99,12 +88,6 @@ impl BaseScenario {
             if !steps.is_empty() && self.procedure.is_none() {
                 notes.push(format!("{treatment}: {}", steps.join(", ")));
             }
-        }
-
-        if script.needs_all_nodes() && profile.withholds_faults() {
-            let note =
-                "no fault is permanent, because an `expect` step checks the nodes themselves";
-            notes.push(note.to_owned());
         }
 
         let lacks_workload = self.file.workload.is_empty() && profile.clients > 0;

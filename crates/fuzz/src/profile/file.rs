@@ -68,7 +68,8 @@ struct ProfileFile {
     permanent_cuts: Option<Located<u32>>,
     /// The percentage of kills, power failures and partitions that affect a whole host or zone.
     domain_faults: Option<Located<u32>>,
-    /// The revision of the generator. Revisions 1 to 5 reproduce the test cases of older campaigns.
+    /// The revision of the generator for which the profile was written. Searches always use the
+    /// current one.
     generator: Option<Located<u32>>,
     /// The version of all nodes, such as `valkey-9.1`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -181,8 +182,7 @@ fn parse_latency(text: &str) -> Result<(Span, Span), InvalidValue> {
 }
 
 /// Returns true if the file appears to have been written by `sim fuzz --out`. Any feature missing
-/// from such a file was added later, and must stay disabled so that the same seeds still generate
-/// the same test cases.
+/// from such a file was disabled or did not exist, so it stays disabled.
 fn is_generated(file: &ProfileFile) -> bool {
     let has_weight =
         |kind: FaultKind| file.weights.0.iter().any(|weight| weight.name.value == kind.name());
@@ -198,11 +198,10 @@ impl ProfileReader<'_> {
     /// Overrides the base profile with each key that `file` sets, collecting all errors.
     fn profile(&mut self, file: &ProfileFile) -> Profile {
         let mut profile = self.base(file.base.as_ref());
-        // An older generator changes the defaults, so it is selected first.
         self.read_generator(&mut profile, file);
         if let Some(names) = &file.faults {
             self.read_faults(&mut profile, names);
-            profile.lists_faults = !profile.withholds_faults();
+            profile.lists_faults = true;
         }
         self.read_fault_shapes(&mut profile, file);
         self.read_case_parameters(&mut profile, file);
@@ -214,13 +213,10 @@ impl ProfileReader<'_> {
     fn read_generator(&mut self, profile: &mut Profile, file: &ProfileFile) {
         if is_generated(file) {
             profile.disable_newer_features();
+            // Only the first generator wrote profiles without its revision.
+            profile.generator = 1;
         }
-
         self.ranged(&mut profile.generator, file.generator.as_ref(), 1, GENERATOR.into());
-        let predates_revisions = is_generated(file) && file.generator.is_none();
-        if profile.is_first_generator() || predates_revisions {
-            profile.use_first_generator();
-        }
     }
 
     fn read_faults(&mut self, profile: &mut Profile, names: &Located<Vec<Located<String>>>) {

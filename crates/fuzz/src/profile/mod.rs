@@ -15,8 +15,10 @@ use sim_scenario::diagnostic::Rejected;
 use sim_store::rules::Defect;
 use sim_store::time::Span;
 
-/// The current revision of the generator.
-const GENERATOR: u32 = 7;
+/// The revision of the generator. Raise it with any change to the test case that a number stands
+/// for, and keep no branch for the previous one: campaigns store the revision, and `driver::migrate`
+/// refuses to regenerate the test cases of another.
+pub const GENERATOR: u32 = 7;
 
 /// The longest ordinary fault, in node timeouts.
 pub(crate) const ORDINARY_TIMEOUTS: u32 = 4;
@@ -51,10 +53,10 @@ pub struct Profile {
     pub permanent_cuts: u32,
     /// The percentage of kills, power failures and partitions that affect a whole host or zone.
     pub domain_faults: u32,
-    /// The revision of the generator. A stored campaign keeps its revision, and so its test cases.
-    generator: u32,
+    /// The revision of the generator for which the profile was written. It selects no behaviour.
+    pub generator: u32,
     /// Whether the user has named the kinds of faults.
-    lists_faults: bool,
+    pub(crate) lists_faults: bool,
     /// See [`Profile::without_shortcuts`]. This is not part of a profile file.
     pub(crate) takes_shortcuts: bool,
     /// The server settings to randomise.
@@ -144,32 +146,6 @@ impl Profile {
         Some(profile)
     }
 
-    /// Returns the default profile of the first release. It is needed to resume campaigns that were
-    /// started with that release.
-    #[must_use]
-    pub fn first_default() -> Profile {
-        let mut profile = Profile::default();
-        profile.disable_newer_features();
-        profile.use_first_generator();
-        profile
-    }
-
-    /// Selects the generator of the first releases. It has only short cuts and faults of single
-    /// nodes, and it ignores the script of the base scenario.
-    pub fn use_first_generator(&mut self) {
-        self.generator = 1;
-        self.lists_faults = false;
-        self.long_cuts = 0;
-        self.bridged_cuts = 0;
-        self.permanent_cuts = 0;
-        self.domain_faults = 0;
-    }
-
-    #[must_use]
-    pub fn is_first_generator(&self) -> bool {
-        self.generator == 1
-    }
-
     pub(crate) fn survival(&self) -> Option<&Survival> {
         self.exhaustive.as_ref()?.survival.as_ref()
     }
@@ -180,41 +156,6 @@ impl Profile {
         self.survival().is_some()
     }
 
-    /// Selects the generator of a stored campaign, so that it keeps its test cases.
-    pub fn use_generator_of(&mut self, stored: &Profile) {
-        if stored.is_first_generator() {
-            return self.use_first_generator();
-        }
-        self.generator = self.generator.min(stored.generator);
-        if stored.withholds_faults() {
-            self.lists_faults = false;
-        }
-    }
-
-    /// Returns true if clients write to every shard when they measure outages, and a search of failure
-    /// domains includes restarts and partial cuts.
-    #[must_use]
-    pub fn has_fourth_generator(&self) -> bool {
-        self.generator >= 4
-    }
-
-    /// Returns true if the test cases of a search of failure domains share their setup.
-    pub(crate) fn has_fifth_generator(&self) -> bool {
-        self.generator >= 5
-    }
-
-    /// Returns true if a search of failure domains runs a whole procedure before each fault, and a
-    /// session stays open during an automatic wait.
-    #[must_use]
-    pub fn has_sixth_generator(&self) -> bool {
-        self.generator >= 6
-    }
-
-    /// Returns true if the faults after a procedure only repeat its checks of service and data.
-    pub(crate) fn has_seventh_generator(&self) -> bool {
-        self.generator >= 7
-    }
-
     /// Returns a profile whose search of a procedure tries every fault at every point, merges no
     /// cuts, and lets the clients run to the end. It is the reference for testing those shortcuts.
     #[must_use]
@@ -222,37 +163,14 @@ impl Profile {
         Profile { takes_shortcuts: false, ..self }
     }
 
-    /// Returns the same profile without the changes of the generators after `last`.
-    pub(crate) fn with_generators_up_to(&self, last: u32) -> Profile {
-        Profile { generator: self.generator.min(last), ..self.clone() }
-    }
-
-    /// Returns the same profile with each earlier generator, the newest first.
-    #[must_use]
-    pub fn with_earlier_generators(&self) -> Vec<Profile> {
-        let mut profiles = Vec::new();
-        for generator in (1..self.generator).rev() {
-            let mut earlier = self.clone();
-            earlier.use_generator_of(&self.with_generators_up_to(generator));
-            profiles.push(earlier);
-        }
-        profiles
-    }
-
-    /// Returns true for the generators that leave out a fault if it would trivially break a promise.
-    #[must_use]
-    pub fn withholds_faults(&self) -> bool {
-        self.generator < 3
-    }
-
     /// Returns the kinds that the user has named, all of which a campaign must inject.
     pub(crate) fn listed_faults(&self) -> impl Iterator<Item = FaultKind> {
         FaultKind::all().filter(|&kind| self.lists_faults && self.weights[kind as usize] > 0)
     }
 
-    /// Disables the features added after the first 0.1.0 release, so that each seed generates the
-    /// same test case as it did in that release.
-    fn disable_newer_features(&mut self) {
+    /// Disables the optional features and fault kinds. The `partitions` profile starts from these
+    /// values, and so does a profile file that lists all basic weights.
+    pub(crate) fn disable_newer_features(&mut self) {
         self.dead_for_good = 1;
         self.failovers_together = 0;
         self.settings.clear();

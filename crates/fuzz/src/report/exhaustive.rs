@@ -84,7 +84,6 @@ fn assumption(equivalence: Equivalence) -> Option<String> {
         Equivalence::SimilarShards => {
             format!("replicas, shards (key counts within {KEY_SKEW_PERCENT}%)")
         }
-        Equivalence::ShardsOfAnySize => "replicas, shards of any size".to_owned(),
     };
     Some(format!("assumed equivalent if set up alike: {nodes}"))
 }

@@ -84,7 +84,7 @@ fn entry(out: &mut String, report: &CampaignReport<'_>, result: &RankedResult<'_
 
     let hits = report.tally.broken.get(&finding.signature).map_or(0, |hits| hits.count);
     let Replay { scenario, timeline } =
-        replay::explained_with(finding, (hits, report.tally.plans), report.replays);
+        replay::explained_with(finding, (hits, report.tally.plans), true, report.replays);
     let _ = writeln!(
         out,
         "<details><summary>{heading}</summary>\n\

@@ -75,23 +75,26 @@ fn header(broken: &Signature, explanation: &ViolationExplanation) -> String {
 /// Renders the files for a finding whose signature occurred in `hits` out of `plans` test cases.
 #[must_use]
 pub fn explained(finding: &Finding, (hits, cases): (u64, u64)) -> Replay {
-    explained_with(finding, (hits, cases), &ReplayCache::default())
+    explained_with(finding, (hits, cases), true, &ReplayCache::default())
 }
 
-/// Like [`explained`], but reuses the runs in `replays`.
+/// Like [`explained`], but reuses the runs in `replays`. `has_unshrunk` is false if no
+/// `first.toml` accompanies the files.
 #[must_use]
 pub fn explained_with(
     finding: &Finding,
     (hits, cases): (u64, u64),
+    has_unshrunk: bool,
     replays: &ReplayCache,
 ) -> Replay {
     let file = &finding.shrunk.file;
     let explanation = ViolationExplanation::of_shrunk(&finding.shrunk, &finding.signature);
     let mut scenario = header(&finding.signature, &explanation);
     if !finding.is_script() {
+        let unshrunk = if has_unshrunk { " (first.toml)" } else { "" };
         scenario.push_str(&format!(
             "# This kind of violation, from any cause, occurred in {hits} of {cases} test cases.\n\
-             # Shrunk from seed {} (first.toml).\n",
+             # Shrunk from seed {}{unshrunk}.\n",
             finding.seed.0
         ));
     }

@@ -237,9 +237,7 @@ pub fn random_bounds(campaign: &Campaign, (first, last): (u64, u64)) -> String {
     let profile = &campaign.profile;
     let kinds: Vec<_> = FaultKind::all().filter(|&kind| profile.weight(kind) > 0).collect();
     let faults = if kinds.len() <= NAMED_KINDS_MAX {
-        let must_heal =
-            profile.withholds_faults() && campaign.ground.iter().any(|base| base.needs_all_nodes());
-        let cuts = if profile.permanent_cuts > 0 && !must_heal { ", permanent cuts" } else { "" };
+        let cuts = if profile.permanent_cuts > 0 { ", permanent cuts" } else { "" };
         list(&kinds) + cuts
     } else {
         let sources = [

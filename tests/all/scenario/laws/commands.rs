@@ -106,11 +106,7 @@ fn can_be_fuzzed(case: &Case) -> Verdict {
     let profile = Profile::default();
     let base = BaseScenario::of(parsed(case)?)
         .map_err(|error| violation("the fuzzer refuses the scenario", error.to_string()))?;
-    require_equal(
-        "the fuzzer finds the script invalid",
-        &false,
-        &base.has_invalid_script(&profile),
-    )?;
+    require_equal("the fuzzer finds the script invalid", &false, &base.has_invalid_script())?;
     base.check(&profile, &plan.source).map_err(|rejected| refusal("the base", &rejected))?;
 
     let campaign = Campaign { profile, ground: Some(base) };

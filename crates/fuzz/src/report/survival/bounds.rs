@@ -48,14 +48,7 @@ impl SearchScope {
     pub(in crate::report) fn of_rows(space: &ScheduleSpace, survival: &Survival) -> SearchScope {
         let mut scope = SearchScope::default();
         let length = human(survival.cut_length);
-        let faults = if survival.has(LossKind::Restart) {
-            format!("kills, restarts, and whole and partial cuts of at least {length}")
-        } else {
-            let earlier = "The campaign has the test cases of an earlier release, which lack \
-                           restarts and partial cuts. Start a new one to add them.";
-            scope.remarks.push(earlier.to_owned());
-            format!("kills, and cuts of {length}")
-        };
+        let faults = format!("kills, restarts, and whole and partial cuts of at least {length}");
         let when = if space.base().procedure.is_some() { "after the script, " } else { "" };
         let seeds = plural(space.bounds().grids[0].runs as usize, "seed");
         scope.tried.push(format!("{when}{faults}, with {seeds}"));

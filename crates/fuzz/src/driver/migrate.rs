@@ -1,0 +1,224 @@
+//! Reads the campaigns that earlier releases have stored.
+//!
+//! Results of an older format or of a retired generator cannot be compared with new ones, so they are
+//! never extended. They can still be reported, and merged with each other. Resuming the campaign moves
+//! them aside and starts again.
+//!
+//! | formats | difference from the current one |
+//! |---|---|
+//! | 1 | violations are identified by message (see `trial::legacy`) |
+//! | up to 3 | the end of a fault also ends the faults that overlap it |
+//! | up to 4 | convergence ignores replication, and downtime ignores refused and held writes |
+//! | up to 5 | several checks have false alarms, and a finding has the harm of its whole run |
+//! | up to 7 | clients stop with the last fault, and promises are not counted |
+//!
+//! The format does not imply the generator, because releases up to 0.1.0 kept the generator of a
+//! campaign when they resumed it.
+
+use crate::Signature;
+use crate::base::BaseScenario;
+use crate::base::script::LineRole;
+use crate::campaign::verdict::CampaignVerdict;
+use crate::campaign::{Campaign, Finding};
+use crate::causes::{self, ViolationCause};
+use crate::driver::state::CampaignState;
+use crate::exhaustive::{PartitionDuration, PartitionUnit, SearchBounds};
+use crate::faults::kind::Kinds;
+use crate::profile::{GENERATOR, Profile};
+use crate::trial;
+use sim_scenario::file::ScenarioFile;
+use sim_store::rng::Seed;
+
+/// The last release that has the generators 1 to 6 and the numberings of all older formats.
+pub const LAST_WITH_ALL_GENERATORS: &str = "sim 0.1.0 (commit c99497dd)";
+/// The last release that has each retired generator, starting with generator 1.
+const LAST_RELEASES: [&str; GENERATOR as usize - 1] = [LAST_WITH_ALL_GENERATORS; 6];
+
+/// The last format whose exhaustive searches ignore shard sizes and node IDs.
+const LAST_WITHOUT_SHARD_SIZES: u32 = 5;
+/// The last format in which each address and hostname of a node counts as a host.
+const LAST_WITH_HOST_ALIASES: u32 = 10;
+
+/// The note on a report of earlier results.
+pub const NOTE: [&str; 2] = [
+    "These are the stored results of an earlier version of sim.",
+    "To check the test cases again, rerun the campaign's command.",
+];
+
+/// The reason why the numbers of a campaign stand for test cases that this build cannot generate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum RetiredCases {
+    #[error("the profile is for generator {0}, and this version only has generator {GENERATOR}")]
+    Generator(u32),
+    #[error("the campaign is in format {0}, whose numbering of schedules is retired")]
+    Numbering(u32),
+}
+
+impl RetiredCases {
+    /// Checks the generator that the profile of `campaign` names.
+    #[must_use]
+    pub fn of_profile(campaign: &Campaign) -> Option<RetiredCases> {
+        let bounds = campaign.profile.exhaustive.as_ref().map(|space| space.bounds());
+        let generator = equivalent_generator(campaign, bounds);
+        (generator != GENERATOR).then_some(RetiredCases::Generator(generator))
+    }
+
+    /// Checks a campaign that is stored in `format`, with the `bounds` of its exhaustive search.
+    pub(super) fn of_stored(
+        campaign: &Campaign,
+        bounds: Option<&SearchBounds>,
+        format: u32,
+    ) -> Option<RetiredCases> {
+        let generator = equivalent_generator(campaign, bounds);
+        if generator != GENERATOR {
+            return Some(RetiredCases::Generator(generator));
+        }
+
+        let bounds = bounds?;
+        let has_hosts =
+            bounds.unit == PartitionUnit::Host || bounds.survive.contains(&PartitionUnit::Host);
+        let last_retired =
+            if has_hosts { LAST_WITH_HOST_ALIASES } else { LAST_WITHOUT_SHARD_SIZES };
+        (format <= last_retired).then_some(RetiredCases::Numbering(format))
+    }
+
+    /// Returns the last release that generates these test cases.
+    #[must_use]
+    pub fn last_release(self) -> &'static str {
+        match self {
+            RetiredCases::Generator(generator) => LAST_RELEASES[generator as usize - 1],
+            RetiredCases::Numbering(_) => LAST_WITH_ALL_GENERATORS,
+        }
+    }
+}
+
+/// Returns the generator that the profile names, or 7 if that has the same test cases for this search.
+///
+/// Each of the generators 3 to 7 changed only some kinds of search. Later ones need no entry here:
+/// raising [`GENERATOR`] retires the test cases of every stored campaign.
+pub(super) fn equivalent_generator(campaign: &Campaign, bounds: Option<&SearchBounds>) -> u32 {
+    let is_survival = bounds.is_some_and(|bounds| !bounds.survive.is_empty());
+    let has_operation = |base: &BaseScenario| base.has_procedure() || base.is_procedure();
+    let last_change = match &campaign.ground {
+        Some(base) if is_survival && has_operation(base) => 7,
+        Some(base) if is_survival && base.has_line(LineRole::Setup) => 5,
+        Some(base) if is_survival || base.limits_outages() => 4,
+        Some(base) if base.has_script() || base.has_promises() => 3,
+        _ if campaign.profile.lists_faults => 3,
+        _ => 2,
+    };
+
+    let generator = campaign.profile.generator;
+    if generator >= last_change { generator.max(7) } else { generator }
+}
+
+/// Returns a number that is equal for formats with comparable results. Formats 1 and 2 differ only in
+/// their encoding.
+pub(super) fn generation(format: u32) -> u32 {
+    format.max(2)
+}
+
+/// Returns true if the command that has written the profile `stored` now selects `requested`.
+///
+/// The same command can now select another model with other rules. They are not compared, which is
+/// safe because none of the stored results is reused.
+pub(super) fn has_same_faults(stored: &Profile, requested: &Profile) -> bool {
+    let mut expected = requested.clone();
+    expected.generator = stored.generator;
+    expected.version = stored.version;
+    expected.rules.clone_from(&stored.rules);
+    expected.exhaustive = None;
+    if stored.generator < 3 {
+        expected.lists_faults = stored.lists_faults;
+    }
+    if stored.generator > 1 {
+        return expected == *stored;
+    }
+
+    // The first generator lacked these features, and its first release lacked more.
+    expected.long_cuts = stored.long_cuts;
+    expected.bridged_cuts = stored.bridged_cuts;
+    expected.permanent_cuts = stored.permanent_cuts;
+    expected.domain_faults = stored.domain_faults;
+    if expected == *stored {
+        return true;
+    }
+    expected.disable_newer_features();
+    expected == *stored
+}
+
+/// Returns true if the command that has written the bounds `stored` and `profile` now selects
+/// `requested`, although they differ.
+pub(super) fn has_same_bounds(
+    profile: &Profile,
+    stored: Option<&SearchBounds>,
+    requested: Option<&SearchBounds>,
+) -> bool {
+    let (Some(stored), Some(requested)) = (stored, requested) else { return false };
+    let mut expected = requested.clone();
+    let is_survival = !stored.survive.is_empty();
+
+    // Before generator 4, `--survive` ignored `--shapes` and `--runs`.
+    if profile.generator < 4 && is_survival {
+        expected.shapes.clone_from(&stored.shapes);
+        expected.grids.clone_from(&stored.grids);
+    }
+    // Before generator 3, no partition was permanent if a promise checked the nodes.
+    if profile.generator < 3 {
+        for (grid, stored_grid) in expected.grids.iter_mut().zip(&stored.grids) {
+            if !stored_grid.durations.contains(&PartitionDuration::Forever) {
+                grid.durations.remove(&PartitionDuration::Forever);
+            }
+        }
+    }
+    expected == *stored
+}
+
+/// Limits `verdict` to the promises that the stored campaign has checked.
+pub(super) fn restore_promises(state: &CampaignState, verdict: &mut CampaignVerdict) {
+    verdict.use_stored_promises(&state.tally, state.version);
+
+    // The first generator ignored the script, so its verdict does not depend on those promises.
+    if state.retired_cases == Some(RetiredCases::Generator(1)) {
+        verdict.promises.retain(|promise| !promise.is_untested());
+    }
+}
+
+/// Names the cause of a shrunk test case that was stored without one.
+pub(super) fn missing_cause(file: &ScenarioFile, signature: &Signature) -> ViolationCause {
+    match trial::load(file) {
+        Ok(plan) => causes::name(&plan, signature),
+        Err(_) => ViolationCause::Unknown,
+    }
+}
+
+/// Rebuilds the findings from the cache if an earlier checker or generator produced
+/// them. Returns `None` if the results are current.
+pub(super) fn findings(state: &CampaignState) -> Option<Vec<Finding>> {
+    if !state.is_of_earlier_checker() {
+        return None;
+    }
+
+    let cache = &state.shrink_cache;
+    let mut stored = cache.found.clone();
+    if stored.is_empty() {
+        // The first release stored only the shrunk test cases.
+        stored.extend(cache.shrunk.keys().map(|key| (key.clone(), Vec::new())));
+    }
+
+    let mut findings: Vec<Finding> = Vec::new();
+    for (key, also) in stored {
+        // Skip test cases for which shrinking was not attempted or has failed.
+        let Some(shrunk) = cache.shrunk.get(&key).cloned().flatten() else { continue };
+        let (signature, seed) = key;
+        let cause = shrunk.cause.clone();
+
+        // Merged shards can list a finding several times.
+        if findings.iter().any(|finding| finding.covers(&signature) && finding.cause == cause) {
+            continue;
+        }
+        let kinds = Kinds::of(&shrunk.file);
+        findings.push(Finding { signature, also, kinds, seed: Seed(seed), shrunk, cause });
+    }
+    Some(findings)
+}
