@@ -311,18 +311,6 @@ impl ViolationKind {
     }
 }
 
-/// Returns the message for a kind of violation, or `None` if the ID is unknown.
-#[must_use]
-pub fn violation_message(id: &str) -> Option<&'static str> {
-    ViolationKind::from_id(id).map(ViolationKind::message)
-}
-
-/// Returns the stable ID for a violation message. An unknown message is its own ID.
-#[must_use]
-pub fn violation_id(message: &str) -> &str {
-    ViolationKind::from_message(message).map_or(message, |kind| kind.id())
-}
-
 /// Earlier messages, which stored snapshots may contain.
 const FORMER_MESSAGES: [(ViolationKind, &str); 8] = [
     (

@@ -24,7 +24,7 @@ mod shard_log;
 mod state;
 
 pub use catalogue::{Exemption, Invariant, InvariantKind};
-pub use messages::{ViolationKind, migrate_violation_messages, violation_id, violation_message};
+pub use messages::{ViolationKind, migrate_violation_messages};
 pub use properties::replication::ReplicaState;
 pub use properties::{PropertyChecker, recovery_bound, settling_bound};
 pub use report::{Harm, Report, Violation, WritesDone};

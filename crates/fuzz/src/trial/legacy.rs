@@ -4,8 +4,6 @@
 //! and in the directory names of findings. The messages are persisted data, so they must not be
 //! reworded.
 
-use sim_engine::invariants::{violation_id, violation_message};
-
 /// Maps violation IDs to their legacy messages. If an ID has two entries, the more recent message
 /// comes first.
 const MESSAGES: &[(&str, &str)] = &[
@@ -238,19 +236,16 @@ const RETIRED: &[(&str, &str)] = &[
     ("forced-failover-reverted", "a forced failover was reverted"),
 ];
 
-/// Returns the message for a current or retired kind of violation.
+/// Returns the message for a retired kind of violation.
 pub(crate) fn message(id: &str) -> Option<&'static str> {
-    if let Some(message) = violation_message(id) {
-        return Some(message);
-    }
     RETIRED.iter().find(|(retired, _)| *retired == id).map(|(_, message)| *message)
 }
 
-/// Returns the ID for the message of a current or retired kind of violation.
+/// Returns the ID for the message of a retired kind of violation. Any other text is its own ID.
 pub(crate) fn id_of(message: &str) -> &str {
     match RETIRED.iter().find(|(_, retired)| *retired == message) {
         Some((id, _)) => id,
-        None => violation_id(message),
+        None => message,
     }
 }
 
@@ -268,13 +263,15 @@ pub(crate) fn messages(id: &str) -> impl Iterator<Item = &'static str> {
 mod tests {
     use super::*;
     use crate::Signature;
+    use sim_engine::invariants::ViolationKind;
 
     #[test]
     fn former_messages_parse_as_current_signatures() {
         for &(id, former) in MESSAGES {
             let signature = Signature::parse(&format!("nodes-come-to-agree: {former}")).unwrap();
             assert_eq!(signature.id(), id);
-            assert_eq!(Some(&*signature.way), message(id));
+            let current = ViolationKind::from_id(id).map(ViolationKind::message);
+            assert_eq!(Some(signature.message()), current.or(message(id)));
         }
     }
 }
