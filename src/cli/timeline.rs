@@ -110,7 +110,7 @@ pub(super) fn record<'a>(
     recording: &RecordingOptions,
 ) -> Story<'a> {
     let progress = &Progress::of_run(plan, options.until);
-    audited_story(plan, options, recording, true, &mut ProgressSink { sink: Silence, progress })
+    audited_story(plan, options, recording, &mut ProgressSink { sink: Silence, progress })
 }
 
 /// Runs a plan on real servers and derives its events from the trace.

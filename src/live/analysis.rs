@@ -37,7 +37,7 @@ pub(super) fn why(plan: &Plan, query: &str) -> Result<String, String> {
     let question = Question::parse(query, plan).map_err(|rejected| reason(&rejected))?;
     let judged = question.needs_checker();
     let options = Options { without_logs: true, judged, ..Options::default() };
-    let story = audited_story(plan, &options, &question.recording_options(), true, &mut Silence);
+    let story = audited_story(plan, &options, &question.recording_options(), &mut Silence);
     let answer = why::answer(&story, &question, None)
         .map_err(|error| format!("{}; {}", error.message, error.hint))?;
 
@@ -52,7 +52,7 @@ pub(super) fn why(plan: &Plan, query: &str) -> Result<String, String> {
 fn suggest_questions(plan: &Plan) -> Result<String, String> {
     let options = Options { without_logs: true, judged: true, ..Options::default() };
     let recording = RecordingOptions { refusals: true, ..RecordingOptions::default() };
-    let story = audited_story(plan, &options, &recording, true, &mut Silence);
+    let story = audited_story(plan, &options, &recording, &mut Silence);
 
     let prompts = why::prompts(&story);
     let report =
@@ -65,7 +65,7 @@ fn suggest_questions(plan: &Plan) -> Result<String, String> {
 /// Answers `SIM TIMELINE`.
 pub(super) fn timeline(plan: &Plan) -> Result<String, String> {
     let options = Options { without_logs: true, ..Options::default() };
-    let story = audited_story(plan, &options, &RecordingOptions::default(), false, &mut Silence);
+    let story = audited_story(plan, &options, &RecordingOptions::default(), &mut Silence);
     let timeline = Timeline::of(&story);
     let report = TimelineReport { story: &story, timeline: &timeline, from: None, to: None };
     let mut out = Vec::new();

@@ -46,13 +46,11 @@ struct Occurrence {
 
 type EventsByKind = BTreeMap<ClientRowKind, Vec<Occurrence>>;
 
-/// Runs a plan and records its history, with an audit of its recorded clients if it has any. Every
-/// story has the losses of the script's own writes, so `_needs_losses` has no effect.
+/// Runs a plan and records its history, with an audit of its recorded clients if it has any.
 pub fn audited_story<'a>(
     plan: &'a Plan,
     options: &Options,
     recording: &RecordingOptions,
-    _needs_losses: bool,
     sink: &mut dyn Sink,
 ) -> Story<'a> {
     if plan.recording.is_empty() {

@@ -23,9 +23,8 @@ use sim_store::time::{Span, Time};
 /// The longest time between a change and its notice, which waits until nodes.conf is saved.
 const NOTICE_DELAY: Span = Span::secs(1);
 
-/// Records a run and, if the flag is set, audits the script's writes. That audit is in a higher crate.
-pub type AuditedRun =
-    for<'p> fn(&'p Plan, &Options, &RecordingOptions, bool, &mut dyn Sink) -> Story<'p>;
+/// Records a run and audits the writes of its recorded clients. That audit is in a higher crate.
+pub type AuditedRun = for<'p> fn(&'p Plan, &Options, &RecordingOptions, &mut dyn Sink) -> Story<'p>;
 
 /// Returns the lines to print after the error of a simulated run. They are empty if the error is
 /// not that of an assertion, or if nothing more is known.
@@ -278,10 +277,9 @@ fn explain_loss(
     }
 
     // A single key may have been written by the script instead of a workload.
-    let audits_script = key.is_some();
     let question = Question::Lost(key);
     let recording = question.recording_options();
-    let mut story = audit(plan, options, &recording, audits_script, &mut Silence);
+    let mut story = audit(plan, options, &recording, &mut Silence);
     if let Some(name) = workload {
         story.workloads.retain(|summary| summary.name == *name);
     }

@@ -194,13 +194,8 @@ fn lost_write_is_not_explained_by_a_later_restart() {
     let steps = ["set b 1", "kill 7000 for 100ms", "wait 3s", "kill 7000 for 100ms", "wait 3s"];
     let plan = read(CLUSTER, &steps);
     let question = Question::Lost(Some("b".to_owned()));
-    let story = audited_story(
-        &plan,
-        &Options::default(),
-        &question.recording_options(),
-        true,
-        &mut Silence,
-    );
+    let story =
+        audited_story(&plan, &Options::default(), &question.recording_options(), &mut Silence);
     let answer = why::answer(&story, &question, None).unwrap();
     assert_eq!(answer.reasons.last().unwrap().text, "7000 restarts");
     check_chain(&answer, answer.zero + Span::secs(1), "lost b");
