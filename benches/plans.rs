@@ -18,7 +18,7 @@ use sim_fuzz::campaign::Campaign;
 use sim_fuzz::exhaustive::SearchBounds;
 use sim_fuzz::profile::Profile;
 use sim_node::config::Config;
-use sim_store::rng::{Purpose, Seed, Stream};
+use sim_store::rng::{RngPurpose, RngStream, Seed};
 use sim_store::time::{Millis, Span, Time};
 
 /// The same allocator as the `sim` executable.
@@ -34,7 +34,7 @@ fn main() {
 }
 
 /// Generates a random process or network fault.
-fn fault(rng: &mut Stream) -> Fault {
+fn fault(rng: &mut RngStream) -> Fault {
     let node = NodeNo(rng.below(NODES));
     match rng.below(5) {
         0 => Fault::Kill(node),
@@ -47,7 +47,7 @@ fn fault(rng: &mut Stream) -> Fault {
 
 /// Generates five faults within twenty seconds, each lasting up to five seconds.
 fn schedule(seed: Seed, baseline: &NetworkBaseline) -> Schedule {
-    let mut rng = seed.stream(Purpose::Schedule, 0, 0);
+    let mut rng = seed.stream(RngPurpose::Schedule, 0, 0);
     let mut schedule = Schedule::new();
     for _ in 0..FAULTS {
         let begin = baseline.begin + rng.span(Span::secs(4), Span::secs(24));

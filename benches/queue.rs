@@ -4,7 +4,7 @@
 use divan::counter::ItemsCount;
 use sim_engine::world::lane::Lane;
 use sim_engine::world::queue::{EventKey, Queue};
-use sim_store::rng::{Purpose, Seed};
+use sim_store::rng::{RngPurpose, Seed};
 use sim_store::time::EventId;
 use sim_store::time::{Span, Time};
 
@@ -16,7 +16,7 @@ const HOLDS: u64 = 10_000;
 
 /// Returns a sample of delays: mostly network latencies, with some long timeouts.
 fn delays() -> Vec<Span> {
-    let mut rng = Seed(1).small_stream(Purpose::Latency, 0, 0);
+    let mut rng = Seed(1).small_stream(RngPurpose::Latency, 0, 0);
     (0..4_096)
         .map(|n| match n % 10 {
             0 => rng.span(Span::millis(1), Span::secs(15)),
@@ -48,7 +48,7 @@ fn hold(bencher: divan::Bencher, pending: u64) {
 
 #[divan::bench(args = [10, 1_000, 10_000])]
 fn hold_ticks(bencher: divan::Bencher, pending: u64) {
-    let mut rng = Seed(1).small_stream(Purpose::Loop, 0, 0);
+    let mut rng = Seed(1).small_stream(RngPurpose::EventLoop, 0, 0);
     let (mut lane, mut next) = (Lane::default(), 0);
     let mut push = |lane: &mut Lane<u64>, at: Time| {
         next += 1;

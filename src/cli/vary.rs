@@ -23,14 +23,14 @@ pub(super) fn without_each(
 ) -> CliResult<Vec<(String, String)>> {
     // An override replaces the whole list, so each one must repeat the scenario's own changes.
     let mut existing_changes = String::new();
-    for (rule, is_enabled) in version.changes() {
+    for (rule, is_enabled) in version.overrides() {
         let sign = if is_enabled { '+' } else { '-' };
         existing_changes += &format!("\"{sign}{}\",", rule.name());
     }
 
     let mut cases = Vec::new();
     for &rule in Rule::ALL.iter() {
-        let is_added_by_scenario = version.changes().any(|change| change == (rule, true));
+        let is_added_by_scenario = version.overrides().any(|change| change == (rule, true));
         if version.has(rule) && !is_added_by_scenario {
             let label = format!("-{}", name(rule));
             let setting = format!("cluster.rules=[{existing_changes}\"-{}\"]", rule.name());

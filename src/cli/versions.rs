@@ -34,8 +34,8 @@ pub(super) fn run(args: &VersionsArgs, out: &mut dyn io::Write) -> CliResult {
 
 fn write_overview(out: &mut dyn io::Write) -> io::Result<()> {
     let mut rows = Vec::new();
-    for (name, version) in Version::of_each_series() {
-        let evidence = if version.release().is_compared() {
+    for (name, version) in Version::one_per_series() {
+        let evidence = if version.release().has_verified_model() {
             "compared with a real server"
         } else {
             "not compared: inferred from its neighbours"

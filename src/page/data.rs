@@ -143,7 +143,7 @@ impl<'a> Data<'a> {
         let log = logs
             .iter()
             .filter(|logged| logged.at >= timeline.zero && selected.has(logged.line.node))
-            .map(|Logged { at, line }| (at.0, line.node.0, line.level.mark(), line.text.as_str()))
+            .map(|Logged { at, line }| (at.0, line.node.0, line.level.symbol(), line.text.as_str()))
             .collect();
 
         Data {

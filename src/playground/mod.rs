@@ -188,7 +188,7 @@ fn viewer() -> String {
 fn library() -> serde_json::Value {
     let entry = |shipped: BuiltIn| json!({ "name": shipped.name(), "title": shipped.title() });
     let words: toml::Table = GLOSSARY.parse().unwrap_or_default();
-    let versions: Vec<_> = Version::of_each_series()
+    let versions: Vec<_> = Version::one_per_series()
         .map(|(name, version)| json!({ "name": name, "title": version.title() }))
         .collect();
     json!({

@@ -3,7 +3,7 @@
 
 use crate::tradeoff::TradeoffCase;
 use sim_scenario::units::human;
-use sim_store::rng::{Purpose, Seed};
+use sim_store::rng::{RngPurpose, Seed};
 use sim_store::time::Span;
 
 /// The length of the pause run. Each master pauses once in this time.
@@ -41,7 +41,7 @@ impl TradeoffCase {
         if self.pause == Span::ZERO {
             return Vec::new();
         }
-        let mut random = seed.small_stream(Purpose::Plan, 0, 0);
+        let mut random = seed.small_stream(RngPurpose::TestCase, 0, 0);
         let interval_ms = PAUSE_RUN.as_millis() / MASTERS.len() as u64;
 
         let mut pauses = Vec::new();

@@ -162,7 +162,7 @@ impl Node {
         // A pending config save must finish before any message is sent. The save can therefore be
         // postponed only if handling this packet produced no outgoing messages.
         let save_can_wait =
-            kind == MessageType::Fail && self.config.version.has(Rule::FailureActsAtOnce);
+            kind == MessageType::Fail && self.config.version.has(Rule::StartFailoverOnFail);
         save_can_wait || !self.bus.must_save()
     }
 
@@ -333,7 +333,7 @@ impl Node {
 
         let keys = self.keys.len();
         if keys > 0 {
-            let expiring = self.keys.expiring();
+            let expiring = self.keys.expiring_count();
             let slots = keys.next_power_of_two().max(INITIAL_HT_SIZE);
             let text = format_args!("DB 0: {keys} keys ({expiring} volatile) in {slots} slots HT.");
             self.log(ctx, Level::Verbose, text);

@@ -11,12 +11,12 @@ pub struct ConnectionMap<K, V> {
     /// Sorted by key. Values are boxed, so that an insertion or a removal moves few bytes.
     entries: Vec<(K, Box<V>)>,
     /// Atomic only to keep the map `Sync`.
-    recent: AtomicUsize,
+    last_index: AtomicUsize,
 }
 
 impl<K, V> Default for ConnectionMap<K, V> {
     fn default() -> ConnectionMap<K, V> {
-        ConnectionMap { entries: Vec::new(), recent: AtomicUsize::new(0) }
+        ConnectionMap { entries: Vec::new(), last_index: AtomicUsize::new(0) }
     }
 }
 
@@ -46,7 +46,7 @@ impl<K: Ord, V> ConnectionMap<K, V> {
     /// Returns the index of `key`, or else the index at which it belongs.
     #[inline]
     fn find(&self, key: &K) -> Result<usize, usize> {
-        let recent = self.recent.load(Relaxed);
+        let recent = self.last_index.load(Relaxed);
         match self.entries.get(recent) {
             Some((other, _)) if other == key => Ok(recent),
             _ => self.search(key),
@@ -56,7 +56,7 @@ impl<K: Ord, V> ConnectionMap<K, V> {
     #[inline(never)]
     fn search(&self, key: &K) -> Result<usize, usize> {
         let index = self.entries.binary_search_by(|(other, _)| other.cmp(key))?;
-        self.recent.store(index, Relaxed);
+        self.last_index.store(index, Relaxed);
         Ok(index)
     }
 

@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use crate::rng::Stream;
+use crate::rng::RngStream;
 
 /// A node ID, written as 40 lowercase hex digits. IDs sort in the same order as their string
 /// representations.
@@ -79,12 +79,12 @@ pub struct Ids {
 /// The error for a string that is not a valid node ID.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("invalid node ID: expected 40 lowercase hexadecimal digits")]
-pub struct BadNodeId;
+pub struct ParseNodeIdError;
 
 impl NodeId {
     /// Generates a random node ID (§0.5).
     #[must_use]
-    pub fn random(stream: &mut Stream) -> NodeId {
+    pub fn random(stream: &mut RngStream) -> NodeId {
         let mut bytes = [0; 20];
         stream.fill(&mut bytes);
         NodeId(bytes)
@@ -150,12 +150,12 @@ impl NodeId {
 }
 
 impl FromStr for NodeId {
-    type Err = BadNodeId;
+    type Err = ParseNodeIdError;
 
-    fn from_str(text: &str) -> Result<NodeId, BadNodeId> {
+    fn from_str(text: &str) -> Result<NodeId, ParseNodeIdError> {
         let digits = text.as_bytes();
         if digits.len() != 40 {
-            return Err(BadNodeId);
+            return Err(ParseNodeIdError);
         }
         let mut bytes = [0; 20];
         for (byte, pair) in bytes.iter_mut().zip(digits.chunks_exact(2)) {
@@ -167,11 +167,11 @@ impl FromStr for NodeId {
 
 const HEX: &[u8; 16] = b"0123456789abcdef";
 
-fn hex_digit(digit: u8) -> Result<u8, BadNodeId> {
+fn hex_digit(digit: u8) -> Result<u8, ParseNodeIdError> {
     match digit {
         b'0'..=b'9' => Ok(digit - b'0'),
         b'a'..=b'f' => Ok(digit - b'a' + 10),
-        _ => Err(BadNodeId),
+        _ => Err(ParseNodeIdError),
     }
 }
 
@@ -213,17 +213,17 @@ impl Default for Ids {
 
 impl Ids {
     /// The index of the empty endpoint, `:0@0`.
-    pub const NOWHERE: EndpointIx = EndpointIx(0);
+    pub const EMPTY_ENDPOINT: EndpointIx = EndpointIx(0);
 
     /// Creates a table that contains only the empty endpoint.
     #[must_use]
     pub fn new() -> Ids {
-        let nowhere = Endpoint::default();
+        let empty_endpoint = Endpoint::default();
         Ids {
             ids: Vec::new(),
             by_id: BTreeMap::new(),
-            endpoints: vec![nowhere],
-            by_endpoint: BTreeMap::from([(nowhere, Ids::NOWHERE)]),
+            endpoints: vec![empty_endpoint],
+            by_endpoint: BTreeMap::from([(empty_endpoint, Ids::EMPTY_ENDPOINT)]),
             groups: Vec::new(),
             by_group: BTreeMap::new(),
         }
@@ -294,20 +294,23 @@ fn index_u32(len: usize) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rng::{Purpose, Seed};
+    use crate::rng::{RngPurpose, Seed};
 
     #[test]
     fn id_round_trips_through_text() {
-        let id = NodeId::random(&mut Seed(1).stream(Purpose::Identity, 0, 0));
+        let id = NodeId::random(&mut Seed(1).stream(RngPurpose::Identity, 0, 0));
         assert_eq!(id.to_string().parse(), Ok(id));
         assert_eq!(id.to_string().len(), 40);
     }
 
     #[test]
     fn ids_are_lowercase_and_of_exact_length() {
-        assert_eq!("9F876cbd724438705f7a5ee8bfda9c4d7999aaba".parse::<NodeId>(), Err(BadNodeId));
-        assert_eq!("9f87".parse::<NodeId>(), Err(BadNodeId));
-        assert_eq!("".parse::<NodeId>(), Err(BadNodeId));
+        assert_eq!(
+            "9F876cbd724438705f7a5ee8bfda9c4d7999aaba".parse::<NodeId>(),
+            Err(ParseNodeIdError)
+        );
+        assert_eq!("9f87".parse::<NodeId>(), Err(ParseNodeIdError));
+        assert_eq!("".parse::<NodeId>(), Err(ParseNodeIdError));
     }
 
     #[test]
@@ -321,12 +324,12 @@ mod tests {
     #[test]
     fn interning_twice_gives_the_same_index() {
         let mut ids = Ids::new();
-        let mut stream = Seed(1).stream(Purpose::Identity, 0, 0);
+        let mut stream = Seed(1).stream(RngPurpose::Identity, 0, 0);
         let (a, b) = (NodeId::random(&mut stream), NodeId::random(&mut stream));
         let (ia, ib) = (ids.intern(a), ids.intern(b));
         assert_eq!((ids.intern(a), ids.intern(b)), (ia, ib));
         assert_eq!((ids.id(ia), ids.id(ib)), (a, b));
-        assert_eq!(ids.intern_endpoint(Endpoint::default()), Ids::NOWHERE);
+        assert_eq!(ids.intern_endpoint(Endpoint::default()), Ids::EMPTY_ENDPOINT);
         let (both, none) = (ids.intern_group(&[ib, ia]), ids.intern_group(&[]));
         assert_eq!((ids.intern_group(&[ib, ia]), ids.intern_group(&[])), (both, none));
         assert_eq!((ids.group(both), ids.group(none)), (&[ib, ia][..], &[][..]));

@@ -169,7 +169,7 @@ impl SlotSet {
     }
 
     /// Returns true if the set contains any slot in `first..=last`.
-    pub fn touches(&self, first: Slot, last: Slot) -> bool {
+    pub fn overlaps_range(&self, first: Slot, last: Slot) -> bool {
         self.first_from(first.index()).is_some_and(|slot| slot <= last)
     }
 

@@ -38,7 +38,7 @@ pub struct EventId(pub u64);
 
 impl EventId {
     /// The cause recorded for events that originate outside the simulation.
-    pub const OUTSIDE: EventId = EventId(0);
+    pub const EXTERNAL: EventId = EventId(0);
 }
 
 #[warn(missing_docs)]

@@ -388,7 +388,7 @@ fn enable_known_fixes(campaign: &mut Campaign) -> CliResult<()> {
     let plan = trial::load(&campaign.plan(Seed(0))).map_err(CliError::Rejected)?;
     let version = plan.nodes.first().map_or_else(Version::default, |node| node.config.version);
     for fix in RuleChange::fixes(version) {
-        let is_overridden = version.changes().any(|(rule, _)| rule == fix.rule);
+        let is_overridden = version.overrides().any(|(rule, _)| rule == fix.rule);
         if !is_overridden {
             campaign.profile.rules.push(fix);
         }

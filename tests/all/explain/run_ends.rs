@@ -2,7 +2,7 @@
 //! starts, loads or exits.
 
 use serde_json::{Value, json};
-use sim_store::rng::{Purpose, Seed};
+use sim_store::rng::{RngPurpose, Seed};
 
 use crate::support::fault_steps::{FAULTS, RandomFaults, pick};
 use crate::support::project::{Finished, Project, unwrapped};
@@ -65,7 +65,7 @@ fn assert_playground_shows(text: &str) {
 
 /// Returns a scenario in which a fault lasts exactly as long as the wait after it.
 fn ending_with_fault(template: &str, seed: u64) -> String {
-    let mut random = Seed(seed).small_stream(Purpose::Fault, 1, 0);
+    let mut random = Seed(seed).small_stream(RngPurpose::Fault, 1, 0);
     let duration = pick(&mut random, &["1s", "3s"]);
     let timed = template.replace(['[', ']'], "");
     let words = timed.split(' ').map(|word| match word {

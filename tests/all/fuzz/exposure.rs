@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use sim_store::rng::{Purpose, Seed};
+use sim_store::rng::{RngPurpose, Seed};
 
 use crate::fuzz::single_faults::summary;
 use crate::support::procedures::{self, Procedure};
@@ -56,7 +56,7 @@ fn check_random_kills(procedure: &Procedure, version: &str, kills: u32, windows:
         finished.code == Some(1)
     };
 
-    let mut rng = Seed(7).small_stream(Purpose::Plan, 0, 0);
+    let mut rng = Seed(7).small_stream(RngPurpose::TestCase, 0, 0);
     let mut fatal = 0;
     for round in 0..kills {
         let index = round as usize % steps.len();

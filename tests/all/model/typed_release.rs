@@ -131,7 +131,7 @@ fn a_test_applies_to_the_series_that_it_lists() {
     ] {
         let text = format!("test.versions = ['{listed}']\nscript.steps = ['ping']");
         let test = sim_scenario::parse("a.toml", text.as_bytes(), &[]).unwrap().test.unwrap();
-        let names = Version::of_each_series().map(|(name, _)| name);
+        let names = Version::one_per_series().map(|(name, _)| name);
         let included: Vec<_> = names.filter(|name| test.applies_to(name)).collect();
         assert_eq!(included.join(" "), expected);
     }

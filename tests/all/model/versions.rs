@@ -15,10 +15,10 @@ type Experiment = (Rule, [u32; 2], &'static [&'static str]);
 
 /// Rules that are not listed here are covered by unit tests.
 const EXPERIMENTS: &[Experiment] = &[
-    (Rule::SoleMasterDecides, [1, 1], &["kill 7001", "wait 10s", "expect 7000 sees 7001 fail"]),
-    (Rule::SuspicionDecides, [1, 1], &["kill 7001", "wait 10s", "expect 7000 sees 7001 fail"]),
+    (Rule::SingleMasterMarksFail, [1, 1], &["kill 7001", "wait 10s", "expect 7000 sees 7001 fail"]),
+    (Rule::CheckQuorumOnPfail, [1, 1], &["kill 7001", "wait 10s", "expect 7000 sees 7001 fail"]),
     (
-        Rule::SlotOwnersReport,
+        Rule::QuorumOfSlotOwners,
         [3, 1],
         &[
             "send on 7004 7005 cluster reset",
@@ -30,7 +30,7 @@ const EXPERIMENTS: &[Experiment] = &[
         ],
     ),
     (
-        Rule::OtherIdMeansFail,
+        Rule::MarkNoaddrAsFail,
         [3, 1],
         &[
             "kill 7000",
@@ -41,7 +41,7 @@ const EXPERIMENTS: &[Experiment] = &[
         ],
     ),
     (
-        Rule::BestReplicaAsksAtOnce,
+        Rule::BestReplicaSkipsDelay,
         [3, 1],
         &[
             "send via 7000 set shop open",
@@ -53,7 +53,7 @@ const EXPERIMENTS: &[Experiment] = &[
         ],
     ),
     (
-        Rule::ElectionsRestart,
+        Rule::ResetElectionState,
         [3, 1],
         &[
             "redis-cli -p 7003 cluster failover",
@@ -69,7 +69,7 @@ const EXPERIMENTS: &[Experiment] = &[
         ],
     ),
     (
-        Rule::RefusalsExplain,
+        Rule::UpdateOnVoteDenial,
         [3, 1],
         &[
             "cut 7000 -> 7003 for 4s",
@@ -81,7 +81,7 @@ const EXPERIMENTS: &[Experiment] = &[
         ],
     ),
     (
-        Rule::MeetingsAreRepeated,
+        Rule::RetryMeet,
         [3, 1],
         &[
             "send on 7000 7001 7002 7004 7005 cluster forget {7003.id}",
@@ -90,7 +90,7 @@ const EXPERIMENTS: &[Experiment] = &[
         ],
     ),
     (
-        Rule::MovedMastersAreFollowed,
+        Rule::FollowGossipedAddress,
         [3, 1],
         &[
             "cut 7000 -> 7003 for 30s",
@@ -100,7 +100,7 @@ const EXPERIMENTS: &[Experiment] = &[
         ],
     ),
     (
-        Rule::ReplicasKnowOpenSlots,
+        Rule::ReplicateSetslot,
         [3, 1],
         &[
             "send on 7000 cluster setslot 0 migrating {7001.id}",
@@ -110,7 +110,7 @@ const EXPERIMENTS: &[Experiment] = &[
         ],
     ),
     (
-        Rule::SplitKeysWait,
+        Rule::TryagainOnPartialMigration,
         [3, 1],
         &[
             "send on 7000 set ahy 1",
@@ -121,7 +121,7 @@ const EXPERIMENTS: &[Experiment] = &[
         ],
     ),
     (
-        Rule::FailoverPauseEnds,
+        Rule::UnpauseAfterFailover,
         [3, 1],
         &[
             "redis-cli -p 7003 cluster failover",
@@ -132,17 +132,17 @@ const EXPERIMENTS: &[Experiment] = &[
         ],
     ),
     (
-        Rule::FullSyncsWait,
+        Rule::DisklessSyncByDefault,
         [1, 1],
         &["redis-cli -p 7000 config get repl-diskless-sync", "expect output contains yes"],
     ),
     (
-        Rule::EpochsAreTold,
+        Rule::BroadcastEpochBump,
         [3, 1],
         &["send on 7000 cluster bumpepoch", "wait 20ms", "expect all cluster_current_epoch 7"],
     ),
     (
-        Rule::FollowersTellAll,
+        Rule::BroadcastRoleChange,
         [2, 2],
         &[
             "redis-cli -p 7002 cluster replicate {7001.id}",
@@ -150,10 +150,10 @@ const EXPERIMENTS: &[Experiment] = &[
             "expect on 7000 cluster replicas {7001.id} contains slave >= 3 times",
         ],
     ),
-    (Rule::SlotsAreHandedOver, [3, 1], DELAYED_NEW_MASTER),
-    (Rule::SlotsWaitForTheirOwner, [3, 1], DELAYED_NEW_MASTER),
+    (Rule::TransferSlotsOnDemotion, [3, 1], DELAYED_NEW_MASTER),
+    (Rule::KeepSlotsOnDemotion, [3, 1], DELAYED_NEW_MASTER),
     (
-        Rule::UnclaimedSlotsAreFree,
+        Rule::ReassignUnclaimedSlots,
         [3, 1],
         &[
             "redis-cli -p 7002 cluster bumpepoch",
@@ -167,7 +167,7 @@ const EXPERIMENTS: &[Experiment] = &[
         ],
     ),
     (
-        Rule::SlotsGoToMasters,
+        Rule::RejectSetslotToReplica,
         [2, 1],
         &[
             "redis-cli -p 7001 cluster setslot 16383 node {7002.id}",
@@ -175,7 +175,7 @@ const EXPERIMENTS: &[Experiment] = &[
         ],
     ),
     (
-        Rule::LastSlotMakesAReplica,
+        Rule::DemoteOnLastSetslot,
         [2, 0],
         &[
             "send on 7000 cluster flushslots",
@@ -186,7 +186,7 @@ const EXPERIMENTS: &[Experiment] = &[
     ),
     (Rule::ReplicasFollowMasters, [1, 2], MISSED_FAILOVER),
     (
-        Rule::ReplicasFollowAtOnce,
+        Rule::RepointOnMasterDemotion,
         [1, 2],
         &[
             "cut 7001 -> 7002",
@@ -196,7 +196,7 @@ const EXPERIMENTS: &[Experiment] = &[
         ],
     ),
     (
-        Rule::ReplicasLoadNoEpoch,
+        Rule::ReplicaIgnoresSavedEpoch,
         [1, 1],
         &[
             "redis-cli -p 7000 cluster bumpepoch",
@@ -220,7 +220,7 @@ const EXPERIMENTS: &[Experiment] = &[
         ],
     ),
     (
-        Rule::ForgetTravels,
+        Rule::GossipForgottenNodes,
         [3, 1],
         &[
             "kill 7005",
@@ -231,7 +231,7 @@ const EXPERIMENTS: &[Experiment] = &[
         ],
     ),
     (
-        Rule::MinoritiesDecideNothing,
+        Rule::NoFailReportsAfterRejoin,
         [3, 1],
         &[
             "partition 7000 7003 | 7001 7004 | 7002 7005 for 10s",
@@ -240,7 +240,7 @@ const EXPERIMENTS: &[Experiment] = &[
         ],
     ),
     (
-        Rule::SuccessorsLeap,
+        Rule::SkipEpochsOnFailover,
         [1, 1],
         &[
             "send on 7000 cluster bumpepoch",
@@ -249,7 +249,7 @@ const EXPERIMENTS: &[Experiment] = &[
         ],
     ),
     (
-        Rule::OtherShardsStartEmpty,
+        Rule::ResetOffsetOnShardChange,
         [3, 1],
         &[
             "send via 7000 set shop open",
@@ -306,27 +306,27 @@ fn each_rule_has_its_documented_effect() {
 /// Proposed fixes that are not in any released version, each paired with the scenario that it
 /// fixes.
 const PROPOSED_FIXES: &[(Rule, &str)] = &[
-    (Rule::LostPingsAreGivenUp, "found/rebooted_master_stays_failed"),
-    (Rule::ClocksAreSteady, "found/clock_ahead_at_start"),
-    (Rule::OrderedElectionsAreRepeated, "found/confirmed_failover_never_comes"),
-    (Rule::CandidatesHaveVoted, "found/winner_votes_for_a_rival"),
-    (Rule::NewcomersDecideNothing, "found/restarted_master_needs_no_majority"),
-    (Rule::OldMastersHaveFreshData, "found/demoted_master_never_takes_over"),
-    (Rule::EmptyReplicasWait, "found/planned_failover_empties_a_shard"),
-    (Rule::ElectionsComeFirst, "found/old_master_takes_a_newer_epoch"),
-    (Rule::DeadOwnersAreToldOf, "found/takeover_ties_with_a_dead_master"),
-    (Rule::ReplicasChangeNoSlots, "found/replica_adds_slots"),
-    (Rule::MovedSlotsAreSynced, "found/power_loss_undoes_a_move"),
-    (Rule::MovesNeedAMajority, "found/minority_moves_slots"),
-    (Rule::OpenSlotsAreNotClaimed, "found/two_reshards_lose_slots"),
-    (Rule::DeadReplicasDoNotMigrate, "found/dead_replica_is_to_migrate"),
-    (Rule::DisconnectedReplicasStay, "found/replica_leaves_a_dead_master"),
-    (Rule::RestartedMastersGiveWay, "found/restarted_master_is_empty"),
-    (Rule::OwnMessagesAreDropped, "found/hears_itself"),
-    (Rule::LoneNodesClaimNoSlots, "found/keys_claim_slots"),
-    (Rule::OwnersAreNotForgotten, "found/forgotten_master_is_not_replaced"),
-    (Rule::OldMessagesAreDropped, "found/old_message_ends_a_shard"),
-    (Rule::ReplicasKnowTheirMaster, "later/replica_copies_a_stranger"),
+    (Rule::ReconnectOnPingTimeout, "found/rebooted_master_stays_failed"),
+    (Rule::MonotonicClock, "found/clock_ahead_at_start"),
+    (Rule::RetryManualElection, "found/confirmed_failover_never_comes"),
+    (Rule::CandidateSetsLastVoteEpoch, "found/winner_votes_for_a_rival"),
+    (Rule::NoFailBeforeSlotCoverage, "found/restarted_master_needs_no_majority"),
+    (Rule::ResetDataAgeOnDemotion, "found/demoted_master_never_takes_over"),
+    (Rule::NoFailoverBeforeSync, "found/planned_failover_empties_a_shard"),
+    (Rule::NoEpochBumpDuringElection, "found/old_master_takes_a_newer_epoch"),
+    (Rule::UpdateOnEpochTie, "found/takeover_ties_with_a_dead_master"),
+    (Rule::RejectAddslotsOnReplica, "found/replica_adds_slots"),
+    (Rule::FsyncOnSetslot, "found/power_loss_undoes_a_move"),
+    (Rule::SetslotRequiresQuorum, "found/minority_moves_slots"),
+    (Rule::NoClaimOnMigratingSlots, "found/two_reshards_lose_slots"),
+    (Rule::ReplicaMigrationFallback, "found/dead_replica_is_to_migrate"),
+    (Rule::ReplicaMigrationRequiresLink, "found/replica_leaves_a_dead_master"),
+    (Rule::FailoverOnMasterRestart, "found/restarted_master_is_empty"),
+    (Rule::IgnoreOwnMessages, "found/hears_itself"),
+    (Rule::NoSlotClaimsWithoutPeers, "found/keys_claim_slots"),
+    (Rule::RejectForgetOfSlotOwner, "found/forgotten_master_is_not_replaced"),
+    (Rule::IgnoreStaleMessages, "found/old_message_ends_a_shard"),
+    (Rule::VerifyMasterIdOnSync, "later/replica_copies_a_stranger"),
 ];
 
 #[test]

@@ -124,8 +124,8 @@ fn measures() -> String {
 }
 
 fn versions() -> String {
-    let rows = Version::of_each_series().map(|(name, version)| {
-        let compared = if version.release().is_compared() { "yes" } else { "no" };
+    let rows = Version::one_per_series().map(|(name, version)| {
+        let compared = if version.release().has_verified_model() { "yes" } else { "no" };
         format!("`{name}` | {} | {compared}", version.title())
     });
     table("version | server | compared with a real server", rows)

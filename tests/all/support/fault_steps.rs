@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use sim_engine::world::Fault;
 use sim_scenario::step::{Pattern, ProcessAction, Step};
-use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 
 /// Steps are separated by `; `. `N` and `M` are two nodes, `R` is a replica if there is one, and `P`
 /// is its master. `D` is a duration around the node timeout, and `[…]` is present half of the time.
@@ -82,7 +82,7 @@ impl RandomFaults {
 
     /// `first` has the syntax of [`FAULTS`].
     pub fn starting_with(first: Option<&str>, seed: u64) -> RandomFaults {
-        let mut random = Seed(seed).small_stream(Purpose::Fault, 0, 0);
+        let mut random = Seed(seed).small_stream(RngPurpose::Fault, 0, 0);
         let mut case = RandomFaults {
             masters: pick(&mut random, &[3, 3, 4, 5]),
             replicas_each: pick(&mut random, &[0, 1, 1, 1, 2]),
@@ -112,7 +112,7 @@ impl RandomFaults {
     }
 
     /// Appends the steps of `template`, which has the syntax of [`FAULTS`].
-    pub fn add(&mut self, template: &str, random: &mut SmallStream) {
+    pub fn add(&mut self, template: &str, random: &mut SmallRngStream) {
         let nodes = self.masters * (1 + self.replicas_each);
         let one = random.below(nodes);
         let other = (one + 1 + random.below(nodes - 1)) % nodes;
@@ -144,7 +144,7 @@ impl RandomFaults {
     }
 }
 
-pub fn pick<T: Copy>(random: &mut SmallStream, choices: &[T]) -> T {
+pub fn pick<T: Copy>(random: &mut SmallRngStream, choices: &[T]) -> T {
     choices[random.below(choices.len() as u32) as usize]
 }
 

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use redis_cluster_sim::{Cluster, ErrorKind, Plan, Seed, Span};
 use serde_json::Value;
 use sim_runner::runner::record::{Ending, Summary};
-use sim_store::rng::Purpose;
+use sim_store::rng::RngPurpose;
 
 use crate::scenario::assertions::run_on_model;
 use crate::support::project::{Finished, Project, unwrapped};
@@ -94,7 +94,7 @@ pub fn a_few_cases() -> [Case; 4] {
 }
 
 fn random_layout(seed: u64) -> Layout {
-    let mut stream = Seed(seed).small_stream(Purpose::Fault, 0, 0);
+    let mut stream = Seed(seed).small_stream(RngPurpose::Fault, 0, 0);
     let mut pick = |low: u32, high: u32| (low + stream.below(high - low + 1)) as usize;
     let zones = pick(2, 3);
     Layout::new(pick(3, 5), pick(1, 2))

@@ -11,7 +11,7 @@ use sim_runner::runner::record::{Record, RecordEvent, Sink};
 use sim_runner::runner::{self, Options};
 use sim_scenario::draft;
 use sim_scenario::plan::Plan;
-use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 use sim_store::time::{Span, Time};
 
 use super::{no_files, pool};
@@ -33,7 +33,7 @@ struct RandomCluster {
     addresses: Vec<String>,
 }
 
-fn random_cluster(rng: &mut SmallStream) -> RandomCluster {
+fn random_cluster(rng: &mut SmallRngStream) -> RandomCluster {
     let masters = 3 + rng.below(3);
     let mut cluster =
         RandomCluster { listing: String::new(), shards: Vec::new(), addresses: Vec::new() };
@@ -58,8 +58,8 @@ fn random_cluster(rng: &mut SmallStream) -> RandomCluster {
 }
 
 /// Generates a random fault on a node or host. Most faults are temporary.
-fn fault(cluster: &RandomCluster, rng: &mut SmallStream) -> String {
-    let one_of = |rng: &mut SmallStream, words: &[&str]| {
+fn fault(cluster: &RandomCluster, rng: &mut SmallRngStream) -> String {
+    let one_of = |rng: &mut SmallRngStream, words: &[&str]| {
         words[rng.below(words.len() as u32) as usize].to_owned()
     };
     let addresses: Vec<&str> = cluster.addresses.iter().map(String::as_str).collect();
@@ -192,7 +192,7 @@ fn compare(cluster: &RandomCluster, fault: &str) {
 /// Compares `faults` random faults on each generated cluster.
 fn compare_all(clusters: std::ops::Range<u64>, faults: u32) {
     clusters.into_par_iter().for_each(|number| {
-        let mut rng = Seed(number).small_stream(Purpose::Plan, 0, 0);
+        let mut rng = Seed(number).small_stream(RngPurpose::TestCase, 0, 0);
         let cluster = random_cluster(&mut rng);
         for _ in 0..faults {
             compare(&cluster, &fault(&cluster, &mut rng));

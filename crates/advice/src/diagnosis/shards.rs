@@ -10,7 +10,7 @@ use crate::diagnosis::{Diagnosis, RemedyKind, is_slotless_master};
 use crate::remedy::{Action, FailoverMode};
 use sim_scenario::listing::{ListedCluster, ListedEntry, ListedNode, ListedRole};
 use sim_store::id::NodeId;
-use sim_store::rng::{Purpose, Seed};
+use sim_store::rng::{RngPurpose, Seed};
 use sim_store::rules::majority;
 use sim_store::shared_sort::SharedSort;
 use sim_store::slot::{SLOTS, SlotSet};
@@ -133,7 +133,7 @@ impl Diagnosis {
         let master_count = rounded_estimate.clamp(1, orphans.len());
 
         // A fixed seed gives the made-up masters the same IDs in every run.
-        let mut rng = Seed(0).stream(Purpose::Identity, u64::MAX, 0);
+        let mut rng = Seed(0).stream(RngPurpose::Identity, u64::MAX, 0);
         let mut shards = Vec::new();
         for (number, slots) in unowned.chunks(unowned.len().div_ceil(master_count)).enumerate() {
             let id = NodeId::random(&mut rng);
@@ -147,7 +147,7 @@ impl Diagnosis {
 
     /// Returns the unowned slots as a forgotten shard, if a node outside the cluster has keys in them.
     fn claimed_shard(&self) -> Option<BrokenShard> {
-        let id = NodeId::random(&mut Seed(0).stream(Purpose::Identity, u64::MAX, 0));
+        let id = NodeId::random(&mut Seed(0).stream(RngPurpose::Identity, u64::MAX, 0));
         let like = ListedNode { config_epoch: 0, ..self.shards().next()?.clone() };
         let master = absent_node(&like, id, 0, self.survey.unowned.clone());
         let shard = self.broken_shard(master, Vec::new(), MasterSymptom::Forgotten);

@@ -93,7 +93,7 @@ impl<'a> TrialDowntime<'a> {
 
 /// Returns the outages that affect any of `slots`.
 fn within(downtime: &Downtime, slots: &SlotSet) -> Downtime {
-    downtime.filter(|period| slots.touches(period.first, period.last))
+    downtime.filter(|period| slots.overlaps_range(period.first, period.last))
 }
 
 /// Returns the outages that end after the fault. A migration that was broken before the fault is left

@@ -86,7 +86,7 @@ impl<'a> ShardRoles<'a> {
                 shard.successors.push((now, owner));
             }
             shard.is_split = !contested.is_empty()
-                && master.slots.runs().any(|(first, last)| contested.touches(first, last));
+                && master.slots.runs().any(|(first, last)| contested.overlaps_range(first, last));
         }
     }
 
@@ -102,7 +102,7 @@ impl<'a> ShardRoles<'a> {
             let epoch = bus.table.peer(bus.myself).config_epoch;
 
             for (first, last, _) in bus.slots.runs().filter(|&(_, _, owner)| owner == bus.myself) {
-                if claimed.touches(first, last) {
+                if claimed.overlaps_range(first, last) {
                     for slot in first.up_to(last).filter(|&slot| claimed.contains(slot)) {
                         contested.insert(slot);
                     }
@@ -112,7 +112,7 @@ impl<'a> ShardRoles<'a> {
                 // Among the members of a shard, the highest config epoch wins.
                 for (shard, master) in self.masters.iter().enumerate() {
                     let is_member = master.node == node || master.replicas.contains(&node);
-                    if is_member && master.slots.touches(first, last) {
+                    if is_member && master.slots.overlaps_range(first, last) {
                         strongest[shard] = strongest[shard].max(Some((epoch, node)));
                     }
                 }

@@ -21,7 +21,7 @@ pub struct Violation {
     pub invariant: Invariant,
     /// The time of the violation, or of the missed deadline.
     pub at: Time,
-    /// The event that caused the violation, or [`EventId::OUTSIDE`] if no single event did.
+    /// The event that caused the violation, or [`EventId::EXTERNAL`] if no single event did.
     pub event: EventId,
     pub kind: ViolationKind,
     /// The nodes involved.
@@ -171,7 +171,7 @@ impl Report {
 
     /// Adds a violation that no single event caused, such as a missed deadline.
     pub(super) fn add_outcome(&mut self, kind: ViolationKind, at: Time, nodes: Vec<NodeNo>) {
-        self.add(kind, at, EventId::OUTSIDE, nodes);
+        self.add(kind, at, EventId::EXTERNAL, nodes);
     }
 
     /// Adds a missed deadline for serving a slot range.
@@ -354,8 +354,10 @@ impl Report {
         if lost_keys.is_empty() {
             affected_slots = self.slots_of(violation);
         }
-        let outages =
-            self.outages.iter().filter(|period| affected_slots.touches(period.first, period.last));
+        let outages = self
+            .outages
+            .iter()
+            .filter(|period| affected_slots.overlaps_range(period.first, period.last));
         let downtime: Downtime = outages.copied().collect();
 
         // Take the last outage that overlaps the time from the last write to the violation.

@@ -12,7 +12,7 @@ use crate::network::ports::PortIx;
 use crate::network::send_buffers::HeldList;
 use crate::network::{NodeNo, Site};
 use sim_node::effect::LinkId;
-use sim_store::rng::{SmallStream, SmoothNoise};
+use sim_store::rng::{SmallRngStream, SmoothNoise};
 use sim_store::time::{Span, Time};
 
 /// The start of Linux's default ephemeral port range.
@@ -154,7 +154,7 @@ impl TcpConnection {
     }
 
     /// Picks a random ephemeral port for the connecting side.
-    pub(crate) fn draw_port(&mut self, mut rng: SmallStream) {
+    pub(crate) fn draw_port(&mut self, mut rng: SmallRngStream) {
         self.opener_port = EPHEMERAL_FIRST + rng.below(EPHEMERAL_COUNT) as u16;
     }
 

@@ -4,7 +4,7 @@
 use crate::network::NetworkConfig;
 use crate::network::graph::Path;
 use crate::network::kernel::{RETRANSMIT_LONGEST, RetransmitSchedule};
-use sim_store::rng::{SmallStream, SmoothNoise};
+use sim_store::rng::{SmallRngStream, SmoothNoise};
 use sim_store::time::{Span, Time};
 
 /// The delivery decision for a message.
@@ -126,7 +126,7 @@ pub(crate) fn handshake_delay(
 }
 
 /// Randomly decides whether a segment is lost on this path.
-pub(crate) fn is_lost(path: Path, rng: &mut SmallStream) -> bool {
+pub(crate) fn is_lost(path: Path, rng: &mut SmallRngStream) -> bool {
     path.loss_per_mille != 0 && rng.below(1_000) < u32::from(path.loss_per_mille)
 }
 
@@ -135,13 +135,13 @@ mod tests {
     use super::*;
     use crate::network::graph::Delay;
     use crate::network::kernel::{Segments, TimerWheel};
-    use sim_store::rng::{Purpose, Seed};
+    use sim_store::rng::{RngPurpose, Seed};
 
     fn rule(path: Path) -> SendContext {
         SendContext {
             now: Time(1_000_000),
             path,
-            latency: Seed(1).wander(Purpose::Latency, 0),
+            latency: Seed(1).noise(RngPurpose::Latency, 0),
             unanswered_since: None,
             receiver: Receiver::There,
             behind_others: false,

@@ -1,6 +1,6 @@
 //! The base latency between each pair of sites.
 
-use sim_store::rng::{NoiseFamily, Purpose, Seed, SmoothNoise};
+use sim_store::rng::{NoiseFamily, RngPurpose, Seed, SmoothNoise};
 
 /// The size of the cache, which is enough for every site pair in a small cluster.
 const CACHE_SIZE: usize = 256;
@@ -18,7 +18,7 @@ pub(crate) struct Latencies {
 
 impl Latencies {
     pub(crate) fn new(seed: Seed) -> Latencies {
-        let all = seed.wanders(Purpose::Latency);
+        let all = seed.noise_family(RngPurpose::Latency);
         Latencies { all, recent: Box::new([(EMPTY_KEY, all.for_subject(EMPTY_KEY)); CACHE_SIZE]) }
     }
 
@@ -53,7 +53,7 @@ mod tests {
         let mut latencies = Latencies::new(Seed(1));
         let at = |wander: SmoothNoise| wander.at(Time(5), Span::ZERO, Span::secs(1));
         for (from, to) in [(2, 3), (18, 3), (2, 3), (3, 2), (2, 259)] {
-            let expected = Seed(1).wander(Purpose::Latency, from << 32 | to);
+            let expected = Seed(1).noise(RngPurpose::Latency, from << 32 | to);
             assert_eq!(at(latencies.between(from, to)), at(expected));
         }
     }

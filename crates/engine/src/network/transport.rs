@@ -21,7 +21,7 @@ use crate::network::ports::{PortListener, Ports};
 use crate::network::send_buffers::{Held, HeldList};
 use crate::network::{NetworkConfig, NodeNo, Retransmission, Sent, Site};
 use sim_node::effect::{LinkEnd, LinkId};
-use sim_store::rng::{Purpose, Seed};
+use sim_store::rng::{RngPurpose, Seed};
 use sim_store::time::{EventId, Span, Time};
 
 /// The time of first use of each impaired path since the last network change. Each connection
@@ -68,7 +68,7 @@ impl Network {
             nodes.into_iter().map(|ip| addresses.intern(ip)).collect();
 
         // Randomise the timer wheel's phase, as if the machines had been up for a while.
-        let phase = seed.stream(Purpose::Timers, 0, 0).span(Span::ZERO, Span::secs(60));
+        let phase = seed.stream(RngPurpose::Timers, 0, 0).span(Span::ZERO, Span::secs(60));
 
         Network {
             config,

@@ -18,13 +18,13 @@ use crate::workload::shared::Shared;
 use crate::workload::slot_map::{ClientSlotMap, Redirection};
 use crate::workload::transport::Transport;
 use crate::world::{ClientNo, WorkloadClient};
-use sim_store::rng::SmallStream;
+use sim_store::rng::SmallRngStream;
 use sim_store::time::{EventId, Span, Time};
 
 #[derive(Debug, Clone)]
 pub(crate) struct VirtualClient {
     number: u32,
-    rng: SmallStream,
+    rng: SmallRngStream,
     map: ClientSlotMap,
     refresh: Refresh,
     /// The open connections, indexed by `EndpointNo`.
@@ -176,10 +176,10 @@ enum FailedCommand {
 }
 
 impl VirtualClient {
-    pub(crate) fn new(number: u32, mut rng: SmallStream, shared: &Shared) -> VirtualClient {
+    pub(crate) fn new(number: u32, mut rng: SmallRngStream, shared: &Shared) -> VirtualClient {
         // Spread the clients' first commands over one interval.
         let due = match shared.settings.pace {
-            Pace::Every(span) => Time(rng.bits() % span.0.max(1)),
+            Pace::Every(span) => Time(rng.next_u64() % span.0.max(1)),
             Pace::Unbounded => Time::ZERO,
         };
         VirtualClient {
@@ -195,7 +195,7 @@ impl VirtualClient {
             due,
             rounds: ShardRounds::default(),
             last_sequence: 0,
-            reason: EventId::OUTSIDE,
+            reason: EventId::EXTERNAL,
         }
     }
 
@@ -302,7 +302,7 @@ impl VirtualClient {
         let now = net.now();
         let round_key = self.take_round_key(now, shared);
         if let Some(key) = round_key {
-            net.react_to(EventId::OUTSIDE);
+            net.react_to(EventId::EXTERNAL);
             self.enqueue(now, shared, position, key, shared.settings.checks);
             self.send_first(net, shared, position);
             net.react_to(self.reason);
@@ -320,7 +320,7 @@ impl VirtualClient {
             self.due = if next < now { now + interval } else { next };
             // Rate-limited commands are triggered by a timer, so do not attribute them to the
             // previous reply.
-            net.react_to(EventId::OUTSIDE);
+            net.react_to(EventId::EXTERNAL);
         }
 
         let key = self.pick_key(shared.settings.keys);

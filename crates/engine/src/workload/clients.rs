@@ -17,7 +17,7 @@ use crate::workload::summary::{AuditedWrites, ClientTally, Summary};
 use crate::workload::timers::Alarms;
 use crate::workload::transport::Transport;
 use crate::world::{ClientNotification, WorkloadClient, World};
-use sim_store::rng::{Purpose, Seed};
+use sim_store::rng::{RngPurpose, Seed};
 use sim_store::time::Time;
 
 /// A client is considered livelocked if it wakes up more than this many times at the same instant.
@@ -64,7 +64,7 @@ impl Workload {
         for client in 0..client_count {
             // Random stream 0 is reserved for the runner's own random choices.
             let stream_id = u64::from(number + 1) << 32 | u64::from(client);
-            let rng = seed.small_stream(Purpose::Workload, stream_id, 0);
+            let rng = seed.small_stream(RngPurpose::Workload, stream_id, 0);
             clients.push(VirtualClient::new(client, rng, &shared));
         }
         Workload { clients, shared, alarms: Alarms::new(client_count) }

@@ -418,7 +418,8 @@ impl WriteHistory {
         if self.has_started {
             self.failovers += 1;
             let runs = self.last_owners.runs().iter();
-            let taken = runs.filter(|run| run.owner != node && slots.touches(run.first, run.last));
+            let taken =
+                runs.filter(|run| run.owner != node && slots.overlaps_range(run.first, run.last));
             let old_master = taken.map(|run| run.owner).min();
             let epoch = bus.table.peer(bus.myself).config_epoch.0;
             cause = Some(Cause::Failover { heir: node, master: old_master, epoch });

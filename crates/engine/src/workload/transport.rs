@@ -33,7 +33,7 @@ pub trait Transport {
 
     /// Returns the event recorded as the cause of a client's next action. See [`World::reason`].
     fn reason(&self) -> EventId {
-        EventId::OUTSIDE
+        EventId::EXTERNAL
     }
 
     /// Sets the event recorded as the cause of a client's next action.

@@ -236,7 +236,7 @@ impl<P: Program> World<P> {
     #[must_use]
     pub fn reason(&self) -> EventId {
         let (at, event) = self.clients.reason;
-        if at == self.now { event } else { EventId::OUTSIDE }
+        if at == self.now { event } else { EventId::EXTERNAL }
     }
 
     /// Sets the event that is recorded as the cause of client actions. If a client responds later

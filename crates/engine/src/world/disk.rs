@@ -3,7 +3,7 @@
 use sim_node::persistence::append_only::WRITE_BACK;
 use sim_node::process::{Death, Disk};
 use sim_store::keys::keyspace::Keyspace;
-use sim_store::rng::SmallStream;
+use sim_store::rng::SmallRngStream;
 use sim_store::text::file::FileText;
 use sim_store::time::{Span, Time, Wall};
 
@@ -21,11 +21,11 @@ pub enum DurationModel {
 impl DurationModel {
     /// Samples a duration.
     #[must_use]
-    pub fn sample(self, mut rng: SmallStream) -> Span {
+    pub fn sample(self, mut rng: SmallRngStream) -> Span {
         match self {
             DurationModel::Exactly(span) => span,
             DurationModel::About(span) => {
-                let doublings = (rng.bits().trailing_ones() / 2).min(MAX_DOUBLINGS);
+                let doublings = (rng.next_u64().trailing_ones() / 2).min(MAX_DOUBLINGS);
                 rng.span(span.half(), span + span.half()).doubled(doublings)
             }
         }

@@ -160,7 +160,7 @@ impl<P: Program> World<P> {
         self.begin_fault(&Fault::Clock(node, offset));
 
         let machine = &mut self.machines[node.index()];
-        if !machine.setup.config.version.has(Rule::ClocksAreSteady) {
+        if !machine.setup.config.version.has(Rule::MonotonicClock) {
             machine.clock_offset = offset;
         }
         Ok(())

@@ -14,7 +14,7 @@ use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::Epoch;
 use sim_node::wire::section::AnnouncedNames;
 use sim_store::id::{Endpoint, Ids, NodeId};
-use sim_store::rng::{Purpose, Seed};
+use sim_store::rng::{RngPurpose, Seed};
 use sim_store::slot::{Slot, SlotSet, split_evenly};
 use sim_store::time::Span;
 
@@ -141,7 +141,7 @@ impl Formation {
             }
 
             // An explicit ID that was copied from an earlier run can collide with a generated one.
-            let mut rng = seed.stream(Purpose::Identity, u64::from(node.0), u64::MAX);
+            let mut rng = seed.stream(RngPurpose::Identity, u64::from(node.0), u64::MAX);
             let mut id = NodeId::random(&mut rng);
             while explicit_ids.contains(&id) {
                 id = NodeId::random(&mut rng);

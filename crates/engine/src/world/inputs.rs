@@ -63,7 +63,7 @@ impl<P: Program> World<P> {
         // Some versions act on FAIL messages in `beforeSleep`, after reading all the messages that
         // arrived in the same event loop iteration. Wait briefly so that these messages are handled
         // as one batch.
-        if is_fail(&input) && machine.setup.config.version.has(Rule::FailureActsAtOnce) {
+        if is_fail(&input) && machine.setup.config.version.has(Rule::StartFailoverOnFail) {
             running.busy = Busy::Working;
             self.set_timer(node, self.input_cost, ProcessTimer::Awake);
             self.queue_input(node, input);

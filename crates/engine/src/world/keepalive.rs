@@ -21,7 +21,7 @@ impl<P: Program> World<P> {
     /// Starts the keepalive timer of each inbound bus link whose peer has become unreachable.
     pub(super) fn arm_keepalives(&mut self) {
         let mut versions = self.machines.iter().map(|machine| machine.setup.config.version);
-        if !versions.any(|version| version.has(Rule::InboundLinksTimeOut)) {
+        if !versions.any(|version| version.has(Rule::InboundLinkKeepalive)) {
             return;
         }
 
@@ -57,7 +57,7 @@ impl<P: Program> World<P> {
 
         let node = end.site()?.node()?;
         let config = &self.machines[node.index()].setup.config;
-        if !config.version.has(Rule::InboundLinksTimeOut) || self.remote.has(node) {
+        if !config.version.has(Rule::InboundLinkKeepalive) || self.remote.has(node) {
             return None;
         }
 

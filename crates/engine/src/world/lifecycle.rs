@@ -18,7 +18,7 @@ use sim_node::effect::key_log::KeyName;
 use sim_node::effect::{Ctx, Exit, LinkId};
 use sim_node::process::{Boot, Death};
 use sim_store::keys::keyspace::Keyspace;
-use sim_store::rng::{Purpose, Seed};
+use sim_store::rng::{RngPurpose, Seed};
 use sim_store::time::{Span, Time};
 
 /// A tag that gives tick jitter its own random stream, separate from the one used at startup.
@@ -40,7 +40,7 @@ impl<P: Program> Machine<P> {
             drift: 0,
             drifts_since: Time::ZERO,
             incarnations: 0,
-            pid_rng: Box::new(seed.stream(Purpose::Pid, u64::from(node), 0)),
+            pid_rng: Box::new(seed.stream(RngPurpose::Pid, u64::from(node), 0)),
             running: None,
             ports_linger: false,
             may_have_new_claim: false.into(),
@@ -99,7 +99,8 @@ impl<P: Program> World<P> {
 
         // The node's number and its incarnation select the process's random streams.
         let subject = u64::from(node.0);
-        let loop_rng = self.seed.stream(Purpose::Loop, subject | TICKS, u64::from(incarnation));
+        let loop_rng =
+            self.seed.stream(RngPurpose::EventLoop, subject | TICKS, u64::from(incarnation));
         let boot = Boot {
             config: machine.setup.config.clone(),
             ip: machine.setup.ip,
@@ -146,7 +147,7 @@ impl<P: Program> World<P> {
         for (subject, machine) in (0..).zip(&mut self.machines) {
             let Some(running) = &mut machine.running else { continue };
             let incarnation = u64::from(running.incarnation);
-            running.loop_rng = seed.stream(Purpose::Loop, subject | TICKS, incarnation);
+            running.loop_rng = seed.stream(RngPurpose::EventLoop, subject | TICKS, incarnation);
             running.program.reseed(&|purpose| seed.stream(purpose, subject, incarnation));
         }
     }
@@ -258,7 +259,7 @@ impl<P: Program> World<P> {
         self.machines[node.index()].ports_linger = true;
 
         let typical_delay = Span(SOCKET_CLOSE_TIME.0 * socket_count as u64);
-        let rng = self.seed.small_stream(Purpose::Loop, u64::from(node.0), self.now.0);
+        let rng = self.seed.small_stream(RngPurpose::EventLoop, u64::from(node.0), self.now.0);
         let delay = DurationModel::About(typical_delay).sample(rng);
         self.schedule(self.now + delay, WorldEvent::PortsClose(node, incarnation));
     }

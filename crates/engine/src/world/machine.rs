@@ -10,7 +10,7 @@ use crate::world::queue::EventId;
 use crate::world::setup::NodeSetup;
 use sim_node::effect::{CallResult, Effect, LinkId, LinkLoss};
 use sim_store::resp::Reply;
-use sim_store::rng::Stream;
+use sim_store::rng::RngStream;
 use sim_store::time::{Span, Time, Wall};
 
 /// The state of a node's process.
@@ -42,7 +42,7 @@ pub(crate) struct Machine<P> {
     /// The time at which the drift was last set.
     pub(crate) drifts_since: Time,
     pub(crate) incarnations: Incarnation,
-    pub(crate) pid_rng: Box<Stream>,
+    pub(crate) pid_rng: Box<RngStream>,
     pub(crate) running: Option<Box<RunningProcess<P>>>,
     /// Whether the listening sockets of a killed process are still open.
     pub(crate) ports_linger: bool,
@@ -69,7 +69,7 @@ pub(crate) struct RunningProcess<P> {
     pub(crate) before_sleep_pending: bool,
     /// Whether a cron tick came due while the process was blocked.
     pub(crate) tick_overdue: bool,
-    pub(crate) loop_rng: Stream,
+    pub(crate) loop_rng: RngStream,
     /// A counter that gives each call timeout a unique ID.
     pub(crate) call_timeouts: u32,
     /// Whether the process resumes loading once it has read its pending input.
@@ -190,7 +190,7 @@ impl<P> Machine<P> {
 
 impl<P> RunningProcess<P> {
     #[inline(always)]
-    pub(super) fn new(program: P, pid: u32, incarnation: Incarnation, loop_rng: Stream) -> Self {
+    pub(super) fn new(program: P, pid: u32, incarnation: Incarnation, loop_rng: RngStream) -> Self {
         RunningProcess {
             program,
             pid,

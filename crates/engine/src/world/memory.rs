@@ -6,7 +6,7 @@ use crate::world::machine::{Machine, ProcessInput};
 use crate::world::{ClientOwner, Program, World};
 use sim_node::effect::LinkId;
 use sim_node::effect::memory::MemoryExceeded;
-use sim_store::keys::footprint::{Footprint, MemoryTally};
+use sim_store::keys::footprint::{Footprint, MemoryUsage};
 use sim_store::resp3::Reply;
 
 /// What to do when the memory budget is exceeded. The allocation fails under every policy.
@@ -105,57 +105,57 @@ impl<P: Program> World<P> {
 
     #[cold]
     fn recount_memory(&mut self) {
-        let mut tally = MemoryTally::default();
+        let mut usage = MemoryUsage::default();
         for machine in &mut self.machines {
-            machine.count_memory(&mut tally);
+            machine.count_memory(&mut usage);
         }
-        tally.all(self.snapshots.values().flat_map(|snapshot| snapshot.keys()));
+        usage.add_all(self.snapshots.values().flat_map(|snapshot| snapshot.keys()));
 
         // Count the messages in flight and in send buffers.
         for event in self.queue.items() {
-            tally.objects += 1;
+            usage.objects += 1;
             if let WorldEvent::Link(_, LinkEvent::Arrival(message)) = &event.kind {
-                message.tally(&mut tally);
+                message.add_usage_to(&mut usage);
             }
         }
-        tally.all(self.network.held_messages());
+        usage.add_all(self.network.held_messages());
 
-        self.out.memory.settle(tally);
+        self.out.memory.settle(usage);
         self.stop_if_refused();
     }
 }
 
 impl<P: Program> Machine<P> {
-    /// Adds the machine's data, deferred effects and unread messages to `tally`.
-    fn count_memory(&mut self, tally: &mut MemoryTally) {
-        tally.objects += 1;
+    /// Adds the machine's data, deferred effects and unread messages to `usage`.
+    fn count_memory(&mut self, usage: &mut MemoryUsage) {
+        usage.objects += 1;
         let Some(running) = &mut self.running else {
             // Only count the disk if the node is stopped. The total for a running process already
             // includes its files.
-            tally.all(&self.disk.files().keys);
-            tally.all(&self.disk.files().unselected_keys);
+            usage.add_all(&self.disk.files().keys);
+            usage.add_all(&self.disk.files().unselected_keys);
             return;
         };
 
-        tally.merge(running.program.count_memory());
-        tally.all(&running.deferred);
+        usage.merge(running.program.count_memory());
+        usage.add_all(&running.deferred);
         for pending in &running.inbox {
             if let ProcessInput::Message(_, message) = &pending.input {
-                message.tally(tally);
+                message.add_usage_to(usage);
             }
         }
     }
 }
 
 impl Footprint for Message {
-    fn tally(&self, tally: &mut MemoryTally) {
+    fn add_usage_to(&self, usage: &mut MemoryUsage) {
         match self {
-            Message::Packet(packet) => packet.tally(tally),
-            Message::SharedPacket(packet) => packet.tally(tally),
-            Message::Replication(message) => message.tally(tally),
-            Message::Request(args) => args.tally(tally),
-            Message::Reply(reply) => reply.tally(tally),
-            Message::Frame(frame) => frame.reply.tally(tally),
+            Message::Packet(packet) => packet.add_usage_to(usage),
+            Message::SharedPacket(packet) => packet.add_usage_to(usage),
+            Message::Replication(message) => message.add_usage_to(usage),
+            Message::Request(args) => args.add_usage_to(usage),
+            Message::Reply(reply) => reply.add_usage_to(usage),
+            Message::Frame(frame) => frame.reply.add_usage_to(usage),
             // Byte streams do not run in a `World`.
             Message::Bytes(_) => {}
             Message::Established | Message::Close | Message::Reset => {}

@@ -100,7 +100,7 @@ use sim_node::process::Disk;
 use sim_node::wire::replication::ReplMessage;
 use sim_store::id::{Ids, NodeId};
 use sim_store::resp::Reply;
-use sim_store::rng::{Purpose, Seed};
+use sim_store::rng::{RngPurpose, Seed};
 use sim_store::time::{Span, Time, Wall};
 
 /// The complete state of a simulation.
@@ -256,7 +256,7 @@ impl<P: Program> World<P> {
             return self.schedule(self.now, WorldEvent::Settled(Box::new(formation)));
         }
         for node in formation.members().filter(|&node| formation.is_present(node)) {
-            let mut rng = self.seed.stream(Purpose::Loop, u64::from(node.0), u64::MAX);
+            let mut rng = self.seed.stream(RngPurpose::EventLoop, u64::from(node.0), u64::MAX);
             let at = self.now + rng.span(Span::ZERO, formation.spread);
             self.schedule(at, WorldEvent::Start(node));
         }
@@ -503,7 +503,7 @@ impl<P: Program> World<P> {
     /// Starts an event for an external action, which has no cause inside the simulation.
     fn begin_external(&mut self, tag: ExternalTag, subject: u32) {
         self.current = self.fresh_id();
-        self.cause = EventId::OUTSIDE;
+        self.cause = EventId::EXTERNAL;
         self.fingerprint.absorb(self.now.0);
         self.fingerprint.absorb_external(tag, subject);
     }

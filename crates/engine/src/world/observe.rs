@@ -167,7 +167,7 @@ pub struct Record<'a> {
     pub wall: Wall,
     /// The event that produced the record.
     pub event: EventId,
-    /// The event that caused `event`, or [`EventId::OUTSIDE`] if there is none. Kernel activity
+    /// The event that caused `event`, or [`EventId::EXTERNAL`] if there is none. Kernel activity
     /// such as retransmission is skipped, so a cause is always an action by a process, a client or
     /// an external actor.
     pub cause: EventId,

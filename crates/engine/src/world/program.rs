@@ -12,9 +12,9 @@ use sim_node::process::{Boot, Death};
 use sim_node::table::PeerIx;
 use sim_node::wire::capabilities::Capabilities;
 use sim_store::keys::dump::Dump;
-use sim_store::keys::footprint::MemoryTally;
+use sim_store::keys::footprint::MemoryUsage;
 use sim_store::keys::keyspace::Keyspace;
-use sim_store::rng::{Purpose, Stream};
+use sim_store::rng::{RngPurpose, RngStream};
 use sim_store::time::{Span, Wall};
 
 /// A server process, modelled as a state machine with no I/O of its own.
@@ -76,7 +76,7 @@ pub trait Program: Sized {
     fn publish_initial_admission(&mut self, _ctx: &mut Ctx<'_>) {}
 
     /// Replaces the process's random streams.
-    fn reseed(&mut self, _stream: &dyn Fn(Purpose) -> Stream) {}
+    fn reseed(&mut self, _stream: &dyn Fn(RngPurpose) -> RngStream) {}
 
     /// Returns the cron period, excluding jitter.
     fn tick_period(&self) -> Span;
@@ -110,8 +110,8 @@ pub trait Program: Sized {
     }
 
     /// Measures the process's data for the memory budget.
-    fn count_memory(&mut self) -> MemoryTally {
-        MemoryTally::default()
+    fn count_memory(&mut self) -> MemoryUsage {
+        MemoryUsage::default()
     }
 
     /// Returns the keys that remain on disk after the process dies.
@@ -184,7 +184,7 @@ impl Program for Node {
         Node::publish_initial_admission(self, ctx);
     }
 
-    fn reseed(&mut self, stream: &dyn Fn(Purpose) -> Stream) {
+    fn reseed(&mut self, stream: &dyn Fn(RngPurpose) -> RngStream) {
         Node::reseed(self, stream);
     }
 
@@ -216,7 +216,7 @@ impl Program for Node {
         Some(Node::dataset_state(self))
     }
 
-    fn count_memory(&mut self) -> MemoryTally {
+    fn count_memory(&mut self) -> MemoryUsage {
         Node::count_memory(self)
     }
 

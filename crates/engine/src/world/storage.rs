@@ -9,7 +9,7 @@ use crate::world::{FaultError, Program, World};
 use sim_node::process::Death;
 use sim_store::id::NodeId;
 use sim_store::keys::keyspace::Keyspace;
-use sim_store::rng::{Purpose, SmallStream};
+use sim_store::rng::{RngPurpose, SmallRngStream};
 use sim_store::time::Span;
 
 /// The state of a slow disk fault.
@@ -89,8 +89,8 @@ impl<P: Program> World<P> {
         (Busy::Working, self.disk_config.write_takes.sample(self.disk_rng(node)))
     }
 
-    fn disk_rng(&self, node: NodeNo) -> SmallStream {
-        self.seed.small_stream(Purpose::Disk, u64::from(node.0), self.now.0)
+    fn disk_rng(&self, node: NodeNo) -> SmallRngStream {
+        self.seed.small_stream(RngPurpose::Disk, u64::from(node.0), self.now.0)
     }
 
     /// Deletes a node's nodes.conf. A running process does not notice, and recreates the file on

@@ -30,7 +30,7 @@
 //!
 //! let view = view.borrow();
 //! let dead = view.node(NodeNo(0)).id().expect("the node has started");
-//! assert!(view.node(NodeNo(1)).holds_failed(dead));
+//! assert!(view.node(NodeNo(1)).marks_failed(dead));
 //! assert_eq!(view.node(NodeNo(3)).role(), NodeRole::Master, "the replica should be promoted");
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```

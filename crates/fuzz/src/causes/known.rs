@@ -182,7 +182,7 @@ impl RuleChange {
 /// Returns `version` without its rule overrides.
 pub(super) fn release_of(version: Version) -> Version {
     let mut release = version;
-    for (rule, is_enabled) in version.changes() {
+    for (rule, is_enabled) in version.overrides() {
         release = if is_enabled { release.without(rule) } else { release.with(rule) };
     }
     release
@@ -272,7 +272,7 @@ mod tests {
                 if change.has { version.with(change.rule) } else { version.without(change.rule) }
             };
             let fixed = fixes.iter().fold(version, apply);
-            assert!(fixed.contradiction().is_none(), "{name}");
+            assert!(fixed.conflicting_rules().is_none(), "{name}");
         }
     }
 }

@@ -27,11 +27,11 @@ impl PlantedBugs {
 
         let mut versions: Vec<_> = plan.nodes.iter().map(|node| node.config.version).collect();
         versions.dedup();
-        versions.retain(|version| version.changes().next().is_some());
+        versions.retain(|version| version.overrides().next().is_some());
         let mut reverts = Vec::new();
         for version in versions {
             let fixes = RuleChange::fixes(release_of(version));
-            for (rule, has) in version.changes() {
+            for (rule, has) in version.overrides() {
                 let revert = RuleChange { rule, has: !has };
                 if !fixes.contains(&RuleChange { rule, has }) && !reverts.contains(&revert) {
                     reverts.push(revert);

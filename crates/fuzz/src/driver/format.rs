@@ -118,7 +118,7 @@ impl StoredShrink {
 
     /// Returns the stored versions that this build models.
     fn known_versions(&self) -> impl Iterator<Item = &'static str> {
-        let names = Version::with_patches().map(|(name, _)| name);
+        let names = Version::all_with_patches().map(|(name, _)| name);
         names.filter(|name| self.versions.iter().any(|stored| stored == name))
     }
 }

@@ -7,19 +7,19 @@ use crate::generate::{self, TestCase};
 use crate::profile::Profile;
 use crate::{Signature, trial};
 use sim_engine::world::Fault;
-use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 
 const NODES: u32 = 6;
 const RUNS: u32 = 3;
 /// The seed of a cluster in which it is unsound to combine shards of any size.
 const UNEVEN_SHARDS: u64 = 33;
 
-fn choose<'a>(rng: &mut SmallStream, choices: &[&'a str]) -> &'a str {
+fn choose<'a>(rng: &mut SmallRngStream, choices: &[&'a str]) -> &'a str {
     choices[generate::pick(rng, choices.len())]
 }
 
 /// Returns the keys of a `[cluster]` table with six nodes.
-fn random_cluster(rng: &mut SmallStream) -> String {
+fn random_cluster(rng: &mut SmallRngStream) -> String {
     if rng.below(3) == 0 {
         let mut sizes = [2_000; 3];
         sizes[generate::pick(rng, 3)] = 12_384;
@@ -34,7 +34,7 @@ fn random_cluster(rng: &mut SmallStream) -> String {
 
 /// Returns a scenario whose shards may differ in their slots, their keys or their settings.
 fn random_scenario(seed: u64) -> String {
-    let rng = &mut Seed(seed).small_stream(Purpose::Identity, 0, 0);
+    let rng = &mut Seed(seed).small_stream(RngPurpose::Identity, 0, 0);
     let cluster = random_cluster(rng);
     let port = 7000 + rng.below(NODES);
     let setting = choose(

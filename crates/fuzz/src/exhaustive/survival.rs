@@ -15,7 +15,7 @@ use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{ProcessAction, Step, TimedStep};
-use sim_store::rng::{Purpose, Seed};
+use sim_store::rng::{RngPurpose, Seed};
 use sim_store::time::Span;
 
 /// Two-way partitions are sampled in a cluster that has more nodes or more distinct partitions.
@@ -260,7 +260,8 @@ impl Survival {
     /// `client_tail` after that end.
     pub(crate) fn schedule(&self, seed: Seed, client_tail: Span) -> (Vec<TimedStep>, Span) {
         // Nodes ping each other at least every half timeout, so this covers all phases.
-        let phase = seed.small_stream(Purpose::Plan, 0, 0).span(Span::ZERO, self.timeout.half());
+        let phase =
+            seed.small_stream(RngPurpose::TestCase, 0, 0).span(Span::ZERO, self.timeout.half());
         let start = self.warm_up + Span::millis(phase.as_millis());
 
         let (mut steps, length) = self.faults(self.loss(seed), client_tail);
@@ -413,7 +414,7 @@ fn sampled_partitions(topology: &Topology) -> Vec<Vec<NodeNo>> {
         }
     }
 
-    let mut rng = Seed(0).small_stream(Purpose::Plan, 0, 0);
+    let mut rng = Seed(0).small_stream(RngPurpose::TestCase, 0, 0);
     for _ in 0..RANDOM_PARTITIONS {
         let mut side = topology.nodes();
         let size = 1 + rng.below(side.len() as u32 / 2) as usize;

@@ -23,7 +23,7 @@ use sim_scenario::file::{
 use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{Step, StepKind};
-use sim_store::rng::{Seed, SmallStream};
+use sim_store::rng::{Seed, SmallRngStream};
 use sim_store::rules::Version;
 use sim_store::time::Span;
 
@@ -219,7 +219,7 @@ impl BaseScenario {
     }
 
     /// Generates a random cluster within the ranges of `profile`.
-    pub(super) fn generate(profile: &Profile, rng: &mut SmallStream) -> BaseScenario {
+    pub(super) fn generate(profile: &Profile, rng: &mut SmallRngStream) -> BaseScenario {
         let masters = between(rng, profile.masters);
         let replicas = between(rng, profile.replicas);
         let timeout = choose(rng, &profile.node_timeouts);

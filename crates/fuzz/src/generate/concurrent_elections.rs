@@ -2,12 +2,12 @@
 
 use crate::generate::nodes::CaseNodes;
 use crate::generate::{Stream, chance, choose};
-use sim_store::rng::{Seed, SmallStream};
+use sim_store::rng::{Seed, SmallRngStream};
 
 /// Picks the replica for a concurrent election. It uses a separate random stream so that enabling
 /// this feature does not change the rest of the test case.
 pub(super) struct RivalPicker {
-    rng: SmallStream,
+    rng: SmallRngStream,
     percent: u32,
 }
 

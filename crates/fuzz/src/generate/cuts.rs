@@ -9,7 +9,7 @@ use crate::profile::ORDINARY_TIMEOUTS;
 use sim_engine::world::Fault;
 use sim_scenario::argv;
 use sim_scenario::step::{Step, TimedStep};
-use sim_store::rng::SmallStream;
+use sim_store::rng::SmallRngStream;
 use sim_store::rules::majority;
 use sim_store::time::Span;
 
@@ -36,7 +36,7 @@ fn whole_millis(span: Span) -> Span {
 
 impl ScheduleBuilder<'_> {
     /// Turns `percent` of the two-sided partitions into cuts that one node bridges.
-    pub(super) fn bridge_cuts(&mut self, percent: u32, mut rng: SmallStream) {
+    pub(super) fn bridge_cuts(&mut self, percent: u32, mut rng: SmallRngStream) {
         let members = self.nodes.numbers(&self.nodes.members());
         for fault in self.steps.iter_mut().filter_map(sole_fault) {
             let Fault::Partition(groups) = fault else { continue };
@@ -53,7 +53,7 @@ impl ScheduleBuilder<'_> {
     }
 
     /// Extends `percent` of the cuts to at most `longest` node timeouts.
-    pub(super) fn lengthen_cuts(&mut self, percent: u32, longest: u32, mut rng: SmallStream) {
+    pub(super) fn lengthen_cuts(&mut self, percent: u32, longest: u32, mut rng: SmallRngStream) {
         for index in 0..self.steps.len() {
             let Some(start) = self.steps[index].after else { continue };
             let Some(old_duration) = cut_duration(&self.steps[index]) else { continue };
@@ -90,7 +90,7 @@ impl ScheduleBuilder<'_> {
         &mut self,
         percent: u32,
         may_bump_epoch: bool,
-        mut rng: SmallStream,
+        mut rng: SmallRngStream,
     ) {
         if !chance(&mut rng, percent) {
             return;
@@ -114,7 +114,7 @@ impl ScheduleBuilder<'_> {
     }
 
     /// Picks a complete, one-way or bridged cut between `outside` and the other live nodes.
-    fn pick_cut_from_core(&self, outside: &[u32], rng: &mut SmallStream) -> Fault {
+    fn pick_cut_from_core(&self, outside: &[u32], rng: &mut SmallRngStream) -> Fault {
         let mut core = self.nodes.members();
         core.retain(|node| !outside.contains(node) && !self.is_dead(*node));
         let mut core = self.nodes.numbers(&core);
@@ -152,7 +152,7 @@ impl ScheduleBuilder<'_> {
 
     /// Picks nodes without which the cluster can still recover: a host, a zone, or a few random
     /// nodes. Returns `None` if the cluster cannot spare any.
-    fn pick_outside_core(&self, rng: &mut SmallStream) -> Option<Vec<u32>> {
+    fn pick_outside_core(&self, rng: &mut SmallRngStream) -> Option<Vec<u32>> {
         // A failure domain usually holds nodes of most shards, so it can only be judged by the
         // initial roles.
         let mut domains = self.nodes.domains();

@@ -7,13 +7,13 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_scenario::step::ProcessAction::{Kill, PowerOff};
 use sim_scenario::step::{Step, TimedStep};
-use sim_store::rng::SmallStream;
+use sim_store::rng::SmallRngStream;
 use sim_store::time::Span;
 
 impl ScheduleBuilder<'_> {
     /// Extends `percent` of the kills, power failures and partitions to a host or zone of
     /// the affected node.
-    pub(super) fn fail_domains(&mut self, percent: u32, mut rng: SmallStream) {
+    pub(super) fn fail_domains(&mut self, percent: u32, mut rng: SmallRngStream) {
         let domains: Vec<Vec<NodeNo>> =
             self.nodes.domains().iter().map(|domain| self.nodes.numbers(domain)).collect();
 
@@ -37,7 +37,7 @@ impl ScheduleBuilder<'_> {
 
     /// Extends a permanent kill to a host or zone of its node, in `percent` of the schedules that
     /// have exactly one. A further death could defeat even a well-placed cluster.
-    fn lose_domain(&mut self, domains: &[Vec<NodeNo>], percent: u32, rng: &mut SmallStream) {
+    fn lose_domain(&mut self, domains: &[Vec<NodeNo>], percent: u32, rng: &mut SmallRngStream) {
         let [death] = self.dead.as_slice() else { return };
         let kill = self.process(Kill, death.node);
         let is_death = |timed: &TimedStep| timed.step == kill && timed.lasts.is_none();
@@ -86,7 +86,7 @@ fn pick_domain<'a>(
     domains: &'a [Vec<NodeNo>],
     node: NodeNo,
     percent: u32,
-    rng: &mut SmallStream,
+    rng: &mut SmallRngStream,
 ) -> Option<&'a Vec<NodeNo>> {
     let enclosing: Vec<_> = domains.iter().filter(|domain| domain.contains(&node)).collect();
     if enclosing.is_empty() {

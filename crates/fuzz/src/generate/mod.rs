@@ -42,7 +42,7 @@ use crate::profile::Profile;
 use sim_scenario::file::WorkloadTable;
 use sim_scenario::located::Located;
 use sim_scenario::step::Step;
-use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 use sim_store::rules::Version;
 use sim_store::shared_sort::SharedSort;
 
@@ -69,8 +69,8 @@ enum Stream {
 }
 
 impl Stream {
-    fn of(self, seed: Seed) -> SmallStream {
-        seed.small_stream(Purpose::Plan, self as u64, 0)
+    fn of(self, seed: Seed) -> SmallRngStream {
+        seed.small_stream(RngPurpose::TestCase, self as u64, 0)
     }
 }
 
@@ -127,7 +127,7 @@ fn random_schedule<'a>(
     profile: &Profile,
     base: &BaseScenario,
     is_generated: bool,
-    rng: &'a mut SmallStream,
+    rng: &'a mut SmallRngStream,
 ) -> ScheduleBuilder<'a> {
     let move_command =
         if base.is_mixed { None } else { MoveCommand::of(base.version(profile.version)) };
@@ -163,25 +163,25 @@ fn upgrades(base: &BaseScenario, profile: &Profile, is_generated: bool) -> Vec<U
     upgrades
 }
 
-fn between(rng: &mut SmallStream, (low, high): (u32, u32)) -> u32 {
+fn between(rng: &mut SmallRngStream, (low, high): (u32, u32)) -> u32 {
     low + rng.below(high - low + 1)
 }
 
 /// Returns a random index below `count`.
-pub(crate) fn pick(rng: &mut SmallStream, count: usize) -> usize {
+pub(crate) fn pick(rng: &mut SmallRngStream, count: usize) -> usize {
     rng.below(count as u32) as usize
 }
 
-fn choose<T: Copy>(rng: &mut SmallStream, choices: &[T]) -> T {
+fn choose<T: Copy>(rng: &mut SmallRngStream, choices: &[T]) -> T {
     choices[pick(rng, choices.len())]
 }
 
-fn one_in(rng: &mut SmallStream, outcomes: u32) -> bool {
+fn one_in(rng: &mut SmallRngStream, outcomes: u32) -> bool {
     rng.below(outcomes) == 0
 }
 
 /// Returns true with a probability of `percent`.
-fn chance(rng: &mut SmallStream, percent: u32) -> bool {
+fn chance(rng: &mut SmallRngStream, percent: u32) -> bool {
     rng.below(100) < percent
 }
 
@@ -202,7 +202,7 @@ const REMOVE_NODES: [FaultKind; 6] = [
 /// result according to its weight, so that sampling uniformly from the result respects the weights.
 fn pick_kinds(
     profile: &Profile,
-    rng: &mut SmallStream,
+    rng: &mut SmallRngStream,
     is_suitable: impl Fn(FaultKind) -> bool,
 ) -> Vec<FaultKind> {
     // Unsuitable kinds stay only if there are no others.

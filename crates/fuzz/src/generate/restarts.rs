@@ -22,7 +22,8 @@ impl Upgrade {
     /// Returns the possible upgrades from `version`. For the newest version, returns the upgrades
     /// from older versions instead.
     pub(super) fn of(version: &str) -> Vec<Upgrade> {
-        let Some((version, _)) = Version::with_patches().find(|(name, _)| *name == version) else {
+        let Some((version, _)) = Version::all_with_patches().find(|(name, _)| *name == version)
+        else {
             return Vec::new();
         };
 

@@ -12,7 +12,7 @@ use sim_scenario::argv;
 use sim_scenario::roster::DEFAULT_IP;
 use sim_scenario::step::ProcessAction::{self, Kill, Pause, PowerOff, Segfault};
 use sim_scenario::step::{CliRunMode, RedisCli, Step, TimedStep};
-use sim_store::rng::SmallStream;
+use sim_store::rng::SmallRngStream;
 use sim_store::time::Span;
 
 /// The delay between consecutive actions of one fault.
@@ -31,7 +31,7 @@ pub(super) struct Death {
 pub(super) struct ScheduleBuilder<'a> {
     pub(super) nodes: CaseNodes,
     pub(super) timeout: Span,
-    pub(super) rng: &'a mut SmallStream,
+    pub(super) rng: &'a mut SmallRngStream,
     pub(super) steps: Vec<TimedStep>,
     /// The start time of the most recent fault.
     pub(super) now: Span,
@@ -74,7 +74,7 @@ impl ScheduleBuilder<'_> {
         timeout: Span,
         dead_max: u32,
         upgrades: Vec<Upgrade>,
-        rng: &mut SmallStream,
+        rng: &mut SmallRngStream,
     ) -> ScheduleBuilder<'_> {
         ScheduleBuilder {
             shard: rng.below(nodes.masters),

@@ -45,7 +45,7 @@ impl RuleChange {
         if let Some(rival) = self.rule.conflicting_rule() {
             if self.has {
                 changed = changed.without(rival);
-            } else if version.changes().any(|(rule, is_enabled)| rule == rival && !is_enabled) {
+            } else if version.overrides().any(|(rule, is_enabled)| rule == rival && !is_enabled) {
                 changed = changed.with(rival);
             }
         }
@@ -160,7 +160,7 @@ mod tests {
         let version = Version::named("valkey-8.1").unwrap();
         let change = RuleChange::named("+slots-are-handed-over").unwrap();
         let changed = change.apply(version).unwrap();
-        assert!(changed.has(change.rule) && changed.contradiction().is_none());
+        assert!(changed.has(change.rule) && changed.conflicting_rules().is_none());
         assert_eq!(RuleChange { has: false, ..change }.apply(changed), Some(version));
     }
 }

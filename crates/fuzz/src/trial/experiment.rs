@@ -179,7 +179,7 @@ fn count(indices: Range<u32>, fails: impl Fn(u32) -> bool + Sync) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::rng::{Purpose, Seed};
+    use sim_store::rng::{RngPurpose, Seed};
 
     #[test]
     fn only_a_large_and_significant_drop_helps() {
@@ -196,7 +196,7 @@ mod tests {
 
     #[test]
     fn a_change_without_effect_rarely_helps_at_any_failure_rate() {
-        let mut rng = Seed(1).small_stream(Purpose::Plan, 0, 0);
+        let mut rng = Seed(1).small_stream(RngPurpose::TestCase, 0, 0);
         let mut false_claims = 0;
         for percent in (5..100).cycle().take(5_000) {
             let mut contrast = Contrast::default();

@@ -61,7 +61,7 @@ impl MigrationHistory {
                     self.lost.entry(node).or_default().insert_run(first, last);
                 } else if to == myself
                     && let Some(lost) = self.lost.get(&node)
-                    && lost.touches(first, last)
+                    && lost.overlaps_range(first, last)
                 {
                     cluster.fire_everywhere(Trigger::SlotRegained);
                 }

@@ -201,7 +201,7 @@ mod tests {
     fn unanswered_ping_closes_link_to_active_peer() {
         let version = Version::default();
         for (version, is_open) in
-            [(version, true), (version.with(Rule::LostPingsAreGivenUp), false)]
+            [(version, true), (version.with(Rule::ReconnectOnPingTimeout), false)]
         {
             let mut lab = Lab::formed(2, 0, 1_000);
             lab.run(4_000);

@@ -9,7 +9,7 @@ use crate::wire::flags::Flags;
 use crate::wire::packet::{COUNTERS, Epoch};
 use sim_store::id::{Ids, NodeId};
 use sim_store::rules::Since;
-use sim_store::text::written;
+use sim_store::text::format_with;
 
 const SHOWS_FAILED_NODES: Since = Since::valkey(9, 0);
 const SHOWS_BUFFER_LIMIT: Since = Since::redis(7, 0);
@@ -42,13 +42,13 @@ impl Bus {
     /// Returns one node's `CLUSTER NODES` line, without the newline (§10.2).
     #[must_use]
     pub fn node_line(&self, ids: &Ids, ix: PeerIx) -> String {
-        written(|out| self.listing(ids).write_line_of(out, ix))
+        format_with(|out| self.listing(ids).write_line_of(out, ix))
     }
 
     /// Returns the full `CLUSTER NODES` output (§10.2).
     #[must_use]
     pub fn nodes_text(&self, ids: &Ids) -> String {
-        written(|out| self.listing(ids).write_to(out, false))
+        format_with(|out| self.listing(ids).write_to(out, false))
     }
 
     /// Returns the config epoch to display. For a replica, this is its master's epoch (§10.2).
@@ -59,7 +59,7 @@ impl Bus {
     /// Returns the `CLUSTER INFO` output (§10.1).
     #[must_use]
     pub fn info_text(&self) -> String {
-        written(|out| self.write_info(out))
+        format_with(|out| self.write_info(out))
     }
 
     /// Writes the fields of `CLUSTER INFO`.

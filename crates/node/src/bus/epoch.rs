@@ -144,9 +144,10 @@ mod tests {
 
     #[test]
     fn replica_election_blocks_epoch_bump() {
-        for (rules, is_taken) in
-            [(Version::default(), true), (Version::default().with(Rule::ElectionsComeFirst), false)]
-        {
+        for (rules, is_taken) in [
+            (Version::default(), true),
+            (Version::default().with(Rule::NoEpochBumpDuringElection), false),
+        ] {
             let mut lab = Lab::formed(3, 1, 3_000);
             lab.set_version(rules);
             lab.run(300);
@@ -160,7 +161,7 @@ mod tests {
     fn epoch_bump_waits_for_packet_from_candidate() {
         for is_cut_off in [true, false] {
             let mut lab = Lab::formed(3, 1, 3_000);
-            lab.set_version(Version::default().with(Rule::ElectionsComeFirst));
+            lab.set_version(Version::default().with(Rule::NoEpochBumpDuringElection));
             lab.run(300);
             let request = lab.message(3, MessageType::AuthRequest);
             lab.deliver(0, 3, &request);

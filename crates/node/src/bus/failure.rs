@@ -239,7 +239,7 @@ impl Bus {
     /// Returns true if a master has been in FAIL for more than twice the node timeout (§6.5.2).
     fn has_failover_window_passed(&self, ctx: &BusCtx<'_>, master: PeerIx) -> bool {
         let failed_for = ctx.now.millis() - self.table.history(master).fail_time;
-        failed_for > ctx.config.timing().fail_undo() && !defect::never_clears_fail(self)
+        failed_for > ctx.config.timing().fail_undo_time() && !defect::never_clears_fail(self)
     }
 
     /// Returns the number of valid failure reports about a node, after removing expired ones

@@ -185,7 +185,7 @@ impl Bus {
         cron_runs: u64,
     ) {
         let now = ctx.now.millis();
-        let mut rng = self.gossip_draws.burst();
+        let mut rng = self.gossip_draws.derive_fast_rng();
         let longest = longest_silence(ctx.config.node_timeout, links.len());
         for (index, &link) in links.iter().enumerate() {
             // The mean of two draws makes pong ages cluster around half of the maximum.

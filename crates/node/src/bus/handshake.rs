@@ -182,7 +182,7 @@ impl Bus {
         self.log(ctx, BusLine::SenderIdMismatch { node, age, flags });
 
         self.table.set_flags(peer, Flags::NOADDR);
-        self.set_peer_endpoint(peer, Ids::NOWHERE);
+        self.set_peer_endpoint(peer, Ids::EMPTY_ENDPOINT);
         self.close_link(ctx, peer);
         self.todo.add(Todo::SAVE);
         later::mark_displaced_node_failing(self, ctx, peer);

@@ -146,7 +146,7 @@ mod tests {
         let mut lab = Lab::formed(2, 0, 3_000);
         lab.record_debug_lines();
         let peer = lab.peer(0, 1);
-        lab.node(0).bus.table.set_endpoint(peer, Ids::NOWHERE);
+        lab.node(0).bus.table.set_endpoint(peer, Ids::EMPTY_ENDPOINT);
         lab.run(100);
         assert!(!lab.node(0).bus.table.ping_sent(peer).is_never());
         assert!(lab.node(0).bus.table.link(peer).is_none());

@@ -236,12 +236,12 @@ fn write_ip(out: &mut String, ip: IpAddr) -> fmt::Result {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::text::written;
+    use sim_store::text::format_with;
 
     #[test]
     fn write_ip_matches_display_10_2() {
         for text in ["0.0.0.0", "127.0.0.1", "10.20.255.9", "::1", "2001:db8::7"] {
-            assert_eq!(written(|out| write_ip(out, text.parse().unwrap())), text);
+            assert_eq!(format_with(|out| write_ip(out, text.parse().unwrap())), text);
         }
     }
 }

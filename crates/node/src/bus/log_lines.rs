@@ -20,8 +20,8 @@ use sim_store::id::{Endpoint, NodeId};
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 use sim_store::slot::Slot;
+use sim_store::text::format_with;
 use sim_store::text::log::{Level, Role};
-use sim_store::text::written;
 use sim_store::time::Millis;
 
 // Release ranges for the `only` and `in` clauses below. The first matching `in` clause wins.
@@ -335,7 +335,7 @@ impl Bus {
         if ctx.logs(level) && line.is_in(release) {
             let names = NodeNames { bus: self, ids: ctx.ids, release };
             let names = line.names_nodes(release).then_some(names);
-            let text = written(|out| line.write(release, names, out));
+            let text = format_with(|out| line.write(release, names, out));
             let role = if ctx.replication().has_master { Role::Replica } else { Role::Master };
             ctx.out.effects.push(Effect::Log { level, role, text });
         }
@@ -448,7 +448,7 @@ mod tests {
     #[test]
     fn wording_depends_on_release() {
         let line = BusLine::ElectionStarts { epoch: Epoch(7), config_epoch: Epoch(1) };
-        let text = |release| written(|out| line.write(release, None, out));
+        let text = |release| format_with(|out| line.write(release, None, out));
         assert_eq!(text(Redis(8, 2, 3)), "Starting a failover election for epoch 7.");
         assert_eq!(text(Valkey(8, 0, 1)), text(Redis(8, 2, 3)));
         let valkeys = "Starting a failover election for epoch 7, node config epoch is 1";

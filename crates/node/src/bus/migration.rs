@@ -292,7 +292,7 @@ mod tests {
     fn next_replica_migrates_if_first_is_unaware() {
         for (rules, expected) in [
             (Version::default(), &[][..]),
-            (Version::default().with(Rule::DeadReplicasDoNotMigrate), &[4]),
+            (Version::default().with(Rule::ReplicaMigrationFallback), &[4]),
         ] {
             let mut lab = converged();
             lab.set_version(rules);

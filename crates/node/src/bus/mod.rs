@@ -108,7 +108,7 @@ use crate::table::{PeerIx, Table};
 use crate::wire::capabilities::PeerCapabilities;
 use crate::wire::packet::{COUNTERS, Epoch};
 use sim_store::id::NodeIx;
-use sim_store::rng::Stream;
+use sim_store::rng::RngStream;
 use sim_store::rules::Rules;
 use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
@@ -149,7 +149,7 @@ pub struct Bus {
     /// Targets of `CLUSTER MEET` that have not yet sent a packet under their real ID.
     meet_targets: Vec<PeerIx>,
     /// The random stream for generating IDs (§0.5).
-    pub identity_draws: Stream,
+    pub identity_draws: RngStream,
     /// The cached address for outgoing packet headers.
     pub announced: Announced,
     /// The value of `cluster-announce-ip` at the last cron run (§7.1).
@@ -189,7 +189,7 @@ pub struct Bus {
     /// The number of PFAIL nodes counted by the last cron run (§4.4).
     pub pfail_nodes: u32,
     /// The random stream for choosing ping targets and gossip entries (§0.6.4).
-    pub gossip_draws: Stream,
+    pub gossip_draws: RngStream,
     /// Work deferred until `clusterBeforeSleep` (§0.4).
     pub todo: Todo,
 
@@ -252,9 +252,9 @@ impl Bus {
     pub fn new(
         rules: Rules,
         order_seed: u64,
-        gossip_rng: Stream,
-        id_rng: Stream,
-        election_rng: Stream,
+        gossip_rng: RngStream,
+        id_rng: RngStream,
+        election_rng: RngStream,
     ) -> Bus {
         Bus {
             rules,
@@ -302,7 +302,7 @@ impl Bus {
     }
 
     /// Replaces the random streams that affect protocol timing.
-    pub(crate) fn reseed(&mut self, gossip: Stream, election: Stream) {
+    pub(crate) fn reseed(&mut self, gossip: RngStream, election: RngStream) {
         self.gossip_draws = gossip;
         self.election.draws = election;
     }

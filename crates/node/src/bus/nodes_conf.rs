@@ -12,7 +12,7 @@ use crate::wire::packet::Epoch;
 use sim_store::id::{Endpoint, NodeId};
 use sim_store::slot::{SLOTS, Slot, SlotSet};
 pub use sim_store::text::file::FileText;
-use sim_store::text::written as text_of;
+use sim_store::text::format_with as text_of;
 use sim_store::time::Millis;
 
 /// A parsed `nodes.conf`.

@@ -11,7 +11,7 @@ use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
 use sim_store::id::{Endpoint, Ids, NodeId};
 use sim_store::slot::Slot;
-use sim_store::text::written;
+use sim_store::text::format_with;
 use sim_store::time::Millis;
 
 impl Bus {
@@ -34,7 +34,7 @@ impl Bus {
             listing = listing.with_shards(self, ids);
         }
         FileText::lazy(move || {
-            written(|out| {
+            format_with(|out| {
                 listing.write_to(out, true)?;
                 writeln!(out, "vars currentEpoch {current_epoch} lastVoteEpoch {last_vote_epoch}")
             })
@@ -47,7 +47,8 @@ impl Bus {
         let me = given_id.unwrap_or_else(|| NodeId::random(&mut self.identity_draws));
         let node = ctx.ids.intern(me);
         let flags = Flags::MYSELF | Flags::MASTER;
-        self.myself = self.table.insert(ctx.ids, node, flags, Ids::NOWHERE, ctx.now.millis());
+        self.myself =
+            self.table.insert(ctx.ids, node, flags, Ids::EMPTY_ENDPOINT, ctx.now.millis());
         self.init_shards();
         self.log(ctx, BusLine::NoConfig { me });
         if later::saves_ports_at_first_start(self) {
@@ -152,7 +153,7 @@ impl Bus {
         let node = ids.intern(id);
         match self.table.find(node) {
             Some(ix) => ix,
-            None => self.table.insert(ids, node, Flags::NONE, Ids::NOWHERE, now),
+            None => self.table.insert(ids, node, Flags::NONE, Ids::EMPTY_ENDPOINT, now),
         }
     }
 

@@ -251,7 +251,7 @@ mod tests {
 
     #[test]
     fn rule_drops_out_of_order_packets() {
-        let fixed = Version::default().with(Rule::OldMessagesAreDropped);
+        let fixed = Version::default().with(Rule::IgnoreStaleMessages);
         for (rules, epoch, pong, is_accepted) in [
             (Version::default(), 9, 9, true),
             (fixed, 9, 0, false),

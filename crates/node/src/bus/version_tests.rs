@@ -34,7 +34,7 @@ fn mark_failing(lab: &mut Lab, at: usize, about: usize) -> PeerIx {
 
 #[test]
 fn delays_are_multiples_of_a_thirtieth_of_the_node_timeout() {
-    let version = Version::default().with(Rule::DelaysAreShort);
+    let version = Version::default().with(Rule::ScaleElectionDelay);
     let of = |timeout| Timing::new(version, Millis(timeout));
     assert_eq!([2_000, 15_000, 60_000].map(|it| of(it).election_delay().0), [66, 500, 500]);
     assert_eq!([of(2_000).rank_delay(), of(2_000).shard_delay()], [Millis(132), Millis(66)]);
@@ -50,7 +50,10 @@ fn the_time_of_a_report_is_rounded_up_to_a_second() {
         let reported = lab.node(0).bus.table.fail_reports(about)[0].time;
         (reported.0 % 1_000 == 0, reported > lab.now.millis())
     };
-    assert_eq!(without_and_with(Rule::ReportsInSeconds, age), ((false, false), (true, true)));
+    assert_eq!(
+        without_and_with(Rule::RoundFailureReportTimes, age),
+        ((false, false), (true, true))
+    );
 }
 
 #[test]
@@ -63,7 +66,7 @@ fn fail_message_schedules_election_immediately() {
         lab.deliver(3, 1, &fail);
         lab.lines.iter().any(|line| line.text.starts_with("Start of election delayed"))
     };
-    assert_eq!(without_and_with(Rule::FailureActsAtOnce, plans), (false, true));
+    assert_eq!(without_and_with(Rule::StartFailoverOnFail, plans), (false, true));
 }
 
 #[test]
@@ -74,7 +77,7 @@ fn a_shard_waits_for_failed_ones_with_a_smaller_id() {
         lab.on_bus(4, |bus, ctx| bus.schedule_election(ctx, master));
         lab.node(4).bus.election.shard_rank
     };
-    assert_eq!(without_and_with(Rule::ShardsTakeTurns, waits), (0, 1));
+    assert_eq!(without_and_with(Rule::StaggerElectionsByShard, waits), (0, 1));
 }
 
 #[test]
@@ -90,7 +93,7 @@ fn smaller_id_breaks_rank_ties() {
         lab.on_bus(replica, |bus, ctx| bus.rank(ctx, master))
     };
     assert_eq!([1, 2].map(|replica| rank(None, replica)), [0, 0]);
-    assert_eq!([1, 2].map(|replica| rank(Some(Rule::TiesGoById), replica)), [0, 1]);
+    assert_eq!([1, 2].map(|replica| rank(Some(Rule::BreakRankTiesById), replica)), [0, 1]);
 }
 
 #[test]
@@ -114,7 +117,7 @@ fn failed_master_without_slots_is_replaced() {
         let node = lab.node(3);
         node.bus.master_to_replace(&node.config).is_some()
     };
-    assert_eq!(without_and_with(Rule::EmptyMastersAreReplaced, is_replaced), (false, true));
+    assert_eq!(without_and_with(Rule::EmptyShardFailover, is_replaced), (false, true));
 }
 
 #[test]
@@ -130,7 +133,7 @@ fn a_master_that_was_just_started_does_not_vote() {
         lab.on_bus(1, |bus, ctx| bus.vote(ctx, from, &request));
         lab.count(1, 3, MessageType::AuthAck)
     };
-    assert_eq!(without_and_with(Rule::RestartedMastersDoNotVote, votes), (1, 0));
+    assert_eq!(without_and_with(Rule::NoVoteDuringStartup, votes), (1, 0));
 }
 
 #[test]
@@ -143,7 +146,7 @@ fn stale_demotion_is_ignored() {
         let sender = lab.peer(0, 1);
         lab.node(0).bus.table.flags(sender).is_master()
     };
-    assert_eq!(without_and_with(Rule::OldRolesAreDropped, is_master), (false, true));
+    assert_eq!(without_and_with(Rule::IgnoreStaleDemotion, is_master), (false, true));
 }
 
 #[test]
@@ -178,7 +181,7 @@ fn epoch_from_replica_invalidates_old_master_packet() {
         let (sender, now) = (lab.peer(0, 1), lab.now.millis());
         lab.node(0).bus.table.peer(sender).data_received == now
     };
-    assert_eq!(without_and_with(Rule::OldMessagesAreDropped, is_accepted), (true, false));
+    assert_eq!(without_and_with(Rule::IgnoreStaleMessages, is_accepted), (true, false));
 }
 
 #[test]
@@ -190,7 +193,7 @@ fn stale_replica_claim_gets_no_update() {
         lab.deliver(0, 3, &ping);
         lab.count(0, 3, MessageType::Update)
     };
-    assert_eq!(without_and_with(Rule::ReplicasClaimNothing, corrections), (1, 0));
+    assert_eq!(without_and_with(Rule::IgnoreReplicaSlotClaims, corrections), (1, 0));
 }
 
 #[test]
@@ -202,7 +205,7 @@ fn ping_carries_shard_id() {
             .iter()
             .any(|sent| sent.from == 3 && sent.packet.gossip.extensions.shard == Some(master))
     };
-    assert_eq!(without_and_with(Rule::NodesHaveShards, has_shard_id), (false, true));
+    assert_eq!(without_and_with(Rule::ShardIds, has_shard_id), (false, true));
 }
 
 #[test]
@@ -212,7 +215,7 @@ fn keys_of_the_slots_of_other_nodes_are_deleted_at_the_start() {
         lab.act(0, |node, ctx| node.verify_keys(ctx));
         lab.node(0).keys.count_in_slot(slot(12_182))
     };
-    assert_eq!(without_and_with(Rule::ForeignKeysAreDeleted, keys), (1, 0));
+    assert_eq!(without_and_with(Rule::DeleteUnownedKeysOnLoad, keys), (1, 0));
 }
 
 /// Returns three masters running `version`, with shard IDs assigned.

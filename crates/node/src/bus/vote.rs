@@ -102,7 +102,7 @@ impl Bus {
         }
 
         // Only later releases have no spacing.
-        let spacing = ctx.config.timing().vote_spacing()?;
+        let spacing = ctx.config.timing().min_vote_interval()?;
         let elapsed = ctx.now.millis() - self.table.history(master).voted_time;
         if elapsed < spacing { Some(spacing - elapsed) } else { None }
     }
@@ -307,9 +307,10 @@ mod tests {
 
     #[test]
     fn candidate_does_not_vote_in_its_own_epoch_8_4_3() {
-        for (version, votes) in
-            [(Version::default(), 1), (Version::default().with(Rule::CandidatesHaveVoted), 0)]
-        {
+        for (version, votes) in [
+            (Version::default(), 1),
+            (Version::default().with(Rule::CandidateSetsLastVoteEpoch), 0),
+        ] {
             let (mut lab, mut request) = failed_master_and_request();
             lab.set_version(version);
             // Node 4 wins an election, and node 3 asks it for a vote in the same epoch.
@@ -326,10 +327,9 @@ mod tests {
 
     #[test]
     fn request_is_resent_only_to_non_voters() {
-        for (version, repeats) in [
-            (Version::default(), false),
-            (Version::default().with(Rule::RequestsAreRepeated), true),
-        ] {
+        for (version, repeats) in
+            [(Version::default(), false), (Version::default().with(Rule::ResendVoteRequests), true)]
+        {
             // Only one of the other masters votes.
             let (mut lab, _) = failed_master_and_request();
             lab.set_version(version);
@@ -352,7 +352,7 @@ mod tests {
     fn gossip_does_not_forget_recent_candidate() {
         for (version, is_known) in [
             (Version::default(), false),
-            (Version::default().with(Rule::OwnersAreNotForgotten), true),
+            (Version::default().with(Rule::RejectForgetOfSlotOwner), true),
         ] {
             let (mut lab, request) = failed_master_and_request();
             lab.set_version(version);
@@ -398,7 +398,7 @@ mod tests {
 
     #[test]
     fn valkey_8_has_no_vote_spacing_8_4_5() {
-        let valkeys = Version::default().with(Rule::VotesAreNotSpaced);
+        let valkeys = Version::default().with(Rule::NoVoteRateLimit);
         let too_soon = denied("can't vote about this master before 2000 milliseconds");
         let granted = format!("Failover auth granted to {} for epoch 10", id(3));
         for (version, answer) in [(Version::default(), too_soon), (valkeys, granted)] {
@@ -436,7 +436,7 @@ mod tests {
     #[test]
     fn rule_ignores_vote_before_request() {
         for (version, expected) in
-            [(Version::default(), 1), (Version::default().with(Rule::VotesNeedARequest), 0)]
+            [(Version::default(), 1), (Version::default().with(Rule::IgnoreUnrequestedVotes), 0)]
         {
             let (mut lab, _) = failed_master_and_request();
             let voter = lab.peer(3, 1);

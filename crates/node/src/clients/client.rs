@@ -10,9 +10,9 @@ use crate::clients::slot_traffic::SlotTraffics;
 use crate::clients::tracking::{ClientTracking, TrackedKeys};
 use crate::effect::LinkId;
 use crate::effect::admission::PauseReason;
-use sim_store::commands::blocking::{KeyWait, ListPop, SortedSetPop, StreamReadRequest};
+use sim_store::commands::blocking::{BlockedOnType, ListPop, SortedSetPop, StreamReadRequest};
 use sim_store::connection_map::ConnectionMap;
-use sim_store::keys::footprint::{Footprint, MemoryTally};
+use sim_store::keys::footprint::{Footprint, MemoryUsage};
 use sim_store::resp::Args;
 use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
@@ -236,12 +236,12 @@ pub struct Acknowledgements {
     pub replicas: i64,
 }
 
-impl From<KeyWait> for Block {
-    fn from(wait: KeyWait) -> Block {
+impl From<BlockedOnType> for Block {
+    fn from(wait: BlockedOnType) -> Block {
         match wait {
-            KeyWait::List(popping) => Block::List(popping),
-            KeyWait::SortedSet(popping) => Block::SortedSet(popping),
-            KeyWait::Stream(reading) => Block::Stream(reading),
+            BlockedOnType::List(popping) => Block::List(popping),
+            BlockedOnType::SortedSet(popping) => Block::SortedSet(popping),
+            BlockedOnType::Stream(reading) => Block::Stream(reading),
         }
     }
 }
@@ -267,9 +267,9 @@ impl Block {
         match self {
             Block::Wait { until, .. } => *until,
             Block::WaitAof(awaited, _) | Block::SetSlot(awaited, _) => awaited.until,
-            Block::List(popping) => popping.until,
-            Block::SortedSet(popping) => popping.until,
-            Block::Stream(reading) => reading.until,
+            Block::List(popping) => popping.deadline,
+            Block::SortedSet(popping) => popping.deadline,
+            Block::Stream(reading) => reading.deadline,
             Block::Paused(_) | Block::Shutdown | Block::Script => None,
         }
     }
@@ -619,15 +619,15 @@ impl Client {
 }
 
 impl Footprint for Clients {
-    fn tally(&self, tally: &mut MemoryTally) {
-        self.scripts.tally(tally);
-        self.tracked.tally(tally);
+    fn add_usage_to(&self, usage: &mut MemoryUsage) {
+        self.scripts.add_usage_to(usage);
+        self.tracked.add_usage_to(usage);
         for client in self.by_link.values() {
-            tally.object(0);
-            tally.all(client.transaction.iter().flat_map(|transaction| &transaction.queue));
-            tally.all(&client.pending);
-            tally.all(client.name.iter().chain(&client.watched).chain(&client.patterns));
-            tally.all(client.channels.iter().chain(&client.shard_channels));
+            usage.add_object(0);
+            usage.add_all(client.transaction.iter().flat_map(|transaction| &transaction.queue));
+            usage.add_all(&client.pending);
+            usage.add_all(client.name.iter().chain(&client.watched).chain(&client.patterns));
+            usage.add_all(client.channels.iter().chain(&client.shard_channels));
         }
     }
 }

@@ -11,7 +11,7 @@ impl Node {
     /// Publishes a keyspace notification if its class is enabled.
     #[inline]
     pub(crate) fn notify(&mut self, ctx: &mut Ctx<'_>, class: EventClass, event: &str, key: &[u8]) {
-        if self.config.keyspace_events.any(class) {
+        if self.config.keyspace_events.intersects(class) {
             self.notify_fields(ctx, class, event, key, &[]);
         }
     }
@@ -30,15 +30,15 @@ impl Node {
         let subscriptions = &self.clients.subscriptions;
         let has_subscribers =
             !subscriptions.channels.is_empty() || !subscriptions.patterns.is_empty();
-        if !enabled.any(class) || !has_subscribers {
+        if !enabled.intersects(class) || !has_subscribers {
             return;
         }
 
         let event = event.as_bytes();
-        if enabled.any(EventClass::KEYSPACE) {
+        if enabled.intersects(EventClass::KEYSPACE) {
             self.publish_notification(ctx, "keyspace", key, event);
         }
-        if enabled.any(EventClass::KEYEVENT) {
+        if enabled.intersects(EventClass::KEYEVENT) {
             self.publish_notification(ctx, "keyevent", event, key);
         }
         if !fields.is_empty() {
@@ -52,22 +52,22 @@ impl Node {
         let encoded_fields: Vec<_> = fields.iter().map(|field| with_length(field)).collect();
         let field_list = encoded_fields.join(&b',');
 
-        if enabled.any(EventClass::SUBKEYSPACE) {
+        if enabled.intersects(EventClass::SUBKEYSPACE) {
             let message = [event, b"|", &field_list].concat();
             self.publish_notification(ctx, "subkeyspace", key, &message);
         }
-        if enabled.any(EventClass::SUBKEYEVENT) {
+        if enabled.intersects(EventClass::SUBKEYEVENT) {
             let message = [with_length(key).as_slice(), b"|", &field_list].concat();
             self.publish_notification(ctx, "subkeyevent", event, &message);
         }
         // A newline in the key would make the channel name ambiguous.
-        if enabled.any(EventClass::SUBKEYSPACE_ITEM) && !key.contains(&b'\n') {
+        if enabled.intersects(EventClass::SUBKEYSPACE_ITEM) && !key.contains(&b'\n') {
             for field in fields {
                 let subject = [key, b"\n", field].concat();
                 self.publish_notification(ctx, "subkeyspaceitem", &subject, event);
             }
         }
-        if enabled.any(EventClass::SUBKEYSPACE_EVENT) {
+        if enabled.intersects(EventClass::SUBKEYSPACE_EVENT) {
             let subject = [event, b"|", key].concat();
             self.publish_notification(ctx, "subkeyspaceevent", &subject, &field_list);
         }

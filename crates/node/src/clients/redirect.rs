@@ -14,7 +14,7 @@ use crate::clients::command::{
 use crate::clients::endpoint::EndpointKind;
 use crate::effect::{Ctx, LinkId};
 use crate::table::PeerIx;
-use sim_store::commands::error::database;
+use sim_store::commands::error::parse_database;
 use sim_store::keys::keyspace::Key;
 use sim_store::resp::Args;
 use sim_store::rules::{Rule, Since};
@@ -186,7 +186,7 @@ fn collect_queued_keys<'a>(
 ) -> Result<(), Redirect> {
     for (spec, args) in queue {
         if spec.name == "select"
-            && let Ok(number) = database(&args[1])
+            && let Ok(number) = parse_database(&args[1])
             && let Ok(number) = node.check_database(number)
         {
             node.select_database(number);
@@ -288,7 +288,7 @@ fn crosses_databases(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> bool {
         ("move", _) => true,
         ("copy", [_, _, _, options @ ..]) => options.windows(2).any(|pair| {
             pair[0].eq_ignore_ascii_case(b"db")
-                && database(&pair[1]).ok().map(i64::from) != Some(node.keys.selected().into())
+                && parse_database(&pair[1]).ok().map(i64::from) != Some(node.keys.selected().into())
         }),
         _ => false,
     };
@@ -357,7 +357,7 @@ fn decide(
     if let Some(target) = keys.migrating
         && keys.missing
     {
-        if keys.present && node.bus.rules.version.has(Rule::SplitKeysWait) {
+        if keys.present && node.bus.rules.version.has(Rule::TryagainOnPartialMigration) {
             return Err(Redirect::TryAgain);
         }
         // Most releases let a slot migrate to its own owner, which then serves the command.

@@ -6,7 +6,7 @@ use crate::Node;
 use crate::clients::client::{Client, Clients, KeyChange};
 use crate::clients::command::may_read_key;
 use crate::effect::{Ctx, LinkId};
-use sim_store::keys::footprint::{Footprint, MemoryTally};
+use sim_store::keys::footprint::{Footprint, MemoryUsage};
 use sim_store::resp3::Reply;
 use sim_store::rules::Since;
 
@@ -233,7 +233,7 @@ impl Node {
 }
 
 impl Footprint for TrackedKeys {
-    fn tally(&self, tally: &mut MemoryTally) {
-        tally.all(self.readers.keys());
+    fn add_usage_to(&self, usage: &mut MemoryUsage) {
+        usage.add_all(self.readers.keys());
     }
 }

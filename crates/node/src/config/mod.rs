@@ -236,7 +236,7 @@ impl Config {
     pub fn upgrade(&mut self, version: Version) {
         self.version = version;
         if !self.is_set_in_file("repl-diskless-sync") {
-            self.repl_diskless_sync = version.has(Rule::FullSyncsWait);
+            self.repl_diskless_sync = version.has(Rule::DisklessSyncByDefault);
         }
         if !self.is_set_in_file("repl-backlog-size") {
             self.repl_backlog_size = DEFAULT_BACKLOG_SIZE.get(version.release());

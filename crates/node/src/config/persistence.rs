@@ -90,7 +90,7 @@ impl Config {
 
     /// Returns the format in which this server writes RDB data.
     pub(crate) fn rdb_format(&self) -> RdbFormat {
-        RdbFormat::of(self.version.release())
+        RdbFormat::for_release(self.version.release())
     }
 
     /// Returns the format of the RDB that starts a rewritten append-only file, if there is one.

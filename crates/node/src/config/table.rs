@@ -170,7 +170,7 @@ const HZ: Directive = special(
 const KEYSPACE_EVENTS: Directive = special(
     "notify-keyspace-events",
     SettingKind::Events,
-    |config| config.keyspace_events.letters(config.version.release()),
+    |config| config.keyspace_events.to_flag_string(config.version.release()),
     |config, setting| {
         let flags = EventClass::parse(&setting.to_string(), config.version.release());
         config.keyspace_events = flags.unwrap_or_default();

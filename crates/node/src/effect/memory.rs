@@ -10,7 +10,7 @@
 use std::fmt;
 
 use crate::effect::Effect;
-use sim_store::keys::footprint::{Footprint, MemoryTally};
+use sim_store::keys::footprint::{Footprint, MemoryUsage};
 
 /// The default budget, which is enough for two strings of the maximum Redis size.
 pub const DEFAULT_MEMORY_BUDGET: u64 = 1536 << 20;
@@ -48,7 +48,7 @@ impl MemoryExceeded {
 pub struct MemoryLedger {
     limit: u64,
     /// The result of the last census, which is an exact count of the memory in use.
-    counted: MemoryTally,
+    counted: MemoryUsage,
     /// The estimated number of bytes allocated since memory use was last counted exactly.
     charged: u64,
     work: u64,
@@ -76,7 +76,7 @@ impl MemoryLedger {
     pub fn new(limit: u64) -> MemoryLedger {
         MemoryLedger {
             limit,
-            counted: MemoryTally::default(),
+            counted: MemoryUsage::default(),
             charged: 0,
             work: 0,
             commands: 0,
@@ -196,7 +196,7 @@ impl MemoryLedger {
 
     /// Replaces the estimate with an exact count of the memory in use. If the count exceeds the
     /// limit, a refusal is recorded.
-    pub fn settle(&mut self, counted: MemoryTally) {
+    pub fn settle(&mut self, counted: MemoryUsage) {
         // Large allocations are often in-flight messages that are freed before the next command, so
         // count again then.
         self.wants_census = self.charged > self.slack();
@@ -212,12 +212,12 @@ impl MemoryLedger {
 }
 
 impl Footprint for Effect {
-    fn tally(&self, tally: &mut MemoryTally) {
+    fn add_usage_to(&self, usage: &mut MemoryUsage) {
         match self {
-            Effect::Send(_, packet) => packet.tally(tally),
-            Effect::ReplSend(_, message) => message.tally(tally),
-            Effect::Frame(_, frame) => frame.reply.tally(tally),
-            Effect::Call { requests, .. } => tally.all(requests),
+            Effect::Send(_, packet) => packet.add_usage_to(usage),
+            Effect::ReplSend(_, message) => message.add_usage_to(usage),
+            Effect::Frame(_, frame) => frame.reply.add_usage_to(usage),
+            Effect::Call { requests, .. } => usage.add_all(requests),
             // Ignore log lines and notices. They are emitted only when an observer is attached, and
             // observers must not affect the run.
             _ => {}

@@ -114,7 +114,7 @@ impl Node {
         let is_rewrite = task == ChildTask::Rewrite;
         let (min_startup, max_startup) = if is_rewrite { REWRITE_BASE } else { SAVE_BASE };
         let startup_time = self.process.loop_draws.span(min_startup, max_startup);
-        let mut write_time = dump::handling_time(dump.bytes())
+        let mut write_time = dump::transfer_time(dump.file_size())
             + key_delay(dump.keys.total_len(), self.config.rdb_key_save_delay);
         if is_rewrite && self.process.slow_fsync > Span::ZERO {
             write_time = write_time + self.process.slow_fsync;

@@ -165,7 +165,7 @@ impl Node {
 
         // Until it has been loaded, the file belongs to the history of an earlier process.
         if !self.loading.as_ref().is_some_and(Loading::is_at_start) {
-            keys.copied_in = Some(self.replication.history.id);
+            keys.snapshot_replid = Some(self.replication.history.id);
             keys.imports = self.slot_migration.imports_to_save();
         }
         keys

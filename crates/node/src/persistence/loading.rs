@@ -13,8 +13,8 @@ use crate::Node;
 use crate::config::DisklessLoad;
 use crate::effect::key_log::DropCause;
 use crate::effect::{Ctx, Effect, KnownDifference, LinkEnd, LinkId, LinkLoss};
-use crate::wire::replication::{Position, ReplMessage};
-use sim_store::keys::dump::{self, Dump, DumpOffset, MEMORY_WHEN_CREATED, MIN_SCHEDULED_DURATION};
+use crate::wire::replication::{ReplMessage, ReplicationPosition};
+use sim_store::keys::dump::{self, Dump, DumpOffset, MIN_SCHEDULED_DURATION, USED_MEM_AT_CREATION};
 use sim_store::keys::footprint::Footprint;
 use sim_store::keys::keyspace::Keyspace;
 use sim_store::rules::{ByRelease, Since};
@@ -74,7 +74,7 @@ enum LoadPurpose {
     /// The process is starting up.
     Start,
     /// A full resync, after which the replica is at replication position `goal`.
-    Synchronize { link: LinkId, goal: Position },
+    Synchronize { link: LinkId, goal: ReplicationPosition },
 }
 
 /// An event on the master's connection that arrived during a load.
@@ -106,20 +106,20 @@ impl Loading {
 
     /// Returns the number of bytes and keys loaded so far.
     fn progress(&self) -> DumpOffset {
-        self.dump.part_begins(self.parts_loaded)
+        self.dump.part_start(self.parts_loaded)
     }
 
     /// Returns the `loading_*` lines of `INFO persistence`.
     pub(crate) fn info(&self, now: i64) -> String {
         let loaded = self.progress().bytes;
-        let total = if self.has_eof_mark { 0 } else { self.dump.bytes() };
+        let total = if self.has_eof_mark { 0 } else { self.dump.file_size() };
 
         // The size of a streamed RDB is unknown, so Redis estimates it from the master's memory
         // use. If the estimate proves too low, the load is reported as almost complete.
         let (percent, remaining) = if total > 0 {
             (percentage(loaded, total), total - loaded)
-        } else if loaded < MEMORY_WHEN_CREATED {
-            (percentage(loaded, MEMORY_WHEN_CREATED), MEMORY_WHEN_CREATED - loaded)
+        } else if loaded < USED_MEM_AT_CREATION {
+            (percentage(loaded, USED_MEM_AT_CREATION), USED_MEM_AT_CREATION - loaded)
         } else {
             ("99.99".to_owned(), 1)
         };
@@ -131,7 +131,7 @@ impl Loading {
         format!(
             "loading_start_time:{started}\r\n\
              loading_total_bytes:{total}\r\n\
-             loading_rdb_used_mem:{MEMORY_WHEN_CREATED}\r\n\
+             loading_rdb_used_mem:{USED_MEM_AT_CREATION}\r\n\
              loading_loaded_bytes:{loaded}\r\n\
              loading_loaded_perc:{percent}\r\n\
              loading_eta_seconds:{eta}\r\n"
@@ -170,7 +170,7 @@ impl Node {
 
     /// Starts loading the dataset found on disk.
     pub(crate) fn load_at_start(&mut self, ctx: &mut Ctx<'_>, dump: Arc<Dump>) {
-        if dump.marks().len() > 1 || self.process.host.load_time > Span::ZERO {
+        if dump.part_ends().len() > 1 || self.process.host.load_time > Span::ZERO {
             // Clients can connect during the load.
             self.process.listens = true;
             ctx.out.effects.push(Effect::Listen);
@@ -191,7 +191,7 @@ impl Node {
         &mut self,
         ctx: &mut Ctx<'_>,
         link: LinkId,
-        goal: Position,
+        goal: ReplicationPosition,
         dump: Arc<Dump>,
         arrived: Option<usize>,
     ) {
@@ -288,14 +288,14 @@ impl Node {
         let part = loading.parts_loaded;
         loading.parts_loaded += 1;
 
-        let size = loading.dump.part(part);
+        let size = loading.dump.part_size(part);
         let mut duration = key_delay(size.keys, self.config.key_load_delay);
         if loading.source == LoadSource::File {
-            duration = duration + dump::handling_time(size.bytes);
+            duration = duration + dump::transfer_time(size.bytes);
         }
 
         if !loading.dump.is_last(part) {
-            let first_key = loading.dump.part_begins(part).keys;
+            let first_key = loading.dump.part_start(part).keys;
             self.keys.load_part(&loading.dump.keys, first_key, size.keys);
             ctx.out.effects.push(Effect::LoadFor(duration));
             return;
@@ -389,9 +389,9 @@ impl Node {
         self.load_imports(ctx, &loading.dump.keys.imports);
         if loading.is_at_start() && self.config.appendonly {
             // An append-only file is loaded by replaying its commands.
-            self.keys = loading.dump.keys.replayed();
+            self.keys = loading.dump.keys.after_aof_replay();
         } else {
-            self.keys = loading.dump.keys.loaded();
+            self.keys = loading.dump.keys.after_load();
             if LOGS_LOADED_KEYS.is_in(self.config.version.release()) {
                 let keys = self.keys.total_len();
                 let expired = EXPIRED_COUNTS.get(self.config.version.release());

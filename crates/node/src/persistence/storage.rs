@@ -78,7 +78,7 @@ pub(crate) const CLEANING: &str =
 /// Returns the summary that Redis 8.4 and later log after writing an RDB.
 pub(crate) fn dump_summary(dump: &Dump) -> String {
     let keys = dump.keys.total_len();
-    let bytes = dump.bytes();
+    let bytes = dump.file_size();
     format!("BGSAVE done, {keys} keys saved, 0 keys skipped, {bytes} bytes written.")
 }
 
@@ -116,7 +116,7 @@ impl Node {
         keys.is_multi_part = false;
         keys.position = self.replication.position_to_save();
         keys.imports = self.slot_migration.imports_to_save();
-        keys.copied_in = Some(self.replication.history.id);
+        keys.snapshot_replid = Some(self.replication.history.id);
     }
 
     /// Checks whether this server can load a file with these keys.
@@ -174,7 +174,7 @@ impl Node {
     /// Returns true if the data on disk is assumed to belong to this node's shard. The files do not
     /// record which shard a replica's data came from.
     fn trusts_data_on_disk(&self) -> bool {
-        !self.config.version.has(Rule::EmptyReplicasWait)
+        !self.config.version.has(Rule::NoFailoverBeforeSync)
             || !self.in_cluster_mode()
             || self.bus.is_master()
     }
@@ -266,7 +266,7 @@ impl Node {
         let Some(file) = self.server.storage.file.clone() else { return false };
         self.log_rdb_metadata(ctx, file.keys.saved_at, file.keys.format);
         self.load_imports(ctx, &file.keys.imports);
-        self.keys = file.keys.loaded();
+        self.keys = file.keys.after_load();
         self.keys.end_journal();
         if self.is_master() {
             self.in_each_database(&mut |node| drop(node.drop_expired_keys(ctx)));
@@ -312,8 +312,8 @@ impl Node {
     /// Blocks the process for the time that it takes to write `dump` in the foreground.
     fn block_for_save(&self, ctx: &mut Ctx<'_>, dump: &Dump) {
         let mut takes = key_delay(dump.keys.total_len(), self.config.rdb_key_save_delay);
-        if dump.bytes() >= MIN_TIMED_SAVE_BYTES {
-            takes = takes + dump::handling_time(dump.bytes());
+        if dump.file_size() >= MIN_TIMED_SAVE_BYTES {
+            takes = takes + dump::transfer_time(dump.file_size());
         }
         if takes > Span::ZERO {
             ctx.out.effects.push(Effect::Sleep(takes));
@@ -402,7 +402,7 @@ impl Node {
             && storage.child.is_none()
             && !storage.rewrite_scheduled
             && !storage.save_scheduled
-            && self.keys.expiring() == 0
+            && self.keys.expiring_count() == 0
             && !self.keys.has_field_deadlines()
             && !self.keys.uses_databases()
             && self.server.stats.stale == 0
@@ -445,7 +445,7 @@ impl Node {
             return;
         }
         let now = ctx.now.millis();
-        let keys_with_ttl = self.keys.expiring();
+        let keys_with_ttl = self.keys.expiring_count();
 
         if self.keys.has_expired_fields(now) && self.is_master() {
             self.expire_fields(ctx);

@@ -18,7 +18,7 @@ use crate::replication::Replication;
 use crate::table::PeerIx;
 use crate::wire::capabilities::Capabilities;
 use crate::wire::section::AnnouncedNames;
-use sim_store::rng::{Purpose, Stream};
+use sim_store::rng::{RngPurpose, RngStream};
 use sim_store::rules::{ByRelease, Rule, Since};
 use sim_store::text::log::{Level, Role};
 use sim_store::time::Span;
@@ -77,16 +77,16 @@ enum Fatal {
 
 impl Boot {
     /// Returns this process's random stream for `purpose`.
-    pub(super) fn stream(&self, purpose: Purpose) -> Stream {
+    pub(super) fn stream(&self, purpose: RngPurpose) -> RngStream {
         self.seed.stream(purpose, self.subject, self.incarnation)
     }
 }
 
 impl Node {
     /// Replaces the random streams that affect protocol timing.
-    pub fn reseed(&mut self, stream: &dyn Fn(Purpose) -> Stream) {
-        self.bus.reseed(stream(Purpose::Gossip), stream(Purpose::Election));
-        self.process.loop_draws = stream(Purpose::Loop);
+    pub fn reseed(&mut self, stream: &dyn Fn(RngPurpose) -> RngStream) {
+        self.bus.reseed(stream(RngPurpose::Gossip), stream(RngPurpose::Election));
+        self.process.loop_draws = stream(RngPurpose::EventLoop);
     }
 
     /// Puts a member of a pre-formed cluster into a steady state. `links` holds its connections to
@@ -135,12 +135,12 @@ impl Node {
     pub fn start(mut boot: Boot, ctx: &mut Ctx<'_>) -> Node {
         let bus = Bus::new(
             boot.config.rules(),
-            boot.stream(Purpose::TableOrder).bits(),
-            boot.stream(Purpose::Gossip),
-            boot.stream(Purpose::Identity),
-            boot.stream(Purpose::Election),
+            boot.stream(RngPurpose::TableOrder).next_u64(),
+            boot.stream(RngPurpose::Gossip),
+            boot.stream(RngPurpose::Identity),
+            boot.stream(RngPurpose::Election),
         );
-        let mut replication = Replication::new(boot.stream(Purpose::Replication));
+        let mut replication = Replication::new(boot.stream(RngPurpose::Replication));
         replication.fed_at = ctx.now.secs();
         let server = Server::new(&boot);
         let process = Process::new(&mut boot, ctx.now.millis());
@@ -364,12 +364,12 @@ impl Node {
     /// are opened. With `failover-on-master-restart`, a restarted master waits long enough for one
     /// of its replicas to take over.
     fn return_to_cluster(&mut self, ctx: &mut Ctx<'_>) -> (Span, Span) {
-        if self.config.version.has(Rule::MovedSlotsAreSynced) {
+        if self.config.version.has(Rule::FsyncOnSetslot) {
             // The previous process may have died before it synced the file.
             self.bus.save_and_sync_config(ctx);
         }
 
-        let defers_to_replica = self.bus.rules.version.has(Rule::RestartedMastersGiveWay)
+        let defers_to_replica = self.bus.rules.version.has(Rule::FailoverOnMasterRestart)
             && self.process.is_restarted
             && self.bus.owns_slots(self.bus.myself)
             && self.may_have_replica();

@@ -94,7 +94,7 @@ impl Node {
 
     /// Deletes the keys of a slot that another node owns (`delKeysInSlot`).
     pub(crate) fn delete_lost_keys(&mut self, ctx: &mut Ctx<'_>, slot: Slot) {
-        if self.bus.rules.version.has(Rule::LostKeysLeaveReplicas) {
+        if self.bus.rules.version.has(Rule::ReplicateLostSlotDeletions) {
             self.delete_keys_of(ctx, slot);
         } else {
             self.drop_slot(ctx, slot);
@@ -135,7 +135,7 @@ impl Node {
             Decision::SwitchMaster { master, keeps_history } => {
                 let history = if keeps_history { OldHistory::Keep } else { OldHistory::Discard };
                 self.follow_with(ctx, master, history);
-                self.replication.set_offset_stale(version.has(Rule::OldOffsetsDoNotCount));
+                self.replication.set_offset_stale(version.has(Rule::ZeroOffsetUntilSynced));
             }
             Decision::BecomeMaster => {
                 self.unfollow(ctx);
@@ -144,7 +144,7 @@ impl Node {
             Decision::InvalidateData => self.replication.set_synced(false),
             Decision::KeepData => {
                 self.replication.set_synced(true);
-                if version.has(Rule::OldMastersHaveFreshData) {
+                if version.has(Rule::ResetDataAgeOnDemotion) {
                     self.replication.down_since = self.unix_now();
                 }
             }

@@ -19,7 +19,7 @@ impl Node {
         }
         if self.logs(ctx, Level::Warning) {
             let text = "=== REDIS BUG REPORT START: Cut & paste starting from here ===".to_owned();
-            ctx.out.effects.push(Effect::Log { level: Level::Warning, role: Role::Nobody, text });
+            ctx.out.effects.push(Effect::Log { level: Level::Warning, role: Role::Raw, text });
         }
         self.report_fault(ctx, &fault);
         if self.process.stage == BootStage::ReadingNodesConf {

@@ -2,7 +2,7 @@
 
 use crate::Node;
 use crate::process::BootStage;
-use sim_store::keys::position::{Position, ReplicationId};
+use sim_store::keys::position::{ReplicationId, ReplicationPosition};
 
 /// The origin of a node's data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -10,7 +10,7 @@ pub struct DatasetState {
     /// The current replication ID.
     pub id: ReplicationId,
     /// The previous replication ID, and the last offset that the node has of it.
-    pub former: Option<Position>,
+    pub former: Option<ReplicationPosition>,
     pub is_master: bool,
     /// False until the process has loaded its data at startup.
     pub is_serving: bool,
@@ -26,8 +26,9 @@ impl Node {
         let history = &self.replication.history;
         let storage = &self.server.storage;
         // The history stores the first offset that no longer belongs to the previous ID.
-        let former =
-            history.former.map(|(id, limit)| Position { id, offset: limit.saturating_sub(1) });
+        let former = history
+            .former
+            .map(|(id, limit)| ReplicationPosition { id, offset: limit.saturating_sub(1) });
 
         let is_persisted = if self.config_file().appendonly {
             self.is_aof_open() && !storage.has_postponed_writes()
@@ -43,7 +44,7 @@ impl Node {
             is_persisted,
             on_disk: self.process.disk.keys.as_ref().map(|keys| match keys.position {
                 Some(position) => (Some(position.id), Some(position.offset)),
-                None => (keys.copied_in, None),
+                None => (keys.snapshot_replid, None),
             }),
         }
     }

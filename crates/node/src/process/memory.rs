@@ -6,7 +6,7 @@ use crate::Node;
 use crate::effect::Ctx;
 use crate::effect::memory::MemoryExceeded;
 use crate::process::BootStage;
-use sim_store::keys::footprint::{Footprint, MemoryTally};
+use sim_store::keys::footprint::{Footprint, MemoryUsage};
 
 /// Temporary buffers below this size are never refused, so that a node can still reply when the
 /// budget is exhausted.
@@ -22,12 +22,12 @@ pub(crate) struct MemoryShare {
 
 impl Node {
     /// Counts the memory used by this node's data, and stores the total as the node's exact share.
-    pub fn count_memory(&mut self) -> MemoryTally {
-        let mut tally = MemoryTally::default();
-        self.keys.tally(&mut tally);
-        self.clients.tally(&mut tally);
-        self.replication.tally(&mut tally);
-        self.slot_migration.tally(&mut tally);
+    pub fn count_memory(&mut self) -> MemoryUsage {
+        let mut usage = MemoryUsage::default();
+        self.keys.add_usage_to(&mut usage);
+        self.clients.add_usage_to(&mut usage);
+        self.replication.add_usage_to(&mut usage);
+        self.slot_migration.add_usage_to(&mut usage);
 
         let storage = &self.server.storage;
         let being_saved = storage.child.as_ref().and_then(|child| child.dump.as_ref());
@@ -38,12 +38,12 @@ impl Node {
         let mut dumps: Vec<_> =
             storage.file.iter().chain(being_saved).chain(being_loaded).collect();
         dumps.dedup_by(|dump, previous| Arc::ptr_eq(dump, previous));
-        tally.all(dumps.into_iter().map(|dump| &dump.keys));
-        tally.all(replaced_keys);
-        tally.all(storage.aof_copies());
+        usage.add_all(dumps.into_iter().map(|dump| &dump.keys));
+        usage.add_all(replaced_keys);
+        usage.add_all(storage.aof_copies());
 
-        self.memory = MemoryShare { bytes: tally.bytes, is_exact: true };
-        tally
+        self.memory = MemoryShare { bytes: usage.bytes, is_exact: true };
+        usage
     }
 
     /// Replaces this node's estimated memory use with an exact count. The other nodes cannot be
@@ -51,10 +51,10 @@ impl Node {
     #[cold]
     pub(crate) fn recount_memory(&mut self, ctx: &mut Ctx<'_>) {
         let estimate = self.memory.bytes;
-        let mut tally = self.count_memory();
-        tally.all(&ctx.out.effects);
-        self.memory.bytes = tally.bytes;
-        ctx.out.memory.correct(estimate, tally.bytes);
+        let mut usage = self.count_memory();
+        usage.add_all(&ctx.out.effects);
+        self.memory.bytes = usage.bytes;
+        ctx.out.memory.correct(estimate, usage.bytes);
     }
 
     /// Records an allocation that cannot be refused.

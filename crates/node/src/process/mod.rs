@@ -20,7 +20,7 @@ use crate::config::Config;
 use crate::process::idle_cron::IdleCron;
 use sim_store::id::NodeId;
 use sim_store::keys::keyspace::Keyspace;
-use sim_store::rng::{Purpose, Seed, Stream};
+use sim_store::rng::{RngPurpose, RngStream, Seed};
 use sim_store::text::file::FileText;
 use sim_store::time::{Millis, Span};
 
@@ -134,7 +134,7 @@ pub struct Process {
     /// True if the ports were opened early, while the dataset was loading at startup.
     pub listens: bool,
     /// The random stream that determines how long operations take.
-    pub loop_draws: Stream,
+    pub loop_draws: RngStream,
 }
 
 impl Process {
@@ -157,7 +157,7 @@ impl Process {
             forks: 0,
             terminating: false,
             listens: false,
-            loop_draws: boot.stream(Purpose::Loop),
+            loop_draws: boot.stream(RngPurpose::EventLoop),
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::persistence::storage::Storage;
 use crate::process::Boot;
 use crate::process::shutdown::PendingShutdown;
 use sim_store::id::NodeId;
-use sim_store::rng::{Purpose, Stream};
+use sim_store::rng::{RngPurpose, RngStream};
 
 /// The server state that is independent of the cluster and of replication.
 #[derive(Debug, Clone)]
@@ -24,13 +24,13 @@ pub struct Server {
     /// The shutdown that is waiting for replicas, if any.
     pub(crate) shutdown: Option<PendingShutdown>,
     /// The RNG for commands such as `RANDOMKEY`.
-    pub draws: Stream,
+    pub draws: RngStream,
 }
 
 impl Server {
     #[must_use]
     pub fn new(boot: &Boot) -> Server {
-        let mut rng = boot.stream(Purpose::Command);
+        let mut rng = boot.stream(RngPurpose::Command);
         // A run ID has the same format as a node ID.
         let run_id = NodeId::random(&mut rng).to_string();
         Server {

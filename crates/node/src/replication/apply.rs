@@ -7,7 +7,7 @@ use crate::clients::output::ReplyKind;
 use crate::effect::admission::PauseReason;
 use crate::effect::{Ctx, Effect, Input, LinkId, LinkLoss};
 use crate::replication::upstream::loss_text;
-use crate::wire::replication::Position;
+use crate::wire::replication::ReplicationPosition;
 use sim_store::resp3::Reply;
 use sim_store::rules::{Rule, Since};
 use sim_store::text::log::Level;
@@ -95,11 +95,11 @@ impl Node {
 
     /// Restores the replication position from an RDB file, so that a partial resync is possible
     /// after a restart (`loadDataFromDisk`, §13.3.11).
-    pub(crate) fn resume_replication(&mut self, ctx: &mut Ctx<'_>, position: Position) {
+    pub(crate) fn resume_replication(&mut self, ctx: &mut Ctx<'_>, position: ReplicationPosition) {
         if !self.is_master() {
             self.replication.history.adopt(position);
             self.cache_myself(ctx);
-        } else if self.config.version.has(Rule::RestartedMastersKeepHistory) {
+        } else if self.config.version.has(Rule::PsyncAfterMasterRestart) {
             // The file may be older than the end of the previous stream, so the old ID is valid
             // only up to the offset in the file.
             let history = &mut self.replication.history;

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use crate::wire::replication::StreamCommand;
-use sim_store::keys::footprint::{Footprint, MemoryTally};
+use sim_store::keys::footprint::{Footprint, MemoryUsage};
 
 /// The most recent part of the replication stream.
 #[derive(Debug, Clone)]
@@ -18,14 +18,14 @@ pub struct Backlog {
     commands: VecDeque<(u64, StreamCommand)>,
     /// The size of `commands`. Any node's fork can trigger a census, which would otherwise walk
     /// every backlog in the cluster.
-    memory: MemoryTally,
+    memory: MemoryUsage,
 }
 
 impl Backlog {
     /// Creates an empty backlog with a capacity of `size` bytes.
     #[must_use]
     pub fn new(size: u64) -> Backlog {
-        Backlog { size, held: 0, commands: VecDeque::new(), memory: MemoryTally::default() }
+        Backlog { size, held: 0, commands: VecDeque::new(), memory: MemoryUsage::default() }
     }
 
     /// Returns the capacity in bytes.
@@ -53,7 +53,7 @@ impl Backlog {
             "backlog offsets must increase"
         );
         self.held = (self.held + bytes).min(self.size);
-        command.tally(&mut self.memory);
+        command.add_usage_to(&mut self.memory);
         self.commands.push_back((end, command));
 
         let lost = end - self.held;
@@ -71,8 +71,8 @@ impl Backlog {
 }
 
 impl Footprint for Backlog {
-    fn tally(&self, tally: &mut MemoryTally) {
-        tally.merge(self.memory);
+    fn add_usage_to(&self, usage: &mut MemoryUsage) {
+        usage.merge(self.memory);
     }
 }
 
@@ -99,10 +99,10 @@ mod tests {
                 backlog.push(end, bytes, write(*len));
                 ends.push(end);
 
-                let mut walked = MemoryTally::default();
-                walked.all(backlog.after(0));
-                let mut reported = MemoryTally::default();
-                backlog.tally(&mut reported);
+                let mut walked = MemoryUsage::default();
+                walked.add_all(backlog.after(0));
+                let mut reported = MemoryUsage::default();
+                backlog.add_usage_to(&mut reported);
                 prop_assert_eq!(reported, walked);
             }
             let total = ends[ends.len() - 1];

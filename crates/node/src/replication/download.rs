@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::Node;
 use crate::effect::Ctx;
 use crate::persistence::loading::Unread;
-use crate::wire::replication::Position;
+use crate::wire::replication::ReplicationPosition;
 use sim_store::keys::dump::Dump;
 use sim_store::rules::Since;
 
@@ -17,7 +17,7 @@ const DOWNLOADS_IN_A_THREAD: Since = Since::valkey(9, 0);
 /// An RDB that has been received completely, but whose load has not started.
 #[derive(Debug, Clone)]
 pub(super) struct FinishedDownload {
-    goal: Position,
+    goal: ReplicationPosition,
     dump: Arc<Dump>,
     /// The events on the master's connection since the end of the transfer.
     unread: Vec<Unread>,
@@ -30,7 +30,12 @@ impl Node {
     }
 
     /// Keeps a received RDB until the next replication cron.
-    pub(super) fn finish_download(&mut self, ctx: &mut Ctx<'_>, goal: Position, dump: Arc<Dump>) {
+    pub(super) fn finish_download(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        goal: ReplicationPosition,
+        dump: Arc<Dump>,
+    ) {
         notice!(self, ctx, "Replica bio thread: Done downloading RDB");
         self.replication.download = Some(FinishedDownload { goal, dump, unread: Vec::new() });
     }

@@ -16,7 +16,7 @@ use crate::effect::{Ctx, Effect, LinkId};
 use crate::replication::Replication;
 use crate::replication::history::FullResyncReason;
 use crate::replication::pending_replicas::PendingReplica;
-use crate::wire::replication::{Position, ReplMessage, StreamCommand, Write};
+use crate::wire::replication::{ReplMessage, ReplicationPosition, StreamCommand, Write};
 use sim_store::id::NodeIx;
 use sim_store::keys::dump::Dump;
 use sim_store::resp::Args;
@@ -80,7 +80,7 @@ pub enum ReplicaStage {
     WaitSave,
     /// Waiting for a background save to finish. The value is the replication position of the
     /// snapshot.
-    Saving(Position),
+    Saving(ReplicationPosition),
     /// Receiving a part of the RDB. The value is the transfer number.
     SendBulk(u32),
     /// The diskless transfer is complete. Streaming will start after the replica's first ACK.
@@ -354,7 +354,12 @@ impl Node {
     }
 
     /// Handles PSYNC by starting a partial or full resync (A.8).
-    fn handle_psync(&mut self, ctx: &mut Ctx<'_>, link: LinkId, position: Option<Position>) {
+    fn handle_psync(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        position: Option<ReplicationPosition>,
+    ) {
         if self.replication.lacks_master() {
             self.send_replica_error(ctx, link, NO_MASTER_LINK);
             return;
@@ -408,7 +413,7 @@ impl Node {
         &self,
         ctx: &mut Ctx<'_>,
         replica: &Replica,
-        position: Option<Position>,
+        position: Option<ReplicationPosition>,
         reason: FullResyncReason,
     ) {
         let history = &self.replication.history;

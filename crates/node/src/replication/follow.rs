@@ -14,7 +14,7 @@ use crate::clients::command::{self, CommandFlags, Spec};
 use crate::effect::{Ctx, Effect, LinkId};
 use crate::replication::upstream::Upstream;
 use crate::wire::replication::{ReplMessage, StreamCommand, Write};
-use sim_store::keys::footprint::{Footprint, MemoryTally};
+use sim_store::keys::footprint::{Footprint, MemoryUsage};
 use sim_store::rules::Since;
 
 /// A replica with an append-only file reports its fsynced offset, for WAITAOF.
@@ -300,7 +300,9 @@ impl Node {
 }
 
 impl Footprint for StreamBuffer {
-    fn tally(&self, tally: &mut MemoryTally) {
-        tally.all(self.transaction.iter().chain(&self.held_back).map(|received| &received.command));
+    fn add_usage_to(&self, usage: &mut MemoryUsage) {
+        usage.add_all(
+            self.transaction.iter().chain(&self.held_back).map(|received| &received.command),
+        );
     }
 }

@@ -7,7 +7,7 @@ use crate::Node;
 use crate::effect::{Ctx, Effect, LinkId};
 use crate::persistence::child::ChildTask;
 use crate::replication::downstream::{DataSetTransfer, Replica, ReplicaStage};
-use crate::wire::replication::{Position, ReplMessage, StreamCommand};
+use crate::wire::replication::{ReplMessage, ReplicationPosition, StreamCommand};
 use sim_store::keys::dump::{self, Dump, MIN_SCHEDULED_DURATION};
 use sim_store::keys::rdb::RdbFormat;
 use sim_store::rules::{ByRelease, Since};
@@ -115,7 +115,7 @@ impl Node {
         &self,
         newcomer: &Replica,
         format: RdbFormat,
-    ) -> Option<(&Replica, Position)> {
+    ) -> Option<(&Replica, ReplicationPosition)> {
         // A file on disk always has this server's own format.
         if format != self.config.rdb_format() {
             return None;
@@ -219,7 +219,12 @@ impl Node {
         }
     }
 
-    fn announce_full_resync(&mut self, ctx: &mut Ctx<'_>, index: usize, position: Position) {
+    fn announce_full_resync(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        index: usize,
+        position: ReplicationPosition,
+    ) {
         let replica = &mut self.replication.replicas[index];
         debug_assert_eq!(replica.stage, ReplicaStage::WaitSave, "the sync has already started");
         replica.stage = ReplicaStage::Saving(position);
@@ -246,7 +251,7 @@ impl Node {
         for index in 0..self.replication.replicas.len() {
             let replica = &mut self.replication.replicas[index];
             if replica.stage.is_saving() {
-                replica.send(ctx, ReplMessage::DumpSize(dump.bytes()));
+                replica.send(ctx, ReplMessage::DumpSize(dump.file_size()));
                 replica.sending = Some(DataSetTransfer { dump: Arc::clone(dump), part: 0 });
                 self.send_part(ctx, index);
             }
@@ -257,7 +262,7 @@ impl Node {
     fn send_part(&mut self, ctx: &mut Ctx<'_>, index: usize) {
         let replica = &mut self.replication.replicas[index];
         let Some(DataSetTransfer { dump, part }) = &replica.sending else { return };
-        let takes = dump::handling_time(dump.part(*part).bytes);
+        let takes = dump::transfer_time(dump.part_size(*part).bytes);
         if takes < MIN_SCHEDULED_DURATION {
             return self.part_sent(ctx, index);
         }

@@ -9,7 +9,7 @@ use crate::config::Config;
 use crate::effect::{Ctx, Effect, LinkId, LinkLoss};
 use crate::replication::downstream::ANOTHER_NODE;
 use crate::replication::upstream::{HandshakeStep, Upstream, loss_text};
-use crate::wire::replication::{Position, ReplMessage};
+use crate::wire::replication::{ReplMessage, ReplicationPosition};
 use sim_store::keys::position::ReplicationId;
 use sim_store::rules::version::Release;
 use sim_store::rules::{Rule, Since};
@@ -284,7 +284,7 @@ impl Node {
 
         // Naming the master lets a different node at the same address refuse the sync.
         let names_master =
-            self.in_cluster_mode() && self.config.version.has(Rule::ReplicasKnowTheirMaster);
+            self.in_cluster_mode() && self.config.version.has(Rule::VerifyMasterIdOnSync);
         let master = if names_master {
             self.bus.my_master().map(|master| self.bus.table.node(master))
         } else {
@@ -307,7 +307,7 @@ impl Node {
 
     fn log_psync_request(&self, ctx: &mut Ctx<'_>) {
         match self.replication.cached_master {
-            Some(Position { id, offset }) => notice!(
+            Some(ReplicationPosition { id, offset }) => notice!(
                 self,
                 ctx,
                 "Trying a partial resynchronization (request {id}:{}).",
@@ -362,7 +362,13 @@ impl Node {
     }
 
     /// Handles `+FULLRESYNC`, which announces an RDB at the replication position `goal`.
-    fn await_rdb(&mut self, ctx: &mut Ctx<'_>, link: LinkId, goal: Position, has_channel: bool) {
+    fn await_rdb(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        goal: ReplicationPosition,
+        has_channel: bool,
+    ) {
         if has_channel {
             notice!(self, ctx, "Starting to receive RDB and replication stream in parallel.");
         } else {
@@ -401,7 +407,7 @@ impl Node {
             self.drop_replicas(ctx);
         }
 
-        self.mark_upstream_connected(link, Position { id, offset: cached.offset });
+        self.mark_upstream_connected(link, ReplicationPosition { id, offset: cached.offset });
         let master = self.master_term().title;
         self.log_sync(ctx, format_args!("{master} accepted a Partial Resynchronization."));
     }

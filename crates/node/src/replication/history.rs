@@ -5,9 +5,9 @@
 //! offset at promotion.
 
 use crate::replication::backlog::Backlog;
-use crate::wire::replication::{Position, StreamCommand};
+use crate::wire::replication::{ReplicationPosition, StreamCommand};
 use sim_store::keys::position::ReplicationId;
-use sim_store::rng::Stream;
+use sim_store::rng::RngStream;
 
 /// A server's replication IDs, offset and backlog.
 #[derive(Debug, Clone)]
@@ -49,7 +49,7 @@ pub enum FullResyncReason {
 impl History {
     /// Creates an empty history with a random ID and no backlog.
     #[must_use]
-    pub fn new(rng: &mut Stream) -> History {
+    pub fn new(rng: &mut RngStream) -> History {
         History {
             id: ReplicationId::random(rng),
             former: None,
@@ -61,7 +61,7 @@ impl History {
     }
 
     /// Switches to a new replication ID and clears the secondary one.
-    pub fn restart(&mut self, rng: &mut Stream) {
+    pub fn restart(&mut self, rng: &mut RngStream) {
         self.id = ReplicationId::random(rng);
         self.former = None;
     }
@@ -74,7 +74,7 @@ impl History {
     }
 
     /// Adopts another node's replication ID and offset, and clears the secondary ID (A.9).
-    pub fn adopt(&mut self, position: Position) {
+    pub fn adopt(&mut self, position: ReplicationPosition) {
         self.id = position.id;
         self.offset = position.offset;
         self.former = None;
@@ -82,8 +82,8 @@ impl History {
 
     /// Returns the current replication ID and offset.
     #[must_use]
-    pub fn position(&self) -> Position {
-        Position { id: self.id, offset: self.offset }
+    pub fn position(&self) -> ReplicationPosition {
+        ReplicationPosition { id: self.id, offset: self.offset }
     }
 
     /// Appends a command to the stream. Without a backlog, the offset does not advance (A.3,
@@ -131,7 +131,10 @@ impl History {
     ///
     /// # Errors
     /// Returns the reason why a full resync is needed.
-    pub fn can_continue(&self, known: Option<Position>) -> Result<u64, FullResyncReason> {
+    pub fn can_continue(
+        &self,
+        known: Option<ReplicationPosition>,
+    ) -> Result<u64, FullResyncReason> {
         let Some(known) = known else { return Err(FullResyncReason::Asked) };
         let first_missing = known.offset + 1;
 
@@ -163,10 +166,10 @@ impl History {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::rng::{Purpose, Seed};
+    use sim_store::rng::{RngPurpose, Seed};
 
-    fn rng() -> Stream {
-        Seed(1).stream(Purpose::Replication, 0, 0)
+    fn rng() -> RngStream {
+        Seed(1).stream(RngPurpose::Replication, 0, 0)
     }
 
     /// Returns a history of ten PINGs, with only the last three still in the backlog.
@@ -192,7 +195,7 @@ mod tests {
     #[test]
     fn offsets_in_backlog_allow_partial_resync_a8() {
         let history = history();
-        let known = |offset| Some(Position { id: history.id, offset });
+        let known = |offset| Some(ReplicationPosition { id: history.id, offset });
         assert_eq!(history.first_byte(), 99);
         assert_eq!(history.can_continue(known(140)), Ok(0));
         assert_eq!(history.can_continue(known(98)), Ok(42));
@@ -207,7 +210,7 @@ mod tests {
     #[test]
     fn replica_ahead_of_master_needs_full_resync_a8() {
         let history = history();
-        let known = Some(Position { id: history.id, offset: 154 });
+        let known = Some(ReplicationPosition { id: history.id, offset: 154 });
         assert_eq!(history.can_continue(known), Err(FullResyncReason::NoBacklog { ahead: true }));
     }
 
@@ -215,15 +218,15 @@ mod tests {
     fn secondary_id_is_valid_up_to_failover_15_26() {
         let mut history = history();
         let old = history.id;
-        history.rename(ReplicationId::random(&mut Seed(2).stream(Purpose::Replication, 0, 0)));
-        let known = |offset| Some(Position { id: old, offset });
+        history.rename(ReplicationId::random(&mut Seed(2).stream(RngPurpose::Replication, 0, 0)));
+        let known = |offset| Some(ReplicationPosition { id: old, offset });
         assert_eq!(history.can_continue(known(140)), Ok(0));
         assert_eq!(
             history.can_continue(known(154)),
             Err(FullResyncReason::BeyondFormer { limit: 141 }),
             "the old master is one PING past the failover"
         );
-        history.rename(ReplicationId::random(&mut Seed(3).stream(Purpose::Replication, 0, 0)));
+        history.rename(ReplicationId::random(&mut Seed(3).stream(RngPurpose::Replication, 0, 0)));
         assert_eq!(history.can_continue(known(140)), Err(FullResyncReason::Mismatch));
     }
 }

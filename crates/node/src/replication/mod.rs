@@ -50,10 +50,10 @@ use crate::replication::history::History;
 use crate::replication::pending_replicas::PendingReplica;
 use crate::replication::stream::Streaming;
 use crate::replication::upstream::Upstream;
-use crate::wire::replication::Position;
+use crate::wire::replication::ReplicationPosition;
 use sim_store::id::Endpoint;
-use sim_store::keys::footprint::{Footprint, MemoryTally};
-use sim_store::rng::Stream;
+use sim_store::keys::footprint::{Footprint, MemoryUsage};
+use sim_store::rng::RngStream;
 
 /// A node's replication state.
 #[derive(Debug, Clone)]
@@ -71,7 +71,7 @@ pub struct Replication {
     /// True if the replication offset came from a previous master (`zero-offset-until-synced`).
     has_old_offset: bool,
     /// The replication position when the master link was lost. It is kept for a partial resync.
-    pub cached_master: Option<Position>,
+    pub cached_master: Option<ReplicationPosition>,
     /// The replication IDs, offset and backlog.
     pub history: History,
     /// The pending replicas: connections that have not sent PSYNC yet.
@@ -105,13 +105,13 @@ pub struct Replication {
     /// True if `REPLCONF GETACK` should be sent in `beforeSleep`.
     pub acks_wanted: bool,
     /// The random stream for replication IDs.
-    pub draws: Stream,
+    pub draws: RngStream,
 }
 
 impl Replication {
     /// Creates the state of a master without replicas.
     #[must_use]
-    pub fn new(mut rng: Stream) -> Replication {
+    pub fn new(mut rng: RngStream) -> Replication {
         Replication {
             master: None,
             upstream: Upstream::Idle,
@@ -193,7 +193,7 @@ impl Replication {
     /// Returns the replication position to store in an RDB file. Returns `None` for a master
     /// without a backlog, and for a replica that has never been connected.
     #[must_use]
-    pub fn position_to_save(&self) -> Option<Position> {
+    pub fn position_to_save(&self) -> Option<ReplicationPosition> {
         let known = match self.master {
             None => self.history.backlog.is_some(),
             Some(_) => self.upstream.is_connected() || self.cached_master.is_some(),
@@ -225,9 +225,9 @@ impl Replication {
 }
 
 impl Footprint for Replication {
-    fn tally(&self, tally: &mut MemoryTally) {
-        tally.all(&self.history.backlog);
-        tally.all(self.replicas.iter().flat_map(|replica| &replica.held_back));
-        self.incoming.tally(tally);
+    fn add_usage_to(&self, usage: &mut MemoryUsage) {
+        usage.add_all(&self.history.backlog);
+        usage.add_all(self.replicas.iter().flat_map(|replica| &replica.held_back));
+        self.incoming.add_usage_to(usage);
     }
 }

@@ -115,8 +115,8 @@ impl Node {
         let version = self.config.version;
         OFFSET_ZERO_MEANS_EMPTY.is_in(version.release())
             || OFFSET_ZERO_MEANS_EMPTY.is_in(replica_config.version.release())
-            || version.has(Rule::DelaysAreShort)
-            || (leaves_file && version.has(Rule::RestartedMastersKeepHistory))
+            || version.has(Rule::ScaleElectionDelay)
+            || (leaves_file && version.has(Rule::PsyncAfterMasterRestart))
     }
 
     /// Records the replication offsets that the other members would have announced on the bus.
@@ -135,7 +135,7 @@ impl Node {
         let Some(position) = dump.keys.position else { return };
 
         self.replication.master = Some(ctx.ids.endpoint(self.bus.table.endpoint(master)));
-        self.keys = dump.keys.loaded();
+        self.keys = dump.keys.after_load();
         let is_diskless = self.config.repl_diskless_load != DisklessLoad::Disabled;
         if !is_diskless && !self.config.deletes_sync_files() {
             self.server.storage.file = Some(file_of_first_sync(dump));

@@ -43,7 +43,7 @@ impl Node {
     /// Returns the error for `PSYNC` from a client, which is not modelled.
     pub(crate) fn psync_refusal(&self) -> CommandError {
         if self.replication.lacks_master() {
-            CommandError::fixed(NO_MASTER_LINK)
+            CommandError::from_static(NO_MASTER_LINK)
         } else {
             CommandError::not_modelled("psync")
         }
@@ -57,7 +57,7 @@ impl Replica {
         match message {
             message if !self.is_client => effects.push(Effect::ReplSend(self.link, message)),
             ReplMessage::DumpPart(dump, part) if dump.is_last(part) => {
-                effects.push(Effect::Frame(self.link, Reply::Bulk(dump.file()).into()));
+                effects.push(Effect::Frame(self.link, Reply::Bulk(dump.to_rdb()).into()));
             }
             _ => {}
         }

@@ -55,7 +55,7 @@ impl Node {
     }
 
     fn write_duration(&self, size: DumpOffset) -> Span {
-        key_delay(size.keys, self.config.rdb_key_save_delay) + dump::handling_time(size.bytes)
+        key_delay(size.keys, self.config.rdb_key_save_delay) + dump::transfer_time(size.bytes)
     }
 
     fn write_next(&mut self, ctx: &mut Ctx<'_>, part: Option<usize>, takes: Span) {
@@ -91,7 +91,7 @@ impl Node {
         }
 
         let next_part = written_part.map_or(0, |part| part + 1);
-        let part_count = dump.marks().len();
+        let part_count = dump.part_ends().len();
         if next_part < part_count {
             self.write_part(ctx, &dump, next_part);
         } else {
@@ -100,7 +100,7 @@ impl Node {
     }
 
     fn write_part(&mut self, ctx: &mut Ctx<'_>, dump: &Dump, part: usize) {
-        let mut size = dump.part(part);
+        let mut size = dump.part_size(part);
         if part == 0 {
             // The first block of this part has already been written.
             let written = dump.first_block();

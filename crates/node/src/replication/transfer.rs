@@ -9,7 +9,7 @@ use crate::effect::key_log::DropCause;
 use crate::effect::{Ctx, LinkId, Notice};
 use crate::persistence::storage::CLEANING;
 use crate::replication::upstream::Upstream;
-use crate::wire::replication::{Position, ReplMessage};
+use crate::wire::replication::{ReplMessage, ReplicationPosition};
 use sim_store::keys::dump::Dump;
 use sim_store::keys::rdb::LoadError;
 use sim_store::rules::{ByRelease, Since};
@@ -71,7 +71,7 @@ impl Node {
                 }
             }
             ReplMessage::DumpPart(dump, part) => {
-                *read += dump.part(part).bytes;
+                *read += dump.part_size(part).bytes;
 
                 // A diskless load starts at once. Otherwise the whole file has to arrive first.
                 if self.loads_from_connection() {
@@ -169,7 +169,7 @@ impl Node {
         &mut self,
         ctx: &mut Ctx<'_>,
         link: LinkId,
-        position: Position,
+        position: ReplicationPosition,
         dump: Arc<Dump>,
         parts_received: Option<usize>,
     ) {
@@ -216,7 +216,7 @@ impl Node {
     }
 
     /// Marks the link as connected and starts applying the stream from position `known`.
-    pub(super) fn follow_from(&mut self, link: LinkId, known: Position) {
+    pub(super) fn follow_from(&mut self, link: LinkId, known: ReplicationPosition) {
         self.replication.master_client = self.clients.register(self.unix_now());
         self.replication.history.adopt(known);
         self.mark_upstream_connected(link, known);
@@ -228,7 +228,7 @@ impl Node {
         &mut self,
         ctx: &mut Ctx<'_>,
         link: LinkId,
-        position: Position,
+        position: ReplicationPosition,
         file: Option<&Dump>,
     ) {
         ctx.out.notice(Notice::Loaded);

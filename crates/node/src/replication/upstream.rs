@@ -4,7 +4,7 @@
 use crate::Node;
 use crate::effect::{Ctx, Effect, LinkEnd, LinkId, LinkLoss};
 use crate::persistence::loading::Unread;
-use crate::wire::replication::{Position, ReplMessage};
+use crate::wire::replication::{ReplMessage, ReplicationPosition};
 use sim_store::id::Endpoint;
 use sim_store::keys::position::ReplicationId;
 
@@ -43,7 +43,7 @@ pub enum Upstream {
         /// The Unix time of the last activity, in seconds.
         last_io: i64,
         /// The replication position that the RDB corresponds to.
-        goal: Position,
+        goal: ReplicationPosition,
         /// The size of the RDB, or `None` until the header arrives. The size is 0 for a transfer
         /// that ends with an EOF mark.
         size: Option<u64>,
@@ -58,7 +58,7 @@ pub enum Upstream {
         /// The Unix time of the last data received, in seconds.
         last_io: i64,
         /// The position up to which the stream has been applied.
-        known: Position,
+        known: ReplicationPosition,
     },
 }
 
@@ -244,7 +244,7 @@ impl Node {
     }
 
     /// Records that a full or partial resync has brought this replica to `position`.
-    pub(super) fn mark_upstream_connected(&mut self, link: LinkId, position: Position) {
+    pub(super) fn mark_upstream_connected(&mut self, link: LinkId, position: ReplicationPosition) {
         let last_io = self.unix_now();
         let replication = &mut self.replication;
         replication.upstream = Upstream::Connected { link, last_io, known: position };

@@ -243,7 +243,7 @@ impl Node {
 
     fn handle_stream_eof(&mut self, ctx: &mut Ctx<'_>) {
         notice!(self, ctx, "CLUSTER SYNCSLOTS STREAM-EOF received when waiting for STREAM-EOF");
-        if self.config.version.has(Rule::ImportsComeFromOwners) && !self.source_owns_slots() {
+        if self.config.version.has(Rule::AbortImportOnSourceFailover) && !self.source_owns_slots() {
             self.fail_migration(ctx, "Slots configuration updated");
         } else {
             self.take_over_slots(ctx);

@@ -39,7 +39,7 @@ pub(super) struct SnapshotTransfer {
 /// Returns the batch of keys that starts at index `first`, given the time needed per key.
 fn next_batch(dump: Arc<Dump>, first: usize, key_delay: Span) -> KeyBatch {
     let total_keys = dump.keys.total_len();
-    let total_bytes = dump.bytes();
+    let total_bytes = dump.file_size();
     if total_keys == 0 {
         return KeyBatch { dump, first, count: 0, bytes: total_bytes };
     }
@@ -58,7 +58,7 @@ fn next_batch(dump: Arc<Dump>, first: usize, key_delay: Span) -> KeyBatch {
 impl Node {
     /// Forks a child that sends all keys in `slots`, and returns its PID.
     pub(super) fn send_keys(&mut self, ctx: &mut Ctx<'_>, to: LinkId, slots: &SlotSet) -> u32 {
-        let dump = Arc::new(Dump::new(self.keys.only(slots)));
+        let dump = Arc::new(Dump::new(self.keys.filter_slots(slots)));
         let (pid, starts_in) = self.fork_for_slots(ctx, Arc::clone(&dump));
         self.write_keys(ctx, to, dump, 0, self.config.rdb_key_save_delay, starts_in);
         pid
@@ -75,7 +75,7 @@ impl Node {
         starts_in: Span,
     ) {
         let batch = next_batch(dump, first, key_delay(1, delay));
-        let takes = starts_in + key_delay(batch.count, delay) + dump::handling_time(batch.bytes);
+        let takes = starts_in + key_delay(batch.count, delay) + dump::transfer_time(batch.bytes);
 
         // Redis flushes each key before it sleeps. A batch of several keys is too coarse for that.
         let is_flushed = batch.count == 1
@@ -168,7 +168,7 @@ impl Node {
 
 /// Returns the commands that recreate a key, including its TTL.
 fn restore_commands(key: &[u8], entry: &StoredValue) -> Vec<Args> {
-    let deadline = entry.expires.map(|expires| expires.0.to_string());
+    let deadline = entry.expires_at.map(|expires| expires.0.to_string());
 
     if let Value::String(value) = &entry.value {
         let set = args([b"SET", key, value]);

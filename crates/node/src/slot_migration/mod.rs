@@ -34,7 +34,7 @@ use crate::slot_migration::task::{SlotTask, TaskSide, TaskState};
 use crate::slot_migration::trim::MasterTask;
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
 use crate::wire::replication::ReplMessage;
-use sim_store::keys::footprint::{Footprint, MemoryTally};
+use sim_store::keys::footprint::{Footprint, MemoryUsage};
 use sim_store::rules::Since;
 use sim_store::slot::{Slot, SlotSet};
 
@@ -465,8 +465,8 @@ impl Node {
 }
 
 impl Footprint for SlotMigrations {
-    fn tally(&self, tally: &mut MemoryTally) {
-        tally.all(self.task.iter().flat_map(|task| &task.buffer));
-        tally.all(self.jobs.iter().flat_map(|job| &job.held_back));
+    fn add_usage_to(&self, usage: &mut MemoryUsage) {
+        usage.add_all(self.task.iter().flat_map(|task| &task.buffer));
+        usage.add_all(self.jobs.iter().flat_map(|job| &job.held_back));
     }
 }

@@ -57,7 +57,7 @@ use crate::wire::link::LinkId;
 use crate::wire::packet::Epoch;
 use crate::wire::section::{Gossip, GossipSection};
 use sim_store::id::{EndpointIx, Ids, NodeId, NodeIx};
-use sim_store::rng::Stream;
+use sim_store::rng::RngStream;
 use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
 
@@ -395,8 +395,8 @@ impl Table {
 
     /// Returns a random sampler for the table. This consumes one value from `stream`.
     #[inline]
-    pub fn sampler(&self, stream: &mut Stream) -> Sampler<'_> {
-        Sampler::new(&self.hot_state, stream.burst())
+    pub fn sampler(&self, stream: &mut RngStream) -> Sampler<'_> {
+        Sampler::new(&self.hot_state, stream.derive_fast_rng())
     }
 
     /// Samples all the nodes for a gossip section in one call. Returns `None` if the table is too
@@ -404,7 +404,7 @@ impl Table {
     #[inline]
     pub(crate) fn sample_small(
         &self,
-        stream: &mut Stream,
+        stream: &mut RngStream,
         quota: Quota,
         fresh_nodes: usize,
         skipped: Option<PeerIx>,
@@ -412,13 +412,21 @@ impl Table {
         if self.capacity() > small_sample::MAX_CAPACITY {
             return None;
         }
-        Some(SmallSample::draw(&self.hot_state, stream.burst(), quota, fresh_nodes, skipped))
+        Some(SmallSample::draw(
+            &self.hot_state,
+            stream.derive_fast_rng(),
+            quota,
+            fresh_nodes,
+            skipped,
+        ))
     }
 
     /// Picks a random bucket, and returns the position in the table order of the first node at or
     /// after it.
-    pub(crate) fn random_bucket_rank(&self, stream: &mut Stream) -> usize {
-        self.order.first_from(stream.burst().bits() as usize).map_or(0, |ix| self.rank(ix))
+    pub(crate) fn random_bucket_rank(&self, stream: &mut RngStream) -> usize {
+        self.order
+            .first_from(stream.derive_fast_rng().next_u64() as usize)
+            .map_or(0, |ix| self.rank(ix))
     }
 
     /// Adds a node to a gossip section, as a compact entry if possible.
@@ -491,17 +499,17 @@ impl Table {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::rng::{Purpose, Seed};
+    use sim_store::rng::{RngPurpose, Seed};
     use std::collections::BTreeSet;
 
     pub(super) fn filled(count: u64, seed: u64) -> (Table, Ids, Vec<PeerIx>) {
         let mut ids = Ids::new();
         let mut table = Table::new(seed);
-        let mut stream = Seed(count).stream(Purpose::Identity, 0, 0);
+        let mut stream = Seed(count).stream(RngPurpose::Identity, 0, 0);
         let peers = (0..count)
             .map(|_| {
                 let node = ids.intern(NodeId::random(&mut stream));
-                table.insert(&ids, node, Flags::MASTER, Ids::NOWHERE, Millis(1))
+                table.insert(&ids, node, Flags::MASTER, Ids::EMPTY_ENDPOINT, Millis(1))
             })
             .collect();
         (table, ids, peers)
@@ -522,8 +530,8 @@ mod tests {
         table.remove(peers[2]);
         assert_eq!(table.find(node), None);
         assert_eq!(table.len(), 4);
-        let fresh = ids.intern(NodeId::random(&mut Seed(99).stream(Purpose::Identity, 0, 0)));
-        let again = table.insert(&ids, fresh, Flags::NONE, Ids::NOWHERE, Millis(2));
+        let fresh = ids.intern(NodeId::random(&mut Seed(99).stream(RngPurpose::Identity, 0, 0)));
+        let again = table.insert(&ids, fresh, Flags::NONE, Ids::EMPTY_ENDPOINT, Millis(2));
         assert_eq!(again, peers[2]);
         assert_eq!(table.find(fresh), Some(again));
     }
@@ -532,7 +540,7 @@ mod tests {
     fn a_renamed_node_keeps_its_index_3_8_4() {
         let (mut table, mut ids, peers) = filled(3, 1);
         let old = table.node(peers[1]);
-        let real = ids.intern(NodeId::random(&mut Seed(99).stream(Purpose::Identity, 0, 0)));
+        let real = ids.intern(NodeId::random(&mut Seed(99).stream(RngPurpose::Identity, 0, 0)));
         table.rename(&ids, peers[1], real);
         assert_eq!(table.find(old), None);
         assert_eq!(table.find(real), Some(peers[1]));
@@ -543,7 +551,7 @@ mod tests {
     fn a_draw_favours_nodes_alone_in_their_bucket_0_6_4() {
         let (mut table, _, peers) = filled(7, 5);
         table.remove(peers[3]);
-        let mut stream = Seed(1).stream(Purpose::Gossip, 0, 0);
+        let mut stream = Seed(1).stream(RngPurpose::Gossip, 0, 0);
         let mut lottery = table.sampler(&mut stream);
         let mut counts = [0_u32; 7];
         while counts.iter().sum::<u32>() < 30_000 {
@@ -581,7 +589,7 @@ mod tests {
             ids.intern_endpoint(sim_store::id::Endpoint { port: 7, ..Default::default() });
         copies[0].set_endpoint(peers[1], elsewhere);
         assert_eq!(copies[0].endpoint(peers[1]), elsewhere);
-        assert_eq!(copies[1].endpoint(peers[1]), Ids::NOWHERE);
+        assert_eq!(copies[1].endpoint(peers[1]), Ids::EMPTY_ENDPOINT);
         assert_eq!(copies[1].find(table.node(peers[2])), Some(peers[2]));
     }
 }

@@ -175,10 +175,10 @@ impl BucketOrder {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use sim_store::rng::{Purpose, Seed};
+    use sim_store::rng::{RngPurpose, Seed};
 
     fn ids(count: u64) -> Vec<NodeId> {
-        let mut stream = Seed(count).stream(Purpose::Identity, 0, 0);
+        let mut stream = Seed(count).stream(RngPurpose::Identity, 0, 0);
         (0..count).map(|_| NodeId::random(&mut stream)).collect()
     }
 

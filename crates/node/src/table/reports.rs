@@ -292,7 +292,7 @@ fn in_order_of_arrival(mut reports: Vec<(PeerIx, Stamp)>) -> Vec<FailReport> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::rng::{Purpose, Seed};
+    use sim_store::rng::{RngPurpose, Seed};
 
     #[test]
     fn the_matrix_behaves_like_a_list_for_each_suspect() {
@@ -314,7 +314,7 @@ mod tests {
     }
 
     fn compare_with_lists(suspects: u32, reporters: u32) -> FailureReports {
-        let mut rng = Seed(1).small_stream(Purpose::Plan, 0, 0);
+        let mut rng = Seed(1).small_stream(RngPurpose::TestCase, 0, 0);
         let mut reports = FailureReports::default();
         let mut lists = vec![Vec::<FailReport>::new(); suspects as usize];
         for _ in 0..5_000 {

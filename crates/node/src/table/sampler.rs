@@ -11,7 +11,7 @@ use crate::table::hot_state::HotState;
 use crate::table::peer_bits::{BUCKET_MAX, PeerBits};
 use crate::table::probabilities::Probability;
 use crate::wire::section::{ABSENT, CompactGossip, NEVER_SEEN};
-use sim_store::rng::{SimdRng, SmallStream};
+use sim_store::rng::{SimdRng, SmallRngStream};
 
 /// The maximum number of samples generated per batch.
 const BLOCK: usize = 64;
@@ -37,7 +37,7 @@ pub struct Sampler<'a> {
     hot_state: &'a HotState,
     peer_bits: &'a [PeerBits],
     pong_offsets: &'a [u8],
-    burst: SmallStream,
+    burst: SmallRngStream,
     /// The current batch of samples.
     drawn: [PeerIx; BLOCK],
     /// The range of the batch that has not been consumed yet.
@@ -69,7 +69,7 @@ pub(super) fn pick(peer_bits: &[PeerBits], chance: u32) -> (usize, bool) {
 
 impl<'a> Sampler<'a> {
     #[inline]
-    pub(super) fn new(hot_state: &'a HotState, burst: SmallStream) -> Sampler<'a> {
+    pub(super) fn new(hot_state: &'a HotState, burst: SmallRngStream) -> Sampler<'a> {
         let (peer_bits, pong_offsets) = hot_state.sampling_arrays();
         Sampler { hot_state, peer_bits, pong_offsets, burst, drawn: [PeerIx(0); BLOCK], left: 0..0 }
     }
@@ -115,7 +115,7 @@ impl<'a> Sampler<'a> {
         let Sampler { hot_state, peer_bits, .. } = *self;
         let mut burst = self.burst.clone();
         select(hot_state.slow(), selected, |ix| {
-            (burst.bits() as Probability) < hot_state.slow_probability(peer_bits[ix.index()])
+            (burst.next_u64() as Probability) < hot_state.slow_probability(peer_bits[ix.index()])
         });
         self.burst = burst;
     }
@@ -129,7 +129,7 @@ impl<'a> Sampler<'a> {
         let words = (wanted * 3 / 4 + 2).min(BLOCK / 2);
         let mut drawn = 0;
         for _ in 0..words {
-            let word = self.burst.bits();
+            let word = self.burst.next_u64();
             for half in [word as u32, (word >> 32) as u32] {
                 let (picked, accepted) = pick(self.peer_bits, half);
                 self.drawn[drawn % BLOCK] = PeerIx(picked as u16);
@@ -296,8 +296,8 @@ mod tests {
         Names::of((0..peers as u32).map(|at| (NodeIx(at), EndpointIx(at), Flags::MASTER)))
     }
 
-    fn burst(seed: u64) -> SmallStream {
-        sim_store::rng::Seed(seed).small_stream(sim_store::rng::Purpose::Gossip, 0, 0)
+    fn burst(seed: u64) -> SmallRngStream {
+        sim_store::rng::Seed(seed).small_stream(sim_store::rng::RngPurpose::Gossip, 0, 0)
     }
 
     /// The sampling method under test.

@@ -8,7 +8,7 @@ use crate::table::hot_state::HotState;
 use crate::table::peer_bits::ELIGIBLE;
 use crate::table::sampler::{Quota, pick};
 use crate::wire::flags::Flags;
-use sim_store::rng::SmallStream;
+use sim_store::rng::SmallRngStream;
 
 /// The largest table capacity that this sampler supports.
 pub(super) const MAX_CAPACITY: usize = u64::BITS as usize;
@@ -29,7 +29,7 @@ impl SmallSample {
     #[inline]
     pub(super) fn draw(
         hot_state: &HotState,
-        mut rng: SmallStream,
+        mut rng: SmallRngStream,
         quota: Quota,
         mut candidates: usize,
         skipped: Option<PeerIx>,
@@ -44,7 +44,7 @@ impl SmallSample {
         // The outcomes are random, so the loop uses arithmetic instead of unpredictable branches.
         loop {
             // Each random word supplies two attempts.
-            let word = rng.bits();
+            let word = rng.next_u64();
             for random in [word as u32, (word >> 32) as u32] {
                 if sample.count >= quota.wanted || sample.count >= candidates || draws_left == 0 {
                     return sample;
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
     use crate::table::Sampler;
     use proptest::prelude::*;
-    use sim_store::rng::{Purpose, Seed};
+    use sim_store::rng::{RngPurpose, Seed};
 
     /// A peer's bucket length, eligibility and flags.
     type Kind = (usize, bool, Flags);
@@ -114,7 +114,7 @@ mod tests {
         ) {
             kinds.push((1, false, Flags::MASTER | Flags::MYSELF));
             let hot_state = hot_state(&kinds);
-            let burst = Seed(seed).small_stream(Purpose::Gossip, 0, 0);
+            let burst = Seed(seed).small_stream(RngPurpose::Gossip, 0, 0);
             let mut fresh_nodes = kinds.len().saturating_sub(2);
             let wanted = (kinds.len() / 10).max(3).min(fresh_nodes);
             let quota = Quota { draws: 3 * wanted, wanted };

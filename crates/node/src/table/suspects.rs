@@ -105,7 +105,13 @@ mod tests {
         for round in 0..700 {
             if round < 150 {
                 let node = ids.intern(format!("{round:040x}").parse().unwrap());
-                table.insert(&ids, node, Flags::MASTER | Flags::PFAIL, Ids::NOWHERE, Millis(1));
+                table.insert(
+                    &ids,
+                    node,
+                    Flags::MASTER | Flags::PFAIL,
+                    Ids::EMPTY_ENDPOINT,
+                    Millis(1),
+                );
             }
             let ix = PeerIx::nth(round * 7 % 149 % table.len());
             let now = Millis(1_000 * round as i64);

@@ -8,9 +8,9 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use crate::wire::replication::{Write, command_bytes, digits, line_bytes};
-use sim_store::id::{BadNodeId, NodeId, NodeIx};
+use sim_store::id::{NodeId, NodeIx, ParseNodeIdError};
 use sim_store::keys::dump::Dump;
-use sim_store::rng::Stream;
+use sim_store::rng::RngStream;
 use sim_store::slot::SlotSet;
 
 /// The ID of a migration, which is 40 hex digits and the same on both sides.
@@ -20,7 +20,7 @@ pub struct MigrationId(pub(crate) NodeId);
 impl MigrationId {
     /// Generates the ID for a new migration.
     #[must_use]
-    pub fn random(stream: &mut Stream) -> MigrationId {
+    pub fn random(stream: &mut RngStream) -> MigrationId {
         MigrationId(NodeId::random(stream))
     }
 }
@@ -32,9 +32,9 @@ impl fmt::Display for MigrationId {
 }
 
 impl FromStr for MigrationId {
-    type Err = BadNodeId;
+    type Err = ParseNodeIdError;
 
-    fn from_str(text: &str) -> Result<MigrationId, BadNodeId> {
+    fn from_str(text: &str) -> Result<MigrationId, ParseNodeIdError> {
         text.parse().map(MigrationId)
     }
 }
@@ -177,12 +177,12 @@ impl SlotMessage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::rng::{Purpose, Seed};
+    use sim_store::rng::{RngPurpose, Seed};
     use sim_store::slot::Slot;
 
     #[test]
     fn messages_have_the_length_of_their_commands() {
-        let id = MigrationId::random(&mut Seed(1).stream(Purpose::Replication, 0, 0));
+        let id = MigrationId::random(&mut Seed(1).stream(RngPurpose::Replication, 0, 0));
         let slots = Arc::new([5, 6, 100].into_iter().filter_map(Slot::new).collect::<SlotSet>());
         let bytes = |text: &str| command_bytes(text.split(' ').map(str::len).collect::<Vec<_>>());
         let sync = SlotMessage::Sync { id, slots, to: NodeIx(0) };

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::wire::flags::Flags;
 use crate::wire::section::GossipSection;
 use sim_store::id::{EndpointIx, Ids, NodeIx};
-use sim_store::keys::footprint::{Footprint, MemoryTally};
+use sim_store::keys::footprint::{Footprint, MemoryUsage};
 use sim_store::slot::SlotSet;
 
 /// A config epoch or `currentEpoch` value.
@@ -210,7 +210,7 @@ impl PacketPool {
             Box::new(Packet {
                 kind,
                 sender,
-                endpoint: Ids::NOWHERE,
+                endpoint: Ids::EMPTY_ENDPOINT,
                 flags: Flags::NONE,
                 current_epoch: Epoch(0),
                 config_epoch: Epoch(0),
@@ -245,9 +245,9 @@ impl PacketPool {
 /// The gossip section is not counted. Like the node tables, its size depends only on the number of
 /// nodes.
 impl Footprint for Packet {
-    fn tally(&self, tally: &mut MemoryTally) {
+    fn add_usage_to(&self, usage: &mut MemoryUsage) {
         if let Body::Publish { channel, message } = &self.body {
-            tally.all([channel, message]);
+            usage.add_all([channel, message]);
         }
     }
 }
@@ -264,7 +264,7 @@ mod tests {
         assert_eq!(packet.wire_bytes(), 2_256);
         let entry = Gossip {
             node: NodeIx(1),
-            endpoint: Ids::NOWHERE,
+            endpoint: Ids::EMPTY_ENDPOINT,
             ping_sent: 0,
             pong_received: 0,
             flags: Flags::MASTER,

@@ -9,13 +9,13 @@ use std::sync::Arc;
 use crate::wire::migration::SlotMessage;
 use sim_store::id::NodeIx;
 use sim_store::keys::dump::Dump;
-use sim_store::keys::footprint::{Footprint, MemoryTally};
+use sim_store::keys::footprint::{Footprint, MemoryUsage};
 use sim_store::keys::position::ReplicationId;
 use sim_store::resp::Args;
 use sim_store::rules::version::Release;
 use sim_store::slot::Slot;
 
-pub use sim_store::keys::position::Position;
+pub use sim_store::keys::position::ReplicationPosition;
 
 /// The length of a node ID, a replication ID or an EOF mark.
 const ID_LEN: usize = 40;
@@ -40,7 +40,7 @@ pub enum ReplMessage {
     /// Both commands are in the same pipeline, so they are modelled as one message.
     CapabilitiesAndVersion(Release, Option<NodeIx>),
     /// The replica's `PSYNC`. `None` requests a full resync.
-    Psync(Option<Position>),
+    Psync(Option<ReplicationPosition>),
     /// The replica's `REPLCONF ACK`, with its offset.
     Ack(u64),
     /// `REPLCONF ACK` from a replica with an append-only file, with the fsynced offset (`FACK`).
@@ -52,7 +52,7 @@ pub enum ReplMessage {
     /// An error reply from the master, including its code but not the leading `-`.
     Refused(&'static str),
     /// The master's `+FULLRESYNC`, with the position of the RDB that follows.
-    FullResync(Position),
+    FullResync(ReplicationPosition),
     /// The master's `+CONTINUE`, with its current replication ID.
     Continue(ReplicationId),
     /// The length of the RDB that follows, in bytes.
@@ -203,7 +203,7 @@ impl ReplMessage {
             ReplMessage::Continue(_) => line_bytes("CONTINUE ".len() + ID_LEN),
             ReplMessage::DumpSize(bytes) => line_bytes(digits(*bytes)),
             ReplMessage::DumpBegins(_) => line_bytes("EOF:".len() + ID_LEN),
-            ReplMessage::DumpPart(dump, part) => dump.part(*part).bytes,
+            ReplMessage::DumpPart(dump, part) => dump.part_size(*part).bytes,
             ReplMessage::Command(command) => command.wire_bytes(),
             ReplMessage::Slots(message) => message.wire_bytes(),
         }
@@ -278,16 +278,16 @@ pub(crate) fn digits(number: u64) -> usize {
 }
 
 impl Footprint for Write {
-    fn tally(&self, tally: &mut MemoryTally) {
-        self.args.tally(tally);
+    fn add_usage_to(&self, usage: &mut MemoryUsage) {
+        self.args.add_usage_to(usage);
     }
 }
 
 impl Footprint for StreamCommand {
-    fn tally(&self, tally: &mut MemoryTally) {
+    fn add_usage_to(&self, usage: &mut MemoryUsage) {
         match self {
-            StreamCommand::Write(write) => write.tally(tally),
-            _ => tally.object(0),
+            StreamCommand::Write(write) => write.add_usage_to(usage),
+            _ => usage.add_object(0),
         }
     }
 }
@@ -295,10 +295,10 @@ impl Footprint for StreamCommand {
 /// An RDB in transit is not counted here, because it is already counted for the node that is saving
 /// or loading it.
 impl Footprint for ReplMessage {
-    fn tally(&self, tally: &mut MemoryTally) {
+    fn add_usage_to(&self, usage: &mut MemoryUsage) {
         match self {
-            ReplMessage::Command(command) => command.tally(tally),
-            _ => tally.object(0),
+            ReplMessage::Command(command) => command.add_usage_to(usage),
+            _ => usage.add_object(0),
         }
     }
 }
@@ -308,7 +308,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
     use sim_store::resp::args;
-    use sim_store::rng::{Purpose, Seed};
+    use sim_store::rng::{RngPurpose, Seed};
 
     /// Encodes a command as RESP, as a reference for the computed lengths.
     fn encoded(words: &[Vec<u8>]) -> Vec<u8> {
@@ -334,8 +334,8 @@ mod tests {
 
     #[test]
     fn the_handshake_has_the_lengths_of_its_commands() {
-        let id = ReplicationId::random(&mut Seed(1).stream(Purpose::Identity, 0, 0));
-        let known = Position { id, offset: 99 };
+        let id = ReplicationId::random(&mut Seed(1).stream(RngPurpose::Identity, 0, 0));
+        let known = ReplicationPosition { id, offset: 99 };
         for (message, words) in [
             (ReplMessage::ListeningPort(7_000), "REPLCONF listening-port 7000".to_owned()),
             (ReplMessage::Address("10.0.0.1".into()), "REPLCONF ip-address 10.0.0.1".to_owned()),

@@ -216,7 +216,7 @@ fn kind<'a>(record_event: &'a RecordEvent, plan: &'a Plan) -> RecordKind<'a> {
             pid: line.pid,
             role: line.role.letter(),
             node_clock: clock(line.wall),
-            level: line.level.mark(),
+            level: line.level.symbol(),
             text: &line.text,
         }),
         RecordEvent::Lost(lost) => RecordKind::LostWrite(workload_json::lost(lost, plan)),

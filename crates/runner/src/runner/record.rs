@@ -386,10 +386,10 @@ impl std::fmt::Display for LogLine {
     /// Formats the line as it appears in the log file (§13.1).
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let LogLine { pid, role, wall, level, text, .. } = self;
-        if *role == Role::Nobody {
+        if *role == Role::Raw {
             return f.write_str(text);
         }
         let date = sim_store::text::log::LogDate(*wall);
-        write!(f, "{pid}:{} {date} {} {text}", role.letter(), level.mark())
+        write!(f, "{pid}:{} {date} {} {text}", role.letter(), level.symbol())
     }
 }

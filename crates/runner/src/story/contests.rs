@@ -112,7 +112,7 @@ impl Contest {
         if let Act::Notice(node, Notice::Slots { first, last, from: Some(from), .. }) = *act
             && node == self.loser
             && view.node(node).id() == Some(from)
-            && self.slots.touches(first, last)
+            && self.slots.overlaps_range(first, last)
             && at > self.from
         {
             self.decided_at = Some(at);

@@ -13,7 +13,7 @@ pub struct StoryEvent {
     pub at: Time,
     /// The simulation event during which this happened.
     pub event: EventId,
-    /// The simulation event that caused this event, or [`EventId::OUTSIDE`] for an external cause.
+    /// The simulation event that caused this event, or [`EventId::EXTERNAL`] for an external cause.
     pub cause: EventId,
     /// The sender of the bus message that the node was handling, if any.
     pub heard_from: Option<NodeNo>,

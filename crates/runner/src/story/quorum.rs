@@ -34,7 +34,7 @@ impl Quorum {
 
     /// Returns true if the PFAIL flags of the node with this view count towards the quorum.
     pub(super) fn counts_flags_of(view: &NodeView) -> bool {
-        let needs_slots = view.settings().version.has(Rule::SlotOwnersReport);
+        let needs_slots = view.settings().version.has(Rule::QuorumOfSlotOwners);
         view.role() == NodeRole::Master
             && (!needs_slots || view.id().is_some_and(|id| view.owns_slots(id)))
     }

@@ -104,8 +104,8 @@ impl Recorder {
     fn record_external_event(&mut self, at: Time, act: Act) {
         self.keep(StoryEvent {
             at,
-            event: EventId::OUTSIDE,
-            cause: EventId::OUTSIDE,
+            event: EventId::EXTERNAL,
+            cause: EventId::EXTERNAL,
             heard_from: None,
             is_found: false,
             typed: None,
@@ -136,7 +136,7 @@ impl Recorder {
         } else {
             None
         };
-        let cause = EventId::OUTSIDE;
+        let cause = EventId::EXTERNAL;
         self.keep(StoryEvent {
             at,
             event,

@@ -134,7 +134,7 @@ impl<'a> ServiceMoment<'a> {
                 && self
                     .doomed
                     .iter()
-                    .any(|period| period.node == owner && period.slots.touches(first, last));
+                    .any(|period| period.node == owner && period.slots.overlaps_range(first, last));
 
             // Keep only the worst state of each shard, with the slots that are in it.
             let empty_state = || ShardState { service, is_doomed, slots: SlotSet::default() };

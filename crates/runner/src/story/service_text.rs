@@ -221,7 +221,8 @@ fn slot_times(downtime: &Downtime, ends_with_run: bool) -> String {
         let slots = if is_rest { "all others".to_owned() } else { the_slots(&group.slots) };
         let mut part = format!("{slots} for {}", duration(group.time));
         if group.lasts && ends_with_run {
-            let own = downtime.filter(|period| group.slots.touches(period.first, period.last));
+            let own =
+                downtime.filter(|period| group.slots.overlaps_range(period.first, period.last));
             part += &ongoing_note(&own, group.time);
         }
         parts.push(part);

@@ -101,7 +101,7 @@ impl Records {
         for (cause, _) in actions {
             all += 1;
             match *cause {
-                EventId::OUTSIDE => unprompted += 1,
+                EventId::EXTERNAL => unprompted += 1,
                 ref cause => {
                     assert!(is_reply(cause), "a client action should be caused by a reply")
                 }

@@ -15,7 +15,7 @@ use sim_node::config::Config;
 use sim_node::wire::packet::MessageType;
 use sim_store::id::Ids;
 use sim_store::resp::args;
-use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 use sim_store::text::log::Level;
 use sim_store::time::{Millis, Span};
 
@@ -80,7 +80,7 @@ fn kind(fault: &Fault) -> u32 {
 }
 
 /// Generates a random fault of the given kind.
-fn random_fault(kind: u32, rng: &mut SmallStream) -> Fault {
+fn random_fault(kind: u32, rng: &mut SmallRngStream) -> Fault {
     let [node, other] = [0; 2].map(|_| NodeNo(rng.below(NODES)));
     let [from, to] = [0; 2].map(|_| match rng.below(NODES + 1) {
         NODES => Site::Clients,
@@ -119,7 +119,7 @@ fn random_fault(kind: u32, rng: &mut SmallStream) -> Fault {
     }
 }
 
-fn inject_random_fault(world: &mut World, rng: &mut SmallStream) -> ClientNo {
+fn inject_random_fault(world: &mut World, rng: &mut SmallRngStream) -> ClientNo {
     // Choose recovery actions more often than failures. Otherwise, all nodes would soon be down.
     let kind = match rng.below(2) {
         0 => rng.below(KINDS),
@@ -183,7 +183,7 @@ fn run_seed(seed: u64, watched: bool) -> (u64, u64) {
     if watched {
         world.observe(Box::new(Watcher(Rc::clone(&records))));
     }
-    let mut rng = Seed(seed).small_stream(Purpose::Schedule, 0, 0);
+    let mut rng = Seed(seed).small_stream(RngPurpose::Schedule, 0, 0);
     world.run_until(world.now() + Span::secs(5)).unwrap();
     let mut clients = Vec::new();
     for _ in 0..FAULTS {
@@ -201,7 +201,7 @@ fn run_seed(seed: u64, watched: bool) -> (u64, u64) {
 
 #[test]
 fn every_kind_of_fault_is_generated() {
-    let mut rng = Seed(1).small_stream(Purpose::Schedule, 0, 0);
+    let mut rng = Seed(1).small_stream(RngPurpose::Schedule, 0, 0);
     for number in 0..KINDS {
         assert_eq!(kind(&random_fault(number, &mut rng)), number);
     }

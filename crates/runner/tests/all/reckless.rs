@@ -10,7 +10,7 @@ use sim_node::bus::nodes_conf::FileText;
 use sim_node::config::{Config, Mode};
 use sim_node::process::Disk;
 use sim_store::resp::{Reply, args};
-use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 use sim_store::time::{Millis, Span};
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -213,7 +213,7 @@ const KEYS: &[&str] = &["a", "b", "{a}b", "{a}c", "foo", "key:1", "list", "set",
 /// Generates random commands, using the command names, config options and node IDs that the servers
 /// report.
 struct Administrator {
-    rng: SmallStream,
+    rng: SmallRngStream,
     commands: Vec<String>,
     options: Vec<String>,
     ids: Vec<String>,
@@ -229,7 +229,7 @@ impl Administrator {
     }
 
     fn word(&mut self, word: &str) -> String {
-        let learned = |rng: &mut SmallStream, words: &[String]| {
+        let learned = |rng: &mut SmallRngStream, words: &[String]| {
             words.get(rng.below(words.len().max(1) as u32) as usize).cloned().unwrap_or_default()
         };
         match word {
@@ -379,7 +379,7 @@ fn run_seed(seed: u64) {
         texts(ask(&mut world, 0, &["config", "get", "*"])).into_iter().step_by(2).collect();
     let nodes = texts(ask(&mut world, 0, &["cluster", "nodes"])).concat();
     let ids = nodes.lines().filter_map(|line| Some(line.split_once(' ')?.0.to_owned())).collect();
-    let rng = Seed(seed).small_stream(Purpose::Schedule, 0, 0);
+    let rng = Seed(seed).small_stream(RngPurpose::Schedule, 0, 0);
     let mut administrator = Administrator { rng, commands, options, ids };
     assert!(administrator.commands.len() > 200 && administrator.options.len() > 50);
     assert_eq!(administrator.ids.len() as u32, NODES - 1);

@@ -75,7 +75,7 @@ fn describe(name: &str) -> String {
         return name.to_owned();
     }
 
-    let included: Vec<Version> = Version::of_each_series()
+    let included: Vec<Version> = Version::one_per_series()
         .filter(|(series, _)| Version::resolve(series).is_ok_and(|model| includes(name, &model)))
         .map(|(_, version)| version)
         .collect();

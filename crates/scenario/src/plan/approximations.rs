@@ -23,7 +23,7 @@ pub(super) fn notes(plan: &Plan, file: &ScenarioFile) -> Vec<String> {
     }
     let mut series = series_in_use(plan, file);
     let is_mixed = series.len() > 1;
-    series.retain(|release| !release.is_compared());
+    series.retain(|release| !release.has_verified_model());
     if series.is_empty() {
         return Vec::new();
     }

@@ -374,7 +374,7 @@ impl<'a, 's> Builder<'a, 's> {
         let version =
             versions::read(self.version, node.version.as_ref(), node.rules.as_ref(), self.reader);
         let mut config = self.configure(port, &node.config, version);
-        config.defects = config.defects.and(defects::read(node.defects.as_ref(), self.reader));
+        config.defects = config.defects.union(defects::read(node.defects.as_ref(), self.reader));
 
         self.check_port(&node.port, config.mode);
         if config.mode == Mode::Standalone {

@@ -98,7 +98,7 @@ pub(super) fn read(
         }
     }
 
-    if let Some((first, second)) = version.contradiction() {
+    if let Some((first, second)) = version.conflicting_rules() {
         // The error quotes the list, so it spells each rule as the list does.
         let name_of = |rule: Rule| {
             let has_alias =

@@ -23,7 +23,7 @@ use sim_runner::runner::{self, LiveLogs, Options, WorldView};
 use sim_runner::sweep::{Instruments, Measure, WriteCounts, in_parallel};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
-use sim_store::rng::{Purpose, Seed};
+use sim_store::rng::{RngPurpose, Seed};
 use sim_store::time::{Span, Time};
 
 /// A way to execute a scenario.
@@ -143,7 +143,8 @@ impl Protocol<'_> {
         if self.real == BackendKind::WallClock {
             // Gossip timestamps have a resolution of one second, and a run on the wall clock starts
             // at an arbitrary point within a second.
-            let offset = seed.stream(Purpose::Script, u64::MAX, 0).span(Span::ZERO, Span::secs(1));
+            let offset =
+                seed.stream(RngPurpose::Script, u64::MAX, 0).span(Span::ZERO, Span::secs(1));
             header.start = header.start + offset;
         } else {
             // Real servers do these things in no virtual time, whatever the plan says. If the model

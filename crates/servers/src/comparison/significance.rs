@@ -117,11 +117,11 @@ fn fraction_up_to(sample: &Distribution, micros: u64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::rng::{Purpose, Seed};
+    use sim_store::rng::{RngPurpose, Seed};
 
     fn uniform_sample(seed: u64, count: u64, low: u64, high: u64) -> Distribution {
         let draw = |number| {
-            let mut stream = Seed(seed).stream(Purpose::Script, number, 0);
+            let mut stream = Seed(seed).stream(RngPurpose::Script, number, 0);
             stream.span(Span::millis(low), Span::millis(high))
         };
         (0..count).map(draw).collect()

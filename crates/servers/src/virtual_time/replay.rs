@@ -67,8 +67,8 @@ impl<O: DerefMut<Target: Observer>> ObserverRecords<O> {
             let record = Record {
                 at: self.now,
                 wall: self.start + Span(self.now.0),
-                event: EventId::OUTSIDE,
-                cause: EventId::OUTSIDE,
+                event: EventId::EXTERNAL,
+                cause: EventId::EXTERNAL,
                 what: payload,
             };
             self.observer.record(&record, ids);

@@ -1,7 +1,7 @@
 //! BITFIELD and BITFIELD_RO.
 
-use crate::commands::bits::{SKIPS_UNCHANGED_BITS, bit, grow_to_bit, offset, set_bit};
-use crate::commands::error::integer;
+use crate::commands::bits::{SKIPS_UNCHANGED_BITS, bit, grow_to_bit, parse_bit_offset, set_bit};
+use crate::commands::error::parse_integer;
 use crate::commands::{CommandError, CommandResult, Db, EventClass, string};
 use crate::resp3::Reply;
 use crate::text::number;
@@ -29,7 +29,7 @@ impl Overflow {
             b"wrap" => Ok(Overflow::Wrap),
             b"sat" => Ok(Overflow::Saturate),
             b"fail" => Ok(Overflow::Fail),
-            _ => Err(CommandError::fixed("ERR Invalid OVERFLOW type specified")),
+            _ => Err(CommandError::from_static("ERR Invalid OVERFLOW type specified")),
         }
     }
 }
@@ -44,7 +44,7 @@ enum FieldAction {
 
 impl Bitfield {
     fn parse(encoding: &[u8], position: &[u8]) -> Result<Bitfield, CommandError> {
-        const INVALID_TYPE: CommandError = CommandError::fixed(
+        const INVALID_TYPE: CommandError = CommandError::from_static(
             "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported \
              but i64 is.",
         );
@@ -60,7 +60,7 @@ impl Bitfield {
             _ => return Err(INVALID_TYPE),
         };
 
-        Ok(Bitfield { is_signed, width, offset: offset(position, Some(width))? })
+        Ok(Bitfield { is_signed, width, offset: parse_bit_offset(position, Some(width))? })
     }
 
     fn get(self, bytes: &[u8]) -> i128 {
@@ -86,7 +86,7 @@ impl Bitfield {
     }
 
     /// Applies the overflow behaviour. Returns `None` if the number overflows in FAIL mode.
-    fn fit(self, number: i128, overflow: Overflow) -> Option<i128> {
+    fn apply_overflow(self, number: i128, overflow: Overflow) -> Option<i128> {
         let value_bits = if self.is_signed { self.width - 1 } else { self.width };
         let max = (1 << value_bits) - 1;
         let min = if self.is_signed { -max - 1 } else { 0 };
@@ -119,7 +119,7 @@ impl Bitfield {
     }
 
     /// Returns the offset of the last bit that the action writes, or `None` for GET.
-    fn last_written(self, action: FieldAction) -> Option<usize> {
+    fn last_written_bit(self, action: FieldAction) -> Option<usize> {
         match action {
             FieldAction::Get => None,
             _ => Some(self.offset + self.width as usize - 1),
@@ -135,23 +135,23 @@ fn parse(db: &Db<'_>) -> Result<Vec<(Bitfield, FieldAction)>, CommandError> {
     let mut index = 2;
     while index < db.args.len() {
         match &db.args[index + 1..] {
-            [mode, ..] if db.is(index, "overflow") => {
+            [mode, ..] if db.arg_matches(index, "overflow") => {
                 overflow = Overflow::parse(mode)?;
                 index += 2;
             }
-            [encoding, offset, ..] if db.is(index, "get") => {
+            [encoding, offset, ..] if db.arg_matches(index, "get") => {
                 let field = Bitfield::parse(encoding, offset)?;
                 actions.push((field, FieldAction::Get));
                 index += 3;
             }
-            [encoding, offset, value, ..] if db.is(index, "set") => {
+            [encoding, offset, value, ..] if db.arg_matches(index, "set") => {
                 let field = Bitfield::parse(encoding, offset)?;
-                actions.push((field, FieldAction::Set(integer(value)?, overflow)));
+                actions.push((field, FieldAction::Set(parse_integer(value)?, overflow)));
                 index += 4;
             }
-            [encoding, offset, step, ..] if db.is(index, "incrby") => {
+            [encoding, offset, step, ..] if db.arg_matches(index, "incrby") => {
                 let field = Bitfield::parse(encoding, offset)?;
-                actions.push((field, FieldAction::Increment(integer(step)?, overflow)));
+                actions.push((field, FieldAction::Increment(parse_integer(step)?, overflow)));
                 index += 4;
             }
             _ => return Err(CommandError::SYNTAX),
@@ -176,9 +176,11 @@ fn apply(bytes: &mut [u8], field: Bitfield, action: FieldAction) -> (Reply, Fiel
     let new = match action {
         FieldAction::Get => return (Reply::Int(old as i64), FieldEffect::Read),
         FieldAction::Set(number, overflow) => {
-            field.fit(field.set_operand(number, overflow), overflow)
+            field.apply_overflow(field.set_operand(number, overflow), overflow)
         }
-        FieldAction::Increment(step, overflow) => field.fit(old + i128::from(step), overflow),
+        FieldAction::Increment(step, overflow) => {
+            field.apply_overflow(old + i128::from(step), overflow)
+        }
     };
     let Some(new) = new else { return (Reply::Nil, FieldEffect::Rejected) };
     field.set(bytes, new);
@@ -193,7 +195,7 @@ fn apply(bytes: &mut [u8], field: Bitfield, action: FieldAction) -> (Reply, Fiel
 fn execute(db: &mut Db<'_>, actions: &[(Bitfield, FieldAction)]) -> CommandResult {
     let key = db.key(1);
     let last_written_bit =
-        actions.iter().filter_map(|(field, action)| field.last_written(*action)).max();
+        actions.iter().filter_map(|(field, action)| field.last_written_bit(*action)).max();
 
     // A command that only reads must not create or grow the string.
     let Some(last_written_bit) = last_written_bit else {
@@ -222,7 +224,7 @@ fn execute(db: &mut Db<'_>, actions: &[(Bitfield, FieldAction)]) -> CommandResul
         }
     }
 
-    db.edited(key, EventClass::STRING, "setbit", changes);
+    db.notify_collection_modified(key, EventClass::STRING, "setbit", changes);
     Ok(Reply::Array(replies))
 }
 
@@ -235,8 +237,8 @@ pub fn bitfield(db: &mut Db<'_>) -> CommandResult {
 /// Implements `BITFIELD_RO key [GET type offset] …`.
 pub fn bitfield_ro(db: &mut Db<'_>) -> CommandResult {
     let actions = parse(db)?;
-    if actions.iter().any(|(field, action)| field.last_written(*action).is_some()) {
-        return Err(CommandError::fixed("ERR BITFIELD_RO only supports the GET subcommand"));
+    if actions.iter().any(|(field, action)| field.last_written_bit(*action).is_some()) {
+        return Err(CommandError::from_static("ERR BITFIELD_RO only supports the GET subcommand"));
     }
     execute(db, &actions)
 }

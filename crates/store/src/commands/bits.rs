@@ -1,6 +1,6 @@
 //! Bitmap commands. Bit 0 is the most significant bit of the first byte.
 
-use crate::commands::error::{CommandResult, integer};
+use crate::commands::error::{CommandResult, parse_integer};
 use crate::commands::string::{MAX_BYTES, read, resolve_offset, write};
 use crate::commands::{CommandError, Db, EventClass};
 use crate::keys::footprint;
@@ -21,15 +21,15 @@ const HAS_SET_OPERATORS: Since = Since::redis(8, 2);
 
 /// Parses a bit offset. If `width` is given, the offset may also be written as `#n`, which means
 /// `n * width`.
-pub(super) fn offset(word: &[u8], width: Option<u32>) -> Result<usize, CommandError> {
+pub(super) fn parse_bit_offset(word: &[u8], width: Option<u32>) -> Result<usize, CommandError> {
     let (digits, unit) = match (word.strip_prefix(b"#"), width) {
         (Some(digits), Some(width)) => (digits, i64::from(width)),
         _ => (word, 1),
     };
 
-    match integer(digits).ok().and_then(|number| number.checked_mul(unit)) {
+    match parse_integer(digits).ok().and_then(|number| number.checked_mul(unit)) {
         Some(offset) if (0..MAX_BYTES * 8).contains(&offset) => Ok(offset as usize),
-        _ => Err(CommandError::fixed("ERR bit offset is not an integer or out of range")),
+        _ => Err(CommandError::from_static("ERR bit offset is not an integer or out of range")),
     }
 }
 
@@ -59,7 +59,7 @@ pub(super) fn grow_to_bit<'c>(
 
     if is_new {
         db.keys_mut().insert(key, Value::String(Vec::new()));
-        db.created(&key);
+        db.notify_created(&key);
     }
     db.keys_mut().make_raw(key);
 
@@ -74,11 +74,11 @@ pub(super) fn grow_to_bit<'c>(
 /// Implements `SETBIT key offset value`.
 pub fn setbit(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
-    let offset = offset(db.arg(2), None)?;
-    let new = match integer(db.arg(3)) {
+    let offset = parse_bit_offset(db.arg(2), None)?;
+    let new = match parse_integer(db.arg(3)) {
         Ok(0) => false,
         Ok(1) => true,
-        _ => return Err(CommandError::fixed("ERR bit is not an integer or out of range")),
+        _ => return Err(CommandError::from_static("ERR bit is not an integer or out of range")),
     };
 
     let (bytes, was_long_enough) = grow_to_bit(db, key, offset)?;
@@ -87,7 +87,7 @@ pub fn setbit(db: &mut Db<'_>) -> CommandResult {
 
     let is_changed = old != new || !was_long_enough;
     if is_changed || !SKIPS_UNCHANGED_BITS.is_in(db.release) {
-        db.modified(&key, EventClass::STRING, "setbit");
+        db.notify_modified(&key, EventClass::STRING, "setbit");
     }
     Ok(Reply::Int(i64::from(old)))
 }
@@ -95,7 +95,7 @@ pub fn setbit(db: &mut Db<'_>) -> CommandResult {
 /// Implements `GETBIT key offset`.
 pub fn getbit(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
-    let offset = offset(db.arg(2), None)?;
+    let offset = parse_bit_offset(db.arg(2), None)?;
     let is_set = read(db, key)?.is_some_and(|bytes| bit(bytes, offset));
     Ok(Reply::Int(i64::from(is_set)))
 }
@@ -121,7 +121,7 @@ impl BitRange {
             return Err(CommandError::SYNTAX);
         }
 
-        let start = words.first().map_or(Ok(0), |word| integer(word))?;
+        let start = words.first().map_or(Ok(0), |word| parse_integer(word))?;
         let parsed_unit = match words.get(2) {
             None => Ok(false),
             Some(unit) if unit.eq_ignore_ascii_case(b"byte") => Ok(false),
@@ -132,7 +132,7 @@ impl BitRange {
             return Err(error);
         }
 
-        let end = words.get(1).map(|word| integer(word)).transpose()?;
+        let end = words.get(1).map(|word| parse_integer(word)).transpose()?;
         Ok(BitRange { start, end, in_bits: parsed_unit? })
     }
 
@@ -223,10 +223,10 @@ pub fn bitpos(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let range_args = &db.args[3..];
     let release = db.release;
-    let seeks_set_bit = match db.integer(2)? {
+    let seeks_set_bit = match db.integer_arg(2)? {
         0 => false,
         1 => true,
-        _ => return Err(CommandError::fixed("ERR The bit argument must be 1 or 0.")),
+        _ => return Err(CommandError::from_static("ERR The bit argument must be 1 or 0.")),
     };
 
     // Newer releases reject an invalid range even if the key is missing.
@@ -312,7 +312,9 @@ pub fn bitop(db: &mut Db<'_>) -> CommandResult {
     let keys = &db.args[3..];
 
     if operation == BitOperation::Not && keys.len() > 1 {
-        return Err(CommandError::fixed("ERR BITOP NOT must be called with a single source key."));
+        return Err(CommandError::from_static(
+            "ERR BITOP NOT must be called with a single source key.",
+        ));
     }
     let needs_two_sources =
         matches!(operation, BitOperation::Diff | BitOperation::Diff1 | BitOperation::AndOr);

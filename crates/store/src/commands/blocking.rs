@@ -25,12 +25,12 @@ pub type BlockingResult = Result<BlockingOutcome, CommandError>;
 #[derive(Debug)]
 pub enum BlockingOutcome {
     Done(Reply),
-    Blocked(KeyWait),
+    Blocked(BlockedOnType),
 }
 
 /// The data that a blocked client waits for.
 #[derive(Debug)]
-pub enum KeyWait {
+pub enum BlockedOnType {
     List(ListPop),
     SortedSet(SortedSetPop),
     Stream(StreamReadRequest),
@@ -40,12 +40,12 @@ pub enum KeyWait {
 #[derive(Debug, Clone)]
 pub struct StreamReadRequest {
     /// The deadline, or `None` to block forever.
-    pub until: Option<Millis>,
+    pub deadline: Option<Millis>,
     pub keys: Vec<Vec<u8>>,
     /// For each stream, the ID after which to read.
-    pub after: Vec<StreamId>,
+    pub after_ids: Vec<StreamId>,
     /// The positions of the streams whose ID is `+`.
-    pub(super) latest: Box<[usize]>,
+    pub(super) last_entry_streams: Box<[usize]>,
     /// The maximum number of entries per stream.
     pub count: usize,
     /// MAXCOUNT: the maximum number of entries in total.
@@ -53,25 +53,25 @@ pub struct StreamReadRequest {
     /// MAXSIZE: the size of the reply in bytes from which no more entries are added.
     pub(super) max_size: Option<usize>,
     /// The consumer, for XREADGROUP.
-    pub group: Option<Box<GroupReader>>,
+    pub group: Option<Box<GroupConsumer>>,
 }
 
 /// A consumer in a consumer group.
 #[derive(Debug, Clone)]
-pub struct GroupReader {
+pub struct GroupConsumer {
     pub group: Vec<u8>,
     pub consumer: Vec<u8>,
     /// NOACK: entries count as acknowledged on delivery.
     pub no_ack: bool,
     /// CLAIM: the idle time after which the reader takes over pending entries.
-    pub claims_after: Option<i64>,
+    pub claim_min_idle: Option<i64>,
 }
 
 /// A request to pop from the first non-empty list in `keys`.
 #[derive(Debug, Clone)]
 pub struct ListPop {
     /// The deadline, or `None` to block forever.
-    pub until: Option<Millis>,
+    pub deadline: Option<Millis>,
     pub keys: Vec<Vec<u8>>,
     pub(super) from: ListEnd,
     /// The destination of BLMOVE and BRPOPLPUSH.
@@ -86,7 +86,7 @@ pub struct ListPop {
 #[derive(Debug, Clone)]
 pub struct SortedSetPop {
     /// The deadline, or `None` to block forever.
-    pub until: Option<Millis>,
+    pub deadline: Option<Millis>,
     pub keys: Vec<Vec<u8>>,
     pub(super) end: ScoreEnd,
     /// The COUNT of ZMPOP and BZMPOP.
@@ -95,13 +95,13 @@ pub struct SortedSetPop {
 
 /// Parses a timeout in milliseconds and returns the deadline, or `None` for a timeout of 0.
 pub fn deadline_in_millis(timeout: &[u8], now: Millis) -> Result<Option<Millis>, CommandError> {
-    let invalid = CommandError::fixed("ERR timeout is not an integer or out of range");
+    let invalid = CommandError::from_static("ERR timeout is not an integer or out of range");
     deadline(number::parse(timeout).ok_or(invalid)?, now)
 }
 
 fn deadline(millis: i64, now: Millis) -> Result<Option<Millis>, CommandError> {
     match millis {
-        ..0 => Err(CommandError::fixed("ERR timeout is negative")),
+        ..0 => Err(CommandError::from_static("ERR timeout is negative")),
         0 => Ok(None),
         _ => Ok(Some(now + Millis(millis))),
     }
@@ -114,7 +114,7 @@ fn parse_seconds(word: &[u8], release: Release) -> Option<i64> {
     let seconds = float::parse_lax(word).or_else(|| float::parse_hexadecimal(word))?;
 
     // Prefer decimal arithmetic, because a binary rounding error would add a millisecond.
-    if let Some(millis) = number::millis_of_seconds(word)
+    if let Some(millis) = number::parse_seconds_as_millis(word)
         && millis as f64 / 1_000.0 == seconds
     {
         return Some(millis);
@@ -128,11 +128,11 @@ impl Db<'_> {
     /// Parses the argument at `index` as a timeout in seconds, and returns the deadline.
     pub(super) fn deadline_in_seconds(&self, index: usize) -> Result<Option<Millis>, CommandError> {
         let millis = parse_seconds(self.arg(index), self.release)
-            .ok_or(CommandError::fixed("ERR timeout is not a float or out of range"))?;
+            .ok_or(CommandError::from_static("ERR timeout is not a float or out of range"))?;
 
         if millis.checked_add(self.now.0).is_none() {
             if CHECKS_TIMEOUT_RANGE.is_in(self.release) {
-                return Err(CommandError::fixed("ERR timeout is out of range"));
+                return Err(CommandError::from_static("ERR timeout is out of range"));
             }
             // The conversion overflows in Redis, and gives a negative number.
             return deadline(i64::MIN, self.now);
@@ -140,13 +140,13 @@ impl Db<'_> {
         deadline(millis, self.now)
     }
 
-    /// Blocks the client, or replies with `nothing` if blocking is not allowed, such as inside a
+    /// Blocks the client, or replies with `empty_reply` if blocking is not allowed, such as inside a
     /// transaction.
-    pub(super) fn block(&self, wait: KeyWait, nothing: Reply) -> BlockingOutcome {
+    pub(super) fn block(&self, wait: BlockedOnType, empty_reply: Reply) -> BlockingOutcome {
         if self.server.may_block() {
             BlockingOutcome::Blocked(wait)
         } else {
-            BlockingOutcome::Done(nothing)
+            BlockingOutcome::Done(empty_reply)
         }
     }
 
@@ -157,7 +157,7 @@ impl Db<'_> {
         numkeys_index: usize,
         parse_end: fn(&[u8]) -> Result<End, CommandError>,
     ) -> Result<(Vec<Vec<u8>>, End, usize), CommandError> {
-        let key_count = error::numkeys(self.arg(numkeys_index))?;
+        let key_count = error::parse_numkeys(self.arg(numkeys_index))?;
         let Some((keys, [end, options @ ..])) =
             self.args[numkeys_index + 1..].split_at_checked(key_count)
         else {

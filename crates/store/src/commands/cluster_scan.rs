@@ -45,7 +45,7 @@ fn parse_cursor(db: &Db<'_>) -> Option<KeyCursor> {
     let mut parts = db.arg(1).splitn(3, |&byte| byte == b'-');
     let fingerprint = parts.next()?;
     let tag = parts.next()?;
-    let position = scan::cursor(parts.next()?, db.release).ok()?;
+    let position = scan::parse_cursor(parts.next()?, db.release).ok()?;
     let hash = if fingerprint == FINGERPRINT.as_bytes() { position as u32 } else { 0 };
     Some(KeyCursor { slot: Slot::of_key(tag), hash })
 }
@@ -56,14 +56,14 @@ pub fn clusterscan(db: &mut Db<'_>, range_end: Slot) -> CommandResult {
     let options = ScanOptions::parse(&db.args[2..], ScanTarget::Cluster, db.release)?;
     let cursor = match db.arg(1) {
         b"0" => None,
-        _ => Some(parse_cursor(db).ok_or(CommandError::fixed("ERR Invalid cursor"))?),
+        _ => Some(parse_cursor(db).ok_or(CommandError::from_static("ERR Invalid cursor"))?),
     };
 
     // Both the SLOT option and the pattern can restrict the scan to a single slot.
     let pattern_slot = options.pattern_slot();
     if let Some(slot) = options.slot {
         if cursor.is_some_and(|cursor| cursor.slot != slot) {
-            return Err(CommandError::fixed("ERR Cursor slot mismatch with SLOT argument"));
+            return Err(CommandError::from_static("ERR Cursor slot mismatch with SLOT argument"));
         }
         if pattern_slot.is_some_and(|pattern_slot| pattern_slot != slot) {
             return Ok(page_reply(None, Vec::new()));
@@ -75,12 +75,12 @@ pub fn clusterscan(db: &mut Db<'_>, range_end: Slot) -> CommandResult {
 
     // A new scan starts at slot 0, which another node may own, so only return a cursor for it.
     let Some(cursor) = cursor else {
-        return Ok(page_reply(Slot::new(0).map(start_of), Vec::new()));
+        return Ok(page_reply(Slot::new(0).map(slot_start_cursor), Vec::new()));
     };
 
     let last_slot = range_end.max(cursor.slot);
     let (next_in_range, keys) = scan::scan_keys(db, &options, cursor, last_slot);
-    let next_range_start = Slot::new(last_slot.number() + 1).map(start_of);
+    let next_range_start = Slot::new(last_slot.number() + 1).map(slot_start_cursor);
     Ok(page_reply(next_in_range.or(next_range_start), keys))
 }
 
@@ -98,11 +98,11 @@ fn scan_single_slot(
         }
         Some(cursor) if cursor.slot > slot => page_reply(None, Vec::new()),
         // This node may not own the slot, so only return a cursor that leads there.
-        _ => page_reply(Some(start_of(slot)), Vec::new()),
+        _ => page_reply(Some(slot_start_cursor(slot)), Vec::new()),
     }
 }
 
-fn start_of(slot: Slot) -> KeyCursor {
+fn slot_start_cursor(slot: Slot) -> KeyCursor {
     KeyCursor { slot, hash: 0 }
 }
 

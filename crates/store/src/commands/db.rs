@@ -7,7 +7,7 @@ use crate::keys::keyspace::{Key, Keyspace, StoredValue, Value};
 use crate::keys::stream::StreamSettings;
 use crate::resp::{Args, args};
 use crate::resp3::Reply;
-use crate::rng::Stream;
+use crate::rng::RngStream;
 use crate::rules::Since;
 use crate::rules::version::Release;
 use crate::slot::{Slot, SlotSet};
@@ -69,9 +69,9 @@ pub trait DbHost {
     /// Checks that a temporary buffer or a reply fits into the memory budget.
     fn check_buffer(&mut self, bytes: u64) -> Result<(), CommandError>;
     /// Charges the calling script for the equivalent of a `bytes`-byte allocation.
-    fn note_work(&mut self, bytes: u64);
+    fn charge_work(&mut self, bytes: u64);
     /// Returns the random number generator for commands such as SPOP.
-    fn rng(&mut self) -> &mut Stream;
+    fn rng(&mut self) -> &mut RngStream;
     /// Crashes the server as a failed `serverAssert` would.
     fn fail_assertion(&mut self, condition: &'static str, location: &'static str);
 
@@ -80,7 +80,7 @@ pub trait DbHost {
     /// Returns true if a script has issued the command.
     fn is_in_script(&self) -> bool;
     /// Returns true if the client uses RESP3.
-    fn speaks_resp3(&self) -> bool;
+    fn uses_resp3(&self) -> bool;
     /// Returns true if the server is a replica.
     fn is_replica(&self) -> bool;
     /// Returns true if the command comes from the replication stream.
@@ -132,12 +132,12 @@ impl<'a> Db<'a> {
     }
 
     /// Returns true if the argument at `index` equals `keyword`, ignoring case.
-    pub(super) fn is(&self, index: usize, keyword: &str) -> bool {
+    pub(super) fn arg_matches(&self, index: usize, keyword: &str) -> bool {
         error::is_keyword(&self.args[index], keyword)
     }
 
-    pub(super) fn integer(&self, index: usize) -> Result<i64, CommandError> {
-        error::integer(self.arg(index))
+    pub(super) fn integer_arg(&self, index: usize) -> Result<i64, CommandError> {
+        error::parse_integer(self.arg(index))
     }
 
     /// Returns the error for a TTL that is out of range.
@@ -168,12 +168,12 @@ impl<'a> Db<'a> {
     }
 
     /// Returns the value of an input key of a command that `stores` its result or replies with it.
-    pub(super) fn source(&mut self, key: Key<'_>, stores: bool) -> Option<&Value> {
-        if stores { self.source_to_store(key) } else { self.read(key) }
+    pub(super) fn read_source(&mut self, key: Key<'_>, stores: bool) -> Option<&Value> {
+        if stores { self.read_source_for_store(key) } else { self.read(key) }
     }
 
     /// Returns the value of an input key of a command that stores its result.
-    pub(super) fn source_to_store(&mut self, key: Key<'_>) -> Option<&Value> {
+    pub(super) fn read_source_for_store(&mut self, key: Key<'_>) -> Option<&Value> {
         if !SOURCES_ARE_READS.is_in(self.release) {
             self.expire_if_needed(key);
             return self.keys().get(key).map(|entry| &entry.value);
@@ -205,7 +205,7 @@ impl<'a> Db<'a> {
         let keys = self.keys_mut();
         keys.insert(key, value);
         persist(keys, key);
-        self.touched(&key);
+        self.record_change(&key);
         Ok(())
     }
 
@@ -213,10 +213,10 @@ impl<'a> Db<'a> {
     /// replacement.
     fn prepare_to_set(&mut self, key: Key<'_>, new: &str) {
         self.expire_if_needed(key);
-        if self.events.any(EventClass::REPLACEMENTS) {
+        if self.events.intersects(EventClass::REPLACEMENTS) {
             match self.type_at(key) {
-                None => self.created(&key),
-                old => self.overwritten(&key, old, new),
+                None => self.notify_created(&key),
+                old => self.notify_overwritten(&key, old, new),
             }
         }
     }
@@ -228,12 +228,12 @@ impl<'a> Db<'a> {
         let new = entry.value.type_name();
         self.keys_mut().remove(key);
         self.keys_mut().insert_entry(&key, entry);
-        self.created(&key);
-        self.touched(&key);
+        self.notify_created(&key);
+        self.record_change(&key);
         for (event, key) in events {
             self.notify(EventClass::GENERIC, event, key);
         }
-        self.overwritten(&key, old, new);
+        self.notify_overwritten(&key, old, new);
     }
 
     /// Stores `value`, which has `len` elements, and replies with `len`. If the value is empty,
@@ -270,26 +270,26 @@ impl<'a> Db<'a> {
     /// Sets a key to a string value and clears its TTL.
     #[inline]
     pub(super) fn replace_string(&mut self, key: Key<'_>, string: &[u8]) {
-        if self.events.any(EventClass::REPLACEMENTS) || self.keys().expiring() > 0 {
+        if self.events.intersects(EventClass::REPLACEMENTS) || self.keys().expiring_count() > 0 {
             self.prepare_to_set(key, "string");
         }
         let keys = self.keys_mut();
         keys.insert_string(key, string);
         persist(keys, key);
-        self.touched(&key);
+        self.record_change(&key);
     }
 
     /// Stores the modified value of a string, which may be new, and keeps its TTL.
     pub(super) fn update_string(&mut self, key: Key<'_>, string: &[u8]) {
-        if self.events.any(EventClass::REPLACEMENTS) && self.type_at(key).is_none() {
-            self.created(&key);
+        if self.events.intersects(EventClass::REPLACEMENTS) && self.type_at(key).is_none() {
+            self.notify_created(&key);
         }
         self.keys_mut().insert_string(key, string);
     }
 
     /// Returns the time at which a key expires.
     pub(super) fn deadline_of(&self, key: Key<'_>) -> Option<Millis> {
-        self.keys().get(key).and_then(|entry| entry.expires)
+        self.keys().get(key).and_then(|entry| entry.expires_at)
     }
 
     /// Sets the TTL of a key and reports an `expire` event.
@@ -300,7 +300,7 @@ impl<'a> Db<'a> {
 
     /// Returns true if a key with this deadline has to be deleted at once. A replica waits for its
     /// master instead, and the target of an atomic migration for the source.
-    pub fn has_passed(&self, deadline: Millis) -> bool {
+    pub fn is_already_expired(&self, deadline: Millis) -> bool {
         deadline <= self.now && !self.server.is_replica() && !self.server.is_from_master()
     }
 
@@ -322,7 +322,7 @@ impl<'a> Db<'a> {
         } else {
             self.notify(EventClass::GENERIC, "del", &key);
         }
-        self.touched(&key);
+        self.record_change(&key);
         self.propagate_instead([b"DEL", key.bytes]);
     }
 
@@ -338,12 +338,12 @@ impl<'a> Db<'a> {
     }
 
     /// Records a single modification of a key.
-    pub(super) fn touched(&mut self, key: &[u8]) {
+    pub(super) fn record_change(&mut self, key: &[u8]) {
         self.server.touch(key, 1);
     }
 
     /// Records `changes` modifications of a key. Does nothing if `changes` is zero.
-    pub(super) fn changed(&mut self, key: &[u8], changes: usize) {
+    pub(super) fn record_changes(&mut self, key: &[u8], changes: usize) {
         if changes > 0 {
             self.server.touch(key, changes);
         }
@@ -351,14 +351,20 @@ impl<'a> Db<'a> {
 
     /// Records a single modification of a key and reports it as `event`.
     #[inline]
-    pub(super) fn modified(&mut self, key: &[u8], class: EventClass, event: &str) {
-        self.touched(key);
+    pub(super) fn notify_modified(&mut self, key: &[u8], class: EventClass, event: &str) {
+        self.record_change(key);
         self.notify(class, event, key);
     }
 
     /// Records `changes` modifications of a collection and reports them as `event`. Deletes the key
     /// if it is now empty. Does nothing if `changes` is zero.
-    pub(super) fn edited(&mut self, key: Key<'_>, class: EventClass, event: &str, changes: usize) {
+    pub(super) fn notify_collection_modified(
+        &mut self,
+        key: Key<'_>,
+        class: EventClass,
+        event: &str,
+        changes: usize,
+    ) {
         if changes > 0 {
             self.notify(class, event, &key);
             self.remove_if_empty(key);
@@ -437,7 +443,7 @@ impl<'a> Db<'a> {
 }
 
 fn persist(keys: &mut Keyspace, key: Key<'_>) {
-    if keys.expiring() > 0 {
+    if keys.expiring_count() > 0 {
         keys.set_expiry(key, None);
     }
 }

@@ -20,7 +20,7 @@ pub struct CommandError(ErrorText);
 
 #[derive(Debug, Clone)]
 enum ErrorText {
-    Fixed(&'static str),
+    Static(&'static str),
     Owned(String),
     /// Boxed to keep results small.
     NotModelled(Box<NotModelledError>),
@@ -45,51 +45,54 @@ pub type CommandResult = Result<Reply, CommandError>;
 
 impl CommandError {
     /// Unknown or conflicting options.
-    pub const SYNTAX: CommandError = CommandError::fixed("ERR syntax error");
+    pub const SYNTAX: CommandError = CommandError::from_static("ERR syntax error");
     /// An argument is not a 64-bit integer.
     pub const NOT_AN_INTEGER: CommandError =
-        CommandError::fixed("ERR value is not an integer or out of range");
+        CommandError::from_static("ERR value is not an integer or out of range");
     /// An argument is not a 32-bit integer.
-    pub const NOT_AN_INT: CommandError = CommandError::fixed(
+    pub const NOT_AN_INT32: CommandError = CommandError::from_static(
         "ERR value is out of range, value must between -2147483648 and 2147483647",
     );
     /// An argument that may be negated is the smallest 64-bit integer.
-    pub const NOT_NEGATABLE: CommandError = CommandError::fixed(
+    pub const NOT_NEGATABLE: CommandError = CommandError::from_static(
         "ERR value is out of range, value must between -9223372036854775807 and \
          9223372036854775807",
     );
     /// An argument is not a floating-point number.
-    pub const NOT_A_FLOAT: CommandError = CommandError::fixed("ERR value is not a valid float");
+    pub const NOT_A_FLOAT: CommandError =
+        CommandError::from_static("ERR value is not a valid float");
     /// The error for a negative count.
     pub const NOT_POSITIVE: CommandError =
-        CommandError::fixed("ERR value is out of range, must be positive");
+        CommandError::from_static("ERR value is out of range, must be positive");
     /// The key holds another data type.
-    pub const WRONG_TYPE: CommandError =
-        CommandError::fixed("WRONGTYPE Operation against a key holding the wrong kind of value");
-    pub const NO_SUCH_KEY: CommandError = CommandError::fixed("ERR no such key");
+    pub const WRONG_TYPE: CommandError = CommandError::from_static(
+        "WRONGTYPE Operation against a key holding the wrong kind of value",
+    );
+    pub const NO_SUCH_KEY: CommandError = CommandError::from_static("ERR no such key");
     /// Source and destination are the same key.
     pub const SAME_OBJECT: CommandError =
-        CommandError::fixed("ERR source and destination objects are the same");
+        CommandError::from_static("ERR source and destination objects are the same");
 
     /// The command needs cluster mode.
     pub const NO_CLUSTER: CommandError =
-        CommandError::fixed("ERR This instance has cluster support disabled");
+        CommandError::from_static("ERR This instance has cluster support disabled");
     /// Fewer replicas are connected than `min-replicas-to-write` requires.
     pub const NO_REPLICAS: CommandError =
-        CommandError::fixed("NOREPLICAS Not enough good replicas to write.");
+        CommandError::from_static("NOREPLICAS Not enough good replicas to write.");
     /// The user name or the password is wrong.
-    pub const BAD_PASSWORD: CommandError = CommandError::fixed(BAD_PASSWORD);
-    pub const NOT_AUTHENTICATED: CommandError = CommandError::fixed(NOT_AUTHENTICATED);
-    pub const NO_SUCH_DATABASE: CommandError = CommandError::fixed("ERR DB index is out of range");
+    pub const BAD_PASSWORD: CommandError = CommandError::from_static(BAD_PASSWORD);
+    pub const NOT_AUTHENTICATED: CommandError = CommandError::from_static(NOT_AUTHENTICATED);
+    pub const NO_SUCH_DATABASE: CommandError =
+        CommandError::from_static("ERR DB index is out of range");
 
     /// Creates an error from a constant message that includes the error code.
-    pub const fn fixed(text: &'static str) -> CommandError {
-        CommandError(ErrorText::Fixed(text))
+    pub const fn from_static(text: &'static str) -> CommandError {
+        CommandError(ErrorText::Static(text))
     }
 
     /// Creates an error from a message that includes the error code. Line breaks are replaced with
     /// spaces because an error reply is a single line.
-    pub fn coded(text: impl fmt::Display) -> CommandError {
+    pub fn with_code(text: impl fmt::Display) -> CommandError {
         let mut text = text.to_string();
         if text.bytes().any(|byte| matches!(byte, b'\r' | b'\n')) {
             text = text.replace(['\r', '\n'], " ");
@@ -99,7 +102,7 @@ impl CommandError {
 
     /// Creates an error with the code `ERR`.
     pub fn err(text: impl fmt::Display) -> CommandError {
-        CommandError::coded(format_args!("ERR {text}"))
+        CommandError::with_code(format_args!("ERR {text}"))
     }
 
     /// Returns the error for a command, option or setting that the real server has and the
@@ -123,17 +126,17 @@ impl CommandError {
     pub fn unmodelled_feature(&self) -> Option<&str> {
         match &self.0 {
             ErrorText::NotModelled(error) => Some(&error.feature),
-            ErrorText::Fixed(_) | ErrorText::Owned(_) => None,
+            ErrorText::Static(_) | ErrorText::Owned(_) => None,
         }
     }
 
     /// Returns the error for a wrong number of arguments.
-    pub fn arity(command: &str) -> CommandError {
+    pub fn wrong_arity(command: &str) -> CommandError {
         CommandError::err(format_args!("wrong number of arguments for '{command}' command"))
     }
 
     /// Returns Redis 6.2's error for an unknown subcommand or a wrong number of arguments (§9.0.1).
-    pub fn subcommand(args: &[Vec<u8>]) -> CommandError {
+    pub fn unknown_subcommand(args: &[Vec<u8>]) -> CommandError {
         CommandError::err(format_args!(
             "Unknown subcommand or wrong number of arguments for '{}'. Try {} HELP.",
             text(&args[1]),
@@ -144,7 +147,7 @@ impl CommandError {
     /// Returns the text, including the code.
     pub fn as_str(&self) -> &str {
         match &self.0 {
-            ErrorText::Fixed(text) => text,
+            ErrorText::Static(text) => text,
             ErrorText::Owned(text) => text,
             ErrorText::NotModelled(error) => &error.text,
         }
@@ -180,14 +183,14 @@ pub fn keyword(argument: &[u8]) -> String {
 }
 
 /// Parses a database index.
-pub fn database(argument: &[u8]) -> Result<i32, CommandError> {
-    i32::try_from(integer(argument)?).map_err(|_| CommandError::NOT_AN_INT)
+pub fn parse_database(argument: &[u8]) -> Result<i32, CommandError> {
+    i32::try_from(parse_integer(argument)?).map_err(|_| CommandError::NOT_AN_INT32)
 }
 
 /// Parses a `numkeys` argument.
-pub(super) fn numkeys(argument: &[u8]) -> Result<usize, CommandError> {
+pub(super) fn parse_numkeys(argument: &[u8]) -> Result<usize, CommandError> {
     positive_count(argument)
-        .map_err(|_| CommandError::fixed("ERR numkeys should be greater than 0"))
+        .map_err(|_| CommandError::from_static("ERR numkeys should be greater than 0"))
 }
 
 /// Parses the LIMIT of a command such as SINTERCARD, where 0 means no limit.
@@ -195,7 +198,7 @@ pub(super) fn cardinality_limit(argument: &[u8]) -> Result<usize, CommandError> 
     match count(argument) {
         Ok(0) => Ok(usize::MAX),
         Ok(limit) => Ok(limit),
-        Err(_) => Err(CommandError::fixed("ERR LIMIT can't be negative")),
+        Err(_) => Err(CommandError::from_static("ERR LIMIT can't be negative")),
     }
 }
 
@@ -207,11 +210,11 @@ pub fn count(argument: &[u8]) -> Result<usize, CommandError> {
 
 /// Parses the COUNT of a command that pops or moves several elements.
 pub(super) fn positive_count(argument: &[u8]) -> Result<usize, CommandError> {
-    let invalid = CommandError::fixed("ERR count should be greater than 0");
+    let invalid = CommandError::from_static("ERR count should be greater than 0");
     count(argument).ok().filter(|&count| count > 0).ok_or(invalid)
 }
 
 /// Parses an integer (§9.0.5).
-pub fn integer(argument: &[u8]) -> Result<i64, CommandError> {
+pub fn parse_integer(argument: &[u8]) -> Result<i64, CommandError> {
     number::parse(argument).ok_or(CommandError::NOT_AN_INTEGER)
 }

@@ -18,7 +18,7 @@ const HAS_ARRAYS: Since = Since::redis(8, 8);
 const HAS_SUBKEYS: Since = Since::redis(8, 8);
 
 /// The letter of each flag, in the order in which CONFIG GET shows them. The index is the bit.
-const LETTERS: [(char, Since); 21] = [
+const FLAG_LETTERS: [(char, Since); 21] = [
     ('g', ALWAYS),
     ('$', ALWAYS),
     ('l', ALWAYS),
@@ -75,7 +75,7 @@ impl EventClass {
 
     const fn of(letter: char) -> EventClass {
         let mut bit = 0;
-        while LETTERS[bit].0 != letter {
+        while FLAG_LETTERS[bit].0 != letter {
             bit += 1;
         }
         EventClass(1 << bit)
@@ -83,7 +83,8 @@ impl EventClass {
 
     /// Returns the letter and the bit of each flag that `release` has.
     fn flags(release: Release) -> impl Iterator<Item = (char, u32)> {
-        let known = LETTERS.iter().zip(0..).filter(move |((_, since), _)| since.is_in(release));
+        let known =
+            FLAG_LETTERS.iter().zip(0..).filter(move |((_, since), _)| since.is_in(release));
         known.map(|((letter, _), bit)| (*letter, 1 << bit))
     }
 
@@ -110,7 +111,7 @@ impl EventClass {
     /// Formats the flags as CONFIG GET does. Real servers omit `n`, `o` and `c` after `A`, although
     /// `A` does not include them.
     #[must_use]
-    pub fn letters(self, release: Release) -> String {
+    pub fn to_flag_string(self, release: Release) -> String {
         let mut letters = String::new();
         let mut remaining = self.0;
 
@@ -131,7 +132,7 @@ impl EventClass {
     /// Returns true if any of the flags in `other` is set.
     #[must_use]
     #[inline]
-    pub const fn any(self, other: EventClass) -> bool {
+    pub const fn intersects(self, other: EventClass) -> bool {
         self.0 & other.0 != 0
     }
 }
@@ -140,7 +141,7 @@ impl Db<'_> {
     /// Publishes a keyspace notification if its class is enabled.
     #[inline]
     pub fn notify(&mut self, class: EventClass, event: &str, key: &[u8]) {
-        if self.events.any(class) {
+        if self.events.intersects(class) {
             self.server.notify(class, event, key, &[]);
         }
     }
@@ -153,7 +154,7 @@ impl Db<'_> {
         key: &[u8],
         fields: impl IntoIterator<Item = &'f Vec<u8>>,
     ) {
-        if self.events.any(EventClass::HASH) {
+        if self.events.intersects(EventClass::HASH) {
             let fields: Vec<&[u8]> = fields.into_iter().map(Vec::as_slice).collect();
             self.server.notify(EventClass::HASH, event, key, &fields);
         }
@@ -161,7 +162,7 @@ impl Db<'_> {
 
     /// Reports that a key was added to the keyspace.
     #[inline]
-    pub fn created(&mut self, key: &[u8]) {
+    pub fn notify_created(&mut self, key: &[u8]) {
         self.notify(EventClass::NEW, "new", key);
     }
 
@@ -171,7 +172,7 @@ impl Db<'_> {
     }
 
     /// Reports that a value of type `new` replaced a value of type `old`, if there was one.
-    pub(super) fn overwritten(&mut self, key: &[u8], old: Option<&str>, new: &str) {
+    pub(super) fn notify_overwritten(&mut self, key: &[u8], old: Option<&str>, new: &str) {
         let Some(old) = old else { return };
         self.notify(EventClass::OVERWRITTEN, "overwritten", key);
         if old != new {
@@ -198,7 +199,7 @@ mod tests {
             (new, "AKEmnoc", Some("AKEm")),
             (new, "STIVKEmnocadtg", Some("gtdanocKEmSTIV")),
         ] {
-            let found = EventClass::parse(text, release).map(|flags| flags.letters(release));
+            let found = EventClass::parse(text, release).map(|flags| flags.to_flag_string(release));
             assert_eq!(found.as_deref(), shown, "{text}");
         }
     }

@@ -4,21 +4,22 @@ use crate::commands::{CommandError, CommandResult, Db, EventClass, hash, hash_ex
 use crate::keys::keyspace::Value;
 use crate::resp3::Reply;
 use crate::rules::Since;
-use crate::text::long_double::{LongDouble, LongDoubleText};
+use crate::text::long_double::{LongDouble, ParsedLongDouble};
 use crate::time::Millis;
 
 /// These releases replicate HINCRBYFLOAT as HSETEX with KEEPTTL, even if the field has no TTL. A
 /// replica without HSETEX skips the write.
 const PROPAGATES_KEEPTTL: Since = Since::redis(8, 0);
 
-const NOT_FINITE: CommandError = CommandError::fixed("ERR increment would produce NaN or Infinity");
+const NOT_FINITE: CommandError =
+    CommandError::from_static("ERR increment would produce NaN or Infinity");
 
 /// Adds two long doubles and formats the result. Fails if an operand or the sum is infinite.
-fn sum(before: LongDoubleText, step: LongDoubleText) -> Result<String, CommandError> {
-    let (LongDoubleText::Finite(before), LongDoubleText::Finite(step)) = (before, step) else {
+fn sum(before: ParsedLongDouble, step: ParsedLongDouble) -> Result<String, CommandError> {
+    let (ParsedLongDouble::Finite(before), ParsedLongDouble::Finite(step)) = (before, step) else {
         return Err(NOT_FINITE);
     };
-    before.plus(step).map(LongDouble::print).ok_or(NOT_FINITE)
+    before.checked_add(step).map(LongDouble::format).ok_or(NOT_FINITE)
 }
 
 /// Implements `INCRBYFLOAT key increment`.
@@ -34,7 +35,7 @@ pub fn incrbyfloat(db: &mut Db<'_>) -> CommandResult {
 
     let after = sum(before, step)?;
     db.update_string(key, after.as_bytes());
-    db.modified(&key, EventClass::STRING, "incrbyfloat");
+    db.notify_modified(&key, EventClass::STRING, "incrbyfloat");
     // Propagate as SET so that differences in float precision cannot make replicas diverge.
     db.propagate_instead([b"SET", key.bytes, after.as_bytes(), b"KEEPTTL"]);
     Ok(Reply::bulk(after))
@@ -45,13 +46,13 @@ pub fn hincrbyfloat(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let field = db.arg(2);
     let step = LongDouble::parse(db.arg(3)).ok_or(CommandError::NOT_A_FLOAT)?;
-    if step == LongDoubleText::Infinite {
-        return Err(CommandError::fixed("ERR value is NaN or Infinity"));
+    if step == ParsedLongDouble::Infinite {
+        return Err(CommandError::from_static("ERR value is NaN or Infinity"));
     }
 
     let stored = hash::write(db, key)?.and_then(|hash| hash.fields.get(field));
     let before = LongDouble::parse(stored.map_or(b"0", Vec::as_slice))
-        .ok_or(CommandError::fixed("ERR hash value is not a float"))?;
+        .ok_or(CommandError::from_static("ERR hash value is not a float"))?;
     let after = sum(before, step)?;
     hash::replace(db, key, field, after.clone())?;
     db.notify_fields("hincrbyfloat", &key, &db.args[2..3]);

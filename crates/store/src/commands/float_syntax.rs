@@ -19,12 +19,12 @@ const OUT_OF_RANGE: u8 = 8;
 const C_STRING: u8 = 16;
 const STRTOD: u8 = HEXADECIMAL | LEADING_SPACE | EMPTY;
 
-const NUMBERS: ByRelease<u8> = ByRelease(HEXADECIMAL, &[(Since::valkey(9, 1), 0)]);
-const BOUNDS: ByRelease<u8> = ByRelease(
+const NUMBER_SYNTAX: ByRelease<u8> = ByRelease(HEXADECIMAL, &[(Since::valkey(9, 1), 0)]);
+const BOUND_SYNTAX: ByRelease<u8> = ByRelease(
     STRTOD,
     &[(Since::redis(8, 0), EMPTY), (Since::redis(8, 8), STRTOD), (Since::valkey(9, 1), EMPTY)],
 );
-const SORT_WEIGHTS: ByRelease<u8> = ByRelease(
+const SORT_WEIGHT_SYNTAX: ByRelease<u8> = ByRelease(
     STRTOD | C_STRING,
     &[
         (Since::redis(8, 0), EMPTY | OUT_OF_RANGE | C_STRING),
@@ -36,17 +36,17 @@ const SORT_WEIGHTS: ByRelease<u8> = ByRelease(
 impl FloatSyntax {
     /// The syntax of scores, weights, coordinates and distances.
     pub(super) fn number(release: Release) -> FloatSyntax {
-        FloatSyntax(NUMBERS.get(release))
+        FloatSyntax(NUMBER_SYNTAX.get(release))
     }
 
     /// The syntax of the bounds of a score range.
     pub(super) fn bound(release: Release) -> FloatSyntax {
-        FloatSyntax(BOUNDS.get(release) | OUT_OF_RANGE)
+        FloatSyntax(BOUND_SYNTAX.get(release) | OUT_OF_RANGE)
     }
 
     /// The syntax of the values that SORT compares.
     pub(super) fn sort_weight(release: Release) -> FloatSyntax {
-        FloatSyntax(SORT_WEIGHTS.get(release))
+        FloatSyntax(SORT_WEIGHT_SYNTAX.get(release))
     }
 
     fn allows(self, spelling: u8) -> bool {

@@ -56,7 +56,7 @@ pub(super) fn remove_fields<'f>(hash: &mut Hash, fields: &'f [Vec<u8>]) -> Vec<&
 
 fn put_all(db: &mut Db<'_>) -> Result<usize, CommandError> {
     if !db.args.len().is_multiple_of(2) {
-        return Err(CommandError::arity(db.name));
+        return Err(CommandError::wrong_arity(db.name));
     }
     let key = db.key(1);
     let pairs = &db.args[2..];
@@ -128,7 +128,7 @@ pub fn hdel(db: &mut Db<'_>) -> CommandResult {
         db.remove(key);
         db.notify(EventClass::GENERIC, "del", &key);
     }
-    db.changed(&key, count);
+    db.record_changes(&key, count);
     Ok(Reply::Int(count as i64))
 }
 
@@ -178,16 +178,15 @@ pub fn hgetall(db: &mut Db<'_>) -> CommandResult {
 pub fn hincrby(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let field = db.arg(2);
-    let step = db.integer(3)?;
+    let step = db.integer_arg(3)?;
     let before = match write(db, key)?.and_then(|hash| hash.fields.get(field)) {
         None => 0,
-        Some(value) => {
-            number::parse(value).ok_or(CommandError::fixed("ERR hash value is not an integer"))?
-        }
+        Some(value) => number::parse(value)
+            .ok_or(CommandError::from_static("ERR hash value is not an integer"))?,
     };
     let after = before
         .checked_add(step)
-        .ok_or(CommandError::fixed("ERR increment or decrement would overflow"))?;
+        .ok_or(CommandError::from_static("ERR increment or decrement would overflow"))?;
     let deadline = replace(db, key, field, after.to_string())?;
     db.notify_fields("hincrby", &key, &db.args[2..3]);
 

@@ -2,17 +2,17 @@
 
 use crate::commands::string::{read, write};
 use crate::commands::{CommandError, CommandResult, Db, EventClass};
-use crate::keys::hyperloglog::{BadHyperLogLog, HyperLogLog};
+use crate::keys::hyperloglog::{HyperLogLog, HyperLogLogError};
 use crate::keys::keyspace::Value;
 use crate::resp3::Reply;
 
 fn parse(bytes: &[u8]) -> Result<HyperLogLog, CommandError> {
     HyperLogLog::parse(bytes).map_err(|bad| match bad {
-        BadHyperLogLog::Other => {
-            CommandError::fixed("WRONGTYPE Key is not a valid HyperLogLog string value.")
+        HyperLogLogError::InvalidHeader => {
+            CommandError::from_static("WRONGTYPE Key is not a valid HyperLogLog string value.")
         }
-        BadHyperLogLog::Corrupted => {
-            CommandError::fixed("INVALIDOBJ Corrupted HLL object detected")
+        HyperLogLogError::Corrupted => {
+            CommandError::from_static("INVALIDOBJ Corrupted HLL object detected")
         }
     })
 }
@@ -57,7 +57,7 @@ pub fn pfcount(db: &mut Db<'_>) -> CommandResult {
 
     let mut sketches = Vec::new();
     for key in keys {
-        match db.source(key.into(), caches_result) {
+        match db.read_source(key.into(), caches_result) {
             None => {}
             Some(Value::String(bytes)) => sketches.push(parse(bytes)?),
             Some(_) => return Err(CommandError::WRONG_TYPE),
@@ -79,7 +79,7 @@ pub fn pfcount(db: &mut Db<'_>) -> CommandResult {
         let key = db.key(1);
         db.keys_mut().insert_string(key, &sketch.write());
         db.keys_mut().make_raw(key);
-        db.touched(&key);
+        db.record_change(&key);
     }
     Ok(Reply::Int(count as i64))
 }
@@ -110,6 +110,6 @@ pub fn pfmerge(db: &mut Db<'_>) -> CommandResult {
     db.update_string(target, &merged.write());
     db.keys_mut().make_raw(target);
     // Redis has no separate keyspace event for PFMERGE.
-    db.modified(&target, EventClass::STRING, "pfadd");
+    db.notify_modified(&target, EventClass::STRING, "pfadd");
     Ok(Reply::ok())
 }

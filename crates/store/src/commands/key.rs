@@ -38,7 +38,7 @@ pub fn keys(db: &mut Db<'_>) -> CommandResult {
 
     let matching = db.keys().iter().filter(|(key, entry)| {
         glob::matches(pattern, key)
-            && entry.expires.is_none_or(|expires| now <= expires)
+            && entry.expires_at.is_none_or(|expires| now <= expires)
             && (hidden.is_empty() || !hidden.contains(Slot::of_key(key)))
     });
     Ok(Reply::Array(matching.map(|(key, _)| Reply::bulk(key)).collect()))
@@ -136,12 +136,12 @@ impl ExpireOptions {
         }
 
         if options.if_no_ttl && (options.if_has_ttl || options.if_later || options.if_earlier) {
-            return Err(CommandError::fixed(
+            return Err(CommandError::from_static(
                 "ERR NX and XX, GT or LT options at the same time are not compatible",
             ));
         }
         if options.if_later && options.if_earlier {
-            return Err(CommandError::fixed(
+            return Err(CommandError::from_static(
                 "ERR GT and LT options at the same time are not compatible",
             ));
         }
@@ -161,18 +161,19 @@ impl ExpireOptions {
 pub fn expire(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
     let key = db.key(1);
     let options = ExpireOptions::parse(&db.args[3..])?;
-    let deadline = unit.deadline(db.integer(2)?, db.now).ok_or_else(|| db.invalid_expire_time())?;
+    let deadline =
+        unit.deadline(db.integer_arg(2)?, db.now).ok_or_else(|| db.invalid_expire_time())?;
 
     if !db.exists(key) || !options.allow(db.deadline_of(key), deadline) {
         return Ok(Reply::Int(0));
     }
-    if db.has_passed(deadline) {
+    if db.is_already_expired(deadline) {
         db.expire_now(key);
         return Ok(Reply::Int(1));
     }
 
     db.expire_at(key, deadline);
-    db.touched(&key);
+    db.record_change(&key);
     if PROPAGATES_ABSOLUTE_TTL.is_in(db.release) {
         // The conditions are kept, so a replica that lacks them skips the command.
         let command = args([b"PEXPIREAT", key.bytes, deadline.to_string().as_bytes()]);
@@ -188,7 +189,7 @@ pub fn ttl(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
     if db.read(key).is_none() {
         return Ok(Reply::Int(-2));
     }
-    let millis = match db.keys().get(key).and_then(|entry| entry.expires) {
+    let millis = match db.keys().get(key).and_then(|entry| entry.expires_at) {
         None => -1,
         Some(deadline) if unit.is_absolute => deadline.0,
         Some(deadline) => (deadline - db.now).0.max(0),
@@ -209,7 +210,7 @@ pub fn persist(db: &mut Db<'_>) -> CommandResult {
 
     let had_ttl = db.keys_mut().set_expiry(key, None).is_some();
     if had_ttl {
-        db.modified(key, EventClass::GENERIC, "persist");
+        db.notify_modified(key, EventClass::GENERIC, "persist");
     }
     Ok(Reply::Int(i64::from(had_ttl)))
 }
@@ -263,7 +264,7 @@ impl KeyCopyOptions {
                 options.replace = true;
             } else if error::is_keyword(word, "db") {
                 let number = words.next().ok_or(CommandError::SYNTAX)?;
-                options.target_db = db.server.check_database(error::database(number)?)?;
+                options.target_db = db.server.check_database(error::parse_database(number)?)?;
             } else {
                 return Err(CommandError::SYNTAX);
             }
@@ -280,14 +281,14 @@ pub fn copy(db: &mut Db<'_>) -> CommandResult {
     let KeyCopyOptions { target_db, replace } = KeyCopyOptions::parse(db)?;
 
     if target_db != 0 && db.server.is_sharded() && !CLUSTER_HAS_DATABASES.is_in(db.release) {
-        return Err(CommandError::fixed(
+        return Err(CommandError::from_static(
             "ERR Copying to another database is not allowed in cluster mode",
         ));
     }
     if source == target && source_db == target_db {
         return Err(CommandError::SAME_OBJECT);
     }
-    if db.source_to_store(source.into()).is_none() {
+    if db.read_source_for_store(source.into()).is_none() {
         return Ok(Reply::Int(0));
     }
 
@@ -309,11 +310,11 @@ pub fn copy(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `OBJECT ENCODING|FREQ|IDLETIME|REFCOUNT key`.
 pub fn object(db: &mut Db<'_>) -> CommandResult {
-    if db.args.len() == 2 && db.is(1, "help") {
+    if db.args.len() == 2 && db.arg_matches(1, "help") {
         return Ok(db.server.help());
     }
     let known = ["encoding", "freq", "idletime", "refcount"];
-    if db.args.len() != 3 || !known.iter().any(|name| db.is(1, name)) {
+    if db.args.len() != 3 || !known.iter().any(|name| db.arg_matches(1, name)) {
         return Err(db.server.unknown_subcommand());
     }
 
@@ -326,26 +327,26 @@ pub fn object(db: &mut Db<'_>) -> CommandResult {
     let Some(entry) = db.keys().get(key) else { return Ok(Reply::Nil) };
 
     match error::keyword(db.arg(1)).as_str() {
-        "encoding" => Ok(Reply::bulk(entry.encoding_in(db.release))),
+        "encoding" => Ok(Reply::bulk(entry.encoding_for_release(db.release))),
         "freq" if db.server.has_lfu_policy() => Err(CommandError::not_modelled("object freq")),
-        "freq" => Err(CommandError::fixed(
+        "freq" => Err(CommandError::from_static(
             "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please \
              note that when switching between policies at runtime LRU and LFU data will take \
              some time to adjust.",
         )),
         "idletime" => Err(CommandError::not_modelled("object idletime")),
         // Only REFCOUNT is left.
-        _ => Ok(Reply::Int(references(entry))),
+        _ => Ok(Reply::Int(refcount(entry))),
     }
 }
 
 /// Returns the OBJECT REFCOUNT of a value. Small integers are shared objects, which report
 /// `i32::MAX`.
-pub fn references(entry: &StoredValue) -> i64 {
-    const SHARED: std::ops::Range<i64> = 0..10_000;
+pub fn refcount(entry: &StoredValue) -> i64 {
+    const SHARED_INTEGERS: std::ops::Range<i64> = 0..10_000;
     let Value::String(bytes) = &entry.value else { return 1 };
     match crate::text::number::parse(bytes) {
-        Some(number) if !entry.raw && SHARED.contains(&number) => i64::from(i32::MAX),
+        Some(number) if !entry.is_raw && SHARED_INTEGERS.contains(&number) => i64::from(i32::MAX),
         _ => 1,
     }
 }

@@ -30,7 +30,7 @@ impl LcsOptions {
             b"idx" => self.with_indexes = true,
             b"withmatchlen" => self.with_lengths = true,
             b"minmatchlen" if index + 1 < db.args.len() => {
-                self.min_match_len = db.integer(index + 1)?.max(0);
+                self.min_match_len = db.integer_arg(index + 1)?.max(0);
                 return Ok(2);
             }
             _ => return Err(CommandError::SYNTAX),
@@ -41,7 +41,7 @@ impl LcsOptions {
     /// Computes the LCS of two strings, and replies with its text, its length or its positions.
     fn execute(self, db: &mut Db<'_>, first: &[u8], second: &[u8]) -> CommandResult {
         if self.only_length && self.with_indexes {
-            return Err(CommandError::fixed(
+            return Err(CommandError::from_static(
                 "ERR If you want both the length and indexes, please just use IDX.",
             ));
         }
@@ -94,13 +94,13 @@ fn charge_for_table(db: &mut Db<'_>, first: &[u8], second: &[u8]) -> Result<(), 
     let cells = (first.len() as u64 + 1).saturating_mul(second.len() as u64 + 1);
     let bytes = cells.saturating_mul(size_of::<u32>() as u64);
     if bytes > MAX_BYTES as u64 {
-        return Err(CommandError::fixed(
+        return Err(CommandError::from_static(
             "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len",
         ));
     }
 
     db.server.check_buffer(bytes)?;
-    db.server.note_work(cells * WORK_PER_CELL);
+    db.server.charge_work(cells * WORK_PER_CELL);
     Ok(())
 }
 
@@ -160,7 +160,9 @@ fn read_string(db: &mut Db<'_>, index: usize) -> Result<Vec<u8>, CommandError> {
     match db.read(db.arg(index)) {
         None => Ok(Vec::new()),
         Some(Value::String(bytes)) => Ok(bytes.clone()),
-        Some(_) => Err(CommandError::fixed("ERR The specified keys must contain string values")),
+        Some(_) => {
+            Err(CommandError::from_static("ERR The specified keys must contain string values"))
+        }
     }
 }
 
@@ -182,7 +184,7 @@ pub fn lcs(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements STRALGO LCS, which Redis 7 replaced with LCS.
 pub fn stralgo(db: &mut Db<'_>) -> CommandResult {
-    if !db.is(1, "lcs") {
+    if !db.arg_matches(1, "lcs") {
         return Err(CommandError::SYNTAX);
     }
 
@@ -190,11 +192,11 @@ pub fn stralgo(db: &mut Db<'_>) -> CommandResult {
     let mut inputs = None;
     let mut index = 2;
     while index < db.args.len() {
-        let is_keys = db.is(index, "keys");
+        let is_keys = db.arg_matches(index, "keys");
         let has_two_values = index + 2 < db.args.len();
-        if (is_keys || db.is(index, "strings")) && has_two_values {
+        if (is_keys || db.arg_matches(index, "strings")) && has_two_values {
             if inputs.is_some() {
-                return Err(CommandError::fixed("ERR Either use STRINGS or KEYS"));
+                return Err(CommandError::from_static("ERR Either use STRINGS or KEYS"));
             }
             inputs = if is_keys {
                 Some((read_string(db, index + 1)?, read_string(db, index + 2)?))
@@ -207,7 +209,7 @@ pub fn stralgo(db: &mut Db<'_>) -> CommandResult {
         }
     }
 
-    let (first, second) = inputs.ok_or(CommandError::fixed(
+    let (first, second) = inputs.ok_or(CommandError::from_static(
         "ERR Please specify two strings: STRINGS or KEYS options are mandatory",
     ))?;
     options.execute(db, &first, &second)

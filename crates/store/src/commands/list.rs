@@ -1,6 +1,6 @@
 //! List commands.
 
-use crate::commands::error::{self, CommandResult, integer};
+use crate::commands::error::{self, CommandResult, parse_integer};
 use crate::commands::{CommandError, Db, EventClass};
 use crate::keys::footprint::Footprint;
 use crate::keys::keyspace::{Key, Value};
@@ -64,7 +64,7 @@ impl ListEnd {
     }
 
     /// Returns the LMOVE keyword for this end.
-    pub(super) fn word(self) -> &'static str {
+    pub(super) fn keyword(self) -> &'static str {
         match self {
             ListEnd::Head => "LEFT",
             ListEnd::Tail => "RIGHT",
@@ -95,7 +95,7 @@ accessors!(List, List);
 
 /// Records `changes` to a list and reports them as `event`, even if there are none. Deletes the key
 /// if the list is now empty.
-pub(super) fn changed(db: &mut Db<'_>, key: Key<'_>, event: &str, changes: usize) {
+pub(super) fn notify_list_modified(db: &mut Db<'_>, key: Key<'_>, event: &str, changes: usize) {
     db.notify(EventClass::LIST, event, &key);
     db.remove_if_empty(key);
     db.server.touch(&key, changes);
@@ -110,7 +110,7 @@ pub fn push(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
         end.push(list, element.clone());
     }
     let len = list.len();
-    changed(db, key, end.push_event(), elements.len());
+    notify_list_modified(db, key, end.push_event(), elements.len());
     Ok(Reply::Int(len as i64))
 }
 
@@ -121,8 +121,8 @@ pub fn push_existing(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
 
 /// Implements `LINSERT key BEFORE|AFTER pivot element`.
 pub fn linsert(db: &mut Db<'_>) -> CommandResult {
-    let is_after = db.is(2, "after");
-    if !is_after && !db.is(2, "before") {
+    let is_after = db.arg_matches(2, "after");
+    if !is_after && !db.arg_matches(2, "before") {
         return Err(CommandError::SYNTAX);
     }
     let key = db.key(1);
@@ -141,13 +141,13 @@ pub fn linsert(db: &mut Db<'_>) -> CommandResult {
     let len = list.len();
 
     charge_for_search(db, pivot_index, pivot);
-    changed(db, key, "linsert", 1);
+    notify_list_modified(db, key, "linsert", 1);
     Ok(Reply::Int(len as i64))
 }
 
 /// Charges a calling script for comparing `visited` elements with `wanted`.
 fn charge_for_search(db: &mut Db<'_>, visited: usize, wanted: &[u8]) {
-    db.server.note_work(wanted.footprint().saturating_mul(visited as u64));
+    db.server.charge_work(wanted.footprint().saturating_mul(visited as u64));
 }
 
 pub fn llen(db: &mut Db<'_>) -> CommandResult {
@@ -174,7 +174,9 @@ pub fn lindex(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let index = db.arg(2);
     let Some(list) = read(db, key)? else { return Ok(Reply::Nil) };
-    let Some(position) = resolve_index(integer(index)?, list.len()) else { return Ok(Reply::Nil) };
+    let Some(position) = resolve_index(parse_integer(index)?, list.len()) else {
+        return Ok(Reply::Nil);
+    };
     Ok(list.get(position).map_or(Reply::Nil, Reply::bulk))
 }
 
@@ -186,15 +188,15 @@ pub fn lset(db: &mut Db<'_>) -> CommandResult {
     let truncates = TRUNCATES_LSET_INDEX.get(db.release);
     let list = write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
 
-    let mut index = integer(index)?;
+    let mut index = parse_integer(index)?;
     if truncates {
         index = i64::from(index as i32);
     }
-    let position =
-        resolve_index(index, list.len()).ok_or(CommandError::fixed("ERR index out of range"))?;
+    let position = resolve_index(index, list.len())
+        .ok_or(CommandError::from_static("ERR index out of range"))?;
 
     list.set(position, element.to_vec());
-    changed(db, key, "lset", 1);
+    notify_list_modified(db, key, "lset", 1);
     Ok(Reply::ok())
 }
 
@@ -204,7 +206,7 @@ pub fn pop(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
     let count = match db.args {
         [_, _] => None,
         [_, _, count] => Some(error::count(count)?),
-        _ => return Err(CommandError::arity(db.name)),
+        _ => return Err(CommandError::wrong_arity(db.name)),
     };
 
     // Releases differ in their replies to a count of 0, and to a count with a missing key.
@@ -220,7 +222,7 @@ pub fn pop(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
     }
 
     let mut popped: Vec<Reply> = end.drain(list, count.unwrap_or(1)).map(Reply::Bulk).collect();
-    changed(db, key, end.pop_event(), popped.len());
+    notify_list_modified(db, key, end.pop_event(), popped.len());
     Ok(match count {
         Some(_) => Reply::Array(popped),
         None => popped.pop().unwrap_or(Reply::Nil),
@@ -230,8 +232,8 @@ pub fn pop(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
 /// Implements `LRANGE key start stop`.
 pub fn lrange(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
-    let start = db.integer(2)?;
-    let end = db.integer(3)?;
+    let start = db.integer_arg(2)?;
+    let end = db.integer_arg(3)?;
     let Some(list) = read(db, key)? else { return Ok(Reply::Array(Vec::new())) };
     let range = resolve_range(start, end, list.len());
     Ok(Reply::Array(list.range(range).map(Reply::bulk).collect()))
@@ -240,8 +242,8 @@ pub fn lrange(db: &mut Db<'_>) -> CommandResult {
 /// Implements `LTRIM key start stop`.
 pub fn ltrim(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
-    let start = db.integer(2)?;
-    let end = db.integer(3)?;
+    let start = db.integer_arg(2)?;
+    let end = db.integer_arg(3)?;
     let Some(list) = write(db, key)? else { return Ok(Reply::ok()) };
     let range = resolve_range(start, end, list.len());
     let removed = list.len() - range.len();
@@ -249,7 +251,7 @@ pub fn ltrim(db: &mut Db<'_>) -> CommandResult {
     if removed == 0 && SKIPS_UNCHANGED_TRIM.is_in(db.release) {
         db.notify(EventClass::LIST, "ltrim", &key);
     } else {
-        changed(db, key, "ltrim", removed);
+        notify_list_modified(db, key, "ltrim", removed);
     }
     Ok(Reply::ok())
 }
@@ -271,11 +273,11 @@ impl LposOptions {
                 options.rank = parse_rank(db, value)?;
             } else if error::is_keyword(name, "count") {
                 let count = error::count(value)
-                    .map_err(|_| CommandError::fixed("ERR COUNT can't be negative"))?;
+                    .map_err(|_| CommandError::from_static("ERR COUNT can't be negative"))?;
                 options.count = Some(count);
             } else if error::is_keyword(name, "maxlen") {
                 let max_len = error::count(value)
-                    .map_err(|_| CommandError::fixed("ERR MAXLEN can't be negative"))?;
+                    .map_err(|_| CommandError::from_static("ERR MAXLEN can't be negative"))?;
                 options.max_len = if max_len == 0 { usize::MAX } else { max_len };
             } else {
                 return Err(CommandError::SYNTAX);
@@ -286,7 +288,7 @@ impl LposOptions {
 }
 
 fn parse_rank(db: &Db<'_>, word: &[u8]) -> Result<i64, CommandError> {
-    match integer(word)? {
+    match parse_integer(word)? {
         0 => Err(CommandError::err(format_args!(
             "RANK can't be zero: use 1 to start from the first match, 2 from the second{}",
             ZERO_RANK_HINT.get(db.release)
@@ -336,7 +338,7 @@ pub fn lpos(db: &mut Db<'_>) -> CommandResult {
 /// Implements `LREM key count element`.
 pub fn lrem(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
-    let count = db.integer(2)?;
+    let count = db.integer_arg(2)?;
     let element = db.arg(3);
     if count == i64::MIN && REJECTS_SMALLEST_INTEGER.is_in(db.release) {
         return Err(CommandError::NOT_NEGATABLE);
@@ -358,7 +360,7 @@ pub fn lrem(db: &mut Db<'_>) -> CommandResult {
 
     charge_for_search(db, visited, element);
     if !indices.is_empty() {
-        changed(db, key, "lrem", indices.len());
+        notify_list_modified(db, key, "lrem", indices.len());
     }
     Ok(Reply::Int(indices.len() as i64))
 }
@@ -400,7 +402,7 @@ pub fn move_element(db: &mut Db<'_>, from: ListEnd, to: ListEnd) -> CommandResul
 
     db.touch(&target);
     db.notify(EventClass::LIST, to.push_event(), &target);
-    changed(db, source, from.pop_event(), 1);
+    notify_list_modified(db, source, from.pop_event(), 1);
     Ok(Reply::Bulk(element))
 }
 

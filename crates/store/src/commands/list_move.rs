@@ -1,6 +1,6 @@
 //! LMOVEM and BLMOVEM, which move several elements between lists.
 
-use crate::commands::blocking::{BlockingOutcome, BlockingResult, KeyWait, ListPop};
+use crate::commands::blocking::{BlockedOnType, BlockingOutcome, BlockingResult, ListPop};
 use crate::commands::list::{self, ListEnd};
 use crate::commands::{CommandError, CommandResult, Db, EventClass, error};
 use crate::resp3::Reply;
@@ -26,14 +26,14 @@ impl MoveBatch {
             return Err(CommandError::SYNTAX);
         }
 
-        let is_exact = db.is(index, "exactly");
-        if !is_exact && !db.is(index, "count") {
+        let is_exact = db.arg_matches(index, "exactly");
+        if !is_exact && !db.arg_matches(index, "count") {
             return Err(CommandError::SYNTAX);
         }
         let count = error::positive_count(db.arg(index + 1))?;
 
-        let keeps_order = db.is(index + 2, "bulk");
-        if !keeps_order && !db.is(index + 2, "obo") {
+        let keeps_order = db.arg_matches(index + 2, "bulk");
+        if !keeps_order && !db.arg_matches(index + 2, "obo") {
             return Err(CommandError::SYNTAX);
         }
         Ok(MoveBatch { count, is_exact, keeps_order })
@@ -71,15 +71,15 @@ pub(super) fn move_batch(
     // Report both events, but count each moved element as one change.
     if source == target {
         db.notify(EventClass::LIST, from.pop_event(), source);
-        list::changed(db, target.into(), to.push_event(), count);
+        list::notify_list_modified(db, target.into(), to.push_event(), count);
     } else {
-        list::changed(db, target.into(), to.push_event(), 0);
-        list::changed(db, source.into(), from.pop_event(), count);
+        list::notify_list_modified(db, target.into(), to.push_event(), 0);
+        list::notify_list_modified(db, source.into(), from.pop_event(), count);
     }
 
     let count = count.to_string();
     let order = if batch.keeps_order { "BULK" } else { "OBO" };
-    let options = [from.word(), to.word(), "EXACTLY", &count, order].map(str::as_bytes);
+    let options = [from.keyword(), to.keyword(), "EXACTLY", &count, order].map(str::as_bytes);
     db.propagate_instead([b"LMOVEM", source, target].into_iter().chain(options));
 
     // The reply lists the elements from head to tail.
@@ -101,7 +101,7 @@ pub fn lmovem(db: &mut Db<'_>) -> CommandResult {
 pub fn blmovem(db: &mut Db<'_>) -> BlockingResult {
     let from = ListEnd::parse(db.arg(3))?;
     let to = ListEnd::parse(db.arg(4))?;
-    let until = db.deadline_in_seconds(5)?;
+    let deadline = db.deadline_in_seconds(5)?;
     let batch = MoveBatch::parse(db, 6)?;
     let source = db.arg(1);
     let target = db.arg(2);
@@ -112,6 +112,6 @@ pub fn blmovem(db: &mut Db<'_>) -> BlockingResult {
 
     let keys = vec![source.to_vec()];
     let target = Some((target.to_vec(), to));
-    let request = ListPop { until, keys, from, target, count: None, batch: Some(batch) };
-    Ok(db.block(KeyWait::List(request), Reply::NilArray))
+    let request = ListPop { deadline, keys, from, target, count: None, batch: Some(batch) };
+    Ok(db.block(BlockedOnType::List(request), Reply::NilArray))
 }

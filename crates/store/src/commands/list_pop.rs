@@ -1,6 +1,6 @@
 //! Blocking and multi-key list pops: BLPOP, BRPOP, BLMOVE, BRPOPLPUSH, LMPOP and BLMPOP.
 
-use crate::commands::blocking::{BlockingOutcome, BlockingResult, KeyWait, ListPop};
+use crate::commands::blocking::{BlockedOnType, BlockingOutcome, BlockingResult, ListPop};
 use crate::commands::list::{self, List, ListEnd};
 use crate::commands::{CommandError, CommandResult, Db, EventClass, list_move};
 use crate::keys::keyspace::Value;
@@ -31,7 +31,7 @@ fn pop_first(db: &mut Db<'_>, request: &ListPop) -> Result<Option<Reply>, Comman
         let before = list.len();
         let (reply, words) = pop(list, key, request);
         let taken = before - list.len();
-        list::changed(db, key.into(), request.from.pop_event(), taken);
+        list::notify_list_modified(db, key.into(), request.from.pop_event(), taken);
         db.server.propagate_instead(words);
         return Ok(Some(reply));
     }
@@ -41,21 +41,21 @@ fn pop_first(db: &mut Db<'_>, request: &ListPop) -> Result<Option<Reply>, Comman
 fn pop_or_block(db: &mut Db<'_>, request: ListPop) -> BlockingResult {
     Ok(match pop_first(db, &request)? {
         Some(reply) => BlockingOutcome::Done(reply),
-        None => db.block(KeyWait::List(request), Reply::NilArray),
+        None => db.block(BlockedOnType::List(request), Reply::NilArray),
     })
 }
 
 /// Implements `BLPOP|BRPOP key [key …] timeout`.
 pub fn pop_one_or_block(db: &mut Db<'_>, from: ListEnd) -> BlockingResult {
     let last = db.args.len() - 1;
-    let until = db.deadline_in_seconds(last)?;
+    let deadline = db.deadline_in_seconds(last)?;
     let keys = db.args[1..last].to_vec();
-    pop_or_block(db, ListPop { until, keys, from, target: None, count: None, batch: None })
+    pop_or_block(db, ListPop { deadline, keys, from, target: None, count: None, batch: None })
 }
 
-fn multi_pop(db: &Db<'_>, first: usize, until: Option<Millis>) -> Result<ListPop, CommandError> {
+fn multi_pop(db: &Db<'_>, first: usize, deadline: Option<Millis>) -> Result<ListPop, CommandError> {
     let (keys, from, count) = db.multi_pop(first, ListEnd::parse)?;
-    Ok(ListPop { until, keys, from, target: None, count: Some(count), batch: None })
+    Ok(ListPop { deadline, keys, from, target: None, count: Some(count), batch: None })
 }
 
 /// Implements `LMPOP numkeys key [key …] LEFT|RIGHT [COUNT count]`.
@@ -72,14 +72,14 @@ pub fn blmpop(db: &mut Db<'_>) -> BlockingResult {
 
 /// Implements BRPOPLPUSH and the core of BLMOVE.
 pub fn move_or_block(db: &mut Db<'_>, from: ListEnd, to: ListEnd) -> BlockingResult {
-    let until = db.deadline_in_seconds(db.args.len() - 1)?;
+    let deadline = db.deadline_in_seconds(db.args.len() - 1)?;
     let source = db.arg(1);
     let target = db.arg(2);
     if list::write(db, source.into())?.is_none() {
         let keys = vec![source.to_vec()];
         let target = Some((target.to_vec(), to));
-        let request = ListPop { until, keys, from, target, count: None, batch: None };
-        return Ok(db.block(KeyWait::List(request), Reply::Nil));
+        let request = ListPop { deadline, keys, from, target, count: None, batch: None };
+        return Ok(db.block(BlockedOnType::List(request), Reply::Nil));
     }
     propagate_move(db, source, target, from, to);
     list::move_element(db, from, to).map(BlockingOutcome::Done)
@@ -92,8 +92,8 @@ fn propagate_move(db: &mut Db<'_>, source: &[u8], target: &[u8], from: ListEnd, 
             b"LMOVE",
             source,
             target,
-            from.word().as_bytes(),
-            to.word().as_bytes(),
+            from.keyword().as_bytes(),
+            to.keyword().as_bytes(),
         ]),
     }
 }

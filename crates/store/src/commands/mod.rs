@@ -35,7 +35,7 @@ macro_rules! accessors {
         ) -> Result<&'d mut $type, CommandError> {
             if !db.exists(key) {
                 db.keys_mut().insert(key, Value::$variant(Default::default()));
-                db.created(&key);
+                db.notify_created(&key);
             }
             write(db, key)?.ok_or(CommandError::WRONG_TYPE)
         }

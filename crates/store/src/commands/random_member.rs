@@ -6,7 +6,7 @@ use crate::commands::{CommandError, Db};
 use crate::keys::footprint::{ELEMENT_BYTES, Footprint};
 use crate::keys::value::Value;
 use crate::resp3::Reply;
-use crate::rng::Stream;
+use crate::rng::RngStream;
 use crate::text::number;
 
 /// The `count` and WITHSCORES/WITHVALUES arguments.
@@ -29,12 +29,12 @@ impl SampleArgs {
             return Err(CommandError::NOT_NEGATABLE);
         }
 
-        let with_values = db.args.len() == 4 && db.is(3, keyword);
+        let with_values = db.args.len() == 4 && db.arg_matches(3, keyword);
         if db.args.len() > 3 && !with_values {
             return Err(CommandError::SYNTAX);
         }
         if with_values && count.unsigned_abs() > i64::MAX as u64 / 2 {
-            return Err(CommandError::fixed("ERR value is out of range"));
+            return Err(CommandError::from_static("ERR value is out of range"));
         }
         Ok(SampleArgs { count: Some(count), with_values })
     }
@@ -47,7 +47,7 @@ impl SampleArgs {
 
 /// Picks `count` distinct indices below `len`, with a partial Fisher-Yates shuffle that only stores
 /// the swapped indices.
-fn distinct_indices(rng: &mut Stream, len: usize, count: usize) -> Vec<usize> {
+fn distinct_indices(rng: &mut RngStream, len: usize, count: usize) -> Vec<usize> {
     let mut indices = Vec::with_capacity(count);
     let mut swapped = BTreeMap::new();
     for position in 0..count {

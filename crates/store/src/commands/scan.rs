@@ -4,7 +4,7 @@
 //! element, and the cursor of SCAN also has the slot above those 32 bits. Either way, a scan returns
 //! every element that is present from its start to its end.
 
-use crate::commands::error::{CommandResult, integer, text};
+use crate::commands::error::{CommandResult, parse_integer, text};
 use crate::commands::sorted_set::STORES_INTEGRAL_SCORES;
 use crate::commands::{CommandError, Db, hash, set, sorted_set};
 use crate::keys::footprint::{ELEMENT_BYTES, Footprint};
@@ -27,8 +27,8 @@ const REJECTS_NEGATIVE_CURSORS: Since = Since::redis(7, 4).and_valkey(8, 0);
 const NARROWS_TO_PATTERN_SLOT: Since = Since::redis(7, 4).and_valkey(8, 0);
 
 /// Before Redis 7.2, the TYPE filter reports a miss for an expired key.
-const TYPE_FILTER_IS_SILENT: Since = Since::redis(7, 2);
-const EXPIRES: ByRelease<ScanExpiry> = ByRelease(
+const TYPE_FILTER_SKIPS_KEY_MISS: Since = Since::redis(7, 2);
+const SCAN_EXPIRY: ByRelease<ScanExpiry> = ByRelease(
     ScanExpiry::Matching,
     &[
         (Since::redis(8, 2), ScanExpiry::Visited),
@@ -88,7 +88,7 @@ impl<'a> ScanOptions<'a> {
         while let Some(name) = words.next() {
             match name.to_ascii_lowercase().as_slice() {
                 b"count" => {
-                    let count = integer(next_value(&mut words)?)?;
+                    let count = parse_integer(next_value(&mut words)?)?;
                     if count <= 0 {
                         return Err(CommandError::SYNTAX);
                     }
@@ -152,7 +152,7 @@ fn next_value<'a>(words: &mut std::slice::Iter<'a, Vec<u8>>) -> Result<&'a [u8],
 
 fn parse_slot(word: &[u8]) -> Result<Slot, CommandError> {
     let number = number::parse(word).and_then(|number| u16::try_from(number).ok());
-    number.and_then(Slot::new).ok_or(CommandError::fixed("ERR Invalid or out of range slot"))
+    number.and_then(Slot::new).ok_or(CommandError::from_static("ERR Invalid or out of range slot"))
 }
 
 fn type_name(name: &[u8], release: Release) -> Result<&[u8], CommandError> {
@@ -164,12 +164,12 @@ fn type_name(name: &[u8], release: Release) -> Result<&[u8], CommandError> {
 }
 
 /// Parses a cursor. As with `strtoul`, a sign is allowed and negative values wrap around.
-pub(super) fn cursor(mut word: &[u8], release: Release) -> Result<u64, CommandError> {
-    const INVALID: CommandError = CommandError::fixed("ERR invalid cursor");
+pub(super) fn parse_cursor(mut word: &[u8], release: Release) -> Result<u64, CommandError> {
+    const INVALID_CURSOR: CommandError = CommandError::from_static("ERR invalid cursor");
 
     if REJECTS_NEGATIVE_CURSORS.is_in(release) {
         if number::parse(word).is_some_and(|number| number < 0) {
-            return Err(INVALID);
+            return Err(INVALID_CURSOR);
         }
         word = word.trim_ascii_start();
     } else if word.is_empty() {
@@ -179,11 +179,11 @@ pub(super) fn cursor(mut word: &[u8], release: Release) -> Result<u64, CommandEr
 
     let (digits, is_negative) = match word {
         // Rust's parser would accept the `+` as a second sign.
-        [b'-', b'+', ..] => return Err(INVALID),
+        [b'-', b'+', ..] => return Err(INVALID_CURSOR),
         [b'-', digits @ ..] => (digits, true),
         digits => (digits, false),
     };
-    let cursor: u64 = text(digits).parse().map_err(|_| INVALID)?;
+    let cursor: u64 = text(digits).parse().map_err(|_| INVALID_CURSOR)?;
     Ok(if is_negative { cursor.wrapping_neg() } else { cursor })
 }
 
@@ -193,7 +193,7 @@ pub(super) fn reply(cursor: impl ToString, elements: Vec<Reply>) -> Reply {
 
 /// Implements `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`.
 pub fn scan(db: &mut Db<'_>) -> CommandResult {
-    let cursor = cursor(db.arg(1), db.release)?;
+    let cursor = parse_cursor(db.arg(1), db.release)?;
     let options = ScanOptions::parse(&db.args[2..], ScanTarget::Keys, db.release)?;
     let Some(mut from) = decode_cursor(cursor) else { return Ok(reply(0, Vec::new())) };
 
@@ -239,7 +239,8 @@ pub(super) fn scan_keys(
     let (next, candidates) = collect_candidates(db, options, cursor, last_slot);
 
     // In older releases, the TYPE filter looks up each key, which counts a hit or a miss.
-    let counts_lookups = options.type_name.is_some() && !TYPE_FILTER_IS_SILENT.is_in(db.release);
+    let counts_lookups =
+        options.type_name.is_some() && !TYPE_FILTER_SKIPS_KEY_MISS.is_in(db.release);
     let mut keys = Vec::with_capacity(candidates.len());
     for candidate in candidates {
         let key = Key { bytes: &candidate.bytes, slot: candidate.slot };
@@ -260,7 +261,7 @@ fn collect_candidates(
     cursor: KeyCursor,
     last_slot: Slot,
 ) -> (Option<KeyCursor>, Vec<ScannedKey>) {
-    let expiry_rule = EXPIRES.get(db.release);
+    let expiry_rule = SCAN_EXPIRY.get(db.release);
     let mut candidates = Vec::new();
     let mut visited_bytes = 0;
 
@@ -276,23 +277,23 @@ fn collect_candidates(
             ScanExpiry::Matching => matches_pattern,
             ScanExpiry::Returned => passes_filters,
         };
-        if passes_filters || (checks_expiry && entry.expires.is_some()) {
+        if passes_filters || (checks_expiry && entry.expires_at.is_some()) {
             candidates.push(ScannedKey { slot: key.slot, bytes: key.to_vec(), passes_filters });
         }
     });
 
-    db.server.note_work(visited_bytes);
+    db.server.charge_work(visited_bytes);
     (next, candidates)
 }
 
 /// Parses the cursor of SSCAN, HSCAN or ZSCAN. Like Redis, this ignores the bits that a table does
 /// not use.
 fn element_cursor(db: &Db<'_>) -> Result<u32, CommandError> {
-    cursor(db.arg(2), db.release).map(|cursor| cursor as u32)
+    parse_cursor(db.arg(2), db.release).map(|cursor| cursor as u32)
 }
 
 /// Returns a page with every element, which is how Redis scans a compact encoding.
-fn whole<T>(items: impl Iterator<Item = T>) -> ScanPage<T> {
+fn single_page<T>(items: impl Iterator<Item = T>) -> ScanPage<T> {
     ScanPage { items: items.collect(), next: None }
 }
 
@@ -312,7 +313,7 @@ fn element_reply(
         }
     }
 
-    db.server.note_work(work);
+    db.server.charge_work(work);
     reply(page.next.map_or(0, u64::from), elements)
 }
 
@@ -327,9 +328,9 @@ pub fn sscan(db: &mut Db<'_>) -> CommandResult {
 
     let page = match set {
         Set::Members(members) if !members.is_listpack(release) => {
-            members.page(cursor, options.count).map(Vec::from)
+            members.scan_page(cursor, options.count).map(Vec::from)
         }
-        _ => whole(set.members_in(release).into_iter()),
+        _ => single_page(set.members_for_release(release).into_iter()),
     };
     Ok(element_reply(db, &options, page.map(|member| (member, None))))
 }
@@ -343,10 +344,10 @@ pub fn hscan(db: &mut Db<'_>) -> CommandResult {
     let Some(hash) = hash::read(db, key)? else { return Ok(reply(0, Vec::new())) };
     let options = ScanOptions::parse(&args[3..], ScanTarget::Hash, release)?;
 
-    let page = if hash.table {
-        hash.fields.page(cursor, options.count)
+    let page = if hash.is_hash_table {
+        hash.fields.scan_page(cursor, options.count)
     } else {
-        whole(hash.fields.iter())
+        single_page(hash.fields.iter())
     };
     let page = page
         .map(|(field, value)| (field.to_vec(), options.with_values.then(|| Reply::bulk(value))));
@@ -360,13 +361,13 @@ pub fn zscan(db: &mut Db<'_>) -> CommandResult {
     let Some(set) = sorted_set::read(db, db.key(1))? else { return Ok(reply(0, Vec::new())) };
     let options = ScanOptions::parse(&args[3..], ScanTarget::SortedSet, release)?;
 
-    let page = if set.is_large {
-        set.page(cursor, options.count)
+    let page = if set.is_skiplist {
+        set.scan_page(cursor, options.count)
     } else {
-        whole(set.iter().map(|entry| (&*entry.member, entry.score)))
+        single_page(set.iter().map(|entry| (&*entry.member, entry.score)))
     };
     let page = page.map(|(member, score)| {
-        let score = options.with_values.then(|| scanned_score(score, set.is_large, release));
+        let score = options.with_values.then(|| scanned_score(score, set.is_skiplist, release));
         (member.to_vec(), score)
     });
     Ok(element_reply(db, &options, page))
@@ -376,12 +377,12 @@ pub fn zscan(db: &mut Db<'_>) -> CommandResult {
 /// prints 17 digits.
 fn scanned_score(score: f64, is_skiplist: bool, release: Release) -> Reply {
     if is_skiplist {
-        return Reply::bulk(float::general(score));
+        return Reply::bulk(float::format_g17(score));
     }
 
-    let is_integral = score.fract() == 0.0 && score.abs() <= float::WHOLE;
+    let is_integral = score.fract() == 0.0 && score.abs() <= float::INTEGRAL_MAX;
     if is_integral && STORES_INTEGRAL_SCORES.is_in(release) {
-        Reply::bulk(float::shortest(score))
+        Reply::bulk(float::format_shortest(score))
     } else {
         Reply::bulk(format_score(score, release))
     }

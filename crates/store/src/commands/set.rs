@@ -1,6 +1,6 @@
 //! Set commands.
 
-use crate::commands::error::{self, CommandResult, integer};
+use crate::commands::error::{self, CommandResult, parse_integer};
 use crate::commands::random_member::SampleArgs;
 use crate::commands::{CommandError, Db, EventClass};
 use crate::keys::footprint::Footprint;
@@ -29,7 +29,7 @@ pub fn sadd(db: &mut Db<'_>) -> CommandResult {
     for member in members {
         added += usize::from(set.insert(member));
     }
-    db.edited(key, EventClass::SET, "sadd", added);
+    db.notify_collection_modified(key, EventClass::SET, "sadd", added);
     Ok(Reply::Int(added as i64))
 }
 
@@ -43,7 +43,7 @@ pub fn srem(db: &mut Db<'_>) -> CommandResult {
     for member in members {
         removed += usize::from(set.remove(member));
     }
-    db.edited(key, EventClass::SET, "srem", removed);
+    db.notify_collection_modified(key, EventClass::SET, "srem", removed);
     Ok(Reply::Int(removed as i64))
 }
 
@@ -72,10 +72,10 @@ pub fn smove(db: &mut Db<'_>) -> CommandResult {
     if let Some(set) = write(db, source)? {
         set.remove(member);
     }
-    db.edited(source, EventClass::SET, "srem", 1);
+    db.notify_collection_modified(source, EventClass::SET, "srem", 1);
 
     let added = write_or_create(db, target)?.insert(member);
-    db.edited(target, EventClass::SET, "sadd", usize::from(added));
+    db.notify_collection_modified(target, EventClass::SET, "sadd", usize::from(added));
     // Older releases signal the destination as modified even if it already had the member.
     if !SMOVE_SKIPS_UNCHANGED_TARGET.is_in(db.release) {
         db.touch(&target);
@@ -111,15 +111,17 @@ pub fn scard(db: &mut Db<'_>) -> CommandResult {
 pub fn smembers(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let release = db.release;
-    Ok(Reply::Set(bulks(read(db, key)?.map(|set| set.members_in(release)).unwrap_or_default())))
+    Ok(Reply::Set(bulk_replies(
+        read(db, key)?.map(|set| set.members_for_release(release)).unwrap_or_default(),
+    )))
 }
 
-fn bulks(members: impl IntoIterator<Item = Vec<u8>>) -> Vec<Reply> {
+fn bulk_replies(members: impl IntoIterator<Item = Vec<u8>>) -> Vec<Reply> {
     members.into_iter().map(Reply::Bulk).collect()
 }
 
 /// Returns the set at a key that the command has already looked up and type-checked.
-fn stored<'d, 'k>(db: &'d Db<'_>, key: impl Into<Key<'k>>) -> Option<&'d Set> {
+fn stored_set<'d, 'k>(db: &'d Db<'_>, key: impl Into<Key<'k>>) -> Option<&'d Set> {
     match &db.keys().get(key)?.value {
         Value::Set(set) => Some(set),
         _ => None,
@@ -129,13 +131,13 @@ fn stored<'d, 'k>(db: &'d Db<'_>, key: impl Into<Key<'k>>) -> Option<&'d Set> {
 /// Picks members at random from the set at the command's key. A negative count allows duplicates.
 fn sample(db: &mut Db<'_>, count: i64) -> Result<Vec<Vec<u8>>, CommandError> {
     let key = db.key(1);
-    let len = stored(db, key).map_or(0, Set::len);
+    let len = stored_set(db, key).map_or(0, Set::len);
     let indices = db.sample_indices(len, SampleArgs { count: Some(count), with_values: false })?;
 
     let mut members = Vec::new();
     let mut bytes = 0;
     for index in indices {
-        let Some(member) = stored(db, key).and_then(|set| set.get_index(index)) else { break };
+        let Some(member) = stored_set(db, key).and_then(|set| set.get_index(index)) else { break };
         let member = member.into_owned();
         bytes += member.footprint();
         db.server.check_buffer(bytes)?;
@@ -164,7 +166,7 @@ pub fn spop(db: &mut Db<'_>) -> CommandResult {
             set.remove(member);
         }
     }
-    db.edited(key, EventClass::SET, "spop", popped.len());
+    db.notify_collection_modified(key, EventClass::SET, "spop", popped.len());
 
     // A replica would pick other members, so propagate the effect instead of the command.
     let popped_whole_set = count.is_some() && db.keys().get(key).is_none();
@@ -177,7 +179,7 @@ pub fn spop(db: &mut Db<'_>) -> CommandResult {
     }
 
     Ok(match count {
-        Some(_) => Reply::Set(bulks(popped)),
+        Some(_) => Reply::Set(bulk_replies(popped)),
         None => popped.pop().map_or(Reply::Nil, Reply::Bulk),
     })
 }
@@ -187,7 +189,7 @@ pub fn srandmember(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let count = match db.args {
         [_, _] => None,
-        [_, _, count] => Some(integer(count)?),
+        [_, _, count] => Some(parse_integer(count)?),
         _ => return Err(CommandError::SYNTAX),
     };
     if count == Some(i64::MIN) && CHECKS_SAMPLE_COUNT.is_in(db.release) {
@@ -205,7 +207,7 @@ pub fn srandmember(db: &mut Db<'_>) -> CommandResult {
             db.server.fail_assertion("length >= 0", "networking.c:739");
             Reply::Nil
         }
-        Some(count) => Reply::Array(bulks(sample(db, count)?)),
+        Some(count) => Reply::Array(bulk_replies(sample(db, count)?)),
     })
 }
 
@@ -230,7 +232,7 @@ fn inputs<'k>(
     let mut is_result_empty = false;
 
     for (index, key) in keys.iter().enumerate() {
-        match db.source(key.into(), stores_result) {
+        match db.read_source(key.into(), stores_result) {
             Some(Value::Set(_)) => existing.push(key),
             Some(_) => return Err(CommandError::WRONG_TYPE),
             None if operation == SetOperation::Intersection => {
@@ -255,7 +257,7 @@ fn combine(
     operation: SetOperation,
 ) -> Result<Set, CommandError> {
     /// The number of copies of a member that exist at once: in a list, the result and the reply.
-    const COPIES: u64 = 3;
+    const COPIES_PER_MEMBER: u64 = 3;
 
     // Each member of the visited sets is looked up in the probed sets.
     let mut keys = inputs(db, keys, operation)?;
@@ -269,15 +271,15 @@ fn combine(
     // Charge for the memory and the lookups before doing the work.
     let mut bytes = 0;
     for key in visited {
-        bytes += COPIES * db.keys().get(*key).map_or(0, Footprint::footprint);
+        bytes += COPIES_PER_MEMBER * db.keys().get(*key).map_or(0, Footprint::footprint);
     }
     db.server.check_buffer(bytes)?;
-    db.server.note_work(bytes.saturating_mul(LOOKUP_COST + probed.len() as u64));
+    db.server.charge_work(bytes.saturating_mul(LOOKUP_COST + probed.len() as u64));
 
-    let probed: Vec<&Set> = probed.iter().filter_map(|key| stored(db, *key)).collect();
+    let probed: Vec<&Set> = probed.iter().filter_map(|key| stored_set(db, *key)).collect();
     let mut result = Set::default();
-    for set in visited.iter().filter_map(|key| stored(db, *key)) {
-        for member in set.members_in(db.release) {
+    for set in visited.iter().filter_map(|key| stored_set(db, *key)) {
+        for member in set.members_for_release(db.release) {
             let is_in_result = match operation {
                 SetOperation::Union => true,
                 SetOperation::Intersection => probed.iter().all(|other| other.contains(&member)),
@@ -292,7 +294,8 @@ fn combine(
 }
 
 fn move_smallest_to_front(db: &Db<'_>, keys: &mut [&Vec<u8>]) {
-    let smallest = (0..keys.len()).min_by_key(|&index| stored(db, keys[index]).map_or(0, Set::len));
+    let smallest =
+        (0..keys.len()).min_by_key(|&index| stored_set(db, keys[index]).map_or(0, Set::len));
     if let Some(smallest) = smallest {
         keys.swap(0, smallest);
     }
@@ -300,7 +303,9 @@ fn move_smallest_to_front(db: &Db<'_>, keys: &mut [&Vec<u8>]) {
 
 /// Implements `SINTER|SUNION|SDIFF key [key …]`.
 pub fn combine_and_reply(db: &mut Db<'_>, operation: SetOperation) -> CommandResult {
-    Ok(Reply::Set(bulks(combine(db, &db.args[1..], operation)?.members_in(db.release))))
+    Ok(Reply::Set(bulk_replies(
+        combine(db, &db.args[1..], operation)?.members_for_release(db.release),
+    )))
 }
 
 /// Implements `SINTERSTORE|SUNIONSTORE|SDIFFSTORE destination key [key …]`.
@@ -312,10 +317,10 @@ pub fn combine_and_store(db: &mut Db<'_>, operation: SetOperation) -> CommandRes
 
 /// Parses `numkeys key [key …]` at the start of the arguments, and returns the keys.
 pub(super) fn counted_keys<'a>(db: &Db<'a>) -> Result<&'a [Vec<u8>], CommandError> {
-    let count = error::numkeys(db.arg(1))?;
+    let count = error::parse_numkeys(db.arg(1))?;
     db.args[2..]
         .get(..count)
-        .ok_or(CommandError::fixed("ERR Number of keys can't be greater than number of args"))
+        .ok_or(CommandError::from_static("ERR Number of keys can't be greater than number of args"))
 }
 
 /// Implements `SINTERCARD numkeys key [key …] [LIMIT limit]`.
@@ -333,7 +338,7 @@ pub fn sintercard(db: &mut Db<'_>) -> CommandResult {
 
     let mut keys = inputs(db, keys, SetOperation::Intersection)?;
     move_smallest_to_front(db, &mut keys);
-    let sets: Vec<&Set> = keys.iter().filter_map(|key| stored(db, *key)).collect();
+    let sets: Vec<&Set> = keys.iter().filter_map(|key| stored_set(db, *key)).collect();
     let Some((smallest, others)) = sets.split_first() else { return Ok(Reply::Int(0)) };
 
     let mut cardinality = 0;
@@ -349,6 +354,6 @@ pub fn sintercard(db: &mut Db<'_>) -> CommandResult {
     }
 
     // Charge a calling script for the lookups.
-    db.server.note_work(visited_bytes.saturating_mul(LOOKUP_COST * keys.len() as u64));
+    db.server.charge_work(visited_bytes.saturating_mul(LOOKUP_COST * keys.len() as u64));
     Ok(Reply::Int(cardinality as i64))
 }

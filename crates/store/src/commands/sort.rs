@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
-use crate::commands::error::{integer, keyword};
+use crate::commands::error::{keyword, parse_integer};
 use crate::commands::float_syntax::FloatSyntax;
 use crate::commands::{CommandError, CommandResult, Db};
 use crate::keys::footprint::Footprint;
@@ -12,7 +12,7 @@ use crate::resp3::Reply;
 use crate::rules::Since;
 use crate::slot::Slot;
 
-const PATTERNS_NEED_ALL_KEYS: Since = Since::redis(7, 0);
+const PATTERNS_NEED_FULL_KEY_ACCESS: Since = Since::redis(7, 0);
 const ALLOWS_SAME_SLOT_PATTERNS: Since = Since::redis(7, 4).and_valkey(8, 0);
 
 #[derive(Debug, Default)]
@@ -49,7 +49,7 @@ impl<'a> SortOptions<'a> {
                 "limit" => {
                     let offset = words.next().ok_or(CommandError::SYNTAX)?;
                     let count = words.next().ok_or(CommandError::SYNTAX)?;
-                    options.limit = Some((integer(offset)?, integer(count)?));
+                    options.limit = Some((parse_integer(offset)?, parse_integer(count)?));
                 }
                 "store" if !is_read_only => {
                     options.target = Some(words.next().ok_or(CommandError::SYNTAX)?);
@@ -91,7 +91,7 @@ impl<'a> SortOptions<'a> {
 
 /// Rejects BY and GET patterns for a user that cannot read every key.
 fn check_permission(db: &Db<'_>, option: &str) -> Result<(), CommandError> {
-    if PATTERNS_NEED_ALL_KEYS.is_in(db.release) && !db.server.may_read_all_keys() {
+    if PATTERNS_NEED_FULL_KEY_ACCESS.is_in(db.release) && !db.server.may_read_all_keys() {
         return Err(CommandError::err(format_args!(
             "{option} option of SORT denied due to insufficient ACL permissions."
         )));
@@ -145,7 +145,7 @@ fn look_up(
     let key = [prefix, element, suffix].concat();
 
     let stores_result = options.target.is_some();
-    let value = db.source(Key::from(&key), stores_result)?;
+    let value = db.read_source(Key::from(&key), stores_result)?;
     match (value, field) {
         (Value::String(bytes), None) => Some(bytes.clone()),
         (Value::Hash(hash), Some(field)) => hash.fields.get(field).cloned(),
@@ -167,7 +167,7 @@ fn split_hash_field(pattern: &[u8]) -> (&[u8], Option<&[u8]>) {
 fn elements(db: &mut Db<'_>, options: &SortOptions<'_>) -> Result<Vec<Vec<u8>>, CommandError> {
     let key = db.key(1);
     let descending = options.keeps_order() && options.descending;
-    Ok(match db.source(key, options.target.is_some()) {
+    Ok(match db.read_source(key, options.target.is_some()) {
         None => Vec::new(),
         Some(Value::List(list)) if descending => list.iter().rev().cloned().collect(),
         Some(Value::List(list)) => list.iter().cloned().collect(),
@@ -215,7 +215,9 @@ fn sorted(
         weighted.push((weight, element));
     }
     if has_invalid_weight {
-        return Err(CommandError::fixed("ERR One or more scores can't be converted into double"));
+        return Err(CommandError::from_static(
+            "ERR One or more scores can't be converted into double",
+        ));
     }
 
     weighted.sort_by(|(left_weight, left), (right_weight, right)| {
@@ -233,9 +235,9 @@ fn sorted(
 fn convert_to_skiplist(db: &mut Db<'_>) {
     let key = db.key(1);
     let value = db.keys().get(key).map(|entry| &entry.value);
-    let is_small = matches!(value, Some(Value::SortedSet(set)) if !set.is_large);
+    let is_small = matches!(value, Some(Value::SortedSet(set)) if !set.is_skiplist);
     if is_small && let Some(Value::SortedSet(set)) = db.keys_mut().value_mut(key) {
-        set.is_large = true;
+        set.is_skiplist = true;
     }
 }
 

@@ -44,10 +44,10 @@ pub fn getdel(db: &mut Db<'_>) -> CommandResult {
 /// Implements `SETRANGE key offset value`.
 pub fn setrange(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
-    let offset = db.integer(2)?;
+    let offset = db.integer_arg(2)?;
     let value = db.arg(3);
     if offset < 0 {
-        return Err(CommandError::fixed("ERR offset is out of range"));
+        return Err(CommandError::from_static("ERR offset is out of range"));
     }
 
     // An empty value neither creates nor pads the string.
@@ -57,7 +57,7 @@ pub fn setrange(db: &mut Db<'_>) -> CommandResult {
     }
 
     if offset.saturating_add(value.len() as i64) > MAX_BYTES {
-        return Err(CommandError::fixed(
+        return Err(CommandError::from_static(
             "ERR string exceeds maximum allowed size (proto-max-bulk-len)",
         ));
     }
@@ -73,7 +73,7 @@ pub fn setrange(db: &mut Db<'_>) -> CommandResult {
     let new_len = bytes.len();
 
     db.keys_mut().make_raw(key);
-    db.modified(&key, EventClass::STRING, "setrange");
+    db.notify_modified(&key, EventClass::STRING, "setrange");
     Ok(Reply::Int(new_len as i64))
 }
 
@@ -85,8 +85,8 @@ pub(super) fn resolve_offset(offset: i64, len: i64) -> i64 {
 /// Implements GETRANGE and its old name, SUBSTR.
 pub fn getrange(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
-    let start = db.integer(2)?;
-    let end = db.integer(3)?;
+    let start = db.integer_arg(2)?;
+    let end = db.integer_arg(3)?;
     let Some(bytes) = read(db, key)? else { return Ok(Reply::bulk("")) };
     if start < 0 && end < 0 && start > end {
         return Ok(Reply::bulk(""));
@@ -117,15 +117,15 @@ pub fn add(db: &mut Db<'_>, step: i64) -> CommandResult {
     db.expire_if_needed(key);
 
     let sum = match db.keys_mut().entry_mut(key) {
-        Some(StoredValue { value: Value::String(bytes), raw, .. }) => {
+        Some(StoredValue { value: Value::String(bytes), is_raw, .. }) => {
             let old = number::parse(bytes).ok_or(CommandError::NOT_AN_INTEGER)?;
             let Some(sum) = old.checked_add(step) else {
-                return Err(CommandError::fixed("ERR increment or decrement would overflow"));
+                return Err(CommandError::from_static("ERR increment or decrement would overflow"));
             };
             // Reuse the buffer. The result has the integer encoding, even if the string was raw.
             bytes.clear();
             number::write(sum, bytes);
-            *raw = false;
+            *is_raw = false;
             sum
         }
         Some(_) => return Err(CommandError::WRONG_TYPE),
@@ -135,21 +135,21 @@ pub fn add(db: &mut Db<'_>, step: i64) -> CommandResult {
         }
     };
 
-    db.modified(&key, EventClass::STRING, "incrby");
+    db.notify_modified(&key, EventClass::STRING, "incrby");
     Ok(Reply::Int(sum))
 }
 
 /// Implements `INCRBY key increment`.
 pub fn incrby(db: &mut Db<'_>) -> CommandResult {
-    let step = db.integer(2)?;
+    let step = db.integer_arg(2)?;
     add(db, step)
 }
 
 /// Implements `DECRBY key decrement`.
 pub fn decrby(db: &mut Db<'_>) -> CommandResult {
-    let decrement = db.integer(2)?;
+    let decrement = db.integer_arg(2)?;
     if decrement == i64::MIN && CHECKS_DECREMENT.is_in(db.release) {
-        return Err(CommandError::fixed("ERR decrement would overflow"));
+        return Err(CommandError::from_static("ERR decrement would overflow"));
     }
     add(db, decrement.wrapping_neg())
 }
@@ -160,7 +160,7 @@ pub fn append(db: &mut Db<'_>) -> CommandResult {
     let tail = db.arg(2);
     let length = match write(db, key)? {
         Some(bytes) => {
-            footprint::make_room(bytes, bytes.len() + tail.len());
+            footprint::reserve_capacity(bytes, bytes.len() + tail.len());
             bytes.extend_from_slice(tail);
             let length = bytes.len();
             db.keys_mut().make_raw(key);
@@ -171,7 +171,7 @@ pub fn append(db: &mut Db<'_>) -> CommandResult {
             tail.len()
         }
     };
-    db.modified(&key, EventClass::STRING, "append");
+    db.notify_modified(&key, EventClass::STRING, "append");
     Ok(Reply::Int(length as i64))
 }
 

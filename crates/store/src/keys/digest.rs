@@ -52,7 +52,7 @@ impl Digest {
             }
             Value::SortedSet(set) => {
                 for scored in set.iter() {
-                    self.add_pair(&scored.member, float::general(scored.score));
+                    self.add_pair(&scored.member, float::format_g17(scored.score));
                 }
             }
             Value::Hash(hash) => {
@@ -63,14 +63,14 @@ impl Digest {
             Value::Stream(stream) => {
                 for item in stream.iter() {
                     self.mix(format!("{}.{}", item.id.ms, item.id.seq).as_bytes());
-                    for word in &item.words {
+                    for word in &item.fields {
                         self.mix(word);
                     }
                 }
             }
         }
 
-        if entry.expires.is_some() {
+        if entry.expires_at.is_some() {
             self.xor(b"!!expire!!");
         }
     }

@@ -16,7 +16,7 @@ pub struct Dump {
     pub keys: Keyspace,
     /// The master's migrating and importing slots, if the file includes them.
     pub open_slots: OpenSlots,
-    marks: Vec<DumpOffset>,
+    part_ends: Vec<DumpOffset>,
 }
 
 /// The migrating and importing slots that a master sends with a snapshot.
@@ -56,7 +56,7 @@ const BYTES_PER_MICRO: u64 = 100;
 pub const MIN_SCHEDULED_DURATION: Span = Span::millis(1);
 
 /// The `used-mem` field of an RDB file, which Redis logs as 2.58 Mb.
-pub const MEMORY_WHEN_CREATED: u64 = 2_705_326;
+pub const USED_MEM_AT_CREATION: u64 = 2_705_326;
 
 /// The size of an empty Redis 6.2.3 RDB file without replication info: header, AUX fields, EOF
 /// marker and checksum.
@@ -68,7 +68,7 @@ const REPLICATION_BYTES: u64 = 81;
 const EXPIRY_BYTES: u64 = 9;
 
 /// Returns the time it takes to write, send or load `bytes` of an RDB file.
-pub const fn handling_time(bytes: u64) -> Span {
+pub const fn transfer_time(bytes: u64) -> Span {
     Span::micros(bytes / BYTES_PER_MICRO)
 }
 
@@ -76,32 +76,32 @@ impl Dump {
     #[must_use]
     pub fn new(keys: Keyspace) -> Dump {
         let head = EMPTY_BYTES + replication_bytes(&keys) + head_bytes(&keys);
-        let marks = marks(&keys, head);
-        Dump { keys, open_slots: OpenSlots::default(), marks }
+        let part_ends = split_into_parts(&keys, head);
+        Dump { keys, open_slots: OpenSlots::default(), part_ends }
     }
 
     /// Serialises the snapshot in RDB format.
     #[must_use]
-    pub fn file(&self) -> Vec<u8> {
+    pub fn to_rdb(&self) -> Vec<u8> {
         rdb::file(&self.keys)
     }
 
     /// Returns the file size in bytes.
     #[must_use]
-    pub fn bytes(&self) -> u64 {
+    pub fn file_size(&self) -> u64 {
         self.end().bytes
     }
 
     /// Returns the size as an AOF preamble, which omits the replication fields.
     #[must_use]
     pub fn bytes_of_keys(&self) -> u64 {
-        self.bytes() - replication_bytes(&self.keys)
+        self.file_size() - replication_bytes(&self.keys)
     }
 
     /// Returns the end offset of each part. The last offset is the end of the file.
     #[must_use]
-    pub fn marks(&self) -> &[DumpOffset] {
-        &self.marks
+    pub fn part_ends(&self) -> &[DumpOffset] {
+        &self.part_ends
     }
 
     /// Returns the end offset of the first block that the child process writes, or the end of the
@@ -109,7 +109,7 @@ impl Dump {
     #[must_use]
     pub fn first_block(&self) -> DumpOffset {
         let mut block = DumpOffset { bytes: self.end().bytes.min(EMPTY_BYTES), keys: 0 };
-        for (_, key, entry) in self.keys.entries_from(0).take(self.part(0).keys) {
+        for (_, key, entry) in self.keys.entries_from(0).take(self.part_size(0).keys) {
             if block.bytes >= BLOCK_BYTES {
                 break;
             }
@@ -120,27 +120,27 @@ impl Dump {
     }
 
     fn end(&self) -> DumpOffset {
-        self.marks.last().copied().unwrap_or(DumpOffset { bytes: EMPTY_BYTES, keys: 0 })
+        self.part_ends.last().copied().unwrap_or(DumpOffset { bytes: EMPTY_BYTES, keys: 0 })
     }
 
     /// Returns the start offset of a part.
     #[must_use]
-    pub fn part_begins(&self, part: usize) -> DumpOffset {
-        let before = part.checked_sub(1).and_then(|before| self.marks.get(before));
+    pub fn part_start(&self, part: usize) -> DumpOffset {
+        let before = part.checked_sub(1).and_then(|before| self.part_ends.get(before));
         before.copied().unwrap_or(DumpOffset { bytes: 0, keys: 0 })
     }
 
     /// Returns the number of bytes and keys in a part.
     #[must_use]
-    pub fn part(&self, part: usize) -> DumpOffset {
-        let start = self.part_begins(part);
-        let end = self.marks[part];
+    pub fn part_size(&self, part: usize) -> DumpOffset {
+        let start = self.part_start(part);
+        let end = self.part_ends[part];
         DumpOffset { bytes: end.bytes - start.bytes, keys: end.keys - start.keys }
     }
 
     #[must_use]
     pub fn is_last(&self, part: usize) -> bool {
-        part + 1 == self.marks.len()
+        part + 1 == self.part_ends.len()
     }
 }
 
@@ -166,7 +166,7 @@ fn head_bytes(keys: &Keyspace) -> u64 {
         let select_db = OPCODE_BYTES + rdb::length_bytes(number as usize);
         let resize_db = OPCODE_BYTES
             + rdb::length_bytes(database.len())
-            + rdb::length_bytes(database.expiring());
+            + rdb::length_bytes(database.expiring_count());
         bytes += select_db + resize_db;
     }
     bytes
@@ -174,7 +174,7 @@ fn head_bytes(keys: &Keyspace) -> u64 {
 
 /// Splits a file into parts, assuming that strings are not compressed. `head` is the number of
 /// bytes in the file excluding the keys.
-fn marks(keys: &Keyspace, head: u64) -> Vec<DumpOffset> {
+fn split_into_parts(keys: &Keyspace, head: u64) -> Vec<DumpOffset> {
     let mut marks = Vec::new();
     let mut offset = DumpOffset { bytes: head, keys: 0 };
     for (_, key, entry) in keys.entries_from(0) {
@@ -190,7 +190,7 @@ fn marks(keys: &Keyspace, head: u64) -> Vec<DumpOffset> {
 }
 
 fn entry_bytes(key: &[u8], entry: &StoredValue) -> u64 {
-    let expiry = if entry.expires.is_some() { EXPIRY_BYTES } else { 0 };
+    let expiry = if entry.expires_at.is_some() { EXPIRY_BYTES } else { 0 };
     expiry + rdb::string_bytes(key) + rdb::value_bytes(&entry.value)
 }
 
@@ -200,20 +200,20 @@ mod tests {
 
     use super::*;
     use crate::keys::keyspace::Value;
-    use crate::keys::library::Library;
-    use crate::keys::position::Position;
+    use crate::keys::library::FunctionLibrary;
+    use crate::keys::position::ReplicationPosition;
 
     fn at(offset: u64) -> Keyspace {
         let id = "84609572bdf7fb686177b648515ed3b9103ad7df".parse().unwrap();
         let mut keys = Keyspace::default();
-        keys.position = Some(Position { id, offset });
+        keys.position = Some(ReplicationPosition { id, offset });
         keys
     }
 
     #[test]
     fn an_empty_data_set_has_175_bytes_a9() {
-        assert_eq!(Dump::new(at(0)).bytes(), 175);
-        assert_eq!(Dump::new(at(541)).bytes(), 176);
+        assert_eq!(Dump::new(at(0)).file_size(), 175);
+        assert_eq!(Dump::new(at(541)).file_size(), 176);
     }
 
     #[test]
@@ -225,21 +225,22 @@ mod tests {
         for number in (2..6).chain(10..24) {
             keys.insert(format!("k{number}").as_bytes(), Value::String(b"v".to_vec()));
         }
-        assert_eq!(Dump::new(keys).bytes() + 1, 304);
+        assert_eq!(Dump::new(keys).file_size() + 1, 304);
     }
 
     #[test]
     fn computed_size_matches_serialised_size() {
         let mut keys = at(541);
         keys.saved_at = Some(1_622_073_600);
-        assert_eq!(Dump::new(keys.clone()).file().len(), 176);
+        assert_eq!(Dump::new(keys.clone()).to_rdb().len(), 176);
         keys.insert(b"mortal", Value::String(b"12".to_vec()));
         keys.set_expiry(b"mortal", Some(crate::time::Millis(1_622_073_700_000)));
         keys.insert(b"long", Value::String(vec![b'x'; 70_000]));
         keys.insert(b"list", Value::List(vec![b"one".to_vec(), b"2".to_vec()].into()));
-        let library = Library { code: b"#!lua name=a\n".as_slice().into(), functions: Vec::new() };
+        let library =
+            FunctionLibrary { code: b"#!lua name=a\n".as_slice().into(), functions: Vec::new() };
         Arc::make_mut(&mut keys.libraries).insert("a".to_owned(), library).unwrap();
         let dump = Dump::new(keys);
-        assert_eq!(dump.file().len() as u64, dump.bytes());
+        assert_eq!(dump.to_rdb().len() as u64, dump.file_size());
     }
 }

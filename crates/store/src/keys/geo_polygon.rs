@@ -52,7 +52,7 @@ impl GeoPolygon {
     }
 
     /// Returns the score ranges that cover the polygon, in the order in which they are searched.
-    pub(crate) fn scores(&self) -> Vec<Range<f64>> {
+    pub(crate) fn score_ranges(&self) -> Vec<Range<f64>> {
         let south_west = self.bounding_corner(f64::min);
         let north_east = self.bounding_corner(f64::max);
         let north_west = GeoPoint { latitude: north_east.latitude, ..south_west };
@@ -63,7 +63,7 @@ impl GeoPolygon {
         for corner in [south_west, north_east, north_west, south_east] {
             radius = radius.max(centre.distance(corner));
         }
-        centre.scores_within((south_west, north_east), radius)
+        centre.score_ranges_for_box((south_west, north_east), radius)
     }
 
     /// Returns the corner of the bounding box that has the `extreme` of both coordinates.

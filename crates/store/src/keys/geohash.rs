@@ -3,10 +3,10 @@
 use std::ops::Range;
 
 /// The number of bits per coordinate in a score.
-const STEPS: u32 = 26;
+const BITS_PER_COORDINATE: u32 = 26;
 /// The maximum latitude, as in the Web Mercator projection.
-const LATITUDE: f64 = 85.051_128_78;
-const LONGITUDE: f64 = 180.0;
+const LATITUDE_MAX: f64 = 85.051_128_78;
+const LONGITUDE_MAX: f64 = 180.0;
 /// The Earth's radius in metres.
 const EARTH_RADIUS: f64 = 6_372_797.560_856;
 /// Half the Earth's circumference in the Mercator projection, in metres.
@@ -32,29 +32,29 @@ impl GeoPoint {
     /// Returns true if the coordinates are within the supported range.
     #[must_use]
     pub fn is_valid(self) -> bool {
-        self.longitude.abs() <= LONGITUDE && self.latitude.abs() <= LATITUDE
+        self.longitude.abs() <= LONGITUDE_MAX && self.latitude.abs() <= LATITUDE_MAX
     }
 
     /// Encodes the point as a 52-bit geohash score.
     #[must_use]
     pub fn score(self) -> u64 {
-        GeoCell::of(self, LATITUDE, STEPS).bits()
+        GeoCell::containing(self, LATITUDE_MAX, BITS_PER_COORDINATE).bits()
     }
 
     /// Decodes a score to the centre of its geohash cell.
     #[must_use]
-    pub fn of_score(score: f64) -> GeoPoint {
-        GeoCell::of_bits(score as u64).middle()
+    pub fn from_score(score: f64) -> GeoPoint {
+        GeoCell::from_bits(score as u64).centre()
     }
 
     /// Returns the standard 11-character geohash string.
     #[must_use]
     pub fn to_geohash_string(self) -> String {
-        const LETTERS: &[u8; 32] = b"0123456789bcdefghjkmnpqrstuvwxyz";
-        let bits = GeoCell::of(self, 90.0, STEPS).bits();
-        let letters = (1..=10).map(|number| bits >> (2 * STEPS - 5 * number) & 0x1f);
+        const BASE32_ALPHABET: &[u8; 32] = b"0123456789bcdefghjkmnpqrstuvwxyz";
+        let bits = GeoCell::containing(self, 90.0, BITS_PER_COORDINATE).bits();
+        let letters = (1..=10).map(|number| bits >> (2 * BITS_PER_COORDINATE - 5 * number) & 0x1f);
         // The 52-bit hash only covers ten full characters, so the eleventh is always zero.
-        letters.chain([0]).map(|letter| char::from(LETTERS[letter as usize])).collect()
+        letters.chain([0]).map(|letter| char::from(BASE32_ALPHABET[letter as usize])).collect()
     }
 
     /// Returns the haversine distance to `other` in metres.
@@ -88,27 +88,28 @@ impl GeoPoint {
     /// Returns the score ranges that cover `shape` around this point, in the order Redis searches
     /// them.
     #[must_use]
-    pub fn scores_around(self, shape: GeoShape) -> Vec<Range<f64>> {
+    pub fn score_ranges_for_shape(self, shape: GeoShape) -> Vec<Range<f64>> {
         let (half_width, half_height, radius) = match shape {
             GeoShape::Circle(radius) => (radius, radius, radius),
             GeoShape::Box(width, height) => {
                 (width / 2.0, height / 2.0, (width / 2.0).hypot(height / 2.0))
             }
         };
-        self.scores_within(self.bounding_box(half_width, half_height), radius)
+        self.score_ranges_for_box(self.bounding_box(half_width, half_height), radius)
     }
 
     /// Returns the score ranges that cover a bounding box, whose corners are at most `radius`
     /// metres from this point.
-    pub(super) fn scores_within(
+    pub(super) fn score_ranges_for_box(
         self,
         bounds: (GeoPoint, GeoPoint),
         radius: f64,
     ) -> Vec<Range<f64>> {
         // The precision is an estimate. Use larger cells if nine of them do not cover the box.
-        let mut cell = GeoCell::of(self, LATITUDE, steps(radius, self.latitude));
-        if cell.steps > 1 && !cell.neighbours_reach(bounds) {
-            cell = GeoCell::of(self, LATITUDE, cell.steps - 1);
+        let mut cell =
+            GeoCell::containing(self, LATITUDE_MAX, estimate_steps(radius, self.latitude));
+        if cell.steps > 1 && !cell.neighbours_cover(bounds) {
+            cell = GeoCell::containing(self, LATITUDE_MAX, cell.steps - 1);
         }
 
         // A neighbour is needed on each side where the box reaches the edge of the cell.
@@ -139,7 +140,7 @@ impl GeoPoint {
 
         // At low precision, opposite neighbours wrap around to the same cell.
         cells.dedup();
-        cells.into_iter().map(GeoCell::scores).collect()
+        cells.into_iter().map(GeoCell::score_range).collect()
     }
 
     /// Returns the south-west and north-east corners of the bounding box.
@@ -161,9 +162,9 @@ impl GeoPoint {
 
 /// Estimates the precision, in bits per coordinate, at which a cell and its neighbours cover
 /// `radius` metres (`geohashEstimateStepsByRadius`).
-fn steps(mut radius: f64, latitude: f64) -> u32 {
+fn estimate_steps(mut radius: f64, latitude: f64) -> u32 {
     if radius == 0.0 {
-        return STEPS;
+        return BITS_PER_COORDINATE;
     }
 
     let mut steps = 1;
@@ -181,7 +182,7 @@ fn steps(mut radius: f64, latitude: f64) -> u32 {
     if latitude.abs() > 80.0 {
         steps -= 1;
     }
-    steps.clamp(1, STEPS as i32) as u32
+    steps.clamp(1, BITS_PER_COORDINATE as i32) as u32
 }
 
 /// A cell in a grid of `2^steps` columns and rows.
@@ -193,10 +194,10 @@ struct GeoCell {
 }
 
 impl GeoCell {
-    fn of(point: GeoPoint, latitude: f64, steps: u32) -> GeoCell {
+    fn containing(point: GeoPoint, latitude: f64, steps: u32) -> GeoCell {
         let cells = f64::from(1 << steps);
         GeoCell {
-            column: ((point.longitude + LONGITUDE) / (2.0 * LONGITUDE) * cells) as u32,
+            column: ((point.longitude + LONGITUDE_MAX) / (2.0 * LONGITUDE_MAX) * cells) as u32,
             row: ((point.latitude + latitude) / (2.0 * latitude) * cells) as u32,
             steps,
         }
@@ -205,16 +206,16 @@ impl GeoCell {
     /// Interleaves the bits of the column and the row.
     fn bits(self) -> u64 {
         let mut bits = 0;
-        for step in 0..=STEPS {
+        for step in 0..=BITS_PER_COORDINATE {
             bits |= u64::from((self.row >> step) & 1) << (2 * step);
             bits |= u64::from((self.column >> step) & 1) << (2 * step + 1);
         }
         bits
     }
 
-    fn of_bits(bits: u64) -> GeoCell {
-        let mut cell = GeoCell { column: 0, row: 0, steps: STEPS };
-        for step in 0..=STEPS {
+    fn from_bits(bits: u64) -> GeoCell {
+        let mut cell = GeoCell { column: 0, row: 0, steps: BITS_PER_COORDINATE };
+        for step in 0..=BITS_PER_COORDINATE {
             let pair = (bits >> (2 * step)) as u32;
             cell.row |= (pair & 1) << step;
             cell.column |= ((pair >> 1) & 1) << step;
@@ -231,16 +232,17 @@ impl GeoCell {
     fn south_west(self) -> GeoPoint {
         let cells = f64::from(1 << self.steps);
         GeoPoint {
-            longitude: -LONGITUDE + f64::from(self.column) / cells * (2.0 * LONGITUDE),
-            latitude: -LATITUDE + f64::from(self.row) / cells * (2.0 * LATITUDE),
+            longitude: -LONGITUDE_MAX + f64::from(self.column) / cells * (2.0 * LONGITUDE_MAX),
+            latitude: -LATITUDE_MAX + f64::from(self.row) / cells * (2.0 * LATITUDE_MAX),
         }
     }
 
-    fn middle(self) -> GeoPoint {
+    fn centre(self) -> GeoPoint {
         let (low, high) = self.corners();
         GeoPoint {
-            longitude: ((low.longitude + high.longitude) / 2.0).clamp(-LONGITUDE, LONGITUDE),
-            latitude: ((low.latitude + high.latitude) / 2.0).clamp(-LATITUDE, LATITUDE),
+            longitude: ((low.longitude + high.longitude) / 2.0)
+                .clamp(-LONGITUDE_MAX, LONGITUDE_MAX),
+            latitude: ((low.latitude + high.latitude) / 2.0).clamp(-LATITUDE_MAX, LATITUDE_MAX),
         }
     }
 
@@ -256,7 +258,7 @@ impl GeoCell {
     }
 
     /// Returns true if the neighbouring cells cover the bounding box.
-    fn neighbours_reach(self, (south_west, north_east): (GeoPoint, GeoPoint)) -> bool {
+    fn neighbours_cover(self, (south_west, north_east): (GeoPoint, GeoPoint)) -> bool {
         let (west, _) = self.neighbour(-1, 0).corners();
         let (south, _) = self.neighbour(0, -1).corners();
         let (_, east) = self.neighbour(1, 0).corners();
@@ -268,8 +270,8 @@ impl GeoCell {
     }
 
     /// Returns the range of scores within this cell.
-    fn scores(self) -> Range<f64> {
-        let unit = 2 * (STEPS - self.steps);
+    fn score_range(self) -> Range<f64> {
+        let unit = 2 * (BITS_PER_COORDINATE - self.steps);
         (self.bits() << unit) as f64..((self.bits() + 1) << unit) as f64
     }
 }
@@ -287,11 +289,11 @@ mod tests {
         ) {
             let here = GeoPoint { longitude, latitude };
             let target = GeoPoint { longitude: longitude + east, latitude: latitude + north };
-            let target = GeoPoint::of_score(target.score() as f64);
+            let target = GeoPoint::from_score(target.score() as f64);
             for shape in [GeoShape::Circle(size), GeoShape::Box(size, size / 2.0)] {
                 if here.distance_within(shape, target).is_some() {
                     let score = target.score() as f64;
-                    prop_assert!(here.scores_around(shape).iter().any(|range| range.contains(&score)));
+                    prop_assert!(here.score_ranges_for_shape(shape).iter().any(|range| range.contains(&score)));
                 }
             }
         }
@@ -302,6 +304,6 @@ mod tests {
         let palermo = GeoPoint { longitude: 13.361_389, latitude: 38.115_556 };
         assert_eq!(palermo.score(), 3_479_099_956_230_698);
         assert_eq!(palermo.to_geohash_string(), "sqc8b49rny0");
-        assert!(GeoPoint::of_score(3_479_099_956_230_698.0).distance(palermo) < 1.0);
+        assert!(GeoPoint::from_score(3_479_099_956_230_698.0).distance(palermo) < 1.0);
     }
 }

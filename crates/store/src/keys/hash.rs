@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::keys::footprint;
 use crate::keys::hashed_name::HashedName;
 use crate::keys::scan_table::{ScanPage, ScanTable};
-use crate::keys::value::{ZIPLIST_ENTRIES, ZIPLIST_VALUE};
+use crate::keys::value::{ZIPLIST_ENTRIES_MAX, ZIPLIST_VALUE_MAX};
 use crate::time::Millis;
 
 /// A hash. Once it has outgrown the ziplist encoding, it is never converted back.
@@ -13,7 +13,7 @@ use crate::time::Millis;
 pub struct Hash {
     pub fields: Fields,
     /// True if the hash has outgrown the ziplist encoding.
-    pub table: bool,
+    pub is_hash_table: bool,
     /// The expiry times of fields, or `None` if no field has ever had a TTL.
     deadlines: Option<Box<FieldDeadlines>>,
 }
@@ -37,7 +37,7 @@ struct FieldDeadlines {
 
 impl PartialEq for Fields {
     fn eq(&self, other: &Fields) -> bool {
-        self.unordered().eq(other.unordered())
+        self.iter_unordered().eq(other.iter_unordered())
     }
 }
 
@@ -83,12 +83,12 @@ impl Fields {
     }
 
     /// Iterates over the fields and values without sorting them.
-    pub(crate) fn unordered(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+    pub(crate) fn iter_unordered(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
         self.0.entries.iter().map(|(field, (_, value))| (&**field, value.as_slice()))
     }
 
-    pub(crate) fn page(&self, cursor: u32, count: usize) -> ScanPage<(&[u8], &[u8])> {
-        self.0.entries.page(cursor, count).map(|(field, (_, value))| (field, value.as_slice()))
+    pub(crate) fn scan_page(&self, cursor: u32, count: usize) -> ScanPage<(&[u8], &[u8])> {
+        self.0.entries.scan_page(cursor, count).map(|(field, (_, value))| (field, value.as_slice()))
     }
 
     fn insert(&mut self, field: &[u8], value: &[u8]) -> bool {
@@ -151,8 +151,8 @@ impl Hash {
     pub fn insert(&mut self, field: &[u8], value: &[u8]) -> bool {
         let new = self.fields.insert(field, value);
         self.set_deadline(field, None);
-        let long = field.len() > ZIPLIST_VALUE || value.len() > ZIPLIST_VALUE;
-        self.table |= long || self.fields.len() > ZIPLIST_ENTRIES;
+        let long = field.len() > ZIPLIST_VALUE_MAX || value.len() > ZIPLIST_VALUE_MAX;
+        self.is_hash_table |= long || self.fields.len() > ZIPLIST_ENTRIES_MAX;
         new
     }
 }
@@ -168,9 +168,9 @@ mod tests {
         assert!(hash.insert(b"a", b"2"));
         assert!(!hash.insert(b"b", b"3"));
         assert_eq!(hash.fields.keys().collect::<Vec<_>>(), [b"b", b"a"]);
-        assert!(!hash.table);
+        assert!(!hash.is_hash_table);
         hash.insert(b"a", &[b'x'; 65]);
-        assert!(hash.table);
+        assert!(hash.is_hash_table);
     }
 
     #[test]

@@ -19,11 +19,11 @@ const SPARSE_ENCODING: u8 = 1;
 const REGISTER_MASK: u16 = 0x3f;
 const DENSE_BYTES: usize = REGISTERS * 6 / 8;
 /// The size above which the sparse encoding is converted to dense (`hll-sparse-max-bytes`).
-const SPARSE_BYTES: usize = 3_000;
+const SPARSE_BYTES_MAX: usize = 3_000;
 /// The largest register value that the sparse encoding can hold.
-const SPARSE_VALUE: u8 = 32;
+const SPARSE_VALUE_MAX: u8 = 32;
 /// The maximum length of a run of non-zero registers.
-const SPARSE_RUN: usize = 4;
+const SPARSE_RUN_MAX: usize = 4;
 /// The stale flag, stored in the last byte of the cached cardinality.
 const CACHE_STALE: u8 = 0x80;
 
@@ -51,9 +51,9 @@ pub struct HyperLogLog {
 
 /// The reason a string is not a valid HyperLogLog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum BadHyperLogLog {
+pub enum HyperLogLogError {
     /// The header or the length is wrong.
-    Other,
+    InvalidHeader,
     /// The sparse registers are corrupt.
     Corrupted,
 }
@@ -67,20 +67,21 @@ impl Default for HyperLogLog {
 
 impl HyperLogLog {
     /// Decodes a HyperLogLog from a string value.
-    pub fn parse(bytes: &[u8]) -> Result<HyperLogLog, BadHyperLogLog> {
-        let (header, body) = bytes.split_at_checked(HEADER_BYTES).ok_or(BadHyperLogLog::Other)?;
+    pub fn parse(bytes: &[u8]) -> Result<HyperLogLog, HyperLogLogError> {
+        let (header, body) =
+            bytes.split_at_checked(HEADER_BYTES).ok_or(HyperLogLogError::InvalidHeader)?;
         if !header.starts_with(MAGIC) {
-            return Err(BadHyperLogLog::Other);
+            return Err(HyperLogLogError::InvalidHeader);
         }
         let encoding = header[4];
-        let cache = header[8..].try_into().map_err(|_| BadHyperLogLog::Other)?;
+        let cache = header[8..].try_into().map_err(|_| HyperLogLogError::InvalidHeader)?;
 
         let registers = match encoding {
             DENSE_ENCODING if body.len() == DENSE_BYTES => Registers::Dense(body.to_vec()),
             SPARSE_ENCODING => {
-                Registers::Sparse(parse_runs(body).ok_or(BadHyperLogLog::Corrupted)?)
+                Registers::Sparse(parse_runs(body).ok_or(HyperLogLogError::Corrupted)?)
             }
-            _ => return Err(BadHyperLogLog::Other),
+            _ => return Err(HyperLogLogError::InvalidHeader),
         };
         Ok(HyperLogLog { registers, cache })
     }
@@ -114,12 +115,12 @@ impl HyperLogLog {
         let hash = hash(element);
         let register = hash as usize % REGISTERS;
         let pattern = hash >> REGISTER_BITS | 1 << PATTERN_BITS;
-        self.raise(register, pattern.trailing_zeros() as u8 + 1)
+        self.raise_register(register, pattern.trailing_zeros() as u8 + 1)
     }
 
     /// Sets a register to `value` if its current value is lower. Returns true if the register
     /// changed.
-    fn raise(&mut self, register: usize, value: u8) -> bool {
+    fn raise_register(&mut self, register: usize, value: u8) -> bool {
         match &mut self.registers {
             Registers::Dense(bytes) => {
                 if dense_register(bytes, register) >= value {
@@ -132,7 +133,7 @@ impl HyperLogLog {
                 Some(is_changed) => is_changed,
                 None => {
                     self.make_dense();
-                    self.raise(register, value)
+                    self.raise_register(register, value)
                 }
             },
         }
@@ -146,7 +147,7 @@ impl HyperLogLog {
         let values = self.registers();
         self.registers = Registers::Dense(vec![0; DENSE_BYTES]);
         for (register, value) in values.into_iter().enumerate() {
-            self.raise(register, value);
+            self.raise_register(register, value);
         }
     }
 
@@ -165,7 +166,7 @@ impl HyperLogLog {
     pub fn merge(&mut self, other: &HyperLogLog) {
         for (register, value) in other.registers().into_iter().enumerate() {
             if value > 0 {
-                self.raise(register, value);
+                self.raise_register(register, value);
             }
         }
     }
@@ -259,7 +260,7 @@ fn parse_runs(bytes: &[u8]) -> Option<Vec<RegisterRun>> {
 /// Sets a register in the sparse encoding to `value` if its current value is lower. Returns whether
 /// the register changed, or `None` if the update requires the dense encoding.
 fn raise_in_runs(runs: &mut Vec<RegisterRun>, register: usize, value: u8) -> Option<bool> {
-    if value > SPARSE_VALUE {
+    if value > SPARSE_VALUE_MAX {
         return None;
     }
 
@@ -282,7 +283,7 @@ fn raise_in_runs(runs: &mut Vec<RegisterRun>, register: usize, value: u8) -> Opt
     replacement.retain(|run| run.len > 0);
 
     let growth = encoded_bytes(&replacement).saturating_sub(old.bytes());
-    if growth > 0 && HEADER_BYTES + encoded_bytes(runs) + growth > SPARSE_BYTES {
+    if growth > 0 && HEADER_BYTES + encoded_bytes(runs) + growth > SPARSE_BYTES_MAX {
         return None;
     }
 
@@ -303,7 +304,7 @@ fn merge_runs_from(runs: &mut Vec<RegisterRun>, mut index: usize) {
     for _ in 0..MERGE_SCAN_LEN {
         let Some([run, next]) = runs.get(index..index + 2) else { break };
         let merged_len = run.len + next.len;
-        if run.value > 0 && run.value == next.value && merged_len <= SPARSE_RUN {
+        if run.value > 0 && run.value == next.value && merged_len <= SPARSE_RUN_MAX {
             runs[index].len = merged_len;
             runs.remove(index + 1);
         } else {
@@ -439,9 +440,9 @@ mod tests {
     fn other_strings_are_refused() {
         let mut bytes = with(10).write();
         bytes.pop();
-        assert_eq!(HyperLogLog::parse(&bytes), Err(BadHyperLogLog::Corrupted));
+        assert_eq!(HyperLogLog::parse(&bytes), Err(HyperLogLogError::Corrupted));
         bytes[0] = b'X';
-        assert_eq!(HyperLogLog::parse(&bytes), Err(BadHyperLogLog::Other));
-        assert_eq!(HyperLogLog::parse(b"HYLL"), Err(BadHyperLogLog::Other));
+        assert_eq!(HyperLogLog::parse(&bytes), Err(HyperLogLogError::InvalidHeader));
+        assert_eq!(HyperLogLog::parse(b"HYLL"), Err(HyperLogLogError::InvalidHeader));
     }
 }

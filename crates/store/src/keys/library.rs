@@ -18,7 +18,7 @@ pub struct LibraryFunction {
 
 /// A library's source code and the functions it registers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Library {
+pub struct FunctionLibrary {
     /// The source code, including the shebang line.
     pub code: Arc<[u8]>,
     /// The functions, in registration order.
@@ -26,12 +26,12 @@ pub struct Library {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Libraries(pub BTreeMap<String, Library>);
+pub struct Libraries(pub BTreeMap<String, FunctionLibrary>);
 
 impl Libraries {
     /// Finds a function and its library by name, ignoring case.
     #[must_use]
-    pub fn find(&self, name: &str) -> Option<(&Library, &LibraryFunction)> {
+    pub fn find(&self, name: &str) -> Option<(&FunctionLibrary, &LibraryFunction)> {
         for library in self.0.values() {
             for function in &library.functions {
                 if function.name.eq_ignore_ascii_case(name) {
@@ -44,7 +44,7 @@ impl Libraries {
 
     /// Returns the total number of functions.
     #[must_use]
-    pub fn functions(&self) -> usize {
+    pub fn function_count(&self) -> usize {
         self.0.values().map(|library| library.functions.len()).sum()
     }
 
@@ -52,7 +52,7 @@ impl Libraries {
     ///
     /// # Errors
     /// Fails with the function's name if another library already defines it.
-    pub fn insert(&mut self, name: String, library: Library) -> Result<(), String> {
+    pub fn insert(&mut self, name: String, library: FunctionLibrary) -> Result<(), String> {
         // The functions of the replaced library must not count as conflicts.
         let replaced = self.0.remove(&name);
         let conflict =
@@ -73,13 +73,16 @@ impl Libraries {
 mod tests {
     use super::*;
 
-    fn library(functions: &[&str]) -> Library {
+    fn library(functions: &[&str]) -> FunctionLibrary {
         let function = |name: &&str| LibraryFunction {
             name: (*name).into(),
             description: None,
             flags: vec![],
         };
-        Library { code: b"".as_slice().into(), functions: functions.iter().map(function).collect() }
+        FunctionLibrary {
+            code: b"".as_slice().into(),
+            functions: functions.iter().map(function).collect(),
+        }
     }
 
     #[test]
@@ -89,7 +92,7 @@ mod tests {
         assert_eq!(libraries.insert("b".into(), library(&["h", "G"])), Err("G".to_owned()));
         assert_eq!(libraries.insert("b".into(), library(&["h"])), Ok(()));
         assert_eq!(libraries.insert("a".into(), library(&["H"])), Err("H".to_owned()));
-        assert_eq!(libraries.functions(), 3, "a failed insert changes nothing");
+        assert_eq!(libraries.function_count(), 3, "a failed insert changes nothing");
         assert_eq!(libraries.insert("a".into(), library(&["f"])), Ok(()));
         assert!(libraries.find("F").is_some() && libraries.find("g").is_none());
     }

@@ -118,7 +118,7 @@ impl List {
 
     /// Inserts an element before `index`.
     pub fn insert(&mut self, index: usize, element: Vec<u8>) {
-        self.edit_near(index..index, |moved, first| moved.insert(index - first, element));
+        self.edit_range(index..index, |moved, first| moved.insert(index - first, element));
     }
 
     /// Removes the elements at `indices`, which must be sorted and in bounds.
@@ -126,7 +126,7 @@ impl List {
         let Some(&lowest) = indices.first() else { return };
         let highest = indices[indices.len() - 1];
 
-        self.edit_near(lowest..highest + 1, |elements, mut index| {
+        self.edit_range(lowest..highest + 1, |elements, mut index| {
             elements.retain(|_| {
                 let is_removed = indices.binary_search(&index).is_ok();
                 index += 1;
@@ -138,7 +138,7 @@ impl List {
     /// Edits the middle of the list using only pushes and pops. Pops elements from the nearer end
     /// until they include `indices`, passes them to `edit` along with the list index of the first
     /// one, and pushes the result back.
-    fn edit_near(&mut self, indices: Range<usize>, edit: impl FnOnce(&mut Vec<Vec<u8>>, usize)) {
+    fn edit_range(&mut self, indices: Range<usize>, edit: impl FnOnce(&mut Vec<Vec<u8>>, usize)) {
         let count_from_head = indices.end;
         let count_from_tail = self.len().saturating_sub(indices.start);
         let mut elements = Vec::new();

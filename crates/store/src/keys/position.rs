@@ -3,8 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::id::{BadNodeId, NodeId};
-use crate::rng::Stream;
+use crate::id::{NodeId, ParseNodeIdError};
+use crate::rng::RngStream;
 
 /// A replication ID of 40 hex digits, in the same format as a node ID (§0.5). Two servers with the
 /// same ID and offset have the same data.
@@ -17,14 +17,14 @@ impl ReplicationId {
 
     /// Generates the ID for a new replication history.
     #[must_use]
-    pub fn random(stream: &mut Stream) -> ReplicationId {
+    pub fn random(stream: &mut RngStream) -> ReplicationId {
         ReplicationId(NodeId::random(stream))
     }
 }
 
 /// A replication ID and offset, which together identify a state of the dataset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Position {
+pub struct ReplicationPosition {
     pub id: ReplicationId,
     /// The number of bytes of the replication stream processed so far.
     pub offset: u64,
@@ -37,9 +37,9 @@ impl fmt::Display for ReplicationId {
 }
 
 impl FromStr for ReplicationId {
-    type Err = BadNodeId;
+    type Err = ParseNodeIdError;
 
-    fn from_str(text: &str) -> Result<ReplicationId, BadNodeId> {
+    fn from_str(text: &str) -> Result<ReplicationId, ParseNodeIdError> {
         text.parse().map(ReplicationId)
     }
 }

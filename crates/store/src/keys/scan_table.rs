@@ -104,7 +104,7 @@ impl<V: Clone> ScanTable<V> {
     }
 
     /// Returns about `count` entries whose hashes are at least `cursor`.
-    pub(crate) fn page(&self, cursor: u32, count: usize) -> ScanPage<(&[u8], &V)> {
+    pub(crate) fn scan_page(&self, cursor: u32, count: usize) -> ScanPage<(&[u8], &V)> {
         ScanPage::take(self.0.range(self.position(cursor, b"")..self.len()), count)
     }
 }
@@ -123,7 +123,7 @@ mod tests {
         let names = names.find_map(collision).unwrap();
         let mut table = ScanTable::default();
         names.iter().zip(0..).for_each(|(name, value)| table.insert(HashedName::new(name), value));
-        let page = table.page(0, 1);
+        let page = table.scan_page(0, 1);
         assert_eq!((page.items.len(), page.next), (2, None));
         assert_eq!(table.remove(&names[1]), Some(1));
         assert_eq!((table.get(&names[0]), table.get(&names[1])), (Some(&0), None));

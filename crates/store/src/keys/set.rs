@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 
 use crate::keys::hashed_name::HashedName;
 use crate::keys::scan_table::{ScanPage, ScanTable};
-use crate::keys::value::{INTSET_ENTRIES, SMALL_COLLECTIONS_ARE_LISTPACKS, ZIPLIST_VALUE};
+use crate::keys::value::{INTSET_ENTRIES_MAX, SMALL_COLLECTIONS_ARE_LISTPACKS, ZIPLIST_VALUE_MAX};
 use crate::rules::version::Release;
 use crate::text::number;
 
 /// The maximum size of a listpack set (`set-max-listpack-entries`).
-const LISTPACK_MEMBERS: usize = 128;
+const LISTPACK_MEMBERS_MAX: usize = 128;
 
 /// A set. An intset is converted when a non-integer member is added or when it grows too large. It
 /// is never converted back.
@@ -65,7 +65,7 @@ impl SetMembers {
         }
         self.table.insert(HashedName::new(member), self.insertions);
         self.insertions += 1;
-        self.is_large |= self.len() > LISTPACK_MEMBERS || member.len() > ZIPLIST_VALUE;
+        self.is_large |= self.len() > LISTPACK_MEMBERS_MAX || member.len() > ZIPLIST_VALUE_MAX;
         true
     }
 
@@ -85,8 +85,8 @@ impl SetMembers {
         !self.is_large && SMALL_COLLECTIONS_ARE_LISTPACKS.is_in(release)
     }
 
-    pub(crate) fn page(&self, cursor: u32, count: usize) -> ScanPage<&[u8]> {
-        self.table.page(cursor, count).map(|(member, _)| member)
+    pub(crate) fn scan_page(&self, cursor: u32, count: usize) -> ScanPage<&[u8]> {
+        self.table.scan_page(cursor, count).map(|(member, _)| member)
     }
 }
 
@@ -96,7 +96,7 @@ impl Default for Set {
     }
 }
 
-fn digits(integer: i64) -> Vec<u8> {
+fn format_integer(integer: i64) -> Vec<u8> {
     itoa::Buffer::new().format(integer).into()
 }
 
@@ -129,7 +129,7 @@ impl Set {
             Set::Integers(integers) => integers,
         };
         if let Some(integer) = number::parse(member)
-            && (integers.len() < INTSET_ENTRIES || integers.contains(&integer))
+            && (integers.len() < INTSET_ENTRIES_MAX || integers.contains(&integer))
         {
             return integers.insert(integer);
         }
@@ -137,7 +137,7 @@ impl Set {
         // The member is not an integer, or the intset is full, so convert the set.
         let mut members = SetMembers::default();
         for &integer in integers.iter() {
-            members.insert(&digits(integer));
+            members.insert(&format_integer(integer));
         }
         members.insert(member);
         *self = Set::Members(Box::new(members));
@@ -159,14 +159,14 @@ impl Set {
     #[must_use]
     pub fn members(&self) -> Vec<Vec<u8>> {
         match self {
-            Set::Integers(integers) => integers.iter().copied().map(digits).collect(),
+            Set::Integers(integers) => integers.iter().copied().map(format_integer).collect(),
             Set::Members(members) => members.ordered(false).into_iter().map(Vec::from).collect(),
         }
     }
 
     /// Returns the members in the order of SMEMBERS in `release`.
     #[must_use]
-    pub fn members_in(&self, release: Release) -> Vec<Vec<u8>> {
+    pub fn members_for_release(&self, release: Release) -> Vec<Vec<u8>> {
         match self {
             Set::Members(members) if members.is_listpack(release) => {
                 members.ordered(true).into_iter().map(Vec::from).collect()
@@ -179,7 +179,7 @@ impl Set {
     pub(crate) fn get_index(&self, index: usize) -> Option<Cow<'_, [u8]>> {
         match self {
             Set::Integers(integers) => {
-                integers.iter().nth(index).map(|&integer| Cow::Owned(digits(integer)))
+                integers.iter().nth(index).map(|&integer| Cow::Owned(format_integer(integer)))
             }
             Set::Members(members) => {
                 members.table.get_index(index).map(|(member, _)| Cow::from(&**member))

@@ -20,9 +20,9 @@ const ZIPLIST_MEMBER_BYTES: usize = 64;
 /// Formats a score as the given release would.
 pub(crate) fn format_score(number: f64, release: Release) -> String {
     if PRINTS_SHORTEST_SCORES.is_in(release) {
-        float::shortest(number)
+        float::format_shortest(number)
     } else {
-        float::general(number)
+        float::format_g17(number)
     }
 }
 
@@ -53,7 +53,7 @@ impl Eq for ScoredMember {}
 pub struct SortedSet {
     index: Box<ScoreIndex>,
     /// True if the set has outgrown the ziplist encoding.
-    pub is_large: bool,
+    pub is_skiplist: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -69,31 +69,31 @@ impl Eq for ScoreIndex {}
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum RangeBound<T> {
     /// Less than every value (`-`).
-    Front,
+    NegativeInfinity,
     /// Greater than every value (`+`).
-    Back,
-    With(T),
-    Without(T),
+    PositiveInfinity,
+    Inclusive(T),
+    Exclusive(T),
 }
 
 impl<T: PartialOrd + Copy> RangeBound<T> {
     /// Returns true if the value is below this lower bound.
-    fn starts_after(self, value: T) -> bool {
+    fn excludes_as_min(self, value: T) -> bool {
         match self {
-            RangeBound::Front => false,
-            RangeBound::Back => true,
-            RangeBound::With(start) => value < start,
-            RangeBound::Without(start) => value <= start,
+            RangeBound::NegativeInfinity => false,
+            RangeBound::PositiveInfinity => true,
+            RangeBound::Inclusive(start) => value < start,
+            RangeBound::Exclusive(start) => value <= start,
         }
     }
 
     /// Returns true if the value satisfies this upper bound.
-    fn reaches(self, value: T) -> bool {
+    fn includes_as_max(self, value: T) -> bool {
         match self {
-            RangeBound::Front => false,
-            RangeBound::Back => true,
-            RangeBound::With(end) => value <= end,
-            RangeBound::Without(end) => value < end,
+            RangeBound::NegativeInfinity => false,
+            RangeBound::PositiveInfinity => true,
+            RangeBound::Inclusive(end) => value <= end,
+            RangeBound::Exclusive(end) => value < end,
         }
     }
 }
@@ -148,7 +148,7 @@ impl SortedSet {
 
         // A set that outgrows the compact encoding does not return to it when it shrinks.
         if self.len() > ZIPLIST_MEMBERS || member.len() > ZIPLIST_MEMBER_BYTES {
-            self.is_large = true;
+            self.is_skiplist = true;
         }
         old_score
     }
@@ -168,8 +168,8 @@ impl SortedSet {
         Some(removed)
     }
 
-    pub(crate) fn page(&self, cursor: u32, count: usize) -> ScanPage<(&[u8], f64)> {
-        self.index.by_member.page(cursor, count).map(|(member, score)| (member, *score))
+    pub(crate) fn scan_page(&self, cursor: u32, count: usize) -> ScanPage<(&[u8], f64)> {
+        self.index.by_member.scan_page(cursor, count).map(|(member, score)| (member, *score))
     }
 
     /// Returns the member at `rank`.
@@ -189,18 +189,19 @@ impl SortedSet {
 
     /// Returns the ranks of the members within a score range.
     #[must_use]
-    pub fn with_scores(&self, [from, to]: [RangeBound<f64>; 2]) -> Range<usize> {
-        let start = self.index.by_score.partition_point(|entry| from.starts_after(entry.score));
-        let end = self.index.by_score.partition_point(|entry| to.reaches(entry.score));
+    pub fn ranks_in_score_range(&self, [from, to]: [RangeBound<f64>; 2]) -> Range<usize> {
+        let start = self.index.by_score.partition_point(|entry| from.excludes_as_min(entry.score));
+        let end = self.index.by_score.partition_point(|entry| to.includes_as_max(entry.score));
         start..end.max(start)
     }
 
     /// Returns the ranks of the members within a lexicographic range. The result is only meaningful
     /// if all scores are equal.
     #[must_use]
-    pub fn between(&self, [from, to]: [RangeBound<&[u8]>; 2]) -> Range<usize> {
-        let start = self.index.by_score.partition_point(|entry| from.starts_after(&entry.member));
-        let end = self.index.by_score.partition_point(|entry| to.reaches(&entry.member));
+    pub fn ranks_in_lex_range(&self, [from, to]: [RangeBound<&[u8]>; 2]) -> Range<usize> {
+        let start =
+            self.index.by_score.partition_point(|entry| from.excludes_as_min(&entry.member));
+        let end = self.index.by_score.partition_point(|entry| to.includes_as_max(&entry.member));
         start..end.max(start)
     }
 
@@ -247,7 +248,7 @@ mod tests {
                 prop_assert_eq!(set.rank(member), Some(rank));
                 prop_assert_eq!(set.score(member), Some(*score));
             }
-            let found = set.with_scores([RangeBound::Without(-2.0), RangeBound::With(3.0)]);
+            let found = set.ranks_in_score_range([RangeBound::Exclusive(-2.0), RangeBound::Inclusive(3.0)]);
             let expected = sorted.iter().filter(|(score, _)| *score > -2.0 && *score <= 3.0);
             prop_assert!(set.range(found).map(ScoredMember::sort_key).eq(expected.copied()));
             while let Some(removed) = set.remove_at(set.len() / 2) {
@@ -263,14 +264,14 @@ mod tests {
         for number in 0..=ZIPLIST_MEMBERS {
             set.insert(&number.to_be_bytes(), 0.0);
         }
-        assert!(set.is_large);
+        assert!(set.is_skiplist);
         set.remove_at(0);
-        assert!(set.is_large);
+        assert!(set.is_skiplist);
         let mut set = SortedSet::default();
         set.insert(&[b'm'; ZIPLIST_MEMBER_BYTES], 1.0);
-        assert!(!set.is_large);
+        assert!(!set.is_skiplist);
         set.insert(&[b'm'; ZIPLIST_MEMBER_BYTES + 1], 1.0);
-        assert!(set.is_large);
+        assert!(set.is_skiplist);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use std::fmt;
 
 pub(crate) use self::idempotency::IdempotencyLog;
 pub(crate) use self::trim::{ReferencePolicy, TrimRequest};
-use crate::keys::rdb::{item_bytes, node_bytes};
+use crate::keys::rdb::{entry_bytes, node_bytes};
 use crate::keys::stream_group::StreamGroup;
 
 /// The maximum size of a stream node in bytes, whatever the configuration.
@@ -85,16 +85,16 @@ impl StreamId {
 
     /// Encodes the ID in big-endian order, so that the bytes sort like the IDs.
     #[must_use]
-    pub fn bytes(self) -> [u8; 16] {
+    pub fn to_bytes(self) -> [u8; 16] {
         let mut bytes = [0; 16];
         bytes[..8].copy_from_slice(&self.ms.to_be_bytes());
         bytes[8..].copy_from_slice(&self.seq.to_be_bytes());
         bytes
     }
 
-    /// Decodes the output of [`StreamId::bytes`].
+    /// Decodes the output of [`StreamId::to_bytes`].
     #[must_use]
-    pub fn of_bytes(bytes: &[u8]) -> Option<StreamId> {
+    pub fn from_bytes(bytes: &[u8]) -> Option<StreamId> {
         let ([ms, seq], []) = bytes.as_chunks::<8>() else { return None };
         Some(StreamId { ms: u64::from_be_bytes(*ms), seq: u64::from_be_bytes(*seq) })
     }
@@ -115,7 +115,7 @@ impl fmt::Display for StreamId {
 pub struct StreamEntry {
     pub id: StreamId,
     /// Alternating field names and values.
-    pub words: Vec<Vec<u8>>,
+    pub fields: Vec<Vec<u8>>,
 }
 
 /// Metadata for a listpack node of a stream. The simulator tracks nodes because approximate
@@ -123,20 +123,20 @@ pub struct StreamEntry {
 #[derive(Debug, Clone)]
 pub struct StreamNode {
     /// The master entry, which is the first one added to the node.
-    pub master: StreamEntry,
+    pub master_entry: StreamEntry,
     /// The number of live entries.
-    pub items: usize,
+    pub live_entries: usize,
     /// The ID of the last entry added, even if it was deleted.
-    last: StreamId,
+    last_id: StreamId,
     /// The number of entries ever added, including deleted ones.
-    added: usize,
+    entries_added: usize,
     bytes: usize,
 }
 
 impl StreamNode {
     /// Returns true if the node can take another entry and `headroom` more bytes.
     fn has_room(&self, settings: StreamSettings, headroom: usize) -> bool {
-        if settings.node_entries != 0 && self.added >= settings.node_entries {
+        if settings.node_entries != 0 && self.entries_added >= settings.node_entries {
             return false;
         }
         let max_bytes = if settings.node_bytes == 0 { NODE_BYTES_MAX } else { settings.node_bytes };
@@ -148,14 +148,14 @@ impl StreamNode {
 #[derive(Debug, Clone, Default)]
 pub struct Stream {
     /// The entries, oldest first.
-    items: VecDeque<StreamEntry>,
+    entries: VecDeque<StreamEntry>,
     nodes: VecDeque<StreamNode>,
     /// The highest ID ever added.
     pub last_id: StreamId,
     /// The highest ID removed by XDEL.
     pub last_deleted: StreamId,
     /// The total number of entries ever added.
-    pub added: u64,
+    pub entries_added: u64,
     /// The consumer groups, by name.
     pub groups: BTreeMap<Vec<u8>, StreamGroup>,
     pub(crate) idempotency: IdempotencyLog,
@@ -164,7 +164,9 @@ pub struct Stream {
 // Equality ignores the node layout and the deletion counters.
 impl PartialEq for Stream {
     fn eq(&self, other: &Stream) -> bool {
-        self.last_id == other.last_id && self.items == other.items && self.groups == other.groups
+        self.last_id == other.last_id
+            && self.entries == other.entries
+            && self.groups == other.groups
     }
 }
 
@@ -172,26 +174,26 @@ impl Eq for Stream {}
 
 /// The trimming strategy of XADD and XTRIM.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum StreamLimit {
+pub enum TrimStrategy {
     /// MAXLEN: keep this many of the newest entries.
-    Length(usize),
+    MaxLen(usize),
     /// MINID: remove the entries before this ID.
-    Id(StreamId),
+    MinId(StreamId),
 }
 
 impl Stream {
     #[must_use]
     pub fn len(&self) -> usize {
-        self.items.len()
+        self.entries.len()
     }
 
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.items.is_empty()
+        self.entries.is_empty()
     }
 
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &StreamEntry> + ExactSizeIterator {
-        self.items.iter()
+        self.entries.iter()
     }
 
     /// Iterates over the nodes and their entries.
@@ -200,8 +202,8 @@ impl Stream {
     ) -> impl ExactSizeIterator<Item = (&StreamNode, impl Iterator<Item = &StreamEntry>)> {
         let mut start = 0;
         self.nodes.iter().map(move |node| {
-            start += node.items;
-            (node, self.items.range(start - node.items..start))
+            start += node.live_entries;
+            (node, self.entries.range(start - node.live_entries..start))
         })
     }
 
@@ -216,8 +218,8 @@ impl Stream {
     }
 
     /// Appends an entry. Returns false if `id` is not greater than the stream's last ID.
-    pub fn add(&mut self, id: StreamId, words: Vec<Vec<u8>>) -> bool {
-        self.append(StreamEntry { id, words }, StreamSettings::default(), 0)
+    pub fn add(&mut self, id: StreamId, fields: Vec<Vec<u8>>) -> bool {
+        self.append(StreamEntry { id, fields }, StreamSettings::default(), 0)
     }
 
     /// Appends an entry, starting a new node if the last one is full. A node counts as full if it
@@ -236,23 +238,23 @@ impl Stream {
         if let Some(node) = self.nodes.back_mut()
             && node.has_room(settings, headroom)
         {
-            node.items += 1;
-            node.last = item.id;
-            node.added += 1;
-            node.bytes += item_bytes(&node.master, &item);
+            node.live_entries += 1;
+            node.last_id = item.id;
+            node.entries_added += 1;
+            node.bytes += entry_bytes(&node.master_entry, &item);
         } else {
             self.nodes.push_back(StreamNode {
-                master: item.clone(),
-                items: 1,
-                last: item.id,
-                added: 1,
+                master_entry: item.clone(),
+                live_entries: 1,
+                last_id: item.id,
+                entries_added: 1,
                 bytes: node_bytes(&item),
             });
         }
 
         self.last_id = item.id;
-        self.added += 1;
-        self.items.push_back(item);
+        self.entries_added += 1;
+        self.entries.push_back(item);
         true
     }
 
@@ -260,26 +262,32 @@ impl Stream {
     pub(crate) fn push_node(
         &mut self,
         items: Vec<StreamEntry>,
-        added: usize,
+        entries_added: usize,
         bytes: usize,
     ) -> bool {
-        let Some(master) = items.first().cloned() else { return true };
-        let follows = self.items.back().is_none_or(|last| last.id < master.id);
+        let Some(master_entry) = items.first().cloned() else { return true };
+        let follows = self.entries.back().is_none_or(|last| last.id < master_entry.id);
         let is_sorted = items.is_sorted_by(|item, next| item.id < next.id);
-        let last = items.last().map_or(master.id, |item| item.id);
-        self.nodes.push_back(StreamNode { master, items: items.len(), last, added, bytes });
-        self.items.extend(items);
+        let last_id = items.last().map_or(master_entry.id, |item| item.id);
+        self.nodes.push_back(StreamNode {
+            master_entry,
+            live_entries: items.len(),
+            last_id,
+            entries_added,
+            bytes,
+        });
+        self.entries.extend(items);
         follows && is_sorted
     }
 
     /// Returns the index of the first entry with an ID of at least `id`.
     fn lower_bound(&self, id: StreamId) -> usize {
-        self.items.partition_point(|item| item.id < id)
+        self.entries.partition_point(|item| item.id < id)
     }
 
     #[must_use]
     pub fn get(&self, id: StreamId) -> Option<&StreamEntry> {
-        self.items.get(self.lower_bound(id)).filter(|item| item.id == id)
+        self.entries.get(self.lower_bound(id)).filter(|item| item.id == id)
     }
 
     /// Iterates over the entries in `from..=to`.
@@ -289,29 +297,29 @@ impl Stream {
         to: StreamId,
     ) -> impl DoubleEndedIterator<Item = &StreamEntry> {
         let start = self.lower_bound(from);
-        let end = self.items.partition_point(|item| item.id <= to);
-        self.items.range(start..end.max(start))
+        let end = self.entries.partition_point(|item| item.id <= to);
+        self.entries.range(start..end.max(start))
     }
 
     /// Iterates over the entries with IDs greater than `id`.
     pub fn entries_after(&self, id: StreamId) -> impl DoubleEndedIterator<Item = &StreamEntry> {
-        self.items.range(self.items.partition_point(|item| item.id <= id)..)
+        self.entries.range(self.entries.partition_point(|item| item.id <= id)..)
     }
 
     /// Deletes an entry. Returns true if it existed.
     pub fn delete(&mut self, id: StreamId) -> bool {
         let index = self.lower_bound(id);
-        if self.items.get(index).is_none_or(|item| item.id != id) {
+        if self.entries.get(index).is_none_or(|item| item.id != id) {
             return false;
         }
-        self.items.remove(index);
+        self.entries.remove(index);
         self.last_deleted = self.last_deleted.max(id);
 
         // The entry was in the last node that starts at or before its ID.
-        let node = self.nodes.partition_point(|node| node.master.id <= id).checked_sub(1);
+        let node = self.nodes.partition_point(|node| node.master_entry.id <= id).checked_sub(1);
         if let Some(node) = node {
-            self.nodes[node].items -= 1;
-            if self.nodes[node].items == 0 {
+            self.nodes[node].live_entries -= 1;
+            if self.nodes[node].live_entries == 0 {
                 self.nodes.remove(node);
             }
         }
@@ -319,8 +327,8 @@ impl Stream {
     }
 
     pub(super) fn audit(&self) {
-        let entries: usize = self.nodes.iter().map(|node| node.items).sum();
-        assert_eq!(entries, self.items.len(), "wrong entry count in the nodes of a stream");
+        let entries: usize = self.nodes.iter().map(|node| node.live_entries).sum();
+        assert_eq!(entries, self.entries.len(), "wrong entry count in the nodes of a stream");
     }
 }
 
@@ -350,7 +358,7 @@ mod tests {
             }
             for (length, about) in limits {
                 let before = stream.len();
-                let cut = stream.trim(StreamLimit::Length(length), about.then_some(0));
+                let cut = stream.trim(TrimStrategy::MaxLen(length), about.then_some(0));
                 prop_assert_eq!(stream.len(), before - cut);
                 let is_long = stream.len() >= length;
                 prop_assert!(is_long || cut == 0);
@@ -363,10 +371,10 @@ mod tests {
 
     #[test]
     fn approximate_trim_removes_whole_nodes() {
-        let trimmed = |length, most| stream(250).trim(StreamLimit::Length(length), Some(most));
+        let trimmed = |length, most| stream(250).trim(TrimStrategy::MaxLen(length), Some(most));
         assert_eq!((trimmed(100, 0), trimmed(50, 0), trimmed(0, 0)), (100, 200, 250));
         assert_eq!((trimmed(0, 99), trimmed(0, 150)), (0, 100));
-        let id = StreamLimit::Id(StreamId { ms: 150, seq: 0 });
+        let id = TrimStrategy::MinId(StreamId { ms: 150, seq: 0 });
         assert_eq!(stream(250).trim(id, Some(0)), 100);
         assert_eq!(stream(250).trim(id, None), 149);
     }
@@ -375,7 +383,9 @@ mod tests {
     #[should_panic(expected = "wrong entry count")]
     fn audit_detects_an_entry_outside_the_nodes() {
         let mut stream = Stream::default();
-        stream.items.push_back(StreamEntry { id: StreamId { ms: 1, seq: 0 }, words: Vec::new() });
+        stream
+            .entries
+            .push_back(StreamEntry { id: StreamId { ms: 1, seq: 0 }, fields: Vec::new() });
         stream.audit();
     }
 }

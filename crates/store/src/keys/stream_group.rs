@@ -14,21 +14,21 @@ pub struct StreamGroup {
     /// The ID of the last entry delivered to any consumer.
     pub last_id: StreamId,
     /// The `entries-read` counter, if it is known.
-    pub read: Option<u64>,
+    pub entries_read: Option<u64>,
     /// The pending entries list: entries that were delivered but not acknowledged.
-    pub pending: BTreeMap<StreamId, PendingItem>,
+    pub pending: BTreeMap<StreamId, PendingEntry>,
     /// The consumers, by name.
     pub consumers: BTreeMap<Vec<u8>, StreamConsumer>,
-    /// The next value of [`PendingItem::sequence`].
-    pub sequence: u64,
+    /// The next value of [`PendingEntry::sequence`].
+    pub next_sequence: u64,
 }
 
 // Equality ignores state that is not replicated: idle consumers, delivery times and delivery
 // counts.
 impl PartialEq for StreamGroup {
     fn eq(&self, other: &StreamGroup) -> bool {
-        let owners = self.pending.iter().map(|(id, item)| (id, &item.consumer));
-        let other_owners = other.pending.iter().map(|(id, item)| (id, &item.consumer));
+        let owners = self.pending.iter().map(|(id, entry)| (id, &entry.consumer));
+        let other_owners = other.pending.iter().map(|(id, entry)| (id, &entry.consumer));
         self.last_id == other.last_id && owners.eq(other_owners)
     }
 }
@@ -37,45 +37,45 @@ impl Eq for StreamGroup {}
 
 /// An entry that was delivered but not yet acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PendingItem {
+pub struct PendingEntry {
     pub consumer: Vec<u8>,
     /// The time of the last delivery.
-    pub delivered: Millis,
+    pub delivery_time: Millis,
     /// The number of times the entry has been delivered.
-    pub deliveries: u64,
+    pub delivery_count: u64,
     /// True if XNACK has released the entry, which then has no consumer and no delivery time.
     pub is_released: bool,
     /// Orders the entries that have the same delivery time. [`StreamGroup::deliver`] assigns it.
     pub sequence: u64,
 }
 
-impl PendingItem {
-    pub(crate) fn new(consumer: &[u8], delivered: Millis, deliveries: u64) -> PendingItem {
-        PendingItem {
+impl PendingEntry {
+    pub(crate) fn new(consumer: &[u8], delivery_time: Millis, deliveries: u64) -> PendingEntry {
+        PendingEntry {
             consumer: consumer.to_vec(),
-            delivered,
-            deliveries: deliveries.min(DELIVERIES_MAX),
+            delivery_time,
+            delivery_count: deliveries.min(DELIVERIES_MAX),
             is_released: false,
             sequence: 0,
         }
     }
 
-    pub(crate) fn released(deliveries: u64) -> PendingItem {
-        PendingItem { is_released: true, ..PendingItem::new(b"", Millis(0), deliveries) }
+    pub(crate) fn released(deliveries: u64) -> PendingEntry {
+        PendingEntry { is_released: true, ..PendingEntry::new(b"", Millis(0), deliveries) }
     }
 
     /// Returns true if the entry meets the `min-idle-time` of a claim.
     pub(crate) fn is_idle_for(&self, min_idle: i64, now: Millis) -> bool {
-        self.is_released || min_idle == 0 || (now - self.delivered).0 >= min_idle
+        self.is_released || min_idle == 0 || (now - self.delivery_time).0 >= min_idle
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct StreamConsumer {
     /// The time of the consumer's last read or claim attempt.
-    pub seen: Millis,
+    pub seen_time: Millis,
     /// The time the consumer last received an entry.
-    pub active: Option<Millis>,
+    pub active_time: Option<Millis>,
     /// The IDs of the consumer's pending entries.
     pub pending: BTreeSet<StreamId>,
 }
@@ -85,29 +85,29 @@ impl StreamGroup {
     /// true if the consumer was created.
     pub fn touch_consumer(&mut self, consumer: &[u8], now: Millis) -> bool {
         let is_new = !self.consumers.contains_key(consumer);
-        self.consumers.entry(consumer.to_vec()).or_default().seen = now;
+        self.consumers.entry(consumer.to_vec()).or_default().seen_time = now;
         is_new
     }
 
     /// Marks an entry as pending for a consumer. If the entry was pending for another consumer, it
     /// is transferred.
-    pub fn deliver(&mut self, id: StreamId, item: PendingItem) {
+    pub fn deliver(&mut self, id: StreamId, entry: PendingEntry) {
         self.acknowledge(id);
-        if !item.is_released
-            && let Some(consumer) = self.consumers.get_mut(&item.consumer)
+        if !entry.is_released
+            && let Some(consumer) = self.consumers.get_mut(&entry.consumer)
         {
             consumer.pending.insert(id);
         }
-        self.sequence += 1;
-        self.pending.insert(id, PendingItem { sequence: self.sequence, ..item });
+        self.next_sequence += 1;
+        self.pending.insert(id, PendingEntry { sequence: self.next_sequence, ..entry });
     }
 
     /// Returns the selected pending entries in the order in which XREADGROUP claims them: released
     /// entries first, then by delivery time.
-    pub(crate) fn claim_order(&self, select: &dyn Fn(&PendingItem) -> bool) -> Vec<StreamId> {
-        let selected = self.pending.iter().filter(|(_, item)| select(item));
+    pub(crate) fn claim_order(&self, select: &dyn Fn(&PendingEntry) -> bool) -> Vec<StreamId> {
+        let selected = self.pending.iter().filter(|(_, entry)| select(entry));
         let mut ranked: Vec<_> = selected
-            .map(|(id, item)| (!item.is_released, item.delivered, item.sequence, *id))
+            .map(|(id, entry)| (!entry.is_released, entry.delivery_time, entry.sequence, *id))
             .collect();
         ranked.sort_unstable();
         ranked.into_iter().map(|(.., id)| id).collect()
@@ -115,8 +115,8 @@ impl StreamGroup {
 
     /// Removes an entry from the pending list. Returns true if it was pending.
     pub fn acknowledge(&mut self, id: StreamId) -> bool {
-        let Some(item) = self.pending.remove(&id) else { return false };
-        if let Some(consumer) = self.consumers.get_mut(&item.consumer) {
+        let Some(entry) = self.pending.remove(&id) else { return false };
+        if let Some(consumer) = self.consumers.get_mut(&entry.consumer) {
             consumer.pending.remove(&id);
         }
         true

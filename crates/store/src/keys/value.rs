@@ -20,11 +20,11 @@ pub(super) const SMALL_COLLECTIONS_ARE_LISTPACKS: Since = Since::redis(7, 2);
 const HAS_LISTPACKEX: Since = Since::REDIS;
 
 /// The maximum size of an intset (`set-max-intset-entries`).
-pub const INTSET_ENTRIES: usize = 512;
+pub const INTSET_ENTRIES_MAX: usize = 512;
 /// The maximum number of fields in a ziplist hash (`hash-max-ziplist-entries`).
-pub const ZIPLIST_ENTRIES: usize = 512;
+pub const ZIPLIST_ENTRIES_MAX: usize = 512;
 /// The maximum field or value length in a ziplist hash (`hash-max-ziplist-value`).
-pub const ZIPLIST_VALUE: usize = 64;
+pub const ZIPLIST_VALUE_MAX: usize = 64;
 
 /// The value stored at a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,16 +59,16 @@ impl Value {
     #[must_use]
     pub fn encoding(&self) -> &'static str {
         /// The maximum length of an `embstr` string.
-        const EMBEDDED: usize = 44;
+        const EMBSTR_MAX: usize = 44;
         match self {
             Value::String(bytes) if number::parse(bytes).is_some() => "int",
-            Value::String(bytes) if bytes.len() <= EMBEDDED => "embstr",
+            Value::String(bytes) if bytes.len() <= EMBSTR_MAX => "embstr",
             Value::String(_) => "raw",
             Value::List(_) => "quicklist",
             Value::Stream(_) => "stream",
             Value::Set(Set::Integers(_)) => "intset",
-            Value::Hash(hash) if !hash.table => "ziplist",
-            Value::SortedSet(set) if !set.is_large => "ziplist",
+            Value::Hash(hash) if !hash.is_hash_table => "ziplist",
+            Value::SortedSet(set) if !set.is_skiplist => "ziplist",
             Value::SortedSet(_) => "skiplist",
             Value::Set(Set::Members(_)) | Value::Hash(_) => "hashtable",
         }
@@ -77,11 +77,11 @@ impl Value {
     /// Returns the OBJECT ENCODING name in `release`. Redis 7.0 replaced ziplists with listpacks,
     /// and 7.2 also uses listpacks for small sets and lists.
     #[must_use]
-    pub fn encoding_in(&self, release: Release) -> &'static str {
+    pub fn encoding_for_release(&self, release: Release) -> &'static str {
         match self {
             // A hash keeps this encoding even after its field TTLs are removed.
             Value::Hash(hash) if hash.has_had_deadlines() => {
-                if !hash.table && HAS_LISTPACKEX.is_in(release) {
+                if !hash.is_hash_table && HAS_LISTPACKEX.is_in(release) {
                     "listpackex"
                 } else {
                     "hashtable"

@@ -123,7 +123,7 @@ impl Defects {
 
     /// Returns the union of the two sets.
     #[must_use]
-    pub const fn and(self, more: Defects) -> Defects {
+    pub const fn union(self, more: Defects) -> Defects {
         Defects(self.0 | more.0)
     }
 }
@@ -145,7 +145,7 @@ mod tests {
             let alone: Defects = [defect].into_iter().collect();
             assert!(Defect::ALL.iter().all(|&other| alone.has(other) == (other == defect)));
             assert!(!Defects::default().has(defect));
-            assert_eq!(alone.and(Defects::default()), alone);
+            assert_eq!(alone.union(Defects::default()), alone);
         }
     }
 }

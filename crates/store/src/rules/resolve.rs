@@ -28,12 +28,12 @@ const SHORT_NAMES: [Release; 6] = [
 ];
 
 /// The only modelled series for which neither a server nor its source was available.
-const INFERRED: Release = Redis(8, 4, 0);
+const UNVERIFIED_SERIES: Release = Redis(8, 4, 0);
 
 /// The result of resolving a version string.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResolvedVersion {
-    /// The canonical name, from [`Version::with_patches`].
+    /// The canonical name, from [`Version::all_with_patches`].
     pub name: &'static str,
     pub version: Version,
     /// A note that tells the user which modelled version was chosen. This is `None` if the input
@@ -49,7 +49,7 @@ pub enum UnknownVersion {
     NoSuchRelease(String),
     /// The release predates Redis Cluster.
     #[error("version `{0}` has no cluster mode: Redis Cluster first shipped in Redis 3.0")]
-    BeforeCluster(String),
+    PredatesCluster(String),
 }
 
 impl UnknownVersion {
@@ -70,7 +70,7 @@ impl Version {
     pub fn resolve(text: &str) -> Result<ResolvedVersion, UnknownVersion> {
         let release = text.parse()?;
         let (name, version) = Version::nearest(release);
-        Ok(ResolvedVersion { name, version, note: note(text, release, name, version) })
+        Ok(ResolvedVersion { name, version, note: substitution_note(text, release, name, version) })
     }
 
     /// Returns the modelled version that best matches a release. It is in the same series if that
@@ -86,7 +86,7 @@ impl Version {
         Version::nearest(self.release()).0
     }
 
-    /// Returns the name in [`Version::of_each_series`] that has this version's product and major
+    /// Returns the name in [`Version::one_per_series`] that has this version's product and major
     /// and minor number.
     #[must_use]
     pub fn series_name(self) -> &'static str {
@@ -103,9 +103,9 @@ impl Version {
 impl Release {
     /// Returns true if this release's series has a model that was compared with a real server.
     #[must_use]
-    pub fn is_compared(self) -> bool {
+    pub fn has_verified_model(self) -> bool {
         let (_, model) = series_model(self);
-        self.is_in_series_of(model.release()) && !self.is_in_series_of(INFERRED)
+        self.is_in_series_of(model.release()) && !self.is_in_series_of(UNVERIFIED_SERIES)
     }
 
     /// Returns true if `text` is a version string with a patch number, such as `redis-7.4.7`.
@@ -132,7 +132,7 @@ fn is_newer_than_models(release: Release) -> bool {
 
 /// Returns the newest modelled patch release in the series of `release` that is not after it.
 fn patch_model(release: Release) -> Option<(&'static str, Version)> {
-    let candidates = Version::with_patches().filter(|(_, model)| {
+    let candidates = Version::all_with_patches().filter(|(_, model)| {
         model.release().is_in_series_of(release) && model.release().number() <= release.number()
     });
     candidates.max_by_key(|(_, model)| model.release().number())
@@ -142,7 +142,7 @@ fn patch_model(release: Release) -> Option<(&'static str, Version)> {
 /// newer series wins.
 fn series_model(release: Release) -> (&'static str, Version) {
     let (major, minor, _) = release.number();
-    let candidates = Version::of_each_series()
+    let candidates = Version::one_per_series()
         .filter(|(_, version)| is_valkey(version.release()) == is_valkey(release));
 
     let nearest = candidates.min_by_key(|(_, version)| {
@@ -184,7 +184,7 @@ impl FromStr for Release {
             _ => return Err(UnknownVersion::NoSuchRelease(text.to_owned())),
         };
         if !is_valkey && (1..FIRST_REDIS).contains(&major) {
-            return Err(UnknownVersion::BeforeCluster(text.to_owned()));
+            return Err(UnknownVersion::PredatesCluster(text.to_owned()));
         }
         let minor = minor.or_else(|| minor_of_short_name(is_valkey, major)).unwrap_or(0);
 
@@ -246,9 +246,9 @@ fn newest_major(valkey: bool) -> u8 {
 
 /// Explains that the user's `text`, which denotes `release`, runs as the model `name`. Returns
 /// `None` if that is exactly what the user asked for.
-fn note(text: &str, release: Release, name: &str, version: Version) -> Option<String> {
+fn substitution_note(text: &str, release: Release, name: &str, version: Version) -> Option<String> {
     let model = format!("`{name}` ({})", version.title());
-    if release.is_in_series_of(INFERRED) {
+    if release.is_in_series_of(UNVERIFIED_SERIES) {
         return Some(format!(
             "version `{text}` runs as a model of {} that was not compared with a real server",
             version.title()
@@ -336,7 +336,8 @@ mod tests {
 
     #[test]
     fn a_release_that_is_modelled_exactly_has_no_note() {
-        for (name, version) in Version::with_patches().filter(|(name, _)| *name != "redis-8.4") {
+        for (name, version) in Version::all_with_patches().filter(|(name, _)| *name != "redis-8.4")
+        {
             let image = format!("{}:{version}-alpine", version.product());
             for text in [name, &image] {
                 assert_eq!(
@@ -363,9 +364,9 @@ mod tests {
     fn a_patch_release_has_the_fixes_that_were_backported_to_it() {
         for (patch, rules) in [
             (7, &[][..]),
-            (8, &[Rule::FailoverPauseEnds]),
-            (10, &[Rule::FailoverPauseEnds]),
-            (11, &[Rule::FailoverPauseEnds, Rule::InboundLinksTimeOut]),
+            (8, &[Rule::UnpauseAfterFailover]),
+            (10, &[Rule::UnpauseAfterFailover]),
+            (11, &[Rule::UnpauseAfterFailover, Rule::InboundLinkKeepalive]),
         ] {
             let (name, version) = Version::nearest(Redis(6, 2, patch));
             let found: Vec<Rule> =
@@ -393,6 +394,6 @@ mod tests {
         {
             assert_eq!(Version::resolve(text), Err(UnknownVersion::NoSuchRelease(text.into())));
         }
-        assert_eq!(Version::resolve("2.8"), Err(UnknownVersion::BeforeCluster("2.8".into())));
+        assert_eq!(Version::resolve("2.8"), Err(UnknownVersion::PredatesCluster("2.8".into())));
     }
 }

@@ -12,17 +12,17 @@ use std::fmt;
 
 use crate::rules::version::Release;
 
-type Number = (u8, u8);
+type VersionNumber = (u8, u8);
 
 /// Valkey was forked from Redis 7.2.
-const FIRST_VALKEY: Number = (7, 2);
+const FIRST_VALKEY: VersionNumber = (7, 2);
 
 /// The first Redis and Valkey releases with a given behaviour. All later releases are assumed to
 /// have it too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Since {
-    redis: Option<Number>,
-    valkey: Option<Number>,
+    redis: Option<VersionNumber>,
+    valkey: Option<VersionNumber>,
     /// The first patch releases of Redis 6.2, 7.2 and 7.4 with the behaviour, if it was backported.
     backports: [Option<u8>; 3],
 }
@@ -102,7 +102,7 @@ impl Since {
 }
 
 #[inline]
-const fn is_at_least(number: Number, first: Number) -> bool {
+const fn is_at_least(number: VersionNumber, first: VersionNumber) -> bool {
     number.0 > first.0 || (number.0 == first.0 && number.1 >= first.1)
 }
 
@@ -124,7 +124,7 @@ impl<T: Copy> ByRelease<T> {
 /// Formats the releases as a phrase such as `in Redis 7.4 and Valkey 9.0 and later`.
 impl fmt::Display for Since {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let number = |(major, minor): Number| format!("{major}.{minor}");
+        let number = |(major, minor): VersionNumber| format!("{major}.{minor}");
         match (self.redis.map(number), self.valkey) {
             (Some(redis), Some(FIRST_VALKEY)) => {
                 write!(f, "in Redis {redis} and later, and in Valkey")

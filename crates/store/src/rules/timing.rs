@@ -51,7 +51,7 @@ impl Timing {
 
     /// Returns the minimum time before FAIL is cleared for a reachable master with slots (§6.5).
     #[must_use]
-    pub const fn fail_undo(self) -> Millis {
+    pub const fn fail_undo_time(self) -> Millis {
         self.node_timeout.times(2)
     }
 
@@ -90,8 +90,8 @@ impl Timing {
     /// Returns the minimum time between two votes for replicas of the same master, or `None` if
     /// this version has no such limit (§8.4.5).
     #[must_use]
-    pub const fn vote_spacing(self) -> Option<Millis> {
-        if self.version.has(Rule::VotesAreNotSpaced) {
+    pub const fn min_vote_interval(self) -> Option<Millis> {
+        if self.version.has(Rule::NoVoteRateLimit) {
             return None;
         }
         Some(self.node_timeout.times(2))
@@ -101,7 +101,7 @@ impl Timing {
     /// (§8.2.4).
     #[must_use]
     pub fn election_delay(self) -> Millis {
-        if self.version.has(Rule::DelaysAreShort) {
+        if self.version.has(Rule::ScaleElectionDelay) {
             Millis(self.node_timeout.0 / 30).clamp(Millis(1), Millis(500))
         } else {
             Millis(500)
@@ -131,7 +131,7 @@ impl Timing {
     /// Returns the extra election delay for a replica with no data (§8.2.4).
     #[must_use]
     pub const fn empty_replica_delay(self) -> Millis {
-        Millis(if self.version.has(Rule::DelaysAreShort) { 500 } else { 0 })
+        Millis(if self.version.has(Rule::ScaleElectionDelay) { 500 } else { 0 })
     }
 
     /// Returns how long a master must be orphaned before a replica migrates to it (§8.7).

@@ -136,132 +136,132 @@ macro_rules! rules {
 
 rules! {
     // Failure detection (§6).
-    SoleMasterDecides = "single-master-marks-fail" | "sole-master-decides",
+    SingleMasterMarksFail = "single-master-marks-fail" | "sole-master-decides",
         Redis(7, 2, 5..) | Redis(7, 3.., _) | Redis(8.., ..) | Valkey(..),
         "the only master in a cluster marks an unreachable replica as FAIL on its own";
-    SlotOwnersReport = "quorum-of-slot-owners" | "slot-owners-report", Valkey(..),
+    QuorumOfSlotOwners = "quorum-of-slot-owners" | "slot-owners-report", Valkey(..),
         "only masters that own slots send failure reports and count towards the quorum";
-    SuspicionDecides = "check-quorum-on-pfail" | "suspicion-decides",
+    CheckQuorumOnPfail = "check-quorum-on-pfail" | "suspicion-decides",
         Valkey(8, 1.., _) | Valkey(9.., ..),
         "a master with slots checks for a quorum as soon as it flags a node as PFAIL, not only \
             when gossip arrives";
-    ReportsInSeconds = "round-failure-report-times" | "reports-in-seconds", Valkey(9.., ..),
+    RoundFailureReportTimes = "round-failure-report-times" | "reports-in-seconds", Valkey(9.., ..),
         "failure report timestamps are rounded up to the next second";
-    OtherIdMeansFail = "mark-noaddr-as-fail" | "other-id-means-fail",
+    MarkNoaddrAsFail = "mark-noaddr-as-fail" | "other-id-means-fail",
         Valkey(8, 1.., _) | Valkey(9.., ..),
         "a node is marked as FAIL when a node with a different ID answers at its address, or \
             when nodes.conf lists it as `noaddr`";
     GossipSkipsReceiver = "gossip-skips-receiver", Redis(7, 4.., _) | Redis(8.., ..) | Valkey(8.., ..),
         "a heartbeat does not spend a gossip entry on its receiver";
-    GossipIsOneSample = "contiguous-gossip-sample" | "gossip-is-one-sample", Valkey(9, 1.., _),
+    ContiguousGossipSample = "contiguous-gossip-sample" | "gossip-is-one-sample", Valkey(9, 1.., _),
         "the gossip entries of a heartbeat are neighbours in the node table instead of \
             independent random picks";
     ReconnectionsAreThrottled = "throttle-reconnections", Valkey(9.., ..),
         "beyond a budget that grows with the cluster, a peer without an inbound link is redialled \
             only 20 times per node timeout, which delays the detection of a crash";
-    LostPingsAreGivenUp = "reconnect-on-ping-timeout" | "lost-pings-are-given-up", NO_RELEASE,
+    ReconnectOnPingTimeout = "reconnect-on-ping-timeout" | "lost-pings-are-given-up", NO_RELEASE,
         "a bus link is reconnected when a ping goes unanswered for the node timeout, even if \
             the peer's own pings still arrive";
-    ClocksAreSteady = "monotonic-clock" | "clocks-are-steady", NO_RELEASE,
+    MonotonicClock = "monotonic-clock" | "clocks-are-steady", NO_RELEASE,
         "timeouts use a monotonic clock instead of the wall clock";
-    MinoritiesDecideNothing = "no-fail-reports-after-rejoin" | "minorities-decide-nothing",
+    NoFailReportsAfterRejoin = "no-fail-reports-after-rejoin" | "minorities-decide-nothing",
         NO_RELEASE,
         "for half a node timeout after being in a minority or stalled, a node neither marks \
             peers as FAIL nor sends failure reports";
-    NewcomersDecideNothing = "no-fail-before-slot-coverage" | "newcomers-decide-nothing",
+    NoFailBeforeSlotCoverage = "no-fail-before-slot-coverage" | "newcomers-decide-nothing",
         NO_RELEASE,
         "a node does not mark peers as FAIL until it has computed the cluster size and knows \
             the owner of every slot";
 
     // Elections (§8.1 to §8.3).
-    FailureActsAtOnce = "start-failover-on-fail" | "failure-acts-at-once", Valkey(9.., ..),
+    StartFailoverOnFail = "start-failover-on-fail" | "failure-acts-at-once", Valkey(9.., ..),
         "a replica starts failover handling as soon as its master is marked as FAIL, not at \
             the next cron tick";
-    DelaysAreShort = "scale-election-delay" | "delays-are-short", Valkey(9.., ..),
+    ScaleElectionDelay = "scale-election-delay" | "delays-are-short", Valkey(9.., ..),
         "election delays are multiples of 1/30 of the node timeout (at most 500 ms) instead of a fixed 500 ms";
-    ShardsTakeTurns = "stagger-elections-by-shard" | "shards-take-turns",
+    StaggerElectionsByShard = "stagger-elections-by-shard" | "shards-take-turns",
         Valkey(8, 1.., _) | Valkey(9.., ..),
         "when several masters fail at once, their elections are staggered in order of shard ID";
-    TiesGoById = "break-rank-ties-by-id" | "ties-go-by-id", Valkey(8.., ..),
+    BreakRankTiesById = "break-rank-ties-by-id" | "ties-go-by-id", Valkey(8.., ..),
         "of two replicas with the same replication offset, the one with the lower node ID ranks first";
-    BestReplicaAsksAtOnce = "best-replica-skips-delay" | "best-replica-asks-at-once",
+    BestReplicaSkipsDelay = "best-replica-skips-delay" | "best-replica-asks-at-once",
         Valkey(9, 1.., _),
         "the best-ranked replica skips the election delay if every replica of its master \
             reports the master as failed";
     BestReplicaForcesVotes = "best-replica-forces-votes", Valkey(9, 1.., _),
         "if every replica reports the master as failed, the best-ranked one also gets votes \
             from masters that have not marked it as FAIL";
-    FailureMarksEnd = "clear-master-fail-flag" | "failure-marks-end", NO_RELEASE,
+    ClearMasterFailFlag = "clear-master-fail-flag" | "failure-marks-end", NO_RELEASE,
         "a replica stops reporting its master as failed once the master recovers or is replaced";
-    ElectionsRestart = "reset-election-state" | "elections-restart",
+    ResetElectionState = "reset-election-state" | "elections-restart",
         Valkey(8, 1.., _) | Valkey(9.., ..),
         "a replica resets an election that it has won or can no longer win, so a new one can \
             start immediately";
-    VotesNeedARequest = "ignore-unrequested-votes" | "votes-need-a-request", NO_RELEASE,
+    IgnoreUnrequestedVotes = "ignore-unrequested-votes" | "votes-need-a-request", NO_RELEASE,
         "a replica ignores votes until it has requested them, so votes from an abandoned \
             election do not count";
-    RequestsAreRepeated = "resend-vote-requests" | "requests-are-repeated", NO_RELEASE,
+    ResendVoteRequests = "resend-vote-requests" | "requests-are-repeated", NO_RELEASE,
         "a candidate resends its vote request every 500 ms to masters that have not voted for \
             it, until the election ends";
-    OrderedElectionsAreRepeated = "retry-manual-election" | "ordered-elections-are-repeated",
+    RetryManualElection = "retry-manual-election" | "ordered-elections-are-repeated",
         NO_RELEASE,
         "in a manual failover, a replica without a quorum after 500 ms retries in a new epoch, \
             and masters may vote for it again immediately";
-    CandidatesHaveVoted = "candidate-sets-last-vote-epoch" | "candidates-have-voted", NO_RELEASE,
+    CandidateSetsLastVoteEpoch = "candidate-sets-last-vote-epoch" | "candidates-have-voted", NO_RELEASE,
         "a candidate counts as having voted in its election epoch, so after winning it cannot \
             vote for a rival in that epoch";
-    EmptyMastersAreReplaced = "empty-shard-failover" | "empty-masters-are-replaced",
+    EmptyShardFailover = "empty-shard-failover" | "empty-masters-are-replaced",
         Valkey(8.., ..),
         "a replica also fails over a master that owns no slots";
-    OldMastersHaveFreshData = "reset-data-age-on-demotion" | "old-masters-have-fresh-data",
+    ResetDataAgeOnDemotion = "reset-data-age-on-demotion" | "old-masters-have-fresh-data",
         NO_RELEASE,
         "when a master becomes a replica, its data counts as fresh for the replica validity check";
-    OldOffsetsDoNotCount = "zero-offset-until-synced" | "old-offsets-do-not-count", NO_RELEASE,
+    ZeroOffsetUntilSynced = "zero-offset-until-synced" | "old-offsets-do-not-count", NO_RELEASE,
         "a replica that switches masters reports offset 0 until it has synced with the new master";
-    EmptyReplicasWait = "no-failover-before-sync" | "empty-replicas-wait", NO_RELEASE,
+    NoFailoverBeforeSync = "no-failover-before-sync" | "empty-replicas-wait", NO_RELEASE,
         "a replica that has not synced with its master since startup cannot be promoted, even \
             by a manual failover";
 
     // Votes (§8.4).
-    VotesAreNotSpaced = "no-vote-rate-limit" | "votes-are-not-spaced",
+    NoVoteRateLimit = "no-vote-rate-limit" | "votes-are-not-spaced",
         Valkey(8, 1.., _) | Valkey(9.., ..),
         "a master may vote for two replicas of the same master without waiting in between";
-    RefusalsExplain = "update-on-vote-denial" | "refusals-explain",
+    UpdateOnVoteDenial = "update-on-vote-denial" | "refusals-explain",
         Valkey(8, 1.., _) | Valkey(9.., ..),
         "a master that denies a vote because of a stale config epoch sends the replica an UPDATE";
     TakeoversHaveNoVote = "takeovers-have-no-vote", RETIRED, "retired; has no effect";
-    ClaimedSlotsAreHandedOver = "transfer-only-claimed-slots" | "claimed-slots-are-handed-over",
+    TransferOnlyClaimedSlots = "transfer-only-claimed-slots" | "claimed-slots-are-handed-over",
         NO_RELEASE,
         "with `transfer-slots-on-demotion`, the new master receives only the slots that the old \
             master still advertises";
-    FailedOwnersAreGossiped = "always-gossip-failed-masters" | "failed-owners-are-gossiped",
+    AlwaysGossipFailedMasters = "always-gossip-failed-masters" | "failed-owners-are-gossiped",
         NO_RELEASE,
         "every heartbeat gossips about all failed masters that own slots, including those without an address";
     MinoritiesDoNotVote = "minorities-do-not-vote", RETIRED, "retired; has no effect";
-    RestartedMastersDoNotVote = "no-vote-during-startup" | "restarted-masters-do-not-vote",
+    NoVoteDuringStartup = "no-vote-during-startup" | "restarted-masters-do-not-vote",
         Valkey(9, 1.., _),
         "a master does not vote during the two seconds after startup in which it does not serve clients";
 
     // Manual failovers and replication (§8.5).
-    PlannedFailoversNeedALink = "manual-failover-requires-link" | "planned-failovers-need-a-link",
+    ManualFailoverRequiresLink = "manual-failover-requires-link" | "planned-failovers-need-a-link",
         NO_RELEASE,
         "in a manual failover, a replica compares its offset with its master's only while the \
             replication link is up";
-    WinnersTellLater = "clear-paused-before-broadcast" | "winners-tell-later",
+    ClearPausedBeforeBroadcast = "clear-paused-before-broadcast" | "winners-tell-later",
         Redis(8, 4.., _) | Valkey(8, 1.., _) | Valkey(9.., ..),
         "the winner of a manual failover resets the failover state before broadcasting, so its \
             message does not carry the PAUSED flag";
-    ManualFailoversStartAfresh = "manual-failover-resets-votes" | "manual-failovers-start-afresh",
+    ManualFailoverResetsVotes = "manual-failover-resets-votes" | "manual-failovers-start-afresh",
         Valkey(8, 1.., _) | Valkey(9.., ..),
         "a manual failover discards any earlier election, and FORCE requests votes without \
             waiting for the next cron tick";
-    FailoverPauseEnds = "unpause-after-failover" | "failover-pause-ends",
+    UnpauseAfterFailover = "unpause-after-failover" | "failover-pause-ends",
         Redis(6, 2, 8..) | Redis(7.., ..) | Valkey(..),
         "the write pause ends as soon as a manual failover finishes, instead of after ten seconds";
-    FullSyncsWait = "diskless-sync-by-default" | "full-syncs-wait", Redis(7.., ..) | Valkey(..),
+    DisklessSyncByDefault = "diskless-sync-by-default" | "full-syncs-wait", Redis(7.., ..) | Valkey(..),
         "a full resync starts five seconds after the replica requests it, because \
             `repl-diskless-sync` defaults to `yes`";
-    RestartedMastersKeepHistory = "psync-after-master-restart" | "restarted-masters-keep-history",
+    PsyncAfterMasterRestart = "psync-after-master-restart" | "restarted-masters-keep-history",
         Redis(7.., ..) | Valkey(..),
         "a master that restarts from its RDB file keeps the replication ID and offset in the file, \
             so its replicas can resync partially";
@@ -269,88 +269,88 @@ rules! {
         "a shutdown pauses writes and waits up to `shutdown-timeout` for lagging replicas";
 
     // Epochs, slots and roles (§2.8, §5.6 to §5.11, §9.9).
-    ElectionsComeFirst = "no-epoch-bump-during-election" | "elections-come-first", NO_RELEASE,
+    NoEpochBumpDuringElection = "no-epoch-bump-during-election" | "elections-come-first", NO_RELEASE,
         "a master does not bump its config epoch while its own replica's election is running, \
             or until it next hears from that replica; implies `skip-epochs-on-failover`";
-    SuccessorsLeap = "skip-epochs-on-failover" | "successors-leap", NO_RELEASE,
+    SkipEpochsOnFailover = "skip-epochs-on-failover" | "successors-leap", NO_RELEASE,
         "a replica that is failing over skips ahead to an epoch higher than any it may have missed";
-    DeadOwnersAreToldOf = "update-on-epoch-tie" | "dead-owners-are-told-of", NO_RELEASE,
+    UpdateOnEpochTie = "update-on-epoch-tie" | "dead-owners-are-told-of", NO_RELEASE,
         "a master that claims slots with the same config epoch as their failed owner receives \
             an UPDATE and bumps its epoch";
-    EpochsAreTold = "broadcast-epoch-bump" | "epochs-are-told",
+    BroadcastEpochBump = "broadcast-epoch-bump" | "epochs-are-told",
         Redis(8, 4.., _) | Valkey(8, 1.., _) | Valkey(9.., ..),
         "a node broadcasts its new config epoch immediately after bumping it";
-    FollowersTellAll = "broadcast-role-change" | "followers-tell-all",
+    BroadcastRoleChange = "broadcast-role-change" | "followers-tell-all",
         Redis(8, 4.., _) | Valkey(8, 1.., _) | Valkey(9.., ..),
         "a node broadcasts its new role immediately after switching to a new master";
-    SlotsAreHandedOver = "transfer-slots-on-demotion" | "slots-are-handed-over",
+    TransferSlotsOnDemotion = "transfer-slots-on-demotion" | "slots-are-handed-over",
         Redis(7, 2, 8..) | Redis(7, 4.., _) | Redis(8.., ..) | Valkey(9.., ..),
         "when a master announces that it is now a replica within the same shard, its slots \
             move to its new master immediately";
-    SlotsWaitForTheirOwner = "keep-slots-on-demotion" | "slots-wait-for-their-owner", Valkey(8, ..),
+    KeepSlotsOnDemotion = "keep-slots-on-demotion" | "slots-wait-for-their-owner", Valkey(8, ..),
         "when a master announces that it is now a replica within the same shard, it keeps its \
             slots until its new master claims them";
-    ClaimsRespectShards = "follow-only-within-shard" | "claims-respect-shards", Valkey(8.., ..),
+    FollowOnlyWithinShard = "follow-only-within-shard" | "claims-respect-shards", Valkey(8.., ..),
         "with `cluster-allow-replica-migration no`, a node whose shard loses its last slot \
             follows the new owner only if that node is in the same shard";
-    EmptyMastersFollow = "empty-shard-follows-failover" | "empty-masters-follow", Valkey(8.., ..),
+    EmptyShardFollowsFailover = "empty-shard-follows-failover" | "empty-masters-follow", Valkey(8.., ..),
         "in a shard without slots, the nodes follow a newly promoted master with a higher config epoch";
-    LeftSlotsWait = "keep-slots-on-shard-change" | "left-slots-wait", NO_RELEASE,
+    KeepSlotsOnShardChange = "keep-slots-on-shard-change" | "left-slots-wait", NO_RELEASE,
         "when a master announces that it is now a replica in another shard, it keeps its slots \
             until another node claims them";
-    ReplacedHeirsGetNothing = "no-transfer-to-replaced-master" | "replaced-heirs-get-nothing",
+    NoTransferToReplacedMaster = "no-transfer-to-replaced-master" | "replaced-heirs-get-nothing",
         NO_RELEASE,
         "slots are not handed over to a node that has itself been replaced in the meantime";
-    OldRolesAreDropped = "ignore-stale-demotion" | "old-roles-are-dropped",
+    IgnoreStaleDemotion = "ignore-stale-demotion" | "old-roles-are-dropped",
         Valkey(8, 1.., _) | Valkey(9.., ..),
         "a master's announcement that it is now a replica is ignored if its config epoch is stale";
-    OldConnectionsEnd = "close-previous-inbound-link" | "old-connections-end",
+    ClosePreviousInboundLink = "close-previous-inbound-link" | "old-connections-end",
         Redis(7.., ..) | Valkey(..),
         "when a peer reconnects, its previous inbound link is closed and any messages in \
             flight on it are dropped";
-    InboundLinksTimeOut = "inbound-link-keepalive" | "inbound-links-time-out",
+    InboundLinkKeepalive = "inbound-link-keepalive" | "inbound-links-time-out",
         Redis(6, 2, 11..) | Redis(7, 0, 9..) | Redis(7, 1.., _) | Redis(8.., ..) | Valkey(..),
         "TCP keepalive closes an inbound bus link after about four node timeouts without \
             contact, so old messages do not arrive after a long partition";
-    LinksIdentifySenders = "identify-sender-by-link" | "links-identify-senders",
+    IdentifySenderByLink = "identify-sender-by-link" | "links-identify-senders",
         Redis(7.., ..) | Valkey(..),
         "a reply on an outbound link is attributed to the node that was dialled, so the epochs \
             of a different node at that address are adopted";
     UnsentMessagesAreLost = "unsent-messages-are-lost", RETIRED, "retired; has no effect";
-    OldMessagesAreDropped = "ignore-stale-messages" | "old-messages-are-dropped", NO_RELEASE,
+    IgnoreStaleMessages = "ignore-stale-messages" | "old-messages-are-dropped", NO_RELEASE,
         "a message is ignored if a newer one has already arrived from its sender or from one \
             of the sender's replicas";
-    ReplicasClaimNothing = "ignore-replica-slot-claims" | "replicas-claim-nothing", Valkey(8.., ..),
+    IgnoreReplicaSlotClaims = "ignore-replica-slot-claims" | "replicas-claim-nothing", Valkey(8.., ..),
         "the slots and config epoch that a replica advertises for its master are ignored";
-    UnclaimedSlotsAreFree = "reassign-unclaimed-slots" | "unclaimed-slots-are-free",
+    ReassignUnclaimedSlots = "reassign-unclaimed-slots" | "unclaimed-slots-are-free",
         Redis(7, 0, 13..) | Redis(7, 1.., _) | Redis(8.., ..) | Valkey(..),
         "a slot that its owner no longer claims goes to the next node that claims it, \
             regardless of config epochs";
-    SlotsGoToMasters = "reject-setslot-to-replica" | "slots-go-to-masters",
+    RejectSetslotToReplica = "reject-setslot-to-replica" | "slots-go-to-masters",
         Redis(7.., ..) | Valkey(..),
         "CLUSTER SETSLOT refuses to assign a slot to a replica";
-    ReplicasChangeNoSlots = "reject-addslots-on-replica" | "replicas-change-no-slots", NO_RELEASE,
+    RejectAddslotsOnReplica = "reject-addslots-on-replica" | "replicas-change-no-slots", NO_RELEASE,
         "a replica rejects CLUSTER ADDSLOTS and DELSLOTS";
     NewOwnersTakeAnEpoch = "new-owners-take-an-epoch", RETIRED, "retired; has no effect";
-    LastSlotMakesAReplica = "demote-on-last-setslot" | "last-slot-makes-a-replica",
+    DemoteOnLastSetslot = "demote-on-last-setslot" | "last-slot-makes-a-replica",
         Redis(7.., ..) | Valkey(..),
         "a master that gives away its last slot with SETSLOT immediately becomes a replica of the new owner";
     ReplicasFollowMasters = "replicas-follow-masters", Redis(7.., ..) | Valkey(..),
         "a replica of a replica reconfigures itself to replicate the master directly";
-    ReplicasFollowAtOnce = "repoint-on-master-demotion" | "replicas-follow-at-once",
+    RepointOnMasterDemotion = "repoint-on-master-demotion" | "replicas-follow-at-once",
         Valkey(8.., ..),
         "a replica switches to the new master as soon as its own master announces that it has \
             become a replica";
-    ReplicasLoadNoEpoch = "replica-ignores-saved-epoch" | "replicas-load-no-epoch",
+    ReplicaIgnoresSavedEpoch = "replica-ignores-saved-epoch" | "replicas-load-no-epoch",
         Redis(7, 0, 3..) | Redis(7, 1.., _) | Redis(8.., ..) | Valkey(..),
         "at startup, a replica does not load its master's config epoch from nodes.conf as its own";
-    ReplicasKnowOpenSlots = "replicate-setslot" | "replicas-know-open-slots", Valkey(8.., ..),
+    ReplicateSetslot = "replicate-setslot" | "replicas-know-open-slots", Valkey(8.., ..),
         "SETSLOT is replicated and blocks while writes are paused, so migrating and importing \
             states survive a failover and are included in a full resync, and replicas reply ASK";
     SetslotWaitsForReplicas = "setslot-waits-for-replicas", Valkey(8.., ..),
         "with `replicate-setslot`, a master executes SETSLOT only after its replicas \
             acknowledge it, and replies NOREPLICAS after 2 s";
-    SplitKeysWait = "tryagain-on-partial-migration" | "split-keys-wait",
+    TryagainOnPartialMigration = "tryagain-on-partial-migration" | "split-keys-wait",
         Redis(7, 0, 3..) | Redis(7, 1.., _) | Redis(8.., ..) | Valkey(..),
         "a multi-key command gets TRYAGAIN instead of ASK if only some of its keys have been migrated";
     ImportsFollowFailovers = "imports-follow-failovers", Valkey(8.., ..),
@@ -361,66 +361,66 @@ rules! {
     GrantedSlotsIgnoreEpochs = "granted-slots-ignore-epochs", Valkey(9.., ..),
         "once the source of an atomic migration has granted the slots, it accepts a claim to \
             them regardless of config epochs";
-    LostKeysLeaveReplicas = "replicate-lost-slot-deletions" | "lost-keys-leave-replicas",
+    ReplicateLostSlotDeletions = "replicate-lost-slot-deletions" | "lost-keys-leave-replicas",
         Redis(7, 2.., _) | Redis(8.., ..) | Valkey(..),
         "when a master deletes the keys of a slot that it has lost, the deletions are replicated";
-    MovedSlotsAreSynced = "fsync-on-setslot" | "moved-slots-are-synced", NO_RELEASE,
+    FsyncOnSetslot = "fsync-on-setslot" | "moved-slots-are-synced", NO_RELEASE,
         "SETSLOT replies only after the new slot owner has been fsynced to nodes.conf, and a \
             node fsyncs that file at startup";
-    MovesNeedAMajority = "setslot-requires-quorum" | "moves-need-a-majority", NO_RELEASE,
+    SetslotRequiresQuorum = "setslot-requires-quorum" | "moves-need-a-majority", NO_RELEASE,
         "SETSLOT assigns a slot only while a majority of masters is reachable";
-    OpenSlotsAreNotClaimed = "no-claim-on-migrating-slots" | "open-slots-are-not-claimed",
+    NoClaimOnMigratingSlots = "no-claim-on-migrating-slots" | "open-slots-are-not-claimed",
         NO_RELEASE,
         "a master does not claim slots that it is migrating away";
     ImportsAreDefended = "imports-are-defended", RETIRED, "retired; has no effect";
-    ImportsComeFromOwners = "abort-import-on-source-failover" | "imports-come-from-owners",
+    AbortImportOnSourceFailover = "abort-import-on-source-failover" | "imports-come-from-owners",
         NO_RELEASE,
         "an atomic slot import fails and must be restarted if its source has been replaced in the meantime";
-    DeadReplicasDoNotMigrate = "replica-migration-fallback" | "dead-replicas-do-not-migrate",
+    ReplicaMigrationFallback = "replica-migration-fallback" | "dead-replicas-do-not-migrate",
         NO_RELEASE,
         "if the replica chosen to migrate to an orphaned master does not move, the next candidate does";
-    DisconnectedReplicasStay = "replica-migration-requires-link" | "disconnected-replicas-stay",
+    ReplicaMigrationRequiresLink = "replica-migration-requires-link" | "disconnected-replicas-stay",
         NO_RELEASE,
         "a replica migrates to an orphaned master only while it is connected to its own master \
             and has heard from it recently";
-    RestartedMastersGiveWay = "failover-on-master-restart" | "restarted-masters-give-way",
+    FailoverOnMasterRestart = "failover-on-master-restart" | "restarted-masters-give-way",
         NO_RELEASE,
         "a restarted master with replicas waits long enough for one of them to fail over";
-    MeetingsIntroduceOthers = "trust-gossip-in-meet" | "meetings-introduce-others",
+    TrustGossipInMeet = "trust-gossip-in-meet" | "meetings-introduce-others",
         Valkey(8, 1.., _) | Valkey(9.., ..),
         "a node that receives a MEET immediately adds the nodes in its gossip section, including failed ones";
-    MeetingsAreRepeated = "retry-meet" | "meetings-are-repeated",
+    RetryMeet = "retry-meet" | "meetings-are-repeated",
         Valkey(8, 1.., _) | Valkey(9.., ..),
         "a node repeats MEET until it is answered, and resends it to a reachable peer that has \
             no link to it; as a result, a forgotten node that is still running flaps for a minute \
             and then rejoins";
-    OwnMessagesAreDropped = "ignore-own-messages" | "own-messages-are-dropped", NO_RELEASE,
+    IgnoreOwnMessages = "ignore-own-messages" | "own-messages-are-dropped", NO_RELEASE,
         "a node ignores its own messages when another node's address leads back to itself";
-    ReplicasKnowTheirMaster = "verify-master-id-on-sync" | "replicas-know-their-master", NO_RELEASE,
+    VerifyMasterIdOnSync = "verify-master-id-on-sync" | "replicas-know-their-master", NO_RELEASE,
         "a replica sends its master's node ID when it syncs, and a different node at that address refuses";
-    MovedMastersAreFollowed = "follow-gossiped-address" | "moved-masters-are-followed", Valkey(..),
+    FollowGossipedAddress = "follow-gossiped-address" | "moved-masters-are-followed", Valkey(..),
         "a replica follows its master to a new address learned through gossip";
-    ForgetTravels = "gossip-forgotten-nodes" | "forget-travels",
+    GossipForgottenNodes = "gossip-forgotten-nodes" | "forget-travels",
         Redis(7, 2.., _) | Redis(8.., ..) | Valkey(..),
         "CLUSTER FORGET propagates through gossip, so it only has to be sent to one node; \
             repeating it is not an error, and CLUSTER RESET clears the blacklist";
-    OwnersAreNotForgotten = "reject-forget-of-slot-owner" | "owners-are-not-forgotten", NO_RELEASE,
+    RejectForgetOfSlotOwner = "reject-forget-of-slot-owner" | "owners-are-not-forgotten", NO_RELEASE,
         "CLUSTER FORGET is refused for a node that owns slots and while a majority of masters \
             is unreachable; a gossiped FORGET is ignored for slot owners and for a replica that \
             was just voted for";
     RestartedNodesAddNone = "restarted-nodes-add-none", RETIRED, "retired; has no effect";
-    NodesHaveShards = "shard-ids" | "nodes-have-shards",
+    ShardIds = "shard-ids" | "nodes-have-shards",
         Redis(7, 2.., _) | Redis(8.., ..) | Valkey(..),
         "every node has a shard ID, which replicas inherit from their master and which is \
             announced on the bus";
-    OtherShardsStartEmpty = "reset-offset-on-shard-change" | "other-shards-start-empty",
+    ResetOffsetOnShardChange = "reset-offset-on-shard-change" | "other-shards-start-empty",
         Valkey(8.., ..),
         "a replica that moves from another shard counts as empty until it has fully synced \
             with its new master";
-    LoneNodesClaimNoSlots = "no-slot-claims-without-peers" | "lone-nodes-claim-no-slots",
+    NoSlotClaimsWithoutPeers = "no-slot-claims-without-peers" | "lone-nodes-claim-no-slots",
         NO_RELEASE,
         "a node that starts with no known peers does not claim slots just because it has keys in them";
-    ForeignKeysAreDeleted = "delete-unowned-keys-on-load" | "foreign-keys-are-deleted",
+    DeleteUnownedKeysOnLoad = "delete-unowned-keys-on-load" | "foreign-keys-are-deleted",
         Redis(8, 4.., _) | Valkey(8.., ..),
         "at startup, a master deletes keys in slots that another node owns";
     PromotionVerifiesKeys = "promotion-verifies-keys", Valkey(9.., ..),
@@ -466,21 +466,21 @@ impl Rule {
     pub const fn affects_only_timing(self) -> bool {
         matches!(
             self,
-            Rule::ReportsInSeconds
+            Rule::RoundFailureReportTimes
                 | Rule::GossipSkipsReceiver
-                | Rule::GossipIsOneSample
+                | Rule::ContiguousGossipSample
                 | Rule::ReconnectionsAreThrottled
-                | Rule::FailureActsAtOnce
-                | Rule::DelaysAreShort
-                | Rule::ShardsTakeTurns
-                | Rule::TiesGoById
-                | Rule::FullSyncsWait
+                | Rule::StartFailoverOnFail
+                | Rule::ScaleElectionDelay
+                | Rule::StaggerElectionsByShard
+                | Rule::BreakRankTiesById
+                | Rule::DisklessSyncByDefault
                 | Rule::ShutdownWaitsForReplicas
-                | Rule::FollowersTellAll
-                | Rule::NodesHaveShards
+                | Rule::BroadcastRoleChange
+                | Rule::ShardIds
                 | Rule::SetslotWaitsForReplicas
                 // Without this rule, no resharding step waits for replicas.
-                | Rule::ReplicasKnowOpenSlots
+                | Rule::ReplicateSetslot
         )
     }
 
@@ -511,8 +511,8 @@ impl Rule {
     #[must_use]
     pub const fn conflicting_rule(self) -> Option<Rule> {
         match self {
-            Rule::SlotsAreHandedOver => Some(Rule::SlotsWaitForTheirOwner),
-            Rule::SlotsWaitForTheirOwner => Some(Rule::SlotsAreHandedOver),
+            Rule::TransferSlotsOnDemotion => Some(Rule::KeepSlotsOnDemotion),
+            Rule::KeepSlotsOnDemotion => Some(Rule::TransferSlotsOnDemotion),
             _ => None,
         }
     }
@@ -605,25 +605,25 @@ impl Version {
     /// Looks up a version by its canonical name.
     #[must_use]
     pub fn named(name: &str) -> Option<Version> {
-        Version::with_patches().find(|(known, _)| *known == name).map(|(_, version)| version)
+        Version::all_with_patches().find(|(known, _)| *known == name).map(|(_, version)| version)
     }
 
     /// Returns one version for each series: those of Redis, then those of Valkey, oldest first.
-    pub fn of_each_series() -> impl Iterator<Item = (&'static str, Version)> {
+    pub fn one_per_series() -> impl Iterator<Item = (&'static str, Version)> {
         let mut versions = [&Version::ALL[..], &Version::INTERMEDIATE].concat();
         versions.shared_sort_by_key(|(_, version)| version.release.series());
         versions.into_iter()
     }
 
     /// Returns the entries of [`Version::ALL`], [`Version::INTERMEDIATE`] and [`Version::PATCHES`].
-    pub fn with_patches() -> impl Iterator<Item = (&'static str, Version)> {
+    pub fn all_with_patches() -> impl Iterator<Item = (&'static str, Version)> {
         Version::ALL.into_iter().chain(Version::INTERMEDIATE).chain(Version::PATCHES)
     }
 
     /// Returns true if a demoted master keeps its slots until its successor claims them.
     #[must_use]
     pub const fn keeps_slots_of_demoted_masters(self) -> bool {
-        self.has(Rule::SlotsWaitForTheirOwner) || self.has(Rule::LeftSlotsWait)
+        self.has(Rule::KeepSlotsOnDemotion) || self.has(Rule::KeepSlotsOnShardChange)
     }
 
     /// Returns this version with `rule` enabled.
@@ -647,7 +647,7 @@ impl Version {
 
     /// Returns a pair of enabled rules that are mutually exclusive, if there is one.
     #[must_use]
-    pub fn contradiction(self) -> Option<(Rule, Rule)> {
+    pub fn conflicting_rules(self) -> Option<(Rule, Rule)> {
         for &rule in Rule::ALL {
             if let Some(conflicting) = rule.conflicting_rule()
                 && self.has(rule)
@@ -662,15 +662,15 @@ impl Version {
     /// Returns true if any enabled rule requires nodes to track shard IDs.
     #[must_use]
     pub const fn has_shards(self) -> bool {
-        const SHARD_RULES: u128 = Rule::NodesHaveShards.bit()
-            | Rule::SlotsAreHandedOver.bit()
-            | Rule::SlotsWaitForTheirOwner.bit()
-            | Rule::OldRolesAreDropped.bit()
-            | Rule::ShardsTakeTurns.bit()
-            | Rule::ClaimsRespectShards.bit()
-            | Rule::EmptyMastersFollow.bit()
+        const SHARD_RULES: u128 = Rule::ShardIds.bit()
+            | Rule::TransferSlotsOnDemotion.bit()
+            | Rule::KeepSlotsOnDemotion.bit()
+            | Rule::IgnoreStaleDemotion.bit()
+            | Rule::StaggerElectionsByShard.bit()
+            | Rule::FollowOnlyWithinShard.bit()
+            | Rule::EmptyShardFollowsFailover.bit()
             | Rule::ImportsFollowFailovers.bit()
-            | Rule::OtherShardsStartEmpty.bit();
+            | Rule::ResetOffsetOnShardChange.bit();
         self.rules & SHARD_RULES != 0
     }
 
@@ -681,7 +681,7 @@ impl Version {
 
     /// Returns the rules that differ from the base release. Each rule is paired with `true` if it
     /// was added, or `false` if it was removed.
-    pub fn changes(self) -> impl Iterator<Item = (Rule, bool)> {
+    pub fn overrides(self) -> impl Iterator<Item = (Rule, bool)> {
         let base = Version::new(self.release);
         Rule::ALL
             .iter()
@@ -735,7 +735,7 @@ impl Version {
     }
 
     fn title_with(self, name_of: fn(Rule) -> &'static str) -> String {
-        let changes = self.changes().map(|(rule, has)| {
+        let changes = self.overrides().map(|(rule, has)| {
             let sign = if has { '+' } else { '-' };
             format!(" {sign}{}", name_of(rule))
         });
@@ -759,17 +759,17 @@ mod tests {
             assert_eq!(Rule::named(rule.name()), Some(rule), "duplicate name");
             let mixed = version.with(rule);
             assert_eq!((mixed.has(rule), mixed.release()), (true, version.release()));
-            assert_eq!(mixed.changes().collect::<Vec<_>>(), [(rule, true)]);
+            assert_eq!(mixed.overrides().collect::<Vec<_>>(), [(rule, true)]);
             assert_eq!(mixed.without(rule), version);
         }
     }
 
     #[test]
     fn rules_depend_on_product_and_release() {
-        let has = |name| Version::named(name).unwrap().has(Rule::VotesAreNotSpaced);
+        let has = |name| Version::named(name).unwrap().has(Rule::NoVoteRateLimit);
         assert!(has("valkey-8.1") && has("valkey-9.1"));
         assert!(!has("redis-7.0") && !has("redis-8.10"));
-        let mixed = Version::named("valkey-9.1").unwrap().without(Rule::DelaysAreShort);
+        let mixed = Version::named("valkey-9.1").unwrap().without(Rule::ScaleElectionDelay);
         assert_eq!(mixed.title(), "Valkey 9.1.2 -delays-are-short");
         assert_eq!(mixed.redis_compat_version(), "7.2.4");
     }
@@ -777,8 +777,8 @@ mod tests {
     #[test]
     fn a_detected_release_keeps_its_series() {
         let name = |release| Version::nearest(release).0;
-        for (known, version) in Version::with_patches() {
-            assert_eq!(version.contradiction(), None, "{known}");
+        for (known, version) in Version::all_with_patches() {
+            assert_eq!(version.conflicting_rules(), None, "{known}");
             assert_eq!(name(version.release()), known);
         }
         assert_eq!(name(Redis(5, 0, 14)), "6.2.3");

@@ -26,25 +26,25 @@ impl NativeArgs {
     }
 
     /// Returns an argument unless it is nil or missing.
-    pub(super) fn given(&self, position: usize) -> Option<&Value> {
+    pub(super) fn optional(&self, position: usize) -> Option<&Value> {
         self.0.get(position - 1).filter(|value| !value.is_nil())
     }
 
     pub(super) fn number(&self, lua: &Lua, position: usize) -> Result<f64> {
-        let value = self.given(position).cloned().unwrap_or(Value::Nil);
+        let value = self.optional(position).cloned().unwrap_or(Value::Nil);
         lua.coerce_number(value)?.ok_or_else(|| self.wrong_type(lua, position, "number"))
     }
 
     pub(super) fn integer(&self, lua: &Lua, position: usize) -> Result<i64> {
-        self.number(lua, position).map(numbers::truncated)
+        self.number(lua, position).map(numbers::truncate_to_i64)
     }
 
     pub(super) fn integer_or(&self, lua: &Lua, position: usize, default: i64) -> Result<i64> {
-        self.given(position).map_or(Ok(default), |_| self.integer(lua, position))
+        self.optional(position).map_or(Ok(default), |_| self.integer(lua, position))
     }
 
     pub(super) fn string(&self, lua: &Lua, position: usize) -> Result<LuaString> {
-        let value = self.given(position).cloned().unwrap_or(Value::Nil);
+        let value = self.optional(position).cloned().unwrap_or(Value::Nil);
         lua.coerce_string(value)?.ok_or_else(|| self.wrong_type(lua, position, "string"))
     }
 
@@ -54,12 +54,12 @@ impl NativeArgs {
             Some(Value::LightUserData(_)) => "userdata",
             Some(value) => value.type_name(),
         };
-        invalid(lua, position, &format!("{expected} expected, got {found}"))
+        bad_argument(lua, position, &format!("{expected} expected, got {found}"))
     }
 }
 
 /// Creates a "bad argument" error that names the running function as its caller does.
-pub(super) fn invalid(lua: &Lua, position: usize, reason: &str) -> Error {
+pub(super) fn bad_argument(lua: &Lua, position: usize, reason: &str) -> Error {
     let name = lua.inspect_stack(0, |frame| frame.names().name.map(String::from)).flatten();
-    error::argument(lua, position, name.as_deref().unwrap_or("?"), reason)
+    error::bad_argument(lua, position, name.as_deref().unwrap_or("?"), reason)
 }

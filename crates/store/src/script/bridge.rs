@@ -8,7 +8,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use mlua::{Function, Lua};
 
 use super::ScriptHost;
-use super::budget::{COPIED_BYTES, SMALL_HEAP};
+use super::budget::{BYTES_PER_WORK_UNIT, SMALL_HEAP};
 use super::error::ScriptError;
 use super::state::ScriptRun;
 use crate::keys::footprint::Footprint;
@@ -18,7 +18,7 @@ use crate::text::log::Level;
 
 /// The error for a restarted script that takes another path. Memory addresses are the only input
 /// that can differ between the two runs.
-pub(super) const DIVERGED: &str =
+pub(super) const REPLAY_DIVERGED: &str =
     "a long script whose commands depend on the order of table or function keys is not modelled";
 
 pub(super) enum HostRequest {
@@ -184,14 +184,15 @@ impl ScriptRun {
         if let Some(relay) = &*self.host.relay.borrow() {
             relay.call::<()>(())?;
         }
-        let response = self.host.response.take().ok_or_else(|| ScriptError::plain(DIVERGED))?;
+        let response =
+            self.host.response.take().ok_or_else(|| ScriptError::plain(REPLAY_DIVERGED))?;
 
         let Some(allowance) = response.heap_allowance else {
-            return Err(self.budget.run_out_of_memory());
+            return Err(self.budget.mark_out_of_memory());
         };
         self.budget.limit_heap(lua, allowance)?;
         let processed = usize::try_from(response.processed_bytes).unwrap_or(usize::MAX);
-        self.budget.spend(processed / COPIED_BYTES)?;
+        self.budget.spend(processed / BYTES_PER_WORK_UNIT)?;
         Ok(response.reply)
     }
 }

@@ -40,16 +40,16 @@ pub(super) const TRACEBACK_COST: usize = 800;
 /// The cost of compiling one byte of source.
 pub(super) const SOURCE_BYTE_COST: usize = 10;
 /// The number of bytes copied per unit of work. Parsing and hashing cost one unit per byte.
-pub(super) const COPIED_BYTES: usize = 32;
+pub(super) const BYTES_PER_WORK_UNIT: usize = 32;
 
 /// A script's remaining work budget and heap limit.
 #[derive(Debug)]
 pub(super) struct ScriptBudget {
-    left: Cell<u64>,
+    remaining: Cell<u64>,
     heap_limit: Cell<usize>,
     is_out_of_memory: Cell<bool>,
     /// True if the limits are those of a first attempt in a reused interpreter.
-    is_attempt: Cell<bool>,
+    is_first_attempt: Cell<bool>,
     /// The error message for a killed script.
     kill_message: Cell<&'static str>,
 }
@@ -57,10 +57,10 @@ pub(super) struct ScriptBudget {
 impl Default for ScriptBudget {
     fn default() -> ScriptBudget {
         ScriptBudget {
-            left: Cell::new(WORK_MAX),
+            remaining: Cell::new(WORK_MAX),
             heap_limit: Cell::new(HEAP_MAX),
             is_out_of_memory: Cell::new(false),
-            is_attempt: Cell::new(false),
+            is_first_attempt: Cell::new(false),
             kill_message: Cell::new(""),
         }
     }
@@ -68,13 +68,13 @@ impl Default for ScriptBudget {
 
 impl ScriptBudget {
     pub(super) fn reset(&self, work: u64, kill_message: &'static str) {
-        self.left.set(work);
+        self.remaining.set(work);
         self.is_out_of_memory.set(false);
         self.kill_message.set(kill_message);
     }
 
     /// Installs the instruction hook that charges this budget, and registers the budget for
-    /// [`ScriptBudget::of`].
+    /// [`ScriptBudget::from_lua`].
     pub(super) fn install(self: &Rc<Self>, lua: &Lua) -> Result<()> {
         lua.set_app_data(Rc::clone(self));
         let budget = Rc::clone(self);
@@ -83,7 +83,7 @@ impl ScriptBudget {
         })
     }
 
-    pub(super) fn of(lua: &Lua) -> Rc<ScriptBudget> {
+    pub(super) fn from_lua(lua: &Lua) -> Rc<ScriptBudget> {
         Rc::clone(&lua.app_data_ref().expect("the budget is installed before any Lua code runs"))
     }
 
@@ -93,26 +93,26 @@ impl ScriptBudget {
         if self.is_out_of_memory.get() {
             return Err(ScriptError::plain(OUT_OF_MEMORY));
         }
-        self.left.set(self.left.get().saturating_sub(units as u64));
-        if self.is_spent() { Err(ScriptError::plain(self.kill_message.get())) } else { Ok(()) }
+        self.remaining.set(self.remaining.get().saturating_sub(units as u64));
+        if self.is_exhausted() { Err(ScriptError::plain(self.kill_message.get())) } else { Ok(()) }
     }
 
     pub(super) fn exhaust(&self) {
-        self.left.set(0);
+        self.remaining.set(0);
     }
 
-    pub(super) fn left(&self) -> u64 {
-        self.left.get()
+    pub(super) fn remaining(&self) -> u64 {
+        self.remaining.get()
     }
 
-    pub(super) fn is_spent(&self) -> bool {
-        self.left.get() == 0
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.remaining.get() == 0
     }
 
     /// Limits the heap to [`SMALL_HEAP`] plus the host's allowance, or to [`HEAP_MAX`] if that is
     /// less. An attempt keeps its own limit, which is lower.
     pub(super) fn limit_heap(&self, lua: &Lua, allowance: u64) -> Result<()> {
-        if self.is_attempt() {
+        if self.is_first_attempt() {
             return Ok(());
         }
         let allowance = usize::try_from(allowance).unwrap_or(usize::MAX);
@@ -120,8 +120,8 @@ impl ScriptBudget {
     }
 
     /// Limits the heap of an attempt to `bytes`.
-    pub(super) fn limit_attempt(&self, lua: &Lua, bytes: usize) -> Result<()> {
-        self.is_attempt.set(true);
+    pub(super) fn limit_first_attempt(&self, lua: &Lua, bytes: usize) -> Result<()> {
+        self.is_first_attempt.set(true);
         self.set_heap_limit(lua, bytes)
     }
 
@@ -130,20 +130,20 @@ impl ScriptBudget {
         lua.set_memory_limit(limit).map(drop)
     }
 
-    pub(super) fn is_attempt(&self) -> bool {
-        self.is_attempt.get()
+    pub(super) fn is_first_attempt(&self) -> bool {
+        self.is_first_attempt.get()
     }
 
     /// Checks that a buffer outside the Lua heap also fits within the heap limit.
     pub(super) fn check_buffer(&self, lua: &Lua, bytes: usize) -> Result<()> {
         if lua.used_memory().saturating_add(bytes) > self.heap_limit.get() {
-            return Err(self.run_out_of_memory());
+            return Err(self.mark_out_of_memory());
         }
         Ok(())
     }
 
     /// Ends the script because an allocation has failed.
-    pub(super) fn run_out_of_memory(&self) -> mlua::Error {
+    pub(super) fn mark_out_of_memory(&self) -> mlua::Error {
         self.is_out_of_memory.set(true);
         ScriptError::plain(OUT_OF_MEMORY)
     }
@@ -159,11 +159,11 @@ impl ScriptBudget {
 }
 
 /// Creates a Lua function whose calls and arguments are charged to the budget.
-pub(super) fn function<A: FromLuaMulti, R: IntoLuaMulti>(
+pub(super) fn metered_function<A: FromLuaMulti, R: IntoLuaMulti>(
     lua: &Lua,
     body: impl Fn(&Lua, A) -> Result<R> + 'static,
 ) -> Result<Function> {
-    let budget = ScriptBudget::of(lua);
+    let budget = ScriptBudget::from_lua(lua);
     lua.create_function(move |lua, args: MultiValue| {
         budget.spend(call_cost(&args))?;
         body(lua, A::from_lua_args(args, 1, None, lua)?)

@@ -71,7 +71,7 @@ mod op {
 /// simulator. A tail call to a Lua function drops the caller's stack frame, so errors would lose
 /// their line number. To prevent this, tail calls to these functions are converted to ordinary
 /// calls.
-const WRAPPED: [&str; 24] = [
+const WRAPPED_FUNCTIONS: [&str; 24] = [
     "byte",
     "concat",
     "create",
@@ -134,7 +134,7 @@ impl LuaInstruction {
         self.0 >> 14
     }
 
-    /// Converts a tail call to one of the [`WRAPPED`] functions into an ordinary call. The compiler
+    /// Converts a tail call to one of the [`WRAPPED_FUNCTIONS`] functions into an ordinary call. The compiler
     /// always follows a tail call with a RETURN instruction that returns all results.
     fn without_wrapper_tail_call(self, holds_wrapper: &[bool; 256]) -> LuaInstruction {
         if self.op() == op::TAILCALL && holds_wrapper[self.a() as usize] {
@@ -307,7 +307,7 @@ impl LuaPrototype<'_> {
             out.code.push(instruction.without_wrapper_tail_call(&holds_wrapper));
 
             // Words that hold the instruction's data are copied without being interpreted.
-            let next_pc = pc + 1 + self.data_words(instruction)?;
+            let next_pc = pc + 1 + self.operand_word_count(instruction)?;
             for &word in self.code.get(pc + 1..next_pc)? {
                 out.new_pcs.push(out.code.len());
                 out.code.push(word);
@@ -328,7 +328,7 @@ impl LuaPrototype<'_> {
     }
 
     /// Returns the number of words after `instruction` that are its operands.
-    fn data_words(&self, instruction: LuaInstruction) -> Option<usize> {
+    fn operand_word_count(&self, instruction: LuaInstruction) -> Option<usize> {
         match instruction.op() {
             op::SETLIST if instruction.c() == 0 => Some(1),
             op::CLOSURE => Some(self.children.get(instruction.bx() as usize)?.upvalues.into()),
@@ -336,13 +336,13 @@ impl LuaPrototype<'_> {
         }
     }
 
-    /// Tracks which registers were last loaded with one of the functions named in [`WRAPPED`].
+    /// Tracks which registers were last loaded with one of the functions named in [`WRAPPED_FUNCTIONS`].
     fn track_wrappers(&self, instruction: LuaInstruction, holds_wrapper: &mut [bool; 256]) {
         let loads_wrapper = match instruction.op() {
-            op::GETGLOBAL => self.names_wrapper(instruction.bx()),
+            op::GETGLOBAL => self.is_wrapper_name(instruction.bx()),
             op::GETTABLE | op::SELF => {
                 let constant = instruction.c().checked_sub(CONSTANT_BIT);
-                constant.is_some_and(|constant| self.names_wrapper(constant))
+                constant.is_some_and(|constant| self.is_wrapper_name(constant))
             }
             op::MOVE | op::GETUPVAL | op::CALL => false,
             _ => return,
@@ -411,8 +411,8 @@ impl LuaPrototype<'_> {
         constant.is_some_and(|(_, content)| content.len() <= SHORT_STRING)
     }
 
-    fn names_wrapper(&self, constant: u32) -> bool {
-        self.string_constant(constant).is_some_and(|name| WRAPPED.contains(&name))
+    fn is_wrapper_name(&self, constant: u32) -> bool {
+        self.string_constant(constant).is_some_and(|name| WRAPPED_FUNCTIONS.contains(&name))
     }
 
     fn string_constant(&self, index: u32) -> Option<&str> {

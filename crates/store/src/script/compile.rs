@@ -9,7 +9,7 @@ use super::budget::{HEAP_MAX, SOURCE_BYTE_COST, ScriptBudget};
 use super::bytecode;
 
 /// The chunk name of the sandbox's own Lua code.
-pub(super) const SANDBOX: &str = "=sandbox";
+pub(super) const SANDBOX_CHUNK_NAME: &str = "=sandbox";
 
 /// The metering functions that instrumented code calls. See [`bytecode`].
 pub(super) type OperandMeters = (Function, Function, Function);
@@ -32,16 +32,16 @@ pub(super) fn check_syntax(text: &[u8], name: &str) -> std::result::Result<(), S
 /// Compiles Lua source code, and inserts calls to `meters` that charge for expensive operations.
 /// The inner error is the message for source that does not compile. The outer error is a failure of
 /// the interpreter, such as an exceeded limit.
-pub(super) fn metered(
+pub(super) fn compile_metered(
     lua: &Lua,
     text: &[u8],
     name: &str,
     meters: OperandMeters,
 ) -> Result<std::result::Result<CompiledScript, String>> {
     /// The peak memory needed to instrument a chunk, as a multiple of the chunk's size.
-    const EXPANSION: usize = 16;
+    const MEMORY_FACTOR: usize = 16;
 
-    let budget = ScriptBudget::of(lua);
+    let budget = ScriptBudget::from_lua(lua);
     budget.spend(text.len().saturating_mul(SOURCE_BYTE_COST).saturating_add(name.len()))?;
     let strip_debug_info = false;
     let chunk = match parse(lua, text, name) {
@@ -50,7 +50,7 @@ pub(super) fn metered(
     };
 
     budget.spend(chunk.len() * SOURCE_BYTE_COST)?;
-    budget.check_buffer(lua, chunk.len() * EXPANSION)?;
+    budget.check_buffer(lua, chunk.len() * MEMORY_FACTOR)?;
     let is_isolated = bytecode::is_isolated(&chunk);
     let Some(instrumented) = bytecode::instrument(&chunk) else {
         return Ok(Err("function or expression too complex".to_owned()));
@@ -106,10 +106,14 @@ impl SandboxChunk {
                 // Parse in a separate interpreter, so that the first script starts with the same
                 // heap as all later scripts.
                 let parser = Lua::new_with(StdLib::NONE, LuaOptions::new())?;
-                let bytecode = parse(&parser, self.source.as_bytes(), SANDBOX)?.dump(false);
+                let bytecode =
+                    parse(&parser, self.source.as_bytes(), SANDBOX_CHUNK_NAME)?.dump(false);
                 self.bytecode.get_or_init(|| bytecode)
             }
         };
-        lua.load(bytecode.as_slice()).set_name(SANDBOX).set_mode(ChunkMode::Binary).into_function()
+        lua.load(bytecode.as_slice())
+            .set_name(SANDBOX_CHUNK_NAME)
+            .set_mode(ChunkMode::Binary)
+            .into_function()
     }
 }

@@ -70,7 +70,7 @@ impl Conversion<'_> {
     /// Formats a number like `printf` with a 64-bit `long`.
     fn format_integer(&self, number: f64) -> String {
         let is_signed = matches!(self.kind, b'd' | b'i');
-        let signed = numbers::truncated(number);
+        let signed = numbers::truncate_to_i64(number);
         let magnitude = match self.kind {
             b'd' | b'i' => signed.unsigned_abs(),
             _ if number >= 0.0 => number as u64,

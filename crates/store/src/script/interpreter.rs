@@ -8,12 +8,12 @@ use mlua::{
 };
 
 use super::bridge::HostJournal;
-use super::budget::{self, COPIED_BYTES, OUT_OF_MEMORY, SMALL_HEAP, ScriptBudget};
+use super::budget::{self, BYTES_PER_WORK_UNIT, OUT_OF_MEMORY, SMALL_HEAP, ScriptBudget};
 use super::compile::{self, CompiledScript, OperandMeters, SandboxChunk};
 use super::error::ScriptError;
 use super::state::ScriptRun;
 use super::{
-    ScriptCall, ScriptEnding, ScriptMode, ScriptRandom, bits, format, json, library, msgpack,
+    ScriptCall, ScriptMode, ScriptRandom, ScriptTermination, bits, format, json, library, msgpack,
     numbers, packed, pattern, server, values,
 };
 use crate::keys::library::LibraryFunction;
@@ -23,14 +23,14 @@ use crate::rules::version::Release;
 
 const STRICT_SANDBOX: Since = Since::redis(7, 0);
 
-static METERED: SandboxChunk = SandboxChunk::new(include_str!("metered.lua"));
+static METERED_CHUNK: SandboxChunk = SandboxChunk::new(include_str!("metered.lua"));
 static SANDBOX: SandboxChunk = SandboxChunk::new(include_str!("sandbox.lua"));
 
 /// The results of one call.
 pub(super) struct ScriptOutcome {
     pub(super) reply: Reply,
-    pub(super) ending: ScriptEnding,
-    pub(super) random: ScriptRandom,
+    pub(super) termination: ScriptTermination,
+    pub(super) rng: ScriptRandom,
     /// The functions that a library registered, or the reason why they were rejected.
     pub(super) functions: Result<Vec<LibraryFunction>, String>,
 }
@@ -68,14 +68,14 @@ impl LuaInterpreter {
 
         install_replacements(&run, &lua, &native)?;
         let meters = install_meters(&lua, &native)?;
-        native.raw_set("library", budget::function(&lua, bundled_library)?)?;
+        native.raw_set("library", budget::metered_function(&lua, bundled_library)?)?;
         native.raw_set("globals", server::globals(&run, &lua)?)?;
         library::install(&run, &lua, &native)?;
 
         // Running the sandbox's code sets up the environment, and returns its two entry points.
         let (protected_call, prepare) = SANDBOX.load(&lua)?.call(native)?;
         let error_handler =
-            bind(&run, &lua, |run, lua, error: Value| Ok(run.describe(lua, &error)))?;
+            bind(&run, &lua, |run, lua, error: Value| Ok(run.format_uncaught_error(lua, &error)))?;
         Ok(LuaInterpreter { run, meters, protected_call, prepare, error_handler, lua })
     }
 
@@ -84,7 +84,7 @@ impl LuaInterpreter {
         &self,
         call: ScriptCall<'_>,
     ) -> mlua::Result<Result<CompiledScript, String>> {
-        compile::metered(&self.lua, call.text, call.mode.chunk_name(), self.meters.clone())
+        compile::compile_metered(&self.lua, call.text, call.mode.chunk_name(), self.meters.clone())
     }
 
     /// Compiles and runs a script with its full work and memory budget.
@@ -94,7 +94,7 @@ impl LuaInterpreter {
         journal: &mut HostJournal<'_>,
         random: ScriptRandom,
     ) -> ScriptOutcome {
-        self.run.begin(call, call.work, random);
+        self.run.begin(call, call.instruction_budget, random);
         let reply = self.compile_and_execute(call, journal);
         self.outcome(reply, journal)
     }
@@ -111,21 +111,21 @@ impl LuaInterpreter {
             Err(error) => return Ok(Reply::err(format!("Error compiling function: {error}"))),
         };
 
-        self.postpone_collection()?;
+        self.postpone_gc()?;
         self.execute(call, &script.function, journal)
     }
 
     /// Schedules the next garbage collection for when the heap reaches [`SMALL_HEAP`]. A collection
     /// clears weak tables and can change the order of `pairs`, and a reused interpreter never
     /// collects during a call.
-    fn postpone_collection(&self) -> mlua::Result<()> {
-        const DEFAULT_PAUSE: usize = 200;
+    fn postpone_gc(&self) -> mlua::Result<()> {
+        const DEFAULT_GC_PAUSE: usize = 200;
 
         // The pause is relative to the live heap, and takes effect at the end of a cycle.
         self.lua.gc_collect()?;
-        self.set_gc_pause((SMALL_HEAP * 100 / self.lua.used_memory()).max(DEFAULT_PAUSE));
+        self.set_gc_pause((SMALL_HEAP * 100 / self.lua.used_memory()).max(DEFAULT_GC_PAUSE));
         self.lua.gc_collect()?;
-        self.set_gc_pause(DEFAULT_PAUSE);
+        self.set_gc_pause(DEFAULT_GC_PAUSE);
         Ok(())
     }
 
@@ -141,8 +141,8 @@ impl LuaInterpreter {
         journal: &mut HostJournal<'_>,
     ) -> mlua::Result<Reply> {
         let LuaInterpreter { lua, run, .. } = self;
-        let keys = server::sequence(lua, call.keys)?;
-        let arguments = server::sequence(lua, call.arguments)?;
+        let keys = server::to_lua_array(lua, call.keys)?;
+        let arguments = server::to_lua_array(lua, call.arguments)?;
         let function_name = if call.mode == ScriptMode::Script { None } else { Some(call.digest) };
         let main: Function = self.prepare.call((script, keys, arguments, function_name))?;
 
@@ -150,7 +150,7 @@ impl LuaInterpreter {
             .host
             .connect(lua, journal, || self.protected_call.call((main, &self.error_handler)))?;
         if succeeded {
-            return values::reply(lua, &result, call.release, run.uses_resp3.get());
+            return values::to_reply(lua, &result, call.release, run.uses_resp3.get());
         }
 
         // The error handler is not called for a failed allocation, so record that in the budget here.
@@ -187,20 +187,20 @@ impl LuaInterpreter {
         // Reaching Lua's fixed heap limit is an ordinary script error. Only a lower limit, imposed
         // by the simulation's memory budget, counts as running out of memory.
         let is_heap_over_budget = budget.is_out_of_memory() && budget.is_heap_reduced();
-        let ending = if is_heap_over_budget || journal.is_out_of_memory() {
-            ScriptEnding::OutOfMemory
-        } else if budget.is_spent() {
-            ScriptEnding::Endless
+        let termination = if is_heap_over_budget || journal.is_out_of_memory() {
+            ScriptTermination::OutOfMemory
+        } else if budget.is_exhausted() {
+            ScriptTermination::BudgetExceeded
         } else {
-            ScriptEnding::Finished
+            ScriptTermination::Finished
         };
 
         // A library yields its registered functions, or the first deferred registration error.
-        let functions = match run.refusal.take() {
+        let functions = match run.validation_error.take() {
             Some(refusal) => Err(refusal),
-            None => Ok(run.registered.take()),
+            None => Ok(run.registered_functions.take()),
         };
-        ScriptOutcome { reply, ending, random: run.random.get(), functions }
+        ScriptOutcome { reply, termination, rng: run.random.get(), functions }
     }
 }
 
@@ -219,12 +219,12 @@ fn install_replacements(run: &Rc<ScriptRun>, lua: &Lua, native: &Table) -> mlua:
     if cfg!(windows) {
         native.raw_set("expand_integers", lua.create_function(format::expand_integers)?)?;
     }
-    native.raw_set("locate", bind(run, lua, ScriptRun::locate)?)?;
+    native.raw_set("locate", bind(run, lua, ScriptRun::relocate_error)?)?;
     native.raw_set("random", bind(run, lua, |run, lua, args| run.random(lua, &args))?)?;
     native.raw_set("randomseed", bind(run, lua, ScriptRun::seed_random)?)?;
-    native.raw_set("caught", bind(run, lua, ScriptRun::caught)?)?;
-    native.raw_set("protect", bind(run, lua, ScriptRun::protect)?)?;
-    native.raw_set("rep", bind(run, lua, ScriptRun::repeat)?)?;
+    native.raw_set("caught", bind(run, lua, ScriptRun::pcall_error_value)?)?;
+    native.raw_set("protect", bind(run, lua, ScriptRun::make_readonly)?)?;
+    native.raw_set("rep", bind(run, lua, ScriptRun::string_rep)?)?;
     native.raw_set("rawset", bind(run, lua, ScriptRun::raw_set)?)?;
     native.raw_set("setmetatable", bind(run, lua, ScriptRun::set_metatable)?)
 }
@@ -232,27 +232,27 @@ fn install_replacements(run: &Rc<ScriptRun>, lua: &Lua, native: &Table) -> mlua:
 /// Wraps Lua's library functions so that their cost is charged to the script's budget. Returns the
 /// metering functions that instrumented code calls.
 fn install_meters(lua: &Lua, native: &Table) -> mlua::Result<OperandMeters> {
-    native.raw_set("COPIED_BYTES", COPIED_BYTES)?;
+    native.raw_set("COPIED_BYTES", BYTES_PER_WORK_UNIT)?;
     native.raw_set("HOOK_PERIOD", budget::HOOK_PERIOD)?;
-    let spend = |lua: &Lua, units: f64| ScriptBudget::of(lua).spend(units as usize);
+    let spend = |lua: &Lua, units: f64| ScriptBudget::from_lua(lua).spend(units as usize);
     native.raw_set("spend", lua.create_function(spend)?)?;
-    let to_int = |_: &Lua, number: f64| Ok(numbers::truncated(number) as i32);
-    native.raw_set("to_int", budget::function(lua, to_int)?)?;
+    let to_int = |_: &Lua, number: f64| Ok(numbers::truncate_to_i64(number) as i32);
+    native.raw_set("to_int", budget::metered_function(lua, to_int)?)?;
     pattern::register(lua, native)?;
 
-    let meters: OperandMeters = METERED.load(lua)?.call(native)?;
+    let meters: OperandMeters = METERED_CHUNK.load(lua)?.call(native)?;
     native.raw_set("compile", compile_function(lua, meters.clone())?)?;
     Ok(meters)
 }
 
 /// Creates the function with which scripts compile more code, so that this code is metered too.
 fn compile_function(lua: &Lua, meters: OperandMeters) -> mlua::Result<Function> {
-    budget::function(lua, move |lua, (text, name): (LuaString, LuaString)| {
+    budget::metered_function(lua, move |lua, (text, name): (LuaString, LuaString)| {
         let name = name.to_string_lossy();
         // Lua treats the chunk name as a C string, so truncate it at the first NUL.
         let name = name.split('\0').next().unwrap_or_default();
         // A syntax error is returned to the script as `nil, message`.
-        let compiled = compile::metered(lua, &text.as_bytes(), name, meters.clone())?;
+        let compiled = compile::compile_metered(lua, &text.as_bytes(), name, meters.clone())?;
         Ok(compiled.map(|script| script.function))
     })
 }

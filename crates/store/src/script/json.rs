@@ -25,7 +25,7 @@ fn has_array_marks(lua: &Lua) -> bool {
 }
 
 pub(super) fn library(lua: &Lua) -> Result<Table> {
-    ScriptBudget::of(lua).spend(10 * TABLE_COST)?;
+    ScriptBudget::from_lua(lua).spend(10 * TABLE_COST)?;
     let settings = Rc::new(Cell::new(JsonSettings::default()));
 
     let table = lua.create_table()?;
@@ -34,34 +34,34 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
     table.raw_set("null", Value::NULL)?;
     table.raw_set("_NAME", "cjson")?;
     table.raw_set("_VERSION", "2.1.0")?;
-    table.raw_set("new", budget::function(lua, |lua, ()| library(lua))?)?;
+    table.raw_set("new", budget::metered_function(lua, |lua, ()| library(lua))?)?;
     settings::register(lua, &table, &settings)?;
     Ok(table)
 }
 
 fn encode_function(lua: &Lua, settings: Rc<Cell<JsonSettings>>) -> Result<Function> {
-    budget::function(lua, move |lua, args: NativeArgs| {
-        check_single(lua, &args)?;
-        let text = encode::encode(lua, args.given(1).unwrap_or(&Value::Nil), &settings.get())?;
+    budget::metered_function(lua, move |lua, args: NativeArgs| {
+        check_one_argument(lua, &args)?;
+        let text = encode::encode(lua, args.optional(1).unwrap_or(&Value::Nil), &settings.get())?;
         lua.create_string(text)
     })
 }
 
 fn decode_function(lua: &Lua, settings: Rc<Cell<JsonSettings>>) -> Result<Function> {
-    budget::function(lua, move |lua, args: NativeArgs| {
-        check_single(lua, &args)?;
+    budget::metered_function(lua, move |lua, args: NativeArgs| {
+        check_one_argument(lua, &args)?;
         let text = args.string(lua, 1)?;
         decode::decode(lua, &text.as_bytes(), &settings.get())
     })
 }
 
-fn check_single(lua: &Lua, args: &NativeArgs) -> Result<()> {
+fn check_one_argument(lua: &Lua, args: &NativeArgs) -> Result<()> {
     if args.len() != 1 {
-        return Err(arguments::invalid(lua, 1, "expected 1 argument"));
+        return Err(arguments::bad_argument(lua, 1, "expected 1 argument"));
     }
     Ok(())
 }
 
-fn refuse(lua: &Lua, text: String) -> mlua::Error {
-    ScriptError::located(lua, &text)
+fn json_error(lua: &Lua, text: String) -> mlua::Error {
+    ScriptError::with_location(lua, &text)
 }

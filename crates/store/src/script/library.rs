@@ -21,13 +21,13 @@ const INVALID_NAME_SUBJECT: ByRelease<&str> =
 const VALIDATES_AFTER_LOADING: Since = Since::valkey(8, 1);
 
 /// Returns true if `name` is a valid library or function name.
-pub fn is_name(name: &str) -> bool {
+pub fn is_valid_name(name: &str) -> bool {
     !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }
 
 /// Returns an error message if the function name is invalid or already taken.
-fn refusal(name: &str, is_duplicate: bool, release: Release) -> Option<String> {
-    if !is_name(name) {
+fn validation_error(name: &str, is_duplicate: bool, release: Release) -> Option<String> {
+    if !is_valid_name(name) {
         let subject = INVALID_NAME_SUBJECT.get(release);
         return Some(format!(
             "ERR {subject} names can only contain letters, numbers, or underscores(_) and must be \
@@ -64,20 +64,20 @@ pub(super) fn install(run: &Rc<ScriptRun>, lua: &Lua, native: &Table) -> Result<
 impl ScriptRun {
     /// Implements `redis.register_function`.
     fn register(&self, args: MultiValue, callbacks: &Table) -> Result<()> {
-        let (function, callback) = self.registration(args)?;
-        let mut registered = self.registered.borrow_mut();
+        let (function, callback) = self.parse_registration(args)?;
+        let mut registered = self.registered_functions.borrow_mut();
         // The cost grows with the number of functions, because each is checked for the same name.
         let bytes = function.name.len() + function.description.as_ref().map_or(0, Vec::len);
         self.budget.spend(COMMAND_COST + bytes * (4 + registered.len()))?;
 
         let is_duplicate = registered.iter().any(|other| other.name == function.name);
-        if let Some(refusal) = refusal(&function.name, is_duplicate, self.release) {
+        if let Some(refusal) = validation_error(&function.name, is_duplicate, self.release) {
             if VALIDATES_AFTER_LOADING.is_in(self.release) {
                 // The library keeps running, and the first error is reported afterwards.
-                self.refusal.borrow_mut().get_or_insert(refusal);
+                self.validation_error.borrow_mut().get_or_insert(refusal);
                 return Ok(());
             }
-            return Err(ScriptError::coded(refusal));
+            return Err(ScriptError::with_code(refusal));
         }
 
         callbacks.raw_set(function.name.as_str(), callback)?;
@@ -86,7 +86,7 @@ impl ScriptRun {
     }
 
     /// Parses the arguments of `redis.register_function`, either positional or as a table.
-    fn registration(&self, args: MultiValue) -> Result<(LibraryFunction, Function)> {
+    fn parse_registration(&self, args: MultiValue) -> Result<(LibraryFunction, Function)> {
         let api = format!("{}.register_function", self.api_name());
         let args: Vec<Value> = args.into_iter().collect();
         match &args[..] {
@@ -103,7 +103,7 @@ impl ScriptRun {
 
 /// Fails with the error code `ERR`.
 fn fail<T>(message: String) -> Result<T> {
-    Err(ScriptError::coded(format!("ERR {message}")))
+    Err(ScriptError::with_code(format!("ERR {message}")))
 }
 
 fn positional_arguments(
@@ -175,7 +175,7 @@ fn text(value: &Value) -> Option<Vec<u8>> {
     match value {
         Value::String(text) => Some(text.as_bytes().to_vec()),
         Value::Integer(number) => Some(number.to_string().into_bytes()),
-        Value::Number(number) => Some(super::numbers::general(*number, 14).into_bytes()),
+        Value::Number(number) => Some(super::numbers::format_g(*number, 14).into_bytes()),
         _ => None,
     }
 }
@@ -185,7 +185,7 @@ fn flags_of(names: &Table) -> Result<Vec<&'static str>> {
     for name in names.sequence_values::<Value>() {
         let name = text(&name?).unwrap_or_default();
         let flag = FLAGS.iter().position(|flag| flag.as_bytes() == name);
-        given.push(flag.ok_or_else(|| ScriptError::coded("ERR unknown flag given"))?);
+        given.push(flag.ok_or_else(|| ScriptError::with_code("ERR unknown flag given"))?);
     }
     given.sort_unstable();
     given.dedup();

@@ -32,7 +32,7 @@ use std::cell::Cell;
 pub use self::budget::WORK_MAX;
 pub use self::numbers::ScriptRandom;
 
-pub use self::library::is_name;
+pub use self::library::is_valid_name;
 
 use self::bridge::HostJournal;
 use self::error::ScriptError;
@@ -48,7 +48,7 @@ use crate::text::log::Level;
 /// code.
 const STRUCTURED_ERRORS: Since = Since::redis(7, 0);
 /// The error for a killed script names the command that killed it.
-const NAMES_KILL_COMMAND: Since = Since::valkey(9, 0);
+const ERROR_NAMES_KILL_COMMAND: Since = Since::valkey(9, 0);
 const ERRORS_OMIT_DIGEST: Since = Since::valkey(9, 1);
 
 /// The server interface available to a running script.
@@ -92,16 +92,16 @@ pub struct ScriptCall<'a> {
     /// The release whose API and errors are modelled.
     pub release: Release,
     /// The script's work budget. One unit corresponds to roughly one Lua instruction.
-    pub work: u64,
+    pub instruction_budget: u64,
 }
 
 /// The outcome of a script.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ScriptEnding {
+pub enum ScriptTermination {
     /// The script returned a value or raised an error.
     Finished,
     /// The script exhausted its work budget. The client gets the same reply as for a killed script.
-    Endless,
+    BudgetExceeded,
     /// The script exceeded the simulation's memory budget.
     OutOfMemory,
 }
@@ -126,12 +126,12 @@ pub fn run(
     call: ScriptCall<'_>,
     host: &mut dyn ScriptHost,
     random: &Cell<ScriptRandom>,
-) -> (Reply, ScriptEnding) {
+) -> (Reply, ScriptTermination) {
     let mut journal = HostJournal::new(host);
-    let outcome = reuse::attempt(call, &mut journal, random.get())
+    let outcome = reuse::try_run_cached(call, &mut journal, random.get())
         .unwrap_or_else(|| run_in_new_interpreter(call, journal, random.get()));
-    random.set(outcome.random);
-    (outcome.reply, outcome.ending)
+    random.set(outcome.rng);
+    (outcome.reply, outcome.termination)
 }
 
 /// Loads a library and returns its functions. On failure, returns the error message to send to the
@@ -140,36 +140,36 @@ pub fn functions_of(
     call: ScriptCall<'_>,
     host: &mut dyn ScriptHost,
     random: &Cell<ScriptRandom>,
-) -> (Result<Vec<LibraryFunction>, String>, ScriptEnding) {
+) -> (Result<Vec<LibraryFunction>, String>, ScriptTermination) {
     let outcome = run_in_new_interpreter(call, HostJournal::new(host), random.get());
     let functions = match outcome.reply {
         Reply::Error(error) => Err(error),
         _ => outcome.functions,
     };
-    (functions, outcome.ending)
+    (functions, outcome.termination)
 }
 
 /// Runs a script from the start. The requests already in `journal` are not executed again.
 fn run_in_new_interpreter(
     call: ScriptCall<'_>,
     mut journal: HostJournal<'_>,
-    random: ScriptRandom,
+    rng: ScriptRandom,
 ) -> ScriptOutcome {
     journal.rewind();
     let mut outcome = stacker::grow(STACK_BYTES, || match LuaInterpreter::new(call.release) {
-        Ok(interpreter) => interpreter.run_once(call, &mut journal, random),
+        Ok(interpreter) => interpreter.run_once(call, &mut journal, rng),
         Err(error) => ScriptOutcome {
             reply: Reply::err(ScriptError::from(&error).text),
-            ending: ScriptEnding::Finished,
-            random,
+            termination: ScriptTermination::Finished,
+            rng,
             functions: Ok(Vec::new()),
         },
     });
 
     // The journal holds the requests of an abandoned earlier attempt, if any. A script that ends
     // without repeating all of them has taken another path.
-    if outcome.ending == ScriptEnding::Finished && !journal.is_replayed() {
-        outcome.reply = Reply::err(bridge::DIVERGED);
+    if outcome.termination == ScriptTermination::Finished && !journal.is_replayed() {
+        outcome.reply = Reply::err(bridge::REPLAY_DIVERGED);
     }
     outcome
 }

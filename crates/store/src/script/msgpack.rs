@@ -4,7 +4,7 @@ use mlua::{Lua, MultiValue, Result, Table, Value};
 
 use super::arguments::NativeArgs;
 use super::budget::{
-    self, COPIED_BYTES, DEPTH_MAX, RESULTS_MAX, ScriptBudget, TABLE_COST, VALUE_COST,
+    self, BYTES_PER_WORK_UNIT, DEPTH_MAX, RESULTS_MAX, ScriptBudget, TABLE_COST, VALUE_COST,
 };
 use super::error::{self, ScriptError};
 
@@ -49,10 +49,10 @@ mod tag {
 
 pub(super) fn library(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
-    table.raw_set("pack", budget::function(lua, pack_all)?)?;
-    table.raw_set("unpack", budget::function(lua, unpack_all)?)?;
-    table.raw_set("unpack_one", budget::function(lua, unpack_one)?)?;
-    table.raw_set("unpack_limit", budget::function(lua, unpack_limit)?)?;
+    table.raw_set("pack", budget::metered_function(lua, pack_all)?)?;
+    table.raw_set("unpack", budget::metered_function(lua, unpack_all)?)?;
+    table.raw_set("unpack_one", budget::metered_function(lua, unpack_one)?)?;
+    table.raw_set("unpack_limit", budget::metered_function(lua, unpack_limit)?)?;
 
     table.raw_set("_NAME", "cmsgpack")?;
     table.raw_set("_VERSION", "lua-cmsgpack 0.4.0")?;
@@ -63,7 +63,7 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
 
 fn pack_all(lua: &Lua, values: MultiValue) -> Result<mlua::LuaString> {
     if values.is_empty() {
-        return Err(error::argument(lua, 0, "pack", "MessagePack pack needs input."));
+        return Err(error::bad_argument(lua, 0, "pack", "MessagePack pack needs input."));
     }
     let mut out = Vec::new();
     for value in &values {
@@ -104,11 +104,11 @@ fn write_map_header(length: usize, out: &mut Vec<u8>) {
 }
 
 fn pack(lua: &Lua, value: &Value, nesting: usize, out: &mut Vec<u8>) -> Result<()> {
-    let budget = ScriptBudget::of(lua);
+    let budget = ScriptBudget::from_lua(lua);
     budget.spend(if value.is_table() { TABLE_COST } else { 2 * VALUE_COST })?;
     match value {
         Value::String(text) => {
-            budget.spend(2 * text.as_bytes().len() / COPIED_BYTES)?;
+            budget.spend(2 * text.as_bytes().len() / BYTES_PER_WORK_UNIT)?;
             budget.check_buffer(lua, out.len() + text.as_bytes().len())?;
             write_string_header(text.as_bytes().len(), out);
             out.extend_from_slice(&text.as_bytes());
@@ -200,18 +200,19 @@ fn unpack(lua: &Lua, input: &mlua::LuaString, from: i64, limit: i64) -> Result<M
         // The real message has the input length in place of the limit.
         let message =
             format!("Invalid request to unpack with offset of {from} and limit of {length}.");
-        return Err(ScriptError::located(lua, &message));
+        return Err(ScriptError::with_location(lua, &message));
     }
     if from > length as i64 {
         let message = format!("Start offset {from} greater than input length {length}.");
-        return Err(ScriptError::located(lua, &message));
+        return Err(ScriptError::with_location(lua, &message));
     }
 
     let unpacks_all = from == 0 && limit == 0;
-    let budget = ScriptBudget::of(lua);
-    let mut reader = PackReader { lua, budget: &budget, rest: &input[from as usize..], depth: 0 };
+    let budget = ScriptBudget::from_lua(lua);
+    let mut reader =
+        PackReader { lua, budget: &budget, remaining: &input[from as usize..], depth: 0 };
     let mut values = Vec::new();
-    while !reader.rest.is_empty() && (unpacks_all || (values.len() as i64) < limit) {
+    while !reader.remaining.is_empty() && (unpacks_all || (values.len() as i64) < limit) {
         if values.len() == RESULTS_MAX {
             return Err(reader.stack_overflow());
         }
@@ -220,7 +221,7 @@ fn unpack(lua: &Lua, input: &mlua::LuaString, from: i64, limit: i64) -> Result<M
 
     if !unpacks_all {
         let next_offset =
-            if reader.rest.is_empty() { -1 } else { (length - reader.rest.len()) as i64 };
+            if reader.remaining.is_empty() { -1 } else { (length - reader.remaining.len()) as i64 };
         values.insert(0, Value::Integer(next_offset));
     }
     Ok(values.into_iter().collect())
@@ -239,15 +240,15 @@ fn number_size(kind: u8) -> usize {
 struct PackReader<'a> {
     lua: &'a Lua,
     budget: &'a ScriptBudget,
-    rest: &'a [u8],
+    remaining: &'a [u8],
     depth: usize,
 }
 
 impl<'a> PackReader<'a> {
     fn take(&mut self, count: usize) -> Result<&'a [u8]> {
-        self.rest
+        self.remaining
             .split_off(..count)
-            .ok_or_else(|| ScriptError::located(self.lua, "Missing bytes in input."))
+            .ok_or_else(|| ScriptError::with_location(self.lua, "Missing bytes in input."))
     }
 
     /// Reads a big-endian unsigned integer.
@@ -263,7 +264,7 @@ impl<'a> PackReader<'a> {
 
     fn stack_overflow(&self) -> mlua::Error {
         let text = "stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)";
-        ScriptError::located(self.lua, text)
+        ScriptError::with_location(self.lua, text)
     }
 
     /// Creates a table and calls `fill` to populate it, with the nesting depth increased by one.
@@ -313,13 +314,13 @@ impl<'a> PackReader<'a> {
                 let length = self.number(number_size(kind))?;
                 self.map(length as usize)
             }
-            _ => Err(ScriptError::located(self.lua, "Bad data format in input.")),
+            _ => Err(ScriptError::with_location(self.lua, "Bad data format in input.")),
         }
     }
 
     fn text(&mut self, length: usize) -> Result<Value> {
         let text = self.take(length)?;
-        self.budget.spend(length / COPIED_BYTES)?;
+        self.budget.spend(length / BYTES_PER_WORK_UNIT)?;
         Ok(Value::String(self.lua.create_string(text)?))
     }
 

@@ -1,7 +1,7 @@
 //! C-compatible number formatting and conversion, and the generator behind `math.random`.
 
 /// Formats a number like C's `%.*g` with `digits` significant digits.
-pub(super) fn general(number: f64, digits: usize) -> String {
+pub(super) fn format_g(number: f64, digits: usize) -> String {
     if number.is_nan() {
         return "-nan".to_owned();
     }
@@ -23,19 +23,19 @@ pub(super) fn general(number: f64, digits: usize) -> String {
     let exponent: i32 = exponent.parse().unwrap_or_default();
     if exponent < -4 || exponent >= digits as i32 {
         let sign = if exponent < 0 { '-' } else { '+' };
-        return format!("{}e{sign}{:02}", without_zeros(mantissa), exponent.abs());
+        return format!("{}e{sign}{:02}", trim_trailing_zeros(mantissa), exponent.abs());
     }
 
     let places = usize::try_from(digits as i32 - 1 - exponent).unwrap_or_default();
-    without_zeros(&format!("{number:.places$}")).to_owned()
+    trim_trailing_zeros(&format!("{number:.places$}")).to_owned()
 }
 
-fn without_zeros(number: &str) -> &str {
+fn trim_trailing_zeros(number: &str) -> &str {
     if number.contains('.') { number.trim_end_matches('0').trim_end_matches('.') } else { number }
 }
 
 /// Converts a float to an integer like x86 does: out-of-range values and NaN become `i64::MIN`.
-pub(super) fn truncated(number: f64) -> i64 {
+pub(super) fn truncate_to_i64(number: f64) -> i64 {
     const LIMIT: f64 = 9_223_372_036_854_775_808.0;
     if (-LIMIT..LIMIT).contains(&number) { number as i64 } else { i64::MIN }
 }
@@ -77,13 +77,13 @@ mod tests {
             (-2.0, 14, "-2"),
             (9.999_999_999_999_999, 14, "10"),
         ] {
-            assert_eq!(general(number, digits), text);
+            assert_eq!(format_g(number, digits), text);
         }
     }
 
     #[test]
     fn out_of_range_truncates_to_i64_min() {
-        assert_eq!((truncated(-3.99), truncated(1e300)), (-3, i64::MIN));
-        assert_eq!(truncated(f64::NAN), i64::MIN);
+        assert_eq!((truncate_to_i64(-3.99), truncate_to_i64(1e300)), (-3, i64::MIN));
+        assert_eq!(truncate_to_i64(f64::NAN), i64::MIN);
     }
 }

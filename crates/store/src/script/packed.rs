@@ -3,12 +3,12 @@
 use mlua::{Lua, LuaString, MultiValue, Result, Table, Value};
 
 use super::arguments::NativeArgs;
-use super::budget::{self, COPIED_BYTES, RESULTS_MAX, ScriptBudget, VALUE_COST};
+use super::budget::{self, BYTES_PER_WORK_UNIT, RESULTS_MAX, ScriptBudget, VALUE_COST};
 use super::error::{self, ScriptError};
 
 /// One item of a format string.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum PackedPart {
+enum FormatItem {
     Integer {
         size: usize,
         is_signed: bool,
@@ -18,10 +18,10 @@ enum PackedPart {
     /// A padding byte.
     Padding,
     /// A NUL-terminated string.
-    Terminated,
+    CString,
     /// A fixed-length string. A length of 0 is special: `pack` writes the whole string, and
     /// `unpack` uses the previous value as the length.
-    Text(usize),
+    FixedString(usize),
 }
 
 /// A format string parser, which tracks the current byte order and alignment.
@@ -29,81 +29,81 @@ struct PackedFormat<'a> {
     lua: &'a Lua,
     /// The calling function's name, for error messages.
     function: &'static str,
-    rest: &'a [u8],
-    is_little: bool,
+    remaining: &'a [u8],
+    is_little_endian: bool,
     alignment: usize,
 }
 
 impl<'a> PackedFormat<'a> {
     fn new(lua: &'a Lua, function: &'static str, format: &'a [u8]) -> Result<PackedFormat<'a>> {
-        ScriptBudget::of(lua).spend(format.len().saturating_mul(VALUE_COST))?;
-        Ok(PackedFormat { lua, function, rest: format, is_little: true, alignment: 1 })
+        ScriptBudget::from_lua(lua).spend(format.len().saturating_mul(VALUE_COST))?;
+        Ok(PackedFormat { lua, function, remaining: format, is_little_endian: true, alignment: 1 })
     }
 
     /// Parses the optional number after a format letter.
     fn size_or(&mut self, default: usize) -> Result<usize> {
-        if !self.rest.first().is_some_and(u8::is_ascii_digit) {
+        if !self.remaining.first().is_some_and(u8::is_ascii_digit) {
             return Ok(default);
         }
 
         let mut count = 0_i64;
-        while let [digit @ b'0'..=b'9', rest @ ..] = self.rest {
-            self.rest = rest;
+        while let [digit @ b'0'..=b'9', rest @ ..] = self.remaining {
+            self.remaining = rest;
             count = count * 10 + i64::from(digit - b'0');
             if count > i32::MAX.into() {
-                return Err(ScriptError::located(self.lua, "integral size overflow"));
+                return Err(ScriptError::with_location(self.lua, "integral size overflow"));
             }
         }
         Ok(count as usize)
     }
 
     /// Returns the next item, after applying any byte order and alignment options before it.
-    fn next(&mut self) -> Result<Option<PackedPart>> {
-        while let Some(&letter) = self.rest.split_off_first() {
+    fn next(&mut self) -> Result<Option<FormatItem>> {
+        while let Some(&letter) = self.remaining.split_off_first() {
             match letter {
-                b'<' => self.is_little = true,
-                b'>' => self.is_little = false,
+                b'<' => self.is_little_endian = true,
+                b'>' => self.is_little_endian = false,
                 b'!' => self.alignment = self.size_or(8)?,
                 b' ' => {}
-                _ => return self.part(letter).map(Some),
+                _ => return self.parse_item(letter).map(Some),
             }
         }
         Ok(None)
     }
 
     /// Parses the item of a `struct` format string that starts with `letter`.
-    fn part(&mut self, letter: u8) -> Result<PackedPart> {
+    fn parse_item(&mut self, letter: u8) -> Result<FormatItem> {
         let is_signed = letter.is_ascii_lowercase();
         match letter {
-            b'b' | b'B' => Ok(PackedPart::Integer { size: 1, is_signed }),
-            b'h' | b'H' => Ok(PackedPart::Integer { size: 2, is_signed }),
-            b'l' | b'L' | b'T' => Ok(PackedPart::Integer { size: 8, is_signed }),
+            b'b' | b'B' => Ok(FormatItem::Integer { size: 1, is_signed }),
+            b'h' | b'H' => Ok(FormatItem::Integer { size: 2, is_signed }),
+            b'l' | b'L' | b'T' => Ok(FormatItem::Integer { size: 8, is_signed }),
             b'i' | b'I' => {
                 let size = self.size_or(4)?;
                 if !(1..=32).contains(&size) {
                     let text = format!("integral size {size} is larger than limit of 32");
-                    return Err(ScriptError::located(self.lua, &text));
+                    return Err(ScriptError::with_location(self.lua, &text));
                 }
-                Ok(PackedPart::Integer { size, is_signed })
+                Ok(FormatItem::Integer { size, is_signed })
             }
-            b'f' => Ok(PackedPart::Float),
-            b'd' => Ok(PackedPart::Double),
-            b'x' => Ok(PackedPart::Padding),
-            b's' => Ok(PackedPart::Terminated),
-            b'c' => Ok(PackedPart::Text(self.size_or(1)?)),
+            b'f' => Ok(FormatItem::Float),
+            b'd' => Ok(FormatItem::Double),
+            b'x' => Ok(FormatItem::Padding),
+            b's' => Ok(FormatItem::CString),
+            b'c' => Ok(FormatItem::FixedString(self.size_or(1)?)),
             _ => {
                 let text = format!("invalid format option '{}'", char::from(letter));
-                Err(error::argument(self.lua, 1, self.function, &text))
+                Err(error::bad_argument(self.lua, 1, self.function, &text))
             }
         }
     }
 
-    /// Returns the padding needed to align `part` at `offset`.
-    fn alignment_padding(&self, part: PackedPart, offset: usize) -> usize {
-        let size = match part {
-            PackedPart::Integer { size, .. } => size,
-            PackedPart::Float => 4,
-            PackedPart::Double => 8,
+    /// Returns the padding needed to align `item` at `offset`.
+    fn alignment_padding(&self, item: FormatItem, offset: usize) -> usize {
+        let size = match item {
+            FormatItem::Integer { size, .. } => size,
+            FormatItem::Float => 4,
+            FormatItem::Double => 8,
             _ => 1,
         };
         let to = size.min(self.alignment.max(1));
@@ -112,7 +112,7 @@ impl<'a> PackedFormat<'a> {
 
     /// Converts between little-endian and the format's byte order.
     fn convert_byte_order(&self, mut bytes: Vec<u8>) -> Vec<u8> {
-        if !self.is_little {
+        if !self.is_little_endian {
             bytes.reverse();
         }
         bytes
@@ -121,39 +121,39 @@ impl<'a> PackedFormat<'a> {
     /// Appends one item to `out`, taking its value from the argument at `position`.
     fn write(
         &self,
-        part: PackedPart,
+        item: FormatItem,
         args: &NativeArgs,
         position: usize,
         out: &mut Vec<u8>,
     ) -> Result<()> {
         let lua = self.lua;
-        match part {
-            PackedPart::Padding => out.push(0),
-            PackedPart::Integer { size, .. } => {
+        match item {
+            FormatItem::Padding => out.push(0),
+            FormatItem::Integer { size, .. } => {
                 // Truncate or sign-extend the number to the requested size.
                 let number = args.number(lua, position)? as i64;
                 let mut bytes = number.to_le_bytes().to_vec();
                 bytes.resize(size, if number < 0 { 0xFF } else { 0 });
                 out.extend(self.convert_byte_order(bytes));
             }
-            PackedPart::Float => {
+            FormatItem::Float => {
                 let number = args.number(lua, position)? as f32;
                 out.extend(self.convert_byte_order(number.to_le_bytes().to_vec()));
             }
-            PackedPart::Double => {
+            FormatItem::Double => {
                 let number = args.number(lua, position)?;
                 out.extend(self.convert_byte_order(number.to_le_bytes().to_vec()));
             }
-            PackedPart::Terminated => {
-                let text = charged_string(lua, args, position, out.len())?;
+            FormatItem::CString => {
+                let text = metered_string_arg(lua, args, position, out.len())?;
                 out.extend_from_slice(&text.as_bytes());
                 out.push(0);
             }
-            PackedPart::Text(length) => {
-                let text = charged_string(lua, args, position, out.len())?;
+            FormatItem::FixedString(length) => {
+                let text = metered_string_arg(lua, args, position, out.len())?;
                 let bytes = text.as_bytes();
                 if bytes.len() < length {
-                    return Err(error::argument(lua, position, "pack", "string too short"));
+                    return Err(error::bad_argument(lua, position, "pack", "string too short"));
                 }
                 // A length of 0 stands for the whole string.
                 let length = if length == 0 { bytes.len() } else { length };
@@ -165,40 +165,40 @@ impl<'a> PackedFormat<'a> {
 
     /// Decodes one item from the start of `data` and appends it to `values`. Returns the number of
     /// bytes consumed.
-    fn read(&self, part: PackedPart, data: &[u8], values: &mut Vec<Value>) -> Result<usize> {
+    fn read(&self, item: FormatItem, data: &[u8], values: &mut Vec<Value>) -> Result<usize> {
         let lua = self.lua;
-        match part {
-            PackedPart::Padding => Ok(1),
-            PackedPart::Integer { size, is_signed } => {
+        match item {
+            FormatItem::Padding => Ok(1),
+            FormatItem::Integer { size, is_signed } => {
                 let bytes = self.little_endian(data, size)?;
                 values.push(Value::Number(integer(&bytes, is_signed)));
                 Ok(size)
             }
-            PackedPart::Float => {
+            FormatItem::Float => {
                 let bytes = self.little_endian(data, 4)?.try_into().unwrap_or_default();
                 values.push(Value::Number(f32::from_le_bytes(bytes).into()));
                 Ok(4)
             }
-            PackedPart::Double => {
+            FormatItem::Double => {
                 let bytes = self.little_endian(data, 8)?.try_into().unwrap_or_default();
                 values.push(Value::Number(f64::from_le_bytes(bytes)));
                 Ok(8)
             }
-            PackedPart::Terminated => {
+            FormatItem::CString => {
                 let end = data.iter().position(|byte| *byte == 0);
-                ScriptBudget::of(lua).spend(end.unwrap_or(data.len()))?;
+                ScriptBudget::from_lua(lua).spend(end.unwrap_or(data.len()))?;
                 let Some(end) = end else {
-                    return Err(ScriptError::located(lua, "unfinished string in data"));
+                    return Err(ScriptError::with_location(lua, "unfinished string in data"));
                 };
                 values.push(Value::String(lua.create_string(&data[..end])?));
                 Ok(end + 1)
             }
-            PackedPart::Text(length) => {
+            FormatItem::FixedString(length) => {
                 // With a length of 0, the previous value gives the length.
                 let length = if length == 0 { pop_length(lua, values)? } else { length };
                 let bytes = data.get(..length).ok_or_else(|| data_too_short(lua))?;
                 values.push(Value::String(lua.create_string(bytes)?));
-                ScriptBudget::of(lua).spend(length / COPIED_BYTES)?;
+                ScriptBudget::from_lua(lua).spend(length / BYTES_PER_WORK_UNIT)?;
                 Ok(length)
             }
         }
@@ -213,9 +213,9 @@ impl<'a> PackedFormat<'a> {
 
 pub(super) fn library(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
-    table.raw_set("pack", budget::function(lua, pack)?)?;
-    table.raw_set("unpack", budget::function(lua, unpack)?)?;
-    table.raw_set("size", budget::function(lua, size)?)?;
+    table.raw_set("pack", budget::metered_function(lua, pack)?)?;
+    table.raw_set("unpack", budget::metered_function(lua, unpack)?)?;
+    table.raw_set("size", budget::metered_function(lua, size)?)?;
     Ok(table)
 }
 
@@ -229,11 +229,11 @@ fn pack(lua: &Lua, mut args: NativeArgs) -> Result<LuaString> {
 
     let mut out = Vec::new();
     let mut next_arg = 2;
-    while let Some(part) = format.next()? {
-        let alignment_padding = format.alignment_padding(part, out.len());
+    while let Some(item) = format.next()? {
+        let alignment_padding = format.alignment_padding(item, out.len());
         out.resize(out.len() + alignment_padding, 0);
-        format.write(part, &args, next_arg, &mut out)?;
-        if part != PackedPart::Padding {
+        format.write(item, &args, next_arg, &mut out)?;
+        if item != FormatItem::Padding {
             next_arg += 1;
         }
     }
@@ -241,7 +241,7 @@ fn pack(lua: &Lua, mut args: NativeArgs) -> Result<LuaString> {
 }
 
 /// Returns a string argument, and charges for appending it to an output of `written` bytes.
-fn charged_string(
+fn metered_string_arg(
     lua: &Lua,
     args: &NativeArgs,
     position: usize,
@@ -250,8 +250,8 @@ fn charged_string(
     let text = args.string(lua, position)?;
     let length = text.as_bytes().len();
 
-    let budget = ScriptBudget::of(lua);
-    budget.spend(2 * length / COPIED_BYTES)?;
+    let budget = ScriptBudget::from_lua(lua);
+    budget.spend(2 * length / BYTES_PER_WORK_UNIT)?;
     budget.check_buffer(lua, written + length)?;
     Ok(text)
 }
@@ -262,7 +262,7 @@ fn unpack(lua: &Lua, args: NativeArgs) -> Result<MultiValue> {
     let data = args.string(lua, 2)?;
     let start = args.integer_or(lua, 3, 1)?;
     if start == 0 {
-        return Err(error::argument(lua, 3, "unpack", "offset must be 1 or greater"));
+        return Err(error::bad_argument(lua, 3, "unpack", "offset must be 1 or greater"));
     }
 
     let format = format.as_bytes();
@@ -272,13 +272,13 @@ fn unpack(lua: &Lua, args: NativeArgs) -> Result<MultiValue> {
     let mut offset = usize::try_from(start.saturating_sub(1)).map_err(|_| data_too_short(lua))?;
 
     let mut values = Vec::new();
-    while let Some(part) = format.next()? {
+    while let Some(item) = format.next()? {
         if values.len() == RESULTS_MAX {
-            return Err(ScriptError::located(lua, "stack overflow (too many results)"));
+            return Err(ScriptError::with_location(lua, "stack overflow (too many results)"));
         }
-        offset += format.alignment_padding(part, offset);
+        offset += format.alignment_padding(item, offset);
         let rest = data.get(offset..).ok_or_else(|| data_too_short(lua))?;
-        offset += format.read(part, rest, &mut values)?;
+        offset += format.read(item, rest, &mut values)?;
     }
 
     values.push(Value::Integer(offset as i64 + 1));
@@ -286,7 +286,7 @@ fn unpack(lua: &Lua, args: NativeArgs) -> Result<MultiValue> {
 }
 
 fn data_too_short(lua: &Lua) -> mlua::Error {
-    error::argument(lua, 2, "unpack", "data string too short")
+    error::bad_argument(lua, 2, "unpack", "data string too short")
 }
 
 /// Removes the last unpacked value, which is the length of a `c0` string.
@@ -294,7 +294,7 @@ fn pop_length(lua: &Lua, values: &mut Vec<Value>) -> Result<usize> {
     let previous = values.pop().unwrap_or(Value::Nil);
     match lua.coerce_number(previous)? {
         Some(length) => Ok(length as usize),
-        None => Err(ScriptError::located(lua, "format 'c0' needs a previous size")),
+        None => Err(ScriptError::with_location(lua, "format 'c0' needs a previous size")),
     }
 }
 
@@ -315,18 +315,18 @@ fn size(lua: &Lua, args: NativeArgs) -> Result<usize> {
     let mut format = PackedFormat::new(lua, "size", &format)?;
 
     let mut size = 0;
-    while let Some(part) = format.next()? {
-        size += format.alignment_padding(part, size);
-        size += match part {
-            PackedPart::Integer { size, .. } => size,
-            PackedPart::Float => 4,
-            PackedPart::Double => 8,
-            PackedPart::Padding => 1,
-            PackedPart::Text(length) if length > 0 => length,
-            PackedPart::Terminated | PackedPart::Text(_) => {
-                let letter = if part == PackedPart::Terminated { "s" } else { "c0" };
+    while let Some(item) = format.next()? {
+        size += format.alignment_padding(item, size);
+        size += match item {
+            FormatItem::Integer { size, .. } => size,
+            FormatItem::Float => 4,
+            FormatItem::Double => 8,
+            FormatItem::Padding => 1,
+            FormatItem::FixedString(length) if length > 0 => length,
+            FormatItem::CString | FormatItem::FixedString(_) => {
+                let letter = if item == FormatItem::CString { "s" } else { "c0" };
                 let text = format!("option '{letter}' has no fixed size");
-                return Err(error::argument(lua, 1, "size", &text));
+                return Err(error::bad_argument(lua, 1, "size", &text));
             }
         };
     }

@@ -7,7 +7,7 @@
 
 use mlua::{Lua, LuaString, Result, Table};
 
-use super::budget::{self, COPIED_BYTES, DEPTH_MAX, ScriptBudget};
+use super::budget::{self, BYTES_PER_WORK_UNIT, DEPTH_MAX, ScriptBudget};
 use super::error::ScriptError;
 
 /// Lua's `LUA_MAXCAPTURES`.
@@ -17,9 +17,9 @@ const STEP_COST: usize = 4;
 
 /// Registers the pattern cost functions with the sandbox.
 pub(super) fn register(lua: &Lua, native: &Table) -> Result<()> {
-    native.raw_set("charge_find", budget::function(lua, charge_find)?)?;
-    native.raw_set("charge_gmatch", budget::function(lua, charge_gmatch)?)?;
-    native.raw_set("charge_gsub", budget::function(lua, charge_gsub)?)
+    native.raw_set("charge_find", budget::metered_function(lua, charge_find)?)?;
+    native.raw_set("charge_gmatch", budget::metered_function(lua, charge_gmatch)?)?;
+    native.raw_set("charge_gsub", budget::metered_function(lua, charge_gsub)?)
 }
 
 /// Charges the cost of `string.find` or `string.match` to the script. The search only runs here to
@@ -48,7 +48,7 @@ fn charge_find(
 
 /// Converts a Lua position, which starts at 1 or counts from the end, to an offset up to `len`.
 fn start_offset(position: f64, len: usize) -> usize {
-    let mut position = super::numbers::truncated(position);
+    let mut position = super::numbers::truncate_to_i64(position);
     if position < 0 {
         position = position.saturating_add(len as i64 + 1);
     }
@@ -103,7 +103,7 @@ fn charge(
     pattern: &[u8],
     run: impl FnOnce(&mut PatternSearch<'_>) -> SearchResult<()>,
 ) -> Result<()> {
-    let budget = ScriptBudget::of(lua);
+    let budget = ScriptBudget::from_lua(lua);
     // In Lua 5.1 a pattern ends at its first zero byte.
     let length = pattern.iter().position(|byte| *byte == 0).unwrap_or(pattern.len());
     let mut search = PatternSearch {
@@ -111,28 +111,28 @@ fn charge(
         pattern: &pattern[..length],
         captures: Vec::new(),
         cost: length,
-        limit: usize::try_from(budget.left()).unwrap_or(usize::MAX),
+        limit: usize::try_from(budget.remaining()).unwrap_or(usize::MAX),
     };
 
     let outcome = run(&mut search);
     budget.spend(search.cost)?;
     match outcome {
         // Use the same error message as Lua 5.2, which introduced this limit.
-        Err(SearchStop::TooDeep) => Err(ScriptError::plain("pattern too complex")),
+        Err(SearchError::TooDeep) => Err(ScriptError::plain("pattern too complex")),
         // The C matcher reports a malformed pattern, and `spend` has rejected an expensive one.
         _ => Ok(()),
     }
 }
 
 /// The reason a search stopped early.
-enum SearchStop {
+enum SearchError {
     /// The pattern is malformed, so the C matcher would raise an error.
     Malformed,
     TooDeep,
     TooExpensive,
 }
 
-type SearchResult<T> = std::result::Result<T, SearchStop>;
+type SearchResult<T> = std::result::Result<T, SearchError>;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum PatternCapture {
@@ -152,7 +152,7 @@ struct PatternSearch<'a> {
 impl PatternSearch<'_> {
     fn spend(&mut self, units: usize) -> SearchResult<()> {
         self.cost += units;
-        if self.cost < self.limit { Ok(()) } else { Err(SearchStop::TooExpensive) }
+        if self.cost < self.limit { Ok(()) } else { Err(SearchError::TooExpensive) }
     }
 
     fn is_anchored(&self) -> bool {
@@ -184,10 +184,10 @@ impl PatternSearch<'_> {
     /// Compares the text at `offset` with `expected`. Only the bytes up to the first difference
     /// are charged to the budget.
     fn continues_with(&mut self, offset: usize, expected: &[u8]) -> SearchResult<bool> {
-        const CHUNK: usize = 8 * COPIED_BYTES;
+        const CHUNK: usize = 8 * BYTES_PER_WORK_UNIT;
         let Some(found) = self.text.get(offset..offset + expected.len()) else { return Ok(false) };
         for (found, expected) in found.chunks(CHUNK).zip(expected.chunks(CHUNK)) {
-            self.spend(STEP_COST + found.len() / COPIED_BYTES)?;
+            self.spend(STEP_COST + found.len() / BYTES_PER_WORK_UNIT)?;
             if found != expected {
                 return Ok(false);
             }
@@ -222,7 +222,7 @@ impl PatternSearch<'_> {
         depth: usize,
     ) -> SearchResult<Option<usize>> {
         if depth > DEPTH_MAX {
-            return Err(SearchStop::TooDeep);
+            return Err(SearchError::TooDeep);
         }
 
         // Items that may have to backtrack match the rest of the pattern recursively. The others
@@ -236,21 +236,28 @@ impl PatternSearch<'_> {
 
                 // Captures.
                 [b'(', b')', ..] => {
-                    return self.open(PatternCapture::Position, text_pos, pattern_pos + 2, depth);
+                    return self.start_capture(
+                        PatternCapture::Position,
+                        text_pos,
+                        pattern_pos + 2,
+                        depth,
+                    );
                 }
                 [b'(', ..] => {
-                    return self.open(
+                    return self.start_capture(
                         PatternCapture::Open(text_pos),
                         text_pos,
                         pattern_pos + 1,
                         depth,
                     );
                 }
-                [b')', ..] => return self.close(text_pos, pattern_pos + 1, depth),
+                [b')', ..] => return self.end_capture(text_pos, pattern_pos + 1, depth),
 
                 // Balanced pairs, frontiers and back references.
                 [b'%', b'b', open, close, ..] => {
-                    let Some(end) = self.balanced(text_pos, open, close)? else { return Ok(None) };
+                    let Some(end) = self.match_balanced(text_pos, open, close)? else {
+                        return Ok(None);
+                    };
                     text_pos = end;
                     pattern_pos += 4;
                 }
@@ -261,7 +268,7 @@ impl PatternSearch<'_> {
                     }
                     pattern_pos = set_end;
                 }
-                [b'%', b'b' | b'f', ..] => return Err(SearchStop::Malformed),
+                [b'%', b'b' | b'f', ..] => return Err(SearchError::Malformed),
                 [b'%', digit @ b'0'..=b'9', ..] => {
                     let Some(end) = self.back_reference(text_pos, digit)? else { return Ok(None) };
                     text_pos = end;
@@ -271,7 +278,7 @@ impl PatternSearch<'_> {
                 // A character class, with an optional quantifier.
                 _ => {
                     let class_end = self.class_end(pattern_pos)?;
-                    let matches = self.accepts(text_pos, pattern_pos, class_end)?;
+                    let matches = self.matches_class(text_pos, pattern_pos, class_end)?;
                     match self.pattern.get(class_end) {
                         Some(b'?') => {
                             // Try with the character first, then continue without it.
@@ -283,14 +290,16 @@ impl PatternSearch<'_> {
                                 return Ok(Some(end));
                             }
                         }
-                        Some(b'*') => return self.longest(text_pos, pattern_pos, class_end, depth),
+                        Some(b'*') => {
+                            return self.match_greedy(text_pos, pattern_pos, class_end, depth);
+                        }
                         Some(b'-') => {
-                            return self.shortest(text_pos, pattern_pos, class_end, depth);
+                            return self.match_lazy(text_pos, pattern_pos, class_end, depth);
                         }
                         // The remaining cases need at least one matching character.
                         _ if !matches => return Ok(None),
                         Some(b'+') => {
-                            return self.longest(text_pos + 1, pattern_pos, class_end, depth);
+                            return self.match_greedy(text_pos + 1, pattern_pos, class_end, depth);
                         }
                         _ => {
                             text_pos += 1;
@@ -321,7 +330,7 @@ impl PatternSearch<'_> {
             }
             _ => item + 1,
         };
-        if end <= self.pattern.len() { Ok(end) } else { Err(SearchStop::Malformed) }
+        if end <= self.pattern.len() { Ok(end) } else { Err(SearchError::Malformed) }
     }
 
     /// Returns the index of the `]` for the `[` at `open`, or an index past the end of the pattern.
@@ -342,13 +351,13 @@ impl PatternSearch<'_> {
     }
 
     /// Tests the byte at `offset` against the class `item..end`.
-    fn accepts(&mut self, offset: usize, item: usize, end: usize) -> SearchResult<bool> {
+    fn matches_class(&mut self, offset: usize, item: usize, end: usize) -> SearchResult<bool> {
         self.spend(1 + end - item)?;
         Ok(offset < self.text.len() && in_class(&self.pattern[item..end], self.text[offset]))
     }
 
     /// Repeats the class `item..end` as often as the rest of the pattern allows (`*` and `+`).
-    fn longest(
+    fn match_greedy(
         &mut self,
         from: usize,
         item: usize,
@@ -356,7 +365,7 @@ impl PatternSearch<'_> {
         depth: usize,
     ) -> SearchResult<Option<usize>> {
         let mut last = from;
-        while self.accepts(last, item, end)? {
+        while self.matches_class(last, item, end)? {
             last += 1;
         }
         for offset in (from..last + 1).rev() {
@@ -368,7 +377,7 @@ impl PatternSearch<'_> {
     }
 
     /// Repeats the class `item..end` only until the rest of the pattern matches (`-`).
-    fn shortest(
+    fn match_lazy(
         &mut self,
         mut offset: usize,
         item: usize,
@@ -377,7 +386,7 @@ impl PatternSearch<'_> {
     ) -> SearchResult<Option<usize>> {
         loop {
             let found = self.match_at(offset, end + 1, depth + 1)?;
-            if found.is_some() || !self.accepts(offset, item, end)? {
+            if found.is_some() || !self.matches_class(offset, item, end)? {
                 return Ok(found);
             }
             offset += 1;
@@ -385,7 +394,7 @@ impl PatternSearch<'_> {
     }
 
     /// Starts a capture and matches the rest of the pattern. A failed match undoes the capture.
-    fn open(
+    fn start_capture(
         &mut self,
         capture: PatternCapture,
         offset: usize,
@@ -393,7 +402,7 @@ impl PatternSearch<'_> {
         depth: usize,
     ) -> SearchResult<Option<usize>> {
         if self.captures.len() == CAPTURES_MAX {
-            return Err(SearchStop::Malformed);
+            return Err(SearchError::Malformed);
         }
         self.captures.push(capture);
         let found = self.match_at(offset, item, depth + 1)?;
@@ -405,10 +414,15 @@ impl PatternSearch<'_> {
 
     /// Ends the innermost open capture and matches the rest of the pattern. A failed match reopens
     /// the capture.
-    fn close(&mut self, offset: usize, item: usize, depth: usize) -> SearchResult<Option<usize>> {
-        let (index, start) = self.innermost_open_capture().ok_or(SearchStop::Malformed)?;
+    fn end_capture(
+        &mut self,
+        offset: usize,
+        item: usize,
+        depth: usize,
+    ) -> SearchResult<Option<usize>> {
+        let (index, start) = self.innermost_open_capture().ok_or(SearchError::Malformed)?;
         // The C function copies each capture of a match.
-        self.spend((offset - start) / (8 * COPIED_BYTES))?;
+        self.spend((offset - start) / (8 * BYTES_PER_WORK_UNIT))?;
 
         self.captures[index] = PatternCapture::Closed(start, offset);
         let found = self.match_at(offset, item, depth + 1)?;
@@ -429,7 +443,7 @@ impl PatternSearch<'_> {
     }
 
     /// Matches a balanced pair (`%bxy`).
-    fn balanced(&mut self, from: usize, open: u8, close: u8) -> SearchResult<Option<usize>> {
+    fn match_balanced(&mut self, from: usize, open: u8, close: u8) -> SearchResult<Option<usize>> {
         if self.text.get(from) != Some(&open) {
             return Ok(None);
         }
@@ -454,7 +468,7 @@ impl PatternSearch<'_> {
                 Ok(self.continues_with(offset, &text[start..end])?.then_some(offset + end - start))
             }
             Some(PatternCapture::Position) => Ok(None),
-            Some(PatternCapture::Open(_)) | None => Err(SearchStop::Malformed),
+            Some(PatternCapture::Open(_)) | None => Err(SearchError::Malformed),
         }
     }
 }
@@ -542,7 +556,7 @@ mod tests {
                 Err(error) if error.to_string().contains("unfinished capture") => {
                     prop_assert!(matches!(ours, Ok(Some(_))));
                 }
-                Err(_) => prop_assert!(matches!(ours, Err(SearchStop::Malformed))),
+                Err(_) => prop_assert!(matches!(ours, Err(SearchError::Malformed))),
             }
             Ok(())
         });

@@ -23,13 +23,13 @@ use mlua::{Function, RegistryKey};
 use super::bridge::HostJournal;
 use super::budget::{HEAP_MAX, SMALL_HEAP};
 use super::interpreter::{LuaInterpreter, ScriptOutcome};
-use super::{STACK_BYTES, ScriptCall, ScriptEnding, ScriptMode, ScriptRandom, WORK_MAX};
+use super::{STACK_BYTES, ScriptCall, ScriptMode, ScriptRandom, ScriptTermination, WORK_MAX};
 
 /// The work limit for compiling a script, and again for running it.
-const ATTEMPT_WORK: u64 = WORK_MAX / 200;
+const ATTEMPT_WORK_MAX: u64 = WORK_MAX / 200;
 /// The heap limit of an attempt. The margin covers the small differences between the heaps of two
 /// interpreters that run the same script.
-const ATTEMPT_HEAP: usize = SMALL_HEAP - (256 << 10);
+const ATTEMPT_HEAP_MAX: usize = SMALL_HEAP - (256 << 10);
 /// The heap that one attempt may allocate.
 const GROWTH_MAX: usize = 512 << 10;
 /// The garbage that triggers a collection between two calls.
@@ -43,13 +43,13 @@ const STACK_NEEDED: usize = if cfg!(debug_assertions) { STACK_BYTES } else { 6 <
 
 thread_local! {
     /// One interpreter for each release that has run a script on this thread.
-    static KEPT: RefCell<Vec<KeptInterpreter>> = const { RefCell::new(Vec::new()) };
+    static KEPT: RefCell<Vec<CachedInterpreter>> = const { RefCell::new(Vec::new()) };
 }
 
 /// Compiled code by its source. `None` marks a source that needs a new interpreter.
 type CompiledSources = BTreeMap<Box<[u8]>, Option<RegistryKey>>;
 
-struct KeptInterpreter {
+struct CachedInterpreter {
     scripts: CompiledSources,
     libraries: CompiledSources,
     source_bytes: usize,
@@ -59,24 +59,24 @@ struct KeptInterpreter {
 }
 
 /// Tries to run a script in the kept interpreter. Returns `None` if it needs a new one.
-pub(super) fn attempt(
+pub(super) fn try_run_cached(
     call: ScriptCall<'_>,
     journal: &mut HostJournal<'_>,
     random: ScriptRandom,
 ) -> Option<ScriptOutcome> {
-    if call.work < WORK_MAX || call.text.len() > SOURCE_MAX {
+    if call.instruction_budget < WORK_MAX || call.text.len() > SOURCE_MAX {
         return None;
     }
 
     stacker::maybe_grow(STACK_NEEDED, STACK_BYTES, || {
-        KEPT.try_with(|pool| attempt_in_pool(pool, call, journal, random)).ok().flatten()
+        KEPT.try_with(|pool| try_run_in_pool(pool, call, journal, random)).ok().flatten()
     })
 }
 
 /// Runs a script in the pool's interpreter for its release, which is created if necessary. Returns
 /// `None` if the caller has to run the script in a new interpreter instead.
-fn attempt_in_pool(
-    pool: &RefCell<Vec<KeptInterpreter>>,
+fn try_run_in_pool(
+    pool: &RefCell<Vec<CachedInterpreter>>,
     call: ScriptCall<'_>,
     journal: &mut HostJournal<'_>,
     random: ScriptRandom,
@@ -86,7 +86,7 @@ fn attempt_in_pool(
     // The interpreter is removed while it runs, so that a panic or a failure discards it.
     let mut kept = match pool.iter().position(|kept| kept.interpreter.run.release == call.release) {
         Some(index) => pool.swap_remove(index),
-        None => KeptInterpreter::new(call).ok()?,
+        None => CachedInterpreter::new(call).ok()?,
     };
     let outcome = kept.run(call, journal, random);
 
@@ -97,16 +97,16 @@ fn attempt_in_pool(
     outcome
 }
 
-impl KeptInterpreter {
-    fn new(call: ScriptCall<'_>) -> mlua::Result<KeptInterpreter> {
-        let mut kept = KeptInterpreter {
+impl CachedInterpreter {
+    fn new(call: ScriptCall<'_>) -> mlua::Result<CachedInterpreter> {
+        let mut kept = CachedInterpreter {
             scripts: BTreeMap::new(),
             libraries: BTreeMap::new(),
             source_bytes: 0,
             live_heap: 0,
             interpreter: LuaInterpreter::new(call.release)?,
         };
-        kept.collect()?;
+        kept.collect_garbage()?;
         Ok(kept)
     }
 
@@ -121,18 +121,18 @@ impl KeptInterpreter {
         /// More than any allocation whose failure native code ignores.
         const HEADROOM: usize = 16 << 10;
 
-        let script = self.compiled(call, random)?;
+        let script = self.get_or_compile(call, random)?;
         let LuaInterpreter { lua, run, .. } = &self.interpreter;
-        let heap_limit = (lua.used_memory() + GROWTH_MAX).min(ATTEMPT_HEAP);
-        run.begin(call, ATTEMPT_WORK, random);
-        run.budget.limit_attempt(lua, heap_limit).ok()?;
+        let heap_limit = (lua.used_memory() + GROWTH_MAX).min(ATTEMPT_HEAP_MAX);
+        run.begin(call, ATTEMPT_WORK_MAX, random);
+        run.budget.limit_first_attempt(lua, heap_limit).ok()?;
 
         let reply = self.interpreter.execute(call, &script, journal).ok()?;
         let outcome = self.interpreter.outcome(Ok(reply), journal);
 
         // Close to the heap limit, an allocation may have failed without ending the script.
         let has_headroom = lua.used_memory() + HEADROOM < heap_limit;
-        if outcome.ending != ScriptEnding::Finished || !has_headroom {
+        if outcome.termination != ScriptTermination::Finished || !has_headroom {
             return None;
         }
         Some(outcome)
@@ -140,7 +140,7 @@ impl KeptInterpreter {
 
     /// Returns the compiled script from the cache, compiling it if necessary. Returns `None` if the
     /// script needs a new interpreter, and caches that result too.
-    fn compiled(&mut self, call: ScriptCall<'_>, random: ScriptRandom) -> Option<Function> {
+    fn get_or_compile(&mut self, call: ScriptCall<'_>, random: ScriptRandom) -> Option<Function> {
         /// The approximate size of a cache entry without its source.
         const ENTRY_BYTES: usize = 64;
 
@@ -154,8 +154,8 @@ impl KeptInterpreter {
             return lua.registry_value(key).ok();
         }
 
-        run.begin(call, ATTEMPT_WORK, random);
-        run.budget.limit_attempt(lua, ATTEMPT_HEAP).ok()?;
+        run.begin(call, ATTEMPT_WORK_MAX, random);
+        run.budget.limit_first_attempt(lua, ATTEMPT_HEAP_MAX).ok()?;
         // Only an isolated script, which cannot change globals or libraries, may share a Lua state.
         let function = match self.interpreter.compile(call) {
             Ok(Ok(script)) if script.is_isolated => Some(script.function),
@@ -179,11 +179,11 @@ impl KeptInterpreter {
         } else if self.interpreter.lua.used_memory() < self.live_heap + GARBAGE_MAX {
             return Ok(());
         }
-        self.collect()
+        self.collect_garbage()
     }
 
     /// Collects all garbage, and leaves the collector stopped.
-    fn collect(&mut self) -> mlua::Result<()> {
+    fn collect_garbage(&mut self) -> mlua::Result<()> {
         let lua = &self.interpreter.lua;
         lua.set_memory_limit(HEAP_MAX)?;
         lua.gc_collect()?;

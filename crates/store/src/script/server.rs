@@ -5,10 +5,10 @@ use std::rc::Rc;
 use mlua::{Lua, MultiValue, Result, Table, Value};
 
 use super::bridge::HostRequest;
-use super::budget::{self, COMMAND_COST, COPIED_BYTES, VALUE_COST};
+use super::budget::{self, BYTES_PER_WORK_UNIT, COMMAND_COST, VALUE_COST};
 use super::error::ScriptError;
 use super::interpreter::bind;
-use super::numbers::{general, truncated};
+use super::numbers::{format_g, truncate_to_i64};
 use super::state::ScriptRun;
 use super::{Release, STRUCTURED_ERRORS, values};
 use crate::keys::footprint::Footprint;
@@ -47,14 +47,14 @@ const HAS_SERVER_API: Since = Since::VALKEY;
 const API_NAME: ByRelease<&str> = ByRelease("redis", &[(Since::valkey(8, 0), "server")]);
 const HAS_OS_CLOCK: Since = Since::redis(8, 0).and_valkey(8, 0);
 
-const LEVELS: [(&str, Level); 4] = [
+const LOG_LEVELS: [(&str, Level); 4] = [
     ("LOG_DEBUG", Level::Debug),
     ("LOG_VERBOSE", Level::Verbose),
     ("LOG_NOTICE", Level::Notice),
     ("LOG_WARNING", Level::Warning),
 ];
 
-const REPLICATION: [(&str, i64); 5] =
+const REPLICATION_FLAGS: [(&str, i64); 5] =
     [("REPL_NONE", 0), ("REPL_AOF", 1), ("REPL_SLAVE", 2), ("REPL_REPLICA", 2), ("REPL_ALL", 3)];
 
 type NativeFunction = fn(&ScriptRun, &Lua, MultiValue) -> Result<Value>;
@@ -85,14 +85,14 @@ pub(super) fn globals(run: &Rc<ScriptRun>, lua: &Lua) -> Result<Table> {
         })?;
         redis.raw_set(name, function)?;
     }
-    for (name, flags) in REPLICATION {
+    for (name, flags) in REPLICATION_FLAGS {
         redis.raw_set(name, flags)?;
     }
 
     let release = run.release;
     set_constants(&redis, release)?;
     if HAS_ACL_CHECK.is_in(release) {
-        let allows = bind(run, lua, |run, lua, args| run.allows(lua, &args))?;
+        let allows = bind(run, lua, |run, lua, args| run.acl_check_cmd(lua, &args))?;
         redis.raw_set("acl_check_cmd", allows)?;
     }
 
@@ -103,7 +103,7 @@ pub(super) fn globals(run: &Rc<ScriptRun>, lua: &Lua) -> Result<Table> {
     if HAS_OS_CLOCK.is_in(release) {
         let os = lua.create_table()?;
         // The clock stands still, which keeps scripts deterministic.
-        os.raw_set("clock", budget::function(lua, |_, ()| Ok(0))?)?;
+        os.raw_set("clock", budget::metered_function(lua, |_, ()| Ok(0))?)?;
         globals.raw_set("os", os)?;
     }
     Ok(globals)
@@ -120,12 +120,12 @@ fn conversion_cost(reply: &Reply) -> usize {
         | Reply::PairedMap(items) => {
             items.iter().map(|item| VALUE_COST + conversion_cost(item)).sum()
         }
-        _ => 2 * reply.footprint() as usize / COPIED_BYTES,
+        _ => 2 * reply.footprint() as usize / BYTES_PER_WORK_UNIT,
     }
 }
 
 /// Converts byte strings to a Lua array.
-pub(super) fn sequence(lua: &Lua, words: &[Vec<u8>]) -> Result<Table> {
+pub(super) fn to_lua_array(lua: &Lua, words: &[Vec<u8>]) -> Result<Table> {
     let table = lua.create_table_with_capacity(words.len(), 0)?;
     for (index, word) in words.iter().enumerate() {
         table.raw_set(index + 1, lua.create_string(word)?)?;
@@ -135,7 +135,7 @@ pub(super) fn sequence(lua: &Lua, words: &[Vec<u8>]) -> Result<Table> {
 
 /// Defines the constants for the log levels and the server version.
 pub(super) fn set_constants(redis: &Table, release: Release) -> Result<()> {
-    for (index, (name, _)) in LEVELS.iter().enumerate() {
+    for (index, (name, _)) in LOG_LEVELS.iter().enumerate() {
         redis.raw_set(*name, index)?;
     }
     if HAS_VERSION_CONSTANTS.is_in(release) { set_versions(redis, release) } else { Ok(()) }
@@ -161,16 +161,16 @@ fn set_version(redis: &Table, product: &str, (major, minor, patch): (u8, u8, u8)
 /// Formats a Lua number as the argument of a command.
 fn number_argument(number: f64, release: Release) -> Vec<u8> {
     if number.is_nan() || !PASSES_SHORTEST_NUMBERS.is_in(release) {
-        return general(number, 17).into_bytes();
+        return format_g(number, 17).into_bytes();
     }
     // Negative zero loses its sign.
-    if number == 0.0 { b"0".to_vec() } else { float::shortest(number).into_bytes() }
+    if number == 0.0 { b"0".to_vec() } else { float::format_shortest(number).into_bytes() }
 }
 
 impl ScriptRun {
     /// Formats an API error. Redis 6.2 prefixes the message with the source line, while later
     /// releases prefix it with `ERR`.
-    fn refusal(&self, lua: &Lua, text: &str) -> String {
+    fn format_api_error(&self, lua: &Lua, text: &str) -> String {
         if STRUCTURED_ERRORS.is_in(self.release) {
             // A leading hyphen marks a message that has its own error code.
             return text.strip_prefix('-').map_or_else(|| format!("ERR {text}"), str::to_owned);
@@ -185,7 +185,7 @@ impl ScriptRun {
     /// Creates an API error without a line number, even in Redis 6.2.
     fn api_error(&self, text: &str) -> mlua::Error {
         if STRUCTURED_ERRORS.is_in(self.release) {
-            ScriptError::coded(format!("ERR {text}"))
+            ScriptError::with_code(format!("ERR {text}"))
         } else {
             ScriptError::plain(text)
         }
@@ -209,11 +209,11 @@ impl ScriptRun {
         }
 
         let error = match response {
-            Ok(Reply::Error(text)) => ScriptError { text, is_coded: true },
+            Ok(Reply::Error(text)) => ScriptError { text, has_code: true },
             Ok(reply) => return self.reply_to_lua(lua, reply),
             Err(reason) => ScriptError {
-                text: self.refusal(lua, &reason),
-                is_coded: STRUCTURED_ERRORS.is_in(self.release),
+                text: self.format_api_error(lua, &reason),
+                has_code: STRUCTURED_ERRORS.is_in(self.release),
             },
         };
 
@@ -221,7 +221,7 @@ impl ScriptRun {
         if raises_errors {
             Err(mlua::Error::external(error))
         } else {
-            values::field(lua, "err", error.text)
+            values::single_field_table(lua, "err", error.text)
         }
     }
 
@@ -239,7 +239,7 @@ impl ScriptRun {
     fn charge_copy(&self, lua: &Lua, args: &MultiValue) -> Result<usize> {
         let lengths = args.iter().filter_map(Value::as_string).map(|text| text.as_bytes().len());
         let bytes = lengths.fold(0, usize::saturating_add);
-        self.budget.spend(COMMAND_COST + bytes / COPIED_BYTES)?;
+        self.budget.spend(COMMAND_COST + bytes / BYTES_PER_WORK_UNIT)?;
         self.budget.check_buffer(lua, bytes).map(|()| bytes)
     }
 
@@ -266,18 +266,18 @@ impl ScriptRun {
     /// Implements `redis.error_reply` and `redis.status_reply`.
     fn text_reply(&self, lua: &Lua, args: &MultiValue, name: &str) -> Result<Value> {
         let (Some(Value::String(text)), 1) = (args.front(), args.len()) else {
-            let text = self.refusal(lua, "wrong number or type of arguments");
-            return values::field(lua, "err", text);
+            let text = self.format_api_error(lua, "wrong number or type of arguments");
+            return values::single_field_table(lua, "err", text);
         };
         if name == "ok" || !STRUCTURED_ERRORS.is_in(self.release) {
-            return values::field(lua, name, text);
+            return values::single_field_table(lua, name, text);
         }
         self.budget.spend(text.as_bytes().len())?;
         let text = text.to_string_lossy();
         let text = text.strip_prefix('-').unwrap_or(&text);
         // A single word is treated as a message without an error code.
         let code = if text.contains(' ') { "" } else { "ERR " };
-        values::field(lua, name, format!("{code}{text}"))
+        values::single_field_table(lua, name, format!("{code}{text}"))
     }
 
     fn digest(&self, lua: &Lua, args: MultiValue) -> Result<Value> {
@@ -324,10 +324,10 @@ impl ScriptRun {
     }
 
     fn log_level(&self, lua: &Lua, value: &Value) -> Result<Level> {
-        let Some(number) = lua.coerce_number(value.clone())?.map(truncated) else {
+        let Some(number) = lua.coerce_number(value.clone())?.map(truncate_to_i64) else {
             return Err(self.api_error("First argument must be a number (log level)."));
         };
-        match usize::try_from(number).ok().and_then(|index| LEVELS.get(index)) {
+        match usize::try_from(number).ok().and_then(|index| LOG_LEVELS.get(index)) {
             Some(&(_, level)) => Ok(level),
             None => Err(self.api_error(INVALID_LEVEL.get(self.release))),
         }
@@ -340,7 +340,7 @@ impl ScriptRun {
             return Err(self.api_error(&text));
         }
 
-        match lua.coerce_number(args[0].clone())?.map(truncated) {
+        match lua.coerce_number(args[0].clone())?.map(truncate_to_i64) {
             Some(version @ (2 | 3)) => self.uses_resp3.set(version == 3),
             _ => return Err(self.api_error("RESP version must be 2 or 3.")),
         }
@@ -355,7 +355,7 @@ impl ScriptRun {
             return Err(self.api_error(&format!("{api}.set_repl() requires {expected}.")));
         }
         // `lua_tonumber` converts any other value to 0.
-        match lua.coerce_number(args[0].clone())?.map_or(0, truncated) {
+        match lua.coerce_number(args[0].clone())?.map_or(0, truncate_to_i64) {
             flags @ 0..=3 => {
                 let _ = self.request(lua, HostRequest::Replication(flags & 2 != 0))?;
                 Ok(Value::Nil)
@@ -367,7 +367,7 @@ impl ScriptRun {
     }
 
     /// Implements `redis.acl_check_cmd`.
-    fn allows(&self, lua: &Lua, args: &MultiValue) -> Result<bool> {
+    fn acl_check_cmd(&self, lua: &Lua, args: &MultiValue) -> Result<bool> {
         self.budget.spend(budget::call_cost(args))?;
         self.charge_copy(lua, args)?;
         let command = self.command_args(args).map_err(|text| self.api_error(&text))?;

@@ -3,7 +3,7 @@
 
 use mlua::Lua;
 
-use super::compile::SANDBOX;
+use super::compile::SANDBOX_CHUNK_NAME;
 
 struct CallFrame {
     /// The frame type: `Lua`, `main`, `C` or `tail`.
@@ -19,7 +19,7 @@ struct CallFrame {
 
 impl CallFrame {
     fn is_sandbox(&self) -> bool {
-        self.source == SANDBOX
+        self.source == SANDBOX_CHUNK_NAME
     }
 
     fn is_script(&self) -> bool {
@@ -77,7 +77,7 @@ pub(super) fn error_location(lua: &Lua) -> String {
 /// Rewrites an error from a wrapped C function to hide the sandbox wrapper and its `pcall`. The
 /// source location, function name and argument number are changed to what Lua would normally
 /// report.
-pub(super) fn locate(lua: &Lua, message: &[u8]) -> Vec<u8> {
+pub(super) fn relocate_error(lua: &Lua, message: &[u8]) -> Vec<u8> {
     // The outermost of the leading sandbox frames is the wrapper that the script has called.
     let mut wrapper = None;
     let mut prefix = String::new();
@@ -89,13 +89,13 @@ pub(super) fn locate(lua: &Lua, message: &[u8]) -> Vec<u8> {
         wrapper = Some(frame);
     }
 
-    let renamed = wrapper.and_then(|wrapper| name_wrapper(message, &wrapper));
+    let renamed = wrapper.and_then(|wrapper| insert_wrapper_name(message, &wrapper));
     let message = renamed.as_ref().map_or(message, String::as_bytes);
     [prefix.as_bytes(), message].concat()
 }
 
 /// Inserts the wrapper's name into a "bad argument" message. Returns `None` for other messages.
-fn name_wrapper(message: &[u8], wrapper: &CallFrame) -> Option<String> {
+fn insert_wrapper_name(message: &[u8], wrapper: &CallFrame) -> Option<String> {
     let rest = std::str::from_utf8(message).ok()?.strip_prefix("bad argument #")?;
     let (position, reason) = rest.split_once(" to '?' ")?;
     let name = wrapper.name.as_ref()?;
@@ -115,8 +115,8 @@ fn name_wrapper(message: &[u8], wrapper: &CallFrame) -> Option<String> {
 
 /// If an error message starts with a source location inside the sandbox, replaces that location
 /// with the script's current location. Otherwise returns `None`.
-pub(super) fn without_sandbox(lua: &Lua, message: &[u8]) -> Option<Vec<u8>> {
-    let rest = message.strip_prefix(&SANDBOX.as_bytes()[1..])?.strip_prefix(b":")?;
+pub(super) fn replace_sandbox_location(lua: &Lua, message: &[u8]) -> Option<Vec<u8>> {
+    let rest = message.strip_prefix(&SANDBOX_CHUNK_NAME.as_bytes()[1..])?.strip_prefix(b":")?;
     let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
     let rest = rest[digits..].strip_prefix(b": ")?;
 

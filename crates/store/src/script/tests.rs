@@ -42,10 +42,22 @@ const REDIS_7: Release = Release::Redis(7, 0, 15);
 /// A small budget keeps the tests fast.
 const WORK: u64 = 5_000_000;
 
-fn execute(text: &str, release: Release, work: u64, heap: u64) -> (Reply, ScriptEnding) {
+fn execute(
+    text: &str,
+    release: Release,
+    instruction_budget: u64,
+    heap: u64,
+) -> (Reply, ScriptTermination) {
     let (goal, text) = (ScriptMode::Script, text.as_bytes());
-    let call =
-        ScriptCall { mode: goal, text, digest: "", keys: &[], arguments: &[], release, work };
+    let call = ScriptCall {
+        mode: goal,
+        text,
+        digest: "",
+        keys: &[],
+        arguments: &[],
+        release,
+        instruction_budget,
+    };
     run(call, &mut Echo { heap_allowance: heap }, &Cell::new(ScriptRandom::seeded(0)))
 }
 
@@ -55,8 +67,8 @@ fn eval(text: &str) -> Reply {
 
 #[track_caller]
 fn assert_endless(text: &str) {
-    let (reply, ending) = execute(text, REDIS_7, WORK, u64::MAX);
-    assert_eq!(ending, ScriptEnding::Endless, "{text}: {reply:?}");
+    let (reply, termination) = execute(text, REDIS_7, WORK, u64::MAX);
+    assert_eq!(termination, ScriptTermination::BudgetExceeded, "{text}: {reply:?}");
     assert!(
         reply.error().is_some_and(|error| error.contains("killed by user")),
         "{text}: {reply:?}"
@@ -117,7 +129,7 @@ fn an_empty_loop_ends_like_any_other_infinite_loop() {
     ] {
         for release in [REDIS_6, REDIS_7] {
             let counted = execute(&text.replace("BODY", "local x = 1"), release, 100_000, u64::MAX);
-            assert_eq!(counted.1, ScriptEnding::Endless);
+            assert_eq!(counted.1, ScriptTermination::BudgetExceeded);
             assert_eq!(execute(&text.replace("BODY", ""), release, WORK_MAX, u64::MAX), counted);
         }
     }
@@ -132,7 +144,7 @@ fn check_large_operations(stride: usize) {
         local t = {} for i = 1, 7000 do t[i] = i end";
     let cheap =
         execute(&format!("{SETUP} for i = 1, 2000 do local x = #s end"), REDIS_7, WORK, u64::MAX);
-    assert_eq!(cheap, (Reply::Nil, ScriptEnding::Finished));
+    assert_eq!(cheap, (Reply::Nil, ScriptTermination::Finished));
     let operations = [
         "local x = s .. 'a'",
         "local x = s < z",
@@ -235,12 +247,20 @@ fn every_single_expensive_operation_is_endless() {
 #[test]
 fn a_library_body_has_the_same_budget() {
     let text = b"local s = 'a' s = s:rep(60) s:find(('a*'):rep(30) .. 'b')";
-    let (goal, release, work) = (ScriptMode::Library, REDIS_7, WORK);
-    let call =
-        ScriptCall { mode: goal, text, digest: "", keys: &[], arguments: &[], release, work };
+    let (goal, release, instruction_budget) = (ScriptMode::Library, REDIS_7, WORK);
+    let call = ScriptCall {
+        mode: goal,
+        text,
+        digest: "",
+        keys: &[],
+        arguments: &[],
+        release,
+        instruction_budget,
+    };
     let random = Cell::new(ScriptRandom::seeded(0));
-    let (functions, ending) = functions_of(call, &mut Echo { heap_allowance: u64::MAX }, &random);
-    assert_eq!((functions.is_err(), ending), (true, ScriptEnding::Endless));
+    let (functions, termination) =
+        functions_of(call, &mut Echo { heap_allowance: u64::MAX }, &random);
+    assert_eq!((functions.is_err(), termination), (true, ScriptTermination::BudgetExceeded));
 }
 
 #[test]
@@ -280,12 +300,12 @@ fn the_heap_and_native_buffers_are_limited() {
         &format!("{LIST} return struct.pack(('s'):rep(100), unpack(t))"),
         &format!("{LIST} redis.call('echo', unpack(t))"),
     ] {
-        let expected = (Reply::err(OUT_OF_MEMORY), ScriptEnding::OutOfMemory);
+        let expected = (Reply::err(OUT_OF_MEMORY), ScriptTermination::OutOfMemory);
         assert_eq!(execute(text, REDIS_7, WORK_MAX, 4 << 20), expected, "{text}");
     }
     // Hitting the interpreter's own memory limit is just an ordinary script error.
     let own_limit = execute("return ('x'):rep(1e9)", REDIS_7, WORK_MAX, u64::MAX);
-    assert_eq!(own_limit, (Reply::err(OUT_OF_MEMORY), ScriptEnding::Finished));
+    assert_eq!(own_limit, (Reply::err(OUT_OF_MEMORY), ScriptTermination::Finished));
 }
 
 #[test]

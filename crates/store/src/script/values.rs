@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use mlua::{Lua, Result, Table, Value};
 
-use super::budget::{COPIED_BYTES, ScriptBudget, TABLE_COST, VALUE_COST};
+use super::budget::{BYTES_PER_WORK_UNIT, ScriptBudget, TABLE_COST, VALUE_COST};
 use super::numbers;
 use crate::resp3::Reply;
 use crate::rules::Since;
@@ -21,19 +21,21 @@ const DEPTH_MAX: usize = 500;
 /// `nil` in RESP3 and `false` in RESP2.
 pub(super) fn to_lua(lua: &Lua, reply: Reply, null: &Value) -> Result<Value> {
     match reply {
-        Reply::Status(text) => field(lua, "ok", text),
-        Reply::Error(text) => field(lua, "err", text),
+        Reply::Status(text) => single_field_table(lua, "ok", text),
+        Reply::Error(text) => single_field_table(lua, "err", text),
         Reply::Int(number) => Ok(Value::Number(number as f64)),
         Reply::Bulk(bytes) => Ok(Value::String(lua.create_string(bytes)?)),
         Reply::Nil | Reply::NilArray => Ok(null.clone()),
         Reply::Boolean(value) => Ok(Value::Boolean(value)),
-        Reply::Double(number) => field(lua, "double", number.parse::<f64>().unwrap_or_default()),
-        Reply::BigNumber(number) => field(lua, "big_number", number),
+        Reply::Double(number) => {
+            single_field_table(lua, "double", number.parse::<f64>().unwrap_or_default())
+        }
+        Reply::BigNumber(number) => single_field_table(lua, "big_number", number),
         Reply::Verbatim(format, text) => {
             let parts = lua.create_table()?;
             parts.raw_set("string", lua.create_string(text)?)?;
             parts.raw_set("format", lua.create_string(format)?)?;
-            field(lua, "verbatim_string", parts)
+            single_field_table(lua, "verbatim_string", parts)
         }
         Reply::Array(items) | Reply::Pairs(items) | Reply::Push(items) => {
             // Convert one element at a time, because mlua can only hold 8,000 references at once.
@@ -49,20 +51,24 @@ pub(super) fn to_lua(lua: &Lua, reply: Reply, null: &Value) -> Result<Value> {
             while let (Some(name), Some(value)) = (items.next(), items.next()) {
                 values.raw_set(to_lua(lua, name, null)?, to_lua(lua, value, null)?)?;
             }
-            field(lua, "map", values)
+            single_field_table(lua, "map", values)
         }
         Reply::Set(items) => {
             let values = lua.create_table()?;
             for item in items {
                 values.raw_set(to_lua(lua, item, null)?, true)?;
             }
-            field(lua, "set", values)
+            single_field_table(lua, "set", values)
         }
     }
 }
 
 /// Creates a table with a single field.
-pub(super) fn field(lua: &Lua, name: &str, value: impl mlua::IntoLua) -> Result<Value> {
+pub(super) fn single_field_table(
+    lua: &Lua,
+    name: &str,
+    value: impl mlua::IntoLua,
+) -> Result<Value> {
     let table = lua.create_table()?;
     table.raw_set(name, value)?;
     Ok(Value::Table(table))
@@ -70,13 +76,20 @@ pub(super) fn field(lua: &Lua, name: &str, value: impl mlua::IntoLua) -> Result<
 
 /// Converts a script's return value to a reply. `is_resp3` is true if the script has called
 /// `redis.setresp(3)`.
-pub(super) fn reply(lua: &Lua, value: &Value, release: Release, is_resp3: bool) -> Result<Reply> {
-    let budget = ScriptBudget::of(lua);
+pub(super) fn to_reply(
+    lua: &Lua,
+    value: &Value,
+    release: Release,
+    is_resp3: bool,
+) -> Result<Reply> {
+    let budget = ScriptBudget::from_lua(lua);
     // Shared or cyclic tables can make the reply exponentially large, so compute its size before
     // building it.
-    let size = ReplySizer { budget: &budget, release, known: BTreeMap::new() }.size(value, 0)?;
-    budget
-        .spend(size.values.saturating_mul(VALUE_COST).saturating_add(size.bytes / COPIED_BYTES))?;
+    let size =
+        ReplySizer { budget: &budget, release, cached_sizes: BTreeMap::new() }.size(value, 0)?;
+    budget.spend(
+        size.values.saturating_mul(VALUE_COST).saturating_add(size.bytes / BYTES_PER_WORK_UNIT),
+    )?;
     let bytes = size.values.saturating_mul(size_of::<Reply>()).saturating_add(size.bytes);
     budget.check_buffer(lua, bytes)?;
     convert(value, release, is_resp3, 0)
@@ -92,7 +105,7 @@ struct ReplySizer<'a> {
     budget: &'a ScriptBudget,
     release: Release,
     /// The sizes computed so far, keyed by table address and nesting depth.
-    known: BTreeMap<(usize, usize), ReplySize>,
+    cached_sizes: BTreeMap<(usize, usize), ReplySize>,
 }
 
 impl ReplySizer<'_> {
@@ -109,7 +122,7 @@ impl ReplySizer<'_> {
 
         // A table that is referenced many times is only measured once for each depth.
         let key = (table.to_pointer() as usize, depth);
-        if let Some(size) = self.known.get(&key) {
+        if let Some(size) = self.cached_sizes.get(&key) {
             return Ok(*size);
         }
 
@@ -132,7 +145,7 @@ impl ReplySizer<'_> {
         self.budget.spend(len)?;
         size.bytes = size.bytes.saturating_add(len);
 
-        self.known.insert(key, size);
+        self.cached_sizes.insert(key, size);
         Ok(size)
     }
 }
@@ -142,7 +155,7 @@ fn convert(value: &Value, release: Release, is_resp3: bool, depth: usize) -> Res
     Ok(match value {
         Value::String(text) => Reply::Bulk(text.as_bytes().to_vec()),
         Value::Integer(number) => Reply::Int(*number),
-        Value::Number(number) => Reply::Int(numbers::truncated(*number)),
+        Value::Number(number) => Reply::Int(numbers::truncate_to_i64(*number)),
         Value::Boolean(value) if is_resp3 => Reply::Boolean(*value),
         // RESP2 has no booleans: true becomes 1, and false becomes nil.
         Value::Boolean(true) => Reply::Int(1),
@@ -239,11 +252,11 @@ fn scalar_reply(table: &Table, release: Release) -> Result<Option<Reply>> {
 
 fn double_reply(number: f64, release: Release) -> Reply {
     let text = if !PRINTS_SHORTEST_DOUBLES.is_in(release) {
-        numbers::general(number, 17)
+        numbers::format_g(number, 17)
     } else if number.is_nan() {
         "nan".to_owned()
     } else {
-        float::shortest(number)
+        float::format_shortest(number)
     };
     Reply::Double(text)
 }

@@ -4,12 +4,12 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::{Arc, LazyLock};
 
-type Maker = Box<dyn FnOnce() -> Arc<str> + Send>;
+type TextGenerator = Box<dyn FnOnce() -> Arc<str> + Send>;
 
 /// The contents of a nodes.conf file, shared between clones. The file is usually overwritten before
 /// it is read, so the text is only generated on first access.
 #[derive(Clone)]
-pub struct FileText(Arc<LazyLock<Arc<str>, Maker>>);
+pub struct FileText(Arc<LazyLock<Arc<str>, TextGenerator>>);
 
 impl FileText {
     /// Creates a `FileText` that calls `make` on first access.

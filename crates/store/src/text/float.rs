@@ -1,7 +1,7 @@
 //! Floating-point parsing and formatting that match Redis.
 
 /// Integral values up to this magnitude are stored and printed as integers.
-pub(crate) const WHOLE: f64 = (1_u64 << 62) as f64;
+pub(crate) const INTEGRAL_MAX: f64 = (1_u64 << 62) as f64;
 
 /// Parses a range bound like `strtod`. Overflow gives infinity, and NaN is rejected.
 #[must_use]
@@ -27,7 +27,7 @@ pub fn parse(text: &[u8]) -> Option<f64> {
 
 /// Splits a hexadecimal float such as `-0x1.8p3` into its sign (true if negative), mantissa and
 /// binary exponent. The mantissa must fit into 64 bits.
-pub(crate) fn hexadecimal(text: &[u8]) -> Option<(bool, u64, i32)> {
+pub(crate) fn split_hexadecimal(text: &[u8]) -> Option<(bool, u64, i32)> {
     let text = std::str::from_utf8(text).ok()?;
     let is_negative = text.starts_with('-');
     let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
@@ -50,7 +50,7 @@ pub(crate) fn hexadecimal(text: &[u8]) -> Option<(bool, u64, i32)> {
 
 /// Parses a hexadecimal float. Overflow gives infinity.
 pub(crate) fn parse_hexadecimal(text: &[u8]) -> Option<f64> {
-    let (is_negative, mantissa, exponent) = hexadecimal(text)?;
+    let (is_negative, mantissa, exponent) = split_hexadecimal(text)?;
     let factor = if exponent < 0 { 0.5 } else { 2.0 };
     let magnitude = (0..exponent.abs()).fold(mantissa as f64, |number, _| number * factor);
     Some(if is_negative { -magnitude } else { magnitude })
@@ -58,34 +58,34 @@ pub(crate) fn parse_hexadecimal(text: &[u8]) -> Option<f64> {
 
 /// Formats a number like `%.17g`.
 #[must_use]
-pub fn general(number: f64) -> String {
+pub fn format_g17(number: f64) -> String {
     const DIGITS: i32 = 17;
     if !number.is_finite() || number == 0.0 {
         return number.to_string();
     }
     let scientific = format!("{number:.16e}");
-    let (digits, exponent) = split(&scientific);
+    let (digits, exponent) = split_scientific(&scientific);
     if (-4..DIGITS).contains(&exponent) {
         let decimals = (DIGITS - 1 - exponent) as usize;
-        return without_zeros(&format!("{number:.decimals$}")).to_owned();
+        return trim_trailing_zeros(&format!("{number:.decimals$}")).to_owned();
     }
     let sign = if exponent < 0 { '-' } else { '+' };
-    format!("{}e{sign}{:02}", without_zeros(digits), exponent.abs())
+    format!("{}e{sign}{:02}", trim_trailing_zeros(digits), exponent.abs())
 }
 
 /// Formats a number with few digits that round-trip, as Redis 7.2 and later do.
 #[must_use]
-pub fn shortest(number: f64) -> String {
+pub fn format_shortest(number: f64) -> String {
     if !number.is_finite() || number == 0.0 {
         return number.to_string();
     }
-    let prints_as_integer = number.abs() <= WHOLE && number.trunc() == number;
+    let prints_as_integer = number.abs() <= INTEGRAL_MAX && number.trunc() == number;
     if prints_as_integer {
         return (number as i64).to_string();
     }
 
     // The magnitude is `digits * 10^power`. `exponent` is for scientific notation.
-    let (digits, power) = super::grisu::decimal(number);
+    let (digits, power) = super::grisu::to_decimal(number);
     let digits = digits.to_string();
     let exponent = digits.len() as i32 + power - 1;
     let places = power.unsigned_abs() as usize;
@@ -109,13 +109,13 @@ pub fn shortest(number: f64) -> String {
 }
 
 /// Splits scientific notation into the mantissa and the exponent.
-fn split(scientific: &str) -> (&str, i32) {
+fn split_scientific(scientific: &str) -> (&str, i32) {
     let (mantissa, exponent) = scientific.split_once('e').unwrap_or((scientific, ""));
     (mantissa, exponent.parse().unwrap_or(0))
 }
 
 /// Strips trailing zeros, and then a trailing point, from a decimal fraction.
-pub fn without_zeros(text: &str) -> &str {
+pub fn trim_trailing_zeros(text: &str) -> &str {
     if !text.contains('.') {
         return text;
     }
@@ -146,8 +146,8 @@ mod tests {
             (5e22, "4.9999999999999996e+22", "49999999999999996000000"),
             (-0.0, "-0", "-0"),
         ] {
-            assert_eq!(general(number), old);
-            assert_eq!(shortest(number), new);
+            assert_eq!(format_g17(number), old);
+            assert_eq!(format_shortest(number), new);
         }
     }
 

@@ -35,7 +35,7 @@ pub fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {
 fn match_one(pattern: &[u8], byte: u8) -> Option<&[u8]> {
     let (hit, rest) = match pattern {
         [] => (false, pattern),
-        [b'[', rest @ ..] => class(rest, byte),
+        [b'[', rest @ ..] => match_class(rest, byte),
         [b'?', rest @ ..] => (true, rest),
         [b'\\', escaped, rest @ ..] => (*escaped == byte, rest),
         [same, rest @ ..] => (*same == byte, rest),
@@ -46,7 +46,7 @@ fn match_one(pattern: &[u8], byte: u8) -> Option<&[u8]> {
 /// Matches `byte` against a character class whose opening `[` has already been consumed. Returns
 /// whether the byte matches, along with the rest of the pattern. An unclosed class extends to the
 /// end of the pattern.
-fn class(pattern: &[u8], byte: u8) -> (bool, &[u8]) {
+fn match_class(pattern: &[u8], byte: u8) -> (bool, &[u8]) {
     let (negated, mut rest) = match pattern.strip_prefix(b"^") {
         Some(rest) => (true, rest),
         None => (false, pattern),

@@ -45,7 +45,7 @@ fn cached_power(exponent: i32) -> ((u64, i32), i32) {
 }
 
 /// Converts the magnitude of a finite, nonzero number to `digits * 10^exponent` with Grisu2.
-pub(super) fn decimal(number: f64) -> (u64, i32) {
+pub(super) fn to_decimal(number: f64) -> (u64, i32) {
     let (mantissa, exponent) = decompose(number);
 
     // The number and the midpoints to its neighbours, in quarters of the last place. Below a power
@@ -137,14 +137,14 @@ mod tests {
 
     #[test]
     fn the_extremes_have_a_cached_power() {
-        assert_eq!(decimal(5e-324), (5, -324));
-        assert_eq!(decimal(f64::MAX), (17_976_931_348_623_157, 292));
+        assert_eq!(to_decimal(5e-324), (5, -324));
+        assert_eq!(to_decimal(f64::MAX), (17_976_931_348_623_157, 292));
     }
 
     proptest! {
         #[test]
         fn digits_round_trip(bits in 1..f64::INFINITY.to_bits()) {
-            let (digits, exponent) = decimal(f64::from_bits(bits));
+            let (digits, exponent) = to_decimal(f64::from_bits(bits));
             prop_assert_eq!(format!("{digits}e{exponent}").parse(), Ok(f64::from_bits(bits)));
         }
     }

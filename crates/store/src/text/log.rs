@@ -16,7 +16,7 @@ pub enum Level {
 impl Level {
     /// Returns the character that Redis prints between the date and the message.
     #[must_use]
-    pub const fn mark(self) -> char {
+    pub const fn symbol(self) -> char {
         match self {
             Level::Debug => '.',
             Level::Verbose => '-',
@@ -37,7 +37,7 @@ pub enum Role {
     /// A forked child, which logs its own PID instead of the server's.
     Fork(u32),
     /// A raw line, logged without any prefix.
-    Nobody,
+    Raw,
 }
 
 impl Role {
@@ -47,7 +47,7 @@ impl Role {
             Role::Child | Role::Fork(_) => 'C',
             Role::Master => 'M',
             Role::Replica => 'S',
-            Role::Nobody => '-',
+            Role::Raw => '-',
         }
     }
 
@@ -56,7 +56,7 @@ impl Role {
     pub const fn own_pid(self) -> Option<u32> {
         match self {
             Role::Fork(pid) => Some(pid),
-            Role::Child | Role::Master | Role::Replica | Role::Nobody => None,
+            Role::Child | Role::Master | Role::Replica | Role::Raw => None,
         }
     }
 }

@@ -8,12 +8,12 @@ use std::cmp::Ordering;
 use num_bigint::BigUint;
 
 /// The mantissa width in bits.
-const MANTISSA: u64 = 64;
+const MANTISSA_BITS: u64 = 64;
 /// The range of binary exponents, including subnormals.
-const EXPONENTS: std::ops::Range<i64> = -16_445..16_384;
+const EXPONENT_RANGE: std::ops::Range<i64> = -16_445..16_384;
 
 /// Inputs of this length or more are rejected, as in Redis.
-const LONGEST: usize = 5 * 1_024;
+const INPUT_LEN_LIMIT: usize = 5 * 1_024;
 
 /// A finite value equal to `mantissa * 2^exponent`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub struct LongDouble {
 
 /// The result of parsing a `long double`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LongDoubleText {
+pub enum ParsedLongDouble {
     Finite(LongDouble),
     Infinite,
 }
@@ -35,18 +35,18 @@ impl LongDouble {
     pub(crate) const MAX: LongDouble = LongDouble {
         is_negative: false,
         mantissa: u64::MAX,
-        exponent: EXPONENTS.end - MANTISSA as i64,
+        exponent: EXPONENT_RANGE.end - MANTISSA_BITS as i64,
     };
 
     /// Parses a number. The whole input must be valid.
     #[must_use]
-    pub fn parse(text: &[u8]) -> Option<LongDoubleText> {
-        if text.len() >= LONGEST {
+    pub fn parse(text: &[u8]) -> Option<ParsedLongDouble> {
+        if text.len() >= INPUT_LEN_LIMIT {
             return None;
         }
-        if let Some((is_negative, mantissa, exponent)) = super::float::hexadecimal(text) {
+        if let Some((is_negative, mantissa, exponent)) = super::float::split_hexadecimal(text) {
             let number = LongDouble::rounded(is_negative, &mantissa.into(), exponent.into())?;
-            return Some(LongDoubleText::Finite(number));
+            return Some(ParsedLongDouble::Finite(number));
         }
 
         // Rust's float syntax is close enough to C's to validate the input; only the range differs.
@@ -57,9 +57,9 @@ impl LongDouble {
 
         // Apart from NaN, only infinity is written without digits.
         if !text.contains(|c: char| c.is_ascii_digit()) {
-            return Some(LongDoubleText::Infinite);
+            return Some(ParsedLongDouble::Infinite);
         }
-        LongDouble::parse_decimal(text).map(LongDoubleText::Finite)
+        LongDouble::parse_decimal(text).map(ParsedLongDouble::Finite)
     }
 
     /// Converts a well-formed decimal number. Returns `None` if it is out of range.
@@ -91,7 +91,7 @@ impl LongDouble {
         }
 
         // Shift far enough that the quotient has more bits than the mantissa.
-        let shift = (scale.bits() + MANTISSA + 2).saturating_sub(number.bits());
+        let shift = (scale.bits() + MANTISSA_BITS + 2).saturating_sub(number.bits());
         let numerator = number << shift;
         let quotient = &numerator / &scale;
 
@@ -104,19 +104,19 @@ impl LongDouble {
     /// Rounds `bits * 2^exponent` to nearest, ties to even. Returns `None` if the result is out of
     /// range.
     fn rounded(is_negative: bool, bits: &BigUint, exponent: i64) -> Option<LongDouble> {
-        let surplus = bits.bits().saturating_sub(MANTISSA);
+        let surplus = bits.bits().saturating_sub(MANTISSA_BITS);
         let mut kept = shift_right_rounded(bits, surplus);
         let mut exponent = exponent + surplus as i64;
 
         // Rounding up can carry into an extra bit.
-        if kept.bits() > MANTISSA {
+        if kept.bits() > MANTISSA_BITS {
             kept >>= 1_u8;
             exponent += 1;
         }
 
         let mantissa = kept.iter_u64_digits().next().unwrap_or(0);
         let top_bit_exponent = exponent + kept.bits() as i64 - 1;
-        if mantissa != 0 && !EXPONENTS.contains(&top_bit_exponent) {
+        if mantissa != 0 && !EXPONENT_RANGE.contains(&top_bit_exponent) {
             return None;
         }
         Some(LongDouble { is_negative, mantissa, exponent })
@@ -124,7 +124,7 @@ impl LongDouble {
 
     /// Returns the sum, or `None` on overflow.
     #[must_use]
-    pub fn plus(self, other: LongDouble) -> Option<LongDouble> {
+    pub fn checked_add(self, other: LongDouble) -> Option<LongDouble> {
         if self.mantissa == 0 {
             return Some(other);
         }
@@ -153,7 +153,7 @@ impl LongDouble {
     /// Compares two values numerically. Equal values can have different representations.
     pub(crate) fn compare(self, other: LongDouble) -> Ordering {
         // The difference only overflows if the signs differ.
-        match self.plus(other.negated()).unwrap_or(self) {
+        match self.checked_add(other.negated()).unwrap_or(self) {
             LongDouble { mantissa: 0, .. } => Ordering::Equal,
             LongDouble { is_negative: true, .. } => Ordering::Less,
             _ => Ordering::Greater,
@@ -162,7 +162,7 @@ impl LongDouble {
 
     /// Formats the number with up to 17 decimal places.
     #[must_use]
-    pub fn print(self) -> String {
+    pub fn format(self) -> String {
         const DECIMALS: usize = 17;
 
         // Compute the magnitude in units of the last decimal place.
@@ -174,7 +174,7 @@ impl LongDouble {
         let digits = format!("{:0>width$}", units.to_string(), width = DECIMALS + 1);
         let (whole, fraction) = digits.split_at(digits.len() - DECIMALS);
         let padded = format!("{whole}.{fraction}");
-        let number = super::float::without_zeros(&padded);
+        let number = super::float::trim_trailing_zeros(&padded);
         let sign = if self.is_negative && number != "0" { "-" } else { "" };
         format!("{sign}{number}")
     }
@@ -199,7 +199,7 @@ mod tests {
 
     fn number(text: &str) -> LongDouble {
         match LongDouble::parse(text.as_bytes()) {
-            Some(LongDoubleText::Finite(number)) => number,
+            Some(ParsedLongDouble::Finite(number)) => number,
             other => panic!("{text}: {other:?}"),
         }
     }
@@ -219,7 +219,7 @@ mod tests {
             ("3", "-10", "-7"),
             ("0.1", "0", "0.1"),
         ] {
-            let found = number(one).plus(number(other)).map(LongDouble::print);
+            let found = number(one).checked_add(number(other)).map(LongDouble::format);
             assert_eq!(found.as_deref(), Some(sum), "{one} + {other}");
         }
     }
@@ -227,13 +227,13 @@ mod tests {
     #[test]
     fn out_of_range_values_are_rejected() {
         let parse = |text: &str| LongDouble::parse(text.as_bytes());
-        assert!(number("1e4000").print().starts_with("99999999999999999999654638730996"));
-        assert_eq!(number("1e-4000").print(), "0");
+        assert!(number("1e4000").format().starts_with("99999999999999999999654638730996"));
+        assert_eq!(number("1e-4000").format(), "0");
         for text in ["1e5000", "1e-5000", "nan", "", " 1", "1 ", "x", "1e99999999999999999999"] {
             assert_eq!(parse(text), None, "{text}");
         }
-        assert_eq!(parse("-inf"), Some(LongDoubleText::Infinite));
+        assert_eq!(parse("-inf"), Some(ParsedLongDouble::Infinite));
         let great = number("1.1e4932");
-        assert_eq!(great.plus(great), None);
+        assert_eq!(great.checked_add(great), None);
     }
 }

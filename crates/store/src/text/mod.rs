@@ -14,7 +14,7 @@ pub mod split_args;
 use std::fmt::{self, Write};
 
 /// Runs `write` on an empty string and returns the result.
-pub fn written(write: impl FnOnce(&mut String) -> fmt::Result) -> String {
+pub fn format_with(write: impl FnOnce(&mut String) -> fmt::Result) -> String {
     let mut text = String::new();
     write(&mut text).expect("writing to a String cannot fail");
     text

@@ -58,7 +58,7 @@ pub fn parse_bytes(text: &str) -> Option<i64> {
 /// Parses decimal seconds and truncates them to milliseconds. Returns `None` for invalid input or
 /// overflow.
 #[must_use]
-pub fn millis_of_seconds(text: &[u8]) -> Option<i64> {
+pub fn parse_seconds_as_millis(text: &[u8]) -> Option<i64> {
     let unsigned = text.strip_prefix(b"-").or(text.strip_prefix(b"+")).unwrap_or(text);
     let mut parts = unsigned.splitn(2, |byte| *byte == b'.');
     let whole = parts.next().unwrap_or_default();
@@ -82,7 +82,7 @@ pub fn millis_of_seconds(text: &[u8]) -> Option<i64> {
 /// Parses a leading decimal number of seconds as microseconds. Like `strtod`, it ignores trailing
 /// text and returns zero if there is no number.
 #[must_use]
-pub fn micros_of_seconds(text: &[u8]) -> u64 {
+pub fn parse_seconds_as_micros(text: &[u8]) -> u64 {
     let whole = leading_digits(text);
     let fraction = match &text[whole.len()..] {
         [b'.', rest @ ..] => leading_digits(rest),
@@ -138,18 +138,18 @@ mod tests {
         for (text, millis) in
             [("0", 0), ("1.5", 1_500), ("-2", -2_000), (".25", 250), ("3.", 3_000), ("0.0009", 0)]
         {
-            assert_eq!(millis_of_seconds(text.as_bytes()), Some(millis), "{text}");
+            assert_eq!(parse_seconds_as_millis(text.as_bytes()), Some(millis), "{text}");
         }
         for text in ["", ".", "-", "x", "1s", "1.x", " 1", "99999999999999999"] {
-            assert_eq!(millis_of_seconds(text.as_bytes()), None, "{text}");
+            assert_eq!(parse_seconds_as_millis(text.as_bytes()), None, "{text}");
         }
     }
 
     #[test]
     fn seconds_may_have_decimals() {
-        assert_eq!(micros_of_seconds(b"0.5"), 500_000);
-        assert_eq!(micros_of_seconds(b"2"), 2_000_000);
-        assert_eq!(micros_of_seconds(b"1.0000019"), 1_000_001);
-        assert_eq!(micros_of_seconds(b"x"), 0);
+        assert_eq!(parse_seconds_as_micros(b"0.5"), 500_000);
+        assert_eq!(parse_seconds_as_micros(b"2"), 2_000_000);
+        assert_eq!(parse_seconds_as_micros(b"1.0000019"), 1_000_001);
+        assert_eq!(parse_seconds_as_micros(b"x"), 0);
     }
 }

@@ -62,7 +62,7 @@ fn is_same_line(stored: &str, actual: &str) -> bool {
     {
         return true;
     }
-    Version::with_patches().any(|(name, version)| match version.series_name() {
+    Version::all_with_patches().any(|(name, version)| match version.series_name() {
         "6.2.3" => stored.replace("# Redis 6.2.3, ", &format!("# Redis {version}, ")) == actual,
         "redis-7.2" | "redis-7.4" => {
             let renumbered = stored.replace("7.2.6", &version.to_string());

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rayon::prelude::*;
 use serde_json::Value;
-use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 
 use super::{VERSIONS, matches, on_one_line, ports, seeds};
 use crate::support::project::Project;
@@ -42,12 +42,12 @@ const ACTIONS: [&str; 20] = [
     "W",
 ];
 
-fn pick<T: Copy>(random: &mut SmallStream, choices: &[T]) -> T {
+fn pick<T: Copy>(random: &mut SmallRngStream, choices: &[T]) -> T {
     choices[random.below(choices.len() as u32) as usize]
 }
 
 fn scenario(seed: u64) -> String {
-    let mut random = Seed(seed).small_stream(Purpose::Plan, 0, 0);
+    let mut random = Seed(seed).small_stream(RngPurpose::TestCase, 0, 0);
     let version = VERSIONS[seed as usize % VERSIONS.len()];
     let newer = if version == "6.2.3" { "redis-7.0" } else { version };
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use rayon::prelude::*;
-use sim_store::rng::{Purpose, Seed};
+use sim_store::rng::{RngPurpose, Seed};
 
 use super::evidence::{Evidence, KEY_SLOTS, LogLine, logs, records};
 use super::{Case, PARTIAL_COVERAGE, Phase, matches, on_one_line, phases, ports, seeds};
@@ -20,7 +20,7 @@ const REPAIRS: [(&str, &str); 3] =
 
 /// Returns a case with one or two faults. All but the last one are repaired.
 fn case(seed: u64) -> Case {
-    let mut random = Seed(seed).small_stream(Purpose::Plan, 0, 0);
+    let mut random = Seed(seed).small_stream(RngPurpose::TestCase, 0, 0);
     let masters = 3 + random.below(3);
     let replicas_each = random.below(4).min(1);
     let nodes = masters * (1 + replicas_each);

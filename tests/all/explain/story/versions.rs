@@ -53,14 +53,14 @@ fn master_with_a_new_id_has_not_come_back() {
     let lost_disk = ["kill 7000", "lose disk 7000", "wait 1s", "start 7000"];
     for steps in sample(1, [&lost_disk[..], &["redis-cli -p 7000 cluster reset hard"]]) {
         check(steps, "why did 7000 fail?", |_, version| {
-            if version.has(Rule::OtherIdMeansFail) {
+            if version.has(Rule::MarkNoaddrAsFail) {
                 Some("because another node ID replied at its address")
             } else {
                 Some("not marked as FAIL, because 7000 now has a new ID")
             }
         });
         check(steps, NO_FAILOVER, |_, version| {
-            (!version.has(Rule::OtherIdMeansFail)).then_some("because 7000 now has a new ID")
+            (!version.has(Rule::MarkNoaddrAsFail)).then_some("because 7000 now has a new ID")
         });
     }
     let declines = "redis-cli -p 7003 config set cluster-replica-no-failover yes";
@@ -78,7 +78,7 @@ fn missing_failover_names_the_command_that_prevented_it() {
     // Valkey 9.1 holds the election at once, before the commands arrive.
     let late = ["kill 7000", "wait until 7003 sees 7000 fail", &forget[0], &forget[1]];
     check(&late, NO_FAILOVER, |_, version| {
-        (!version.has(Rule::BestReplicaAsksAtOnce)).then_some("have forgotten 7000")
+        (!version.has(Rule::BestReplicaSkipsDelay)).then_some("have forgotten 7000")
     });
     let stuck = ["cut 7000 <-> 7003", "redis-cli -p 7003 cluster failover"];
     check(&stuck, NO_FAILOVER, |_, _| Some("its manual failover timed out before 7000 replied"));

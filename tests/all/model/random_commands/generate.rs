@@ -11,7 +11,7 @@
 //! | `%5b` | the byte 0x5b, as part of an argument; `%` alone is the empty argument |
 
 use sim_store::resp::{Args, args};
-use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 
 use super::undefined::Undefined;
 
@@ -73,7 +73,7 @@ const SCRIPTS: [&str; 3] = [
 const MAP_COMMANDS: [&str; 4] = ["LCS", "XINFO", "XREAD", "XREADGROUP"];
 
 pub struct CommandGenerator {
-    rng: SmallStream,
+    rng: SmallRngStream,
     words: Vec<(&'static str, &'static str)>,
     /// Each template, repeated according to its weight.
     templates: Vec<CommandTemplate>,
@@ -89,7 +89,7 @@ impl CommandGenerator {
         let templates = tables.iter().flat_map(|table| table.templates);
         let known = templates.filter(|template| is_known(template.name()));
         CommandGenerator {
-            rng: Seed(seed).small_stream(Purpose::Schedule, 0, 0),
+            rng: Seed(seed).small_stream(RngPurpose::Schedule, 0, 0),
             words: tables.iter().flat_map(|table| table.words).copied().collect(),
             templates: known.flat_map(|it| std::iter::repeat_n(*it, it.weight as usize)).collect(),
         }

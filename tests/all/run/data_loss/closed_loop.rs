@@ -17,7 +17,7 @@ use sim_runner::runner::record::{Ending, Record, RecordEvent, Silence, Sink};
 use sim_runner::runner::{self, Options};
 use sim_scenario::plan::Plan;
 use sim_store::resp::{Args, Reply, args};
-use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 use sim_store::time::Span;
 
 use crate::support::size::{extended, scaled};
@@ -39,7 +39,7 @@ pub fn seeds(default: RangeInclusive<u64>) -> RangeInclusive<u64> {
 
 /// Generates a scenario. Returns its plan and its text.
 pub fn scenario(seed: u64, mut profile: Profile) -> (Plan, String) {
-    let mut rng = Seed(seed).small_stream(Purpose::Plan, 100, 0);
+    let mut rng = Seed(seed).small_stream(RngPurpose::TestCase, 100, 0);
     profile.clients = 0;
     profile.rest = Span::secs(20);
     let file = Campaign { profile, ground: None }.plan(Seed(seed));
@@ -99,7 +99,7 @@ fn initial_writes() -> Vec<String> {
 }
 
 /// Returns faults that aim at the keys, which the fuzzer's own faults mostly spare.
-fn destructive_steps(rng: &mut SmallStream) -> Vec<String> {
+fn destructive_steps(rng: &mut SmallRngStream) -> Vec<String> {
     let mut steps = Vec::new();
     for _ in 0..rng.below(5) {
         let port = 7000 + rng.below(6);

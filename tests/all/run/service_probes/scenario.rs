@@ -3,7 +3,7 @@
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::profile::{Profile, VariedSetting};
 use sim_scenario::plan::Plan;
-use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 use sim_store::slot::{Slot, split_evenly};
 use sim_store::time::{Span, Time};
 
@@ -60,7 +60,7 @@ impl ProbedScenario {
         // The fuzzer ends with a long wait for convergence, in which probes would find little.
         *steps.last_mut().unwrap() = "wait 8s".into();
         let millis: u64 = steps.iter().filter_map(|step| waited_millis(step.as_str()?)).sum();
-        let mut random = Seed(seed).small_stream(Purpose::Schedule, u64::MAX, u64::MAX);
+        let mut random = Seed(seed).small_stream(RngPurpose::Schedule, u64::MAX, u64::MAX);
         for _ in 0..random.below(4) {
             let fault = client_fault(&mut random, masters);
             steps.splice(0..0, fault.into_iter().map(toml::Value::from));
@@ -84,7 +84,7 @@ fn waited_millis(step: &str) -> Option<u64> {
 }
 
 /// Returns the steps of a fault that the fuzzer does not generate.
-fn client_fault(random: &mut SmallStream, masters: u32) -> Vec<String> {
+fn client_fault(random: &mut SmallRngStream, masters: u32) -> Vec<String> {
     let shard = random.below(masters);
     let slot = *split_evenly(masters as usize).nth(shard as usize).unwrap().start();
     let node = 7000 + shard;

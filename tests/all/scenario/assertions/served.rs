@@ -3,7 +3,7 @@
 use redis_cluster_sim::{Cluster, Seed, Span};
 use sim_runner::runner::record::Summary;
 use sim_scenario::plan::Plan;
-use sim_store::rng::Purpose;
+use sim_store::rng::RngPurpose;
 
 use crate::scenario::assertions::{last_step_passes, plan, run_on_model};
 use crate::support::size::{extended, scaled};
@@ -153,7 +153,7 @@ const DISTURBANCES: [&str; 16] = [
 
 /// Runs a random script. Returns the number of healthy moments, and those at which a write fails.
 fn write_when_healthy(seed: u64) -> (u32, Vec<String>) {
-    let mut random = Seed(seed).small_stream(Purpose::Fault, 0, 0);
+    let mut random = Seed(seed).small_stream(RngPurpose::Fault, 0, 0);
     let mut steps = vec!["set b 1".to_owned()];
     let mut healthy = 0;
     let mut exceptions = Vec::new();

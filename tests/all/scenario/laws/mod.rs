@@ -21,7 +21,7 @@ use std::fmt::{Debug, Display, Write as _};
 use rayon::prelude::*;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
-use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 
 use crate::support::fault_steps::pick;
 use crate::support::size::{extended, scaled};
@@ -30,11 +30,11 @@ use setup::Setup;
 /// The number of violations that a failing test shrinks.
 const SHRUNK_MAX: usize = 40;
 
-struct Random(SmallStream);
+struct Random(SmallRngStream);
 
 impl Random {
     fn new(seed: u64) -> Random {
-        Random(Seed(seed).small_stream(Purpose::Fault, 0, 0))
+        Random(Seed(seed).small_stream(RngPurpose::Fault, 0, 0))
     }
 
     fn below(&mut self, bound: usize) -> usize {

@@ -50,7 +50,7 @@ fn saves_and_changes(version: &str, settings: &str, step: &str) -> (u32, u64) {
 
 #[test]
 fn an_idle_cluster_saves_nothing_and_changes_no_table() {
-    let versions = Version::with_patches().map(|(name, _)| name);
+    let versions = Version::all_with_patches().map(|(name, _)| name);
     let cases = versions.flat_map(|version| SETTINGS.map(|settings| (version, settings)));
     for (version, settings) in sample(6, cases) {
         let at_start = saves_and_changes(version, settings, "# the start");

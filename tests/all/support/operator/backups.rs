@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use sim_store::rng::{Purpose, Seed};
+use sim_store::rng::{RngPurpose, Seed};
 
 use super::cluster::{Backend, TestCluster};
 use super::reader::Habits;
@@ -124,7 +124,7 @@ pub fn check(default: Range<u64>, versions: &[(&'static str, Backend<'_>)]) {
 }
 
 fn run_seed(seed: u64, versions: &[(&'static str, Backend<'_>)]) -> LoopResult {
-    let mut random = Seed(seed).stream(Purpose::Identity, 2, 0);
+    let mut random = Seed(seed).stream(RngPurpose::Identity, 2, 0);
     let (version, backend) = versions[seed as usize % versions.len()];
     let case = (seed % 2 == 1).then(|| TrapCase {
         trap: TRAPS[seed as usize / 2 % TRAPS.len()],

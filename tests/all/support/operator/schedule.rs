@@ -6,7 +6,7 @@ use sim_fuzz::faults::kind::FaultKind;
 use sim_fuzz::on_server::FuzzedServer;
 use sim_fuzz::profile::Profile;
 use sim_scenario::file::ScriptStep;
-use sim_store::rng::{Purpose, Seed};
+use sim_store::rng::{RngPurpose, Seed};
 use sim_store::time::Span;
 
 use super::cluster::{Backend, GENERATIONS, TestCluster};
@@ -21,7 +21,7 @@ pub fn broken_cluster<'b>(
     version: &'static str,
     backend: Backend<'b>,
 ) -> (TestCluster<'b>, Snapshot) {
-    let needs_outage = Seed(seed).stream(Purpose::Identity, 1, 0).below(3) > 0;
+    let needs_outage = Seed(seed).stream(RngPurpose::Identity, 1, 0).below(3) > 0;
     for attempt in 0..ATTEMPTS {
         let mut cluster = generate(Seed(seed * ATTEMPTS + attempt), version, backend);
         let state = cluster.observe();
@@ -63,7 +63,7 @@ fn profile(version: &'static str) -> Profile {
 
 fn generate<'b>(seed: Seed, version: &'static str, backend: Backend<'b>) -> TestCluster<'b> {
     let file = Campaign { profile: profile(version), ground: None }.plan(seed);
-    let mut random = seed.stream(Purpose::Identity, 0, 0);
+    let mut random = seed.stream(RngPurpose::Identity, 0, 0);
     let mut faults = Vec::new();
     let mut last_millis = 0;
     for step in &file.script.value.steps {

@@ -1,6 +1,6 @@
 //! The states of three shards with one replica each, and a history that leads to each state.
 
-use sim_store::rng::{Purpose, Seed};
+use sim_store::rng::{RngPurpose, Seed};
 
 use super::cluster::{Backend, TestCluster};
 use super::snapshot::{Snapshot, Values};
@@ -113,7 +113,7 @@ impl State {
             }
         }
 
-        let mut random = Seed(0).stream(Purpose::Identity, 0, 0);
+        let mut random = Seed(0).stream(RngPurpose::Identity, 0, 0);
         for last in 1..states.len() {
             states.swap(last, random.below((last + 1).try_into().unwrap()) as usize);
         }

@@ -338,7 +338,7 @@ impl WhatifReport<'_> {
         outage: &SortedSample<Span>,
         out: &mut WrappingWriter<'_>,
     ) -> io::Result<()> {
-        let keeps_pause = !self.answer.plan.version().has(Rule::FailoverPauseEnds);
+        let keeps_pause = !self.answer.plan.version().has(Rule::UnpauseAfterFailover);
         let impact = if keeps_pause {
             // The trial stops the old master at once, which hides most of the pause.
             "in this release, a replaced master then holds its clients' writes for 10 s or until \

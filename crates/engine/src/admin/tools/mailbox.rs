@@ -16,7 +16,7 @@ use super::{Printed, TextSource};
 use crate::admin::host::{Address, Channel, Connection, ConnectionLoss, Echo, Host, Lost};
 use sim_store::resp::{Args, Reply};
 use sim_store::resp3;
-use sim_store::rng::{Purpose, Seed, Stream};
+use sim_store::rng::{RngPurpose, RngStream, Seed};
 use sim_store::rules::version::Release;
 use sim_store::time::{Span, Time, Wall};
 
@@ -60,7 +60,7 @@ pub(super) struct ToolMailbox {
     /// Connections that the tool has closed.
     closed: Vec<Connection>,
     seed: Seed,
-    rng: Stream,
+    rng: RngStream,
 }
 
 impl ToolMailbox {
@@ -84,7 +84,7 @@ impl ToolMailbox {
             connect_timeout: None,
             closed: Vec::new(),
             seed,
-            rng: seed.stream(Purpose::Admin, 0, 0),
+            rng: seed.stream(RngPurpose::Admin, 0, 0),
         }
     }
 
@@ -246,7 +246,7 @@ impl Host for MailboxHost {
     fn seed_draws(&mut self) {
         let mut mailbox = self.0.borrow_mut();
         let second = mailbox.wall.secs() as u64;
-        mailbox.rng = mailbox.seed.stream(Purpose::Admin, second, 0);
+        mailbox.rng = mailbox.seed.stream(RngPurpose::Admin, second, 0);
     }
 
     fn draw(&mut self, bound: u32) -> u32 {

@@ -111,7 +111,7 @@ impl Tool {
             last_sent: None,
             kill_after: dies_after,
             site,
-            reason: EventId::OUTSIDE,
+            reason: EventId::EXTERNAL,
         }
     }
 

@@ -36,7 +36,7 @@ pub trait ToolTransport {
 
     /// Returns the event recorded as the cause of a client's next action. See [`World::reason`].
     fn reason(&self) -> EventId {
-        EventId::OUTSIDE
+        EventId::EXTERNAL
     }
     /// Sets the event recorded as the cause of a client's next action.
     fn react_to(&mut self, _event: EventId) {}

@@ -86,7 +86,7 @@ impl FailureChecks {
         // Some versions need no quorum if another ID replies at the peer's address.
         let view = ctx.view(node);
         let may_be_replaced = self.has_address_changed || ctx.state.view.named(peer).is_none();
-        if may_be_replaced && view.settings().version.has(Rule::OtherIdMeansFail) {
+        if may_be_replaced && view.settings().version.has(Rule::MarkNoaddrAsFail) {
             return;
         }
 

@@ -67,9 +67,8 @@ impl MembershipChecks {
         let was_introduced = self.meet_sender_ids.contains(&peer)
             || both_nodes.iter().any(|node| self.meet_senders.contains(node));
         // These versions send MEET without a command, to whichever node has a peer's address.
-        let repeats_meet = both_nodes
-            .iter()
-            .any(|&node| ctx.view(node).settings().version.has(Rule::MeetingsAreRepeated));
+        let repeats_meet =
+            both_nodes.iter().any(|&node| ctx.view(node).settings().version.has(Rule::RetryMeet));
 
         // A forgotten peer must stay away, but the blacklist does not apply to a handshake.
         let forgotten_at = self.forgotten.remove(&(node, peer));

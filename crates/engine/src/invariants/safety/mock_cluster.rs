@@ -94,7 +94,7 @@ impl MockCluster {
     }
 
     pub(super) fn feed(&mut self, what: RecordPayload<'_>) {
-        let (event, cause) = (EventId(1), EventId::OUTSIDE);
+        let (event, cause) = (EventId(1), EventId::EXTERNAL);
         self.checker.record(
             &Record { at: self.now, wall: Wall(self.now.0), event, cause, what },
             &self.ids,

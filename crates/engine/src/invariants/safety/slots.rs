@@ -127,7 +127,7 @@ fn check_claim(
     // message may be a late one, from before the owner got them. It may also be an UPDATE from a
     // node on which an operator has reassigned them.
     let version = view.settings().version;
-    if version.has(Rule::UnclaimedSlotsAreFree) || version.has(Rule::SlotsAreHandedOver) {
+    if version.has(Rule::ReassignUnclaimedSlots) || version.has(Rule::TransferSlotsOnDemotion) {
         let may_have_omitted_slots = !claims_any(ctx, old_owner, slots)
             || ctx.state.ownership.claim(old_owner).is_some_and(|claim| claim.was_resized)
             || slots.0.up_to(slots.1).all(|slot| ctx.state.operator.is_partly_assigned(slot));

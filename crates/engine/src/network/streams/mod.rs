@@ -323,7 +323,7 @@ impl Streams {
     }
 
     fn transmit(&mut self, now: Time, from: LinkId, message: Message) {
-        match self.network.send(self.pass(now), EventId::OUTSIDE, from, message) {
+        match self.network.send(self.pass(now), EventId::EXTERNAL, from, message) {
             Sent::Arrives(at, message) => {
                 self.schedule(at, from.other(), QueuedEvent::Arrival(message));
             }

@@ -69,7 +69,7 @@ pub(super) struct LineagePeriod {
 type LineageId = (ReplicationId, u32);
 
 fn lineage_id(node: &Node) -> LineageId {
-    (node.replication.history.id, node.keys.flushes)
+    (node.replication.history.id, node.keys.flush_count)
 }
 
 /// All lineages, plus each node's lineage history.
@@ -172,13 +172,13 @@ impl DatasetLineages {
 
     /// Returns the lineage of the data that a node has just loaded from disk.
     pub(super) fn on_disk(&self, node: &Node) -> Option<LineageNo> {
-        self.by_id.get(&(node.keys.copied_in?, node.keys.flushes)).copied()
+        self.by_id.get(&(node.keys.snapshot_replid?, node.keys.flush_count)).copied()
     }
 
     /// Returns the lineage that a replica belonged to before its promotion.
     pub(super) fn former(&self, node: &Node) -> Option<LineageNo> {
         let (id, _) = node.replication.history.former?;
-        self.by_id.get(&(id, node.keys.flushes)).copied()
+        self.by_id.get(&(id, node.keys.flush_count)).copied()
     }
 }
 

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::network::NodeNo;
 use crate::world::Fault;
 use crate::world::schedule::{NetworkBaseline, NodePath, PathFault, Schedule, ZeroIntervalError};
-use sim_store::rng::SmallStream;
+use sim_store::rng::SmallRngStream;
 use sim_store::time::{Span, Time};
 
 /// The parameters of a random partition pattern.
@@ -32,7 +32,7 @@ impl RandomPartitions {
     pub fn schedule(
         self,
         baseline: &NetworkBaseline,
-        rng: impl Fn(NodeNo) -> SmallStream,
+        rng: impl Fn(NodeNo) -> SmallRngStream,
     ) -> Result<Schedule, ZeroIntervalError> {
         self.generate(baseline, rng).map(Iterator::collect)
     }
@@ -44,7 +44,7 @@ impl RandomPartitions {
     pub fn generate(
         self,
         baseline: &NetworkBaseline,
-        rng: impl Fn(NodeNo) -> SmallStream,
+        rng: impl Fn(NodeNo) -> SmallRngStream,
     ) -> Result<RandomCuts, ZeroIntervalError> {
         if self.every == Span::ZERO {
             return Err(ZeroIntervalError);
@@ -70,7 +70,7 @@ impl RandomPartitions {
 
     /// Samples the delay until a node starts its next partition. The delay is scaled so that the
     /// mean interval between partitions across the whole cluster is `every`.
-    fn sample_delay(self, nodes: u32, rng: &mut SmallStream) -> Span {
+    fn sample_delay(self, nodes: u32, rng: &mut SmallRngStream) -> Span {
         let mean = self.every.0.saturating_mul(u64::from(nodes));
         rng.span(Span::ZERO, Span(mean.saturating_mul(2)))
     }
@@ -134,7 +134,7 @@ struct PartitionState {
 #[derive(Debug, Clone)]
 struct PartitionInitiator {
     next_partition: Time,
-    rng: SmallStream,
+    rng: SmallRngStream,
 }
 
 impl PartitionState {
@@ -176,7 +176,7 @@ impl PartitionState {
         &mut self,
         now: Time,
         initiator: NodeNo,
-        rng: &mut SmallStream,
+        rng: &mut SmallRngStream,
         newly_cut: &mut Vec<NodePath>,
     ) {
         let Some(side) = self.choose_side(initiator, rng) else { return };
@@ -203,7 +203,7 @@ impl PartitionState {
 
     /// Returns a random proper subset of the peers that `initiator` does not block, followed by the
     /// initiator itself. Returns `None` if it starts no partition this time.
-    fn choose_side(&self, initiator: NodeNo, rng: &mut SmallStream) -> Option<Vec<NodeNo>> {
+    fn choose_side(&self, initiator: NodeNo, rng: &mut SmallRngStream) -> Option<Vec<NodeNo>> {
         let mut side: Vec<NodeNo> = (0..self.count)
             .map(NodeNo)
             .filter(|&peer| peer != initiator && !self.blocked.contains_key(&(initiator, peer)))
@@ -246,7 +246,7 @@ impl PartitionState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::rng::{Purpose, Seed};
+    use sim_store::rng::{RngPurpose, Seed};
 
     #[test]
     fn all_cuts_are_restored_at_the_end() {
@@ -254,7 +254,7 @@ mod tests {
         let until = Time::ZERO + Span::secs(600);
         let lasts = (Span::ZERO, Span::secs(20));
         let partitions = RandomPartitions { every: Span::secs(20), lasts, until };
-        let rng = |node: NodeNo| Seed(1).small_stream(Purpose::Schedule, node.0.into(), 0);
+        let rng = |node: NodeNo| Seed(1).small_stream(RngPurpose::Schedule, node.0.into(), 0);
         let schedule = partitions.schedule(&baseline, rng).unwrap();
         let mut cut = BTreeSet::new();
         for (at, fault) in schedule.iter() {

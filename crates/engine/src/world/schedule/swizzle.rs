@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::network::NodeNo;
 use crate::world::Fault;
 use crate::world::schedule::{NetworkBaseline, NodePath, Schedule};
-use sim_store::rng::SmallStream;
+use sim_store::rng::SmallRngStream;
 use sim_store::time::Span;
 
 /// Isolates the nodes one by one in a random order, and then reconnects them in a different random
@@ -17,7 +17,7 @@ pub fn swizzle(
     baseline: &NetworkBaseline,
     nodes: &[NodeNo],
     every: Span,
-    rng: &mut SmallStream,
+    rng: &mut SmallRngStream,
 ) -> Schedule {
     let open_paths = baseline.around(nodes);
     let mut schedule = Schedule::new();
@@ -54,7 +54,7 @@ fn paths_to_connected_peers(
         .collect()
 }
 
-fn shuffled(nodes: &[NodeNo], rng: &mut SmallStream) -> Vec<NodeNo> {
+fn shuffled(nodes: &[NodeNo], rng: &mut SmallRngStream) -> Vec<NodeNo> {
     let mut order = nodes.to_vec();
     for left in (1..order.len()).rev() {
         order.swap(left, rng.below(left as u32 + 1) as usize);
@@ -68,13 +68,13 @@ mod tests {
 
     use super::*;
     use crate::world::Fault;
-    use sim_store::rng::{Purpose, Seed};
+    use sim_store::rng::{RngPurpose, Seed};
     use sim_store::time::Time;
 
     #[test]
     fn every_cut_is_restored_once() {
         let baseline = NetworkBaseline { begin: Time(0), nodes: 5, cut: BTreeSet::new() };
-        let mut rng = Seed(1).small_stream(Purpose::Schedule, 0, 0);
+        let mut rng = Seed(1).small_stream(RngPurpose::Schedule, 0, 0);
         let schedule = swizzle(&baseline, &[NodeNo(0), NodeNo(1), NodeNo(2)], Span(10), &mut rng);
         let (mut cut, mut mended) = (Vec::new(), Vec::new());
         for (_, fault) in schedule {

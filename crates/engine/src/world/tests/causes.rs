@@ -123,7 +123,7 @@ fn reply_is_cause_of_next_client_action() {
     harness.run(Span::secs(1));
     assert_eq!(
         harness.world.reason(),
-        EventId::OUTSIDE,
+        EventId::EXTERNAL,
         "the reason should reset when time advances"
     );
     harness.world.react_to(reply_event);

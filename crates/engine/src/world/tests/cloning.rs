@@ -6,7 +6,7 @@ use crate::network::NodeNo;
 use crate::world::{Setup, World};
 use sim_node::config::Config;
 use sim_store::resp::args;
-use sim_store::rng::{Purpose, Seed};
+use sim_store::rng::{RngPurpose, Seed};
 use sim_store::time::{Millis, Span};
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -22,7 +22,7 @@ fn cluster(seed: u64) -> World {
 /// Applies a random fault and sends a write. Both depend only on the seed and the round, so
 /// identical worlds stay identical.
 fn disturb(world: &mut World, seed: u64, round: u64) {
-    let mut rng = Seed(seed).stream(Purpose::Script, round, 0);
+    let mut rng = Seed(seed).stream(RngPurpose::Script, round, 0);
     let node = NodeNo(rng.below(6));
     // Faults that are not applicable are ignored.
     let _ = match rng.below(7) {

@@ -10,7 +10,7 @@ use sim_node::config::Config;
 use sim_node::wire::flags::Flags;
 use sim_store::id::NodeIx;
 use sim_store::resp::args;
-use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 use sim_store::slot::owners::Owners;
 use sim_store::time::{Millis, Span};
 
@@ -32,7 +32,7 @@ fn cluster(seed: u64) -> World {
 }
 
 /// Applies a random fault or sends a random `CLUSTER` command.
-fn disturb(world: &mut World, rng: &mut SmallStream) {
+fn disturb(world: &mut World, rng: &mut SmallRngStream) {
     let (node, other) = (NodeNo(rng.below(NODES)), NodeNo(rng.below(NODES)));
     // Faults that are not applicable are ignored.
     let _ = match rng.below(24) {
@@ -55,7 +55,7 @@ fn disturb(world: &mut World, rng: &mut SmallStream) {
     };
 }
 
-fn send_random_command(world: &mut World, rng: &mut SmallStream, node: NodeNo, other: NodeNo) {
+fn send_random_command(world: &mut World, rng: &mut SmallRngStream, node: NodeNo, other: NodeNo) {
     let bus = world.node(other).and_then(|other| other.cluster());
     let name = bus.map(|bus| world.ids().id(bus.table.node(bus.myself)).to_string());
     let (name, slot) = (name.unwrap_or_default(), rng.below(16_384));
@@ -138,7 +138,7 @@ fn compare_view_with_nodes(seeds: u64, faults: u32) {
     for seed in 0..seeds {
         let mut world = cluster(seed);
         let view = watch(&mut world);
-        let mut rng = Seed(seed).small_stream(Purpose::Schedule, 0, 0);
+        let mut rng = Seed(seed).small_stream(RngPurpose::Schedule, 0, 0);
         let (mut compared, mut events) = (0, 0);
         for _ in 0..faults {
             let until = world.now() + rng.span(Span::ZERO, Span::secs(3));

@@ -22,7 +22,7 @@ use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::{ClusterTable, Directive, NetworkTable, NodeTable, ScenarioFile};
 use sim_scenario::located::Located;
 use sim_scenario::step::Step;
-use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 use sim_store::rules::Version;
 use sim_store::time::Span;
 
@@ -76,7 +76,7 @@ pub enum Breadth {
 /// Generates the scenario for `seed`, with the commands and settings that `version` supports.
 pub(crate) fn case(seed: Seed, version: &'static str, breadth: Breadth) -> ScenarioFile {
     // The fuzzer uses the subjects below 10.
-    let mut rng = seed.small_stream(Purpose::Plan, 10, breadth as u64);
+    let mut rng = seed.small_stream(RngPurpose::TestCase, 10, breadth as u64);
     let mut file = match rng.below(if breadth == Breadth::Wide { 12 } else { 4 }) {
         0 => from_fuzzer(seed, version, breadth, rng),
         _ => sequential(version, breadth, rng),
@@ -134,11 +134,11 @@ fn with_steps(file: ScenarioFile, steps: Vec<String>) -> ScenarioFile {
     ScenarioFile { script: Located::new(steps.into_iter().collect()), ..file }
 }
 
-fn one_of<T: Copy>(rng: &mut SmallStream, values: &[T]) -> T {
+fn one_of<T: Copy>(rng: &mut SmallRngStream, values: &[T]) -> T {
     values[pick(rng, values.len())]
 }
 
-fn sequential(version: &'static str, breadth: Breadth, mut rng: SmallStream) -> ScenarioFile {
+fn sequential(version: &'static str, breadth: Breadth, mut rng: SmallRngStream) -> ScenarioFile {
     let is_wide = breadth == Breadth::Wide;
     let is_large = is_wide && rng.below(12) == 0;
     let (masters, replicas) =
@@ -176,7 +176,7 @@ fn from_fuzzer(
     seed: Seed,
     version: &'static str,
     breadth: Breadth,
-    mut rng: SmallStream,
+    mut rng: SmallRngStream,
 ) -> ScenarioFile {
     let mut profile = Profile::default();
     profile.node_timeouts = vec![Span::secs(1), Span::secs(2)];

@@ -10,7 +10,7 @@ use crate::model_check::generate::actions::Action;
 use crate::model_check::generate::one_of;
 use crate::model_check::generate::slots::Migration;
 use crate::model_check::probes::cli;
-use sim_store::rng::SmallStream;
+use sim_store::rng::SmallRngStream;
 use sim_store::rules::{Since, Version};
 use sim_store::shared_sort::SharedSort;
 use sim_store::slot::{Slot, split_evenly};
@@ -41,7 +41,7 @@ impl UsedSlot {
 }
 
 pub(super) struct Script {
-    pub(super) rng: SmallStream,
+    pub(super) rng: SmallRngStream,
     pub(super) version: &'static str,
     pub(super) timeout: Span,
     pub(super) steps: Vec<String>,
@@ -66,7 +66,7 @@ impl Script {
         replicas: u32,
         timeout: Span,
         version: &'static str,
-        rng: SmallStream,
+        rng: SmallRngStream,
     ) -> Script {
         // The masters have the first ports, followed by one replica of each master per round.
         let mut shards = Vec::new();

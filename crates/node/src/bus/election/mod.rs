@@ -34,7 +34,7 @@ use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Body, Epoch, MessageType};
 use sim_store::id::NodeIx;
-use sim_store::rng::Stream;
+use sim_store::rng::RngStream;
 use sim_store::time::Millis;
 
 /// How a replica came to replace its master.
@@ -72,7 +72,7 @@ pub struct Election {
     /// The Unix time, in seconds, at which the reason was last logged.
     pub obstacle_logged: i64,
     /// The random stream for the election delay's jitter.
-    pub draws: Stream,
+    pub draws: RngStream,
 }
 
 /// The reason why a replica cannot fail over, matching `CLUSTER_CANT_FAILOVER_*` (§8.3b).
@@ -91,7 +91,7 @@ pub enum CantFailoverReason {
 impl Election {
     /// Creates the initial state, with no election scheduled (§2.6).
     #[must_use]
-    pub fn new(rng: Stream) -> Election {
+    pub fn new(rng: RngStream) -> Election {
         Election {
             time: Millis::NEVER,
             delay: Millis(0),

@@ -72,7 +72,7 @@ fn check_election_delays(seeds: u64) {
     for seed in 0..seeds {
         let mut lab = converged(3, 1_000);
         lab.node(3).bus.election.draws =
-            sim_store::rng::Seed(seed).stream(sim_store::rng::Purpose::Election, 3, 0);
+            sim_store::rng::Seed(seed).stream(sim_store::rng::RngPurpose::Election, 3, 0);
         lab.kill(0);
         lab.run(5_000);
         let time = |start: &str| {

@@ -377,7 +377,7 @@ fn clearing_fail_does_not_restore_pfail_2_2_4() {
 fn recently_isolated_node_gossips_no_pfail() {
     for (version, reports) in [
         (Version::default(), true),
-        (Version::default().with(Rule::MinoritiesDecideNothing), false),
+        (Version::default().with(Rule::NoFailReportsAfterRejoin), false),
     ] {
         let mut lab = Lab::formed(3, 0, 1_000);
         lab.run(4_000);

@@ -88,7 +88,7 @@ fn there_are_three_draws_for_each_wanted_entry_4_4() {
     let me = lab.node(0).bus.myself;
     let misses = (0..4_000).filter(|_| chosen(&mut lab, 0).is_empty()).count();
     let table = &lab.node(0).bus.table;
-    let mut stream = sim_store::rng::Seed(1).stream(sim_store::rng::Purpose::Gossip, 9, 9);
+    let mut stream = sim_store::rng::Seed(1).stream(sim_store::rng::RngPurpose::Gossip, 9, 9);
     let mut lottery = table.sampler(&mut stream);
     let draws = 40_000_u64;
     let self_hits = (0..draws).filter(|_| lottery.draw() == me).count() as u64;

@@ -45,14 +45,14 @@ pub(crate) fn note_stall(bus: &mut Bus, now: Millis) {
 /// peer's own packets still arrive.
 #[inline]
 pub(crate) fn gives_up_on_ping(bus: &Bus, ping_age: Millis, node_timeout: Millis) -> bool {
-    bus.rules.version.has(Rule::LostPingsAreGivenUp) && ping_age > node_timeout
+    bus.rules.version.has(Rule::ReconnectOnPingTimeout) && ping_age > node_timeout
 }
 
 /// Returns true if this node must not mark peers as FAIL, because it is new to the cluster or was
 /// recently isolated.
 pub(crate) fn distrusts_own_view(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
     let is_newcomer =
-        bus.rules.version.has(Rule::NewcomersDecideNothing) && bus.has_incomplete_view();
+        bus.rules.version.has(Rule::NoFailBeforeSlotCoverage) && bus.has_incomplete_view();
     is_newcomer || was_recently_isolated(bus, ctx)
 }
 
@@ -68,7 +68,7 @@ pub(crate) fn withhold_doubtful_reports(bus: &Bus, ctx: &BusCtx<'_>, section: &m
 /// have flagged healthy peers as PFAIL.
 #[inline]
 fn was_recently_isolated(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
-    if !bus.rules.version.has(Rule::MinoritiesDecideNothing) {
+    if !bus.rules.version.has(Rule::NoFailReportsAfterRejoin) {
         return false;
     }
     let last_isolated = bus.among_minority.max(bus.proposed.stalled);
@@ -80,7 +80,7 @@ fn was_recently_isolated(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
 /// can collect failure reports.
 #[inline]
 pub(crate) fn gossip_failed_owners(bus: &Bus, section: &mut GossipSection) {
-    if bus.rules.version.has(Rule::FailedOwnersAreGossiped) {
+    if bus.rules.version.has(Rule::AlwaysGossipFailedMasters) {
         append_failed_owners(&bus.table, section);
     }
 }
@@ -97,14 +97,14 @@ fn append_failed_owners(table: &Table, section: &mut GossipSection) {
 /// Stops announcing that this node's master has failed, if `recovered` is that master. Valkey 9.1.2
 /// clears the flag on the master's entry by mistake, so its own stays set.
 pub(crate) fn clear_master_failed_flag(bus: &mut Bus, recovered: PeerIx) {
-    if bus.rules.version.has(Rule::FailureMarksEnd) && bus.my_master() == Some(recovered) {
+    if bus.rules.version.has(Rule::ClearMasterFailFlag) && bus.my_master() == Some(recovered) {
         bus.siblings.my_master_failed = false;
     }
 }
 
 /// Forgets which replicas saw the old master fail, after this node's role or master has changed.
 pub(crate) fn reset_master_failed_flags(bus: &mut Bus) {
-    if bus.rules.version.has(Rule::FailureMarksEnd) {
+    if bus.rules.version.has(Rule::ClearMasterFailFlag) {
         bus.siblings = Siblings::default();
     }
 }
@@ -114,7 +114,7 @@ pub(crate) fn reset_master_failed_flags(bus: &mut Bus) {
 /// Returns true if this replica must not be promoted because it has never synced with its master.
 pub(crate) fn awaits_first_sync(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
     let replication = ctx.replication();
-    bus.rules.version.has(Rule::EmptyReplicasWait)
+    bus.rules.version.has(Rule::NoFailoverBeforeSync)
         && !replication.is_connected
         && !replication.has_synced
 }
@@ -123,7 +123,7 @@ pub(crate) fn awaits_first_sync(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
 /// replica's offset may belong to a different replication history.
 pub(crate) fn awaits_replication_link(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
     let replication = ctx.replication();
-    bus.rules.version.has(Rule::PlannedFailoversNeedALink)
+    bus.rules.version.has(Rule::ManualFailoverRequiresLink)
         && replication.has_master
         && !replication.is_connected
 }
@@ -131,26 +131,26 @@ pub(crate) fn awaits_replication_link(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
 /// Raises `currentEpoch` far enough to skip any epochs that this node may have missed.
 pub(crate) fn skip_missed_epochs(bus: &mut Bus, ctx: &mut BusCtx<'_>) {
     let version = bus.rules.version;
-    if version.has(Rule::SuccessorsLeap) || version.has(Rule::ElectionsComeFirst) {
+    if version.has(Rule::SkipEpochsOnFailover) || version.has(Rule::NoEpochBumpDuringElection) {
         bus.set_current_epoch(ctx, Epoch(bus.max_epoch().0 + SKIPPED_EPOCHS));
     }
 }
 
 /// Uses up a candidate's own vote, so that after winning it cannot vote for a rival in that epoch.
 pub(crate) fn spend_own_vote(bus: &mut Bus) {
-    if bus.rules.version.has(Rule::CandidatesHaveVoted) {
+    if bus.rules.version.has(Rule::CandidateSetsLastVoteEpoch) {
         bus.last_vote_epoch = bus.current_epoch;
     }
 }
 
 /// Returns true if votes are ignored because this node has not requested any.
 pub(crate) fn ignores_unrequested_vote(bus: &Bus) -> bool {
-    bus.rules.version.has(Rule::VotesNeedARequest) && !bus.election.asked
+    bus.rules.version.has(Rule::IgnoreUnrequestedVotes) && !bus.election.asked
 }
 
 /// Returns true if the election of a manual failover has waited long enough to be restarted.
 pub(crate) fn is_manual_election_overdue(bus: &Bus, now: Millis) -> bool {
-    bus.rules.version.has(Rule::OrderedElectionsAreRepeated)
+    bus.rules.version.has(Rule::RetryManualElection)
         && bus.manual_failover.in_progress()
         && now - bus.election.request_time >= REQUEST_RETRY_INTERVAL
 }
@@ -165,12 +165,12 @@ pub(crate) fn restart_manual_election(bus: &mut Bus, ctx: &mut BusCtx<'_>, maste
 
 /// Returns true if a recent vote does not block `request`, so that a restarted election can win.
 pub(crate) fn waives_vote_spacing(bus: &Bus, request: &Packet) -> bool {
-    bus.rules.version.has(Rule::OrderedElectionsAreRepeated) && request.force_ack
+    bus.rules.version.has(Rule::RetryManualElection) && request.force_ack
 }
 
 /// Periodically resends the vote request to the nodes that have not voted.
 pub(crate) fn resend_vote_request(bus: &mut Bus, ctx: &mut BusCtx<'_>) {
-    if !bus.rules.version.has(Rule::RequestsAreRepeated) {
+    if !bus.rules.version.has(Rule::ResendVoteRequests) {
         return;
     }
 
@@ -197,7 +197,7 @@ pub(crate) fn note_vote_request(bus: &mut Bus, ctx: &BusCtx<'_>, candidate: Peer
 /// Returns true if one of this master's replicas has requested votes and the outcome is not known
 /// yet.
 pub(crate) fn awaits_replica_election(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
-    if !bus.rules.version.has(Rule::ElectionsComeFirst) || !bus.is_master() {
+    if !bus.rules.version.has(Rule::NoEpochBumpDuringElection) || !bus.is_master() {
         return false;
     }
     let Some((replica, requested_at)) = bus.proposed.replica_vote_request else { return false };
@@ -215,7 +215,7 @@ pub(crate) fn awaits_replica_election(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
 
 questions! {
     /// A packet is ignored if [`track_packet_order`] finds it to be stale.
-    drops_stale_packets = Rule::OldMessagesAreDropped;
+    drops_stale_packets = Rule::IgnoreStaleMessages;
 }
 
 /// Records the epochs and pong times in a packet, which never decrease at the sender. Returns true
@@ -251,22 +251,22 @@ pub(crate) fn track_packet_order(bus: &mut Bus, sender: PeerIx, packet: &Packet)
 /// Returns true if a heartbeat is ignored because a peer's address led it back to this node.
 #[inline]
 pub(crate) fn ignores_own_heartbeat(bus: &Bus, sender: PeerIx) -> bool {
-    sender == bus.myself && bus.rules.version.has(Rule::OwnMessagesAreDropped)
+    sender == bus.myself && bus.rules.version.has(Rule::IgnoreOwnMessages)
 }
 
 // Slot claims and roles (§5.6, §5.8).
 
 questions! {
     /// A master that becomes a replica in another shard keeps its slots until they are claimed.
-    keeps_slots_on_shard_change = Rule::LeftSlotsWait;
+    keeps_slots_on_shard_change = Rule::KeepSlotsOnShardChange;
     /// `CLUSTER SETSLOT NODE` fsyncs `nodes.conf`.
-    fsyncs_slot_assignment = Rule::MovedSlotsAreSynced;
+    fsyncs_slot_assignment = Rule::FsyncOnSetslot;
 }
 
 /// Removes the slots that this node is migrating away from the claim in an outgoing header.
 #[inline]
 pub(crate) fn omit_migrating_slots(bus: &Bus, packet: &mut Packet) {
-    if bus.slots.migrating.is_empty() || !bus.rules.version.has(Rule::OpenSlotsAreNotClaimed) {
+    if bus.slots.migrating.is_empty() || !bus.rules.version.has(Rule::NoClaimOnMigratingSlots) {
         return;
     }
     let claimed = Arc::make_mut(&mut packet.slots);
@@ -284,7 +284,7 @@ pub(crate) fn tied_failed_owner(
     slots: &SlotSet,
 ) -> Option<PeerIx> {
     let table = &bus.table;
-    if !bus.rules.version.has(Rule::DeadOwnersAreToldOf) || !table.flags(claimer).is_master() {
+    if !bus.rules.version.has(Rule::UpdateOnEpochTie) || !table.flags(claimer).is_master() {
         return None;
     }
 
@@ -295,7 +295,7 @@ pub(crate) fn tied_failed_owner(
 
 /// Returns true if an UPDATE about `owner` reveals that it has this master's config epoch.
 pub(crate) fn update_reveals_collision(bus: &Bus, owner: PeerIx, epoch: Epoch) -> bool {
-    bus.rules.version.has(Rule::DeadOwnersAreToldOf)
+    bus.rules.version.has(Rule::UpdateOnEpochTie)
         && bus.is_master()
         && owner != bus.myself
         && bus.table.peer(bus.myself).config_epoch == epoch
@@ -308,7 +308,7 @@ pub(crate) fn is_successor_replaced(
     demoted: PeerIx,
     announced: Epoch,
 ) -> bool {
-    if !bus.rules.version.has(Rule::ReplacedHeirsGetNothing) {
+    if !bus.rules.version.has(Rule::NoTransferToReplacedMaster) {
         return false;
     }
     let Some(master) = bus.table.peer(successor).replica_of() else { return false };
@@ -322,7 +322,7 @@ pub(crate) fn is_successor_replaced(
 /// Unassigns the slots of a demoted master that are missing from its header. They have moved to a
 /// master whose claim has not arrived yet, so the successor must not inherit them.
 pub(crate) fn unassign_unadvertised_slots(bus: &mut Bus, demoted: PeerIx, packet: &Packet) {
-    if !bus.rules.version.has(Rule::ClaimedSlotsAreHandedOver) {
+    if !bus.rules.version.has(Rule::TransferOnlyClaimedSlots) {
         return;
     }
     let moved = bus.table.peer(demoted).slots.without(&packet.slots);
@@ -333,22 +333,22 @@ pub(crate) fn unassign_unadvertised_slots(bus: &mut Bus, demoted: PeerIx, packet
 
 /// Returns true if this node claims no slots for the keys on its disk, because it knows no peers.
 pub(crate) fn claims_no_slots_alone(bus: &Bus) -> bool {
-    bus.rules.version.has(Rule::LoneNodesClaimNoSlots) && bus.table.len() == 1
+    bus.rules.version.has(Rule::NoSlotClaimsWithoutPeers) && bus.table.len() == 1
 }
 
 // Membership and replica migration (§2.9, §8.7).
 
 questions! {
     /// If the first candidate for a replica migration does not move, the next one does.
-    migrates_as_fallback = Rule::DeadReplicasDoNotMigrate;
+    migrates_as_fallback = Rule::ReplicaMigrationFallback;
     /// A replica migrates only while it is in contact with its master.
-    migration_requires_link = Rule::DisconnectedReplicasStay;
+    migration_requires_link = Rule::ReplicaMigrationRequiresLink;
 }
 
 /// Returns true if a gossiped FORGET is ignored because `peer` owns slots, or may be about to win
 /// an election in which this node has voted.
 pub(crate) fn refuses_to_forget(bus: &Bus, ctx: &BusCtx<'_>, peer: PeerIx) -> bool {
-    if !bus.rules.version.has(Rule::OwnersAreNotForgotten) {
+    if !bus.rules.version.has(Rule::RejectForgetOfSlotOwner) {
         return false;
     }
     if bus.owns_slots(peer) {

@@ -128,7 +128,7 @@ pub(super) fn check(
     log_denial(node, client, request, ctx);
 
     let error = describe(&denial, &user, spec, args, node.config.version.release());
-    Err(CommandError::coded(format_args!("NOPERM {error}")))
+    Err(CommandError::with_code(format_args!("NOPERM {error}")))
 }
 
 /// Returns a client's user and its name, or `None` if no permission checks are needed.
@@ -188,7 +188,7 @@ pub(super) fn check_in_exec(
         Forbidden::Key(_) => "touch the specified keys",
         Forbidden::Channel(_) => "access one of the channels used as arguments",
     };
-    Err(CommandError::coded(format_args!(
+    Err(CommandError::with_code(format_args!(
         "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC \
          call. This command is no longer allowed for the following reason: no permission to {action}"
     )))
@@ -297,7 +297,7 @@ pub(super) fn log_in(
 pub(super) fn auth(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let (user, password) = match call.args {
         [_, _] if call.node.clients.acl.lacks_default_password() => {
-            return Err(CommandError::fixed(super::NO_PASSWORD_CONFIGURED));
+            return Err(CommandError::from_static(super::NO_PASSWORD_CONFIGURED));
         }
         [_, password] => (DEFAULT, password),
         [_, user, password] => (user.as_slice(), password),

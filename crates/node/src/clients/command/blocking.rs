@@ -106,7 +106,7 @@ fn check_again(
 
     acl::check(node, client, spec, &args, ctx)?;
     redirect::check(node, client, flags, spec, &args, ctx)
-        .map_err(|redirect| CommandError::coded(redirect.text(node, ctx)))?;
+        .map_err(|redirect| CommandError::with_code(redirect.text(node, ctx)))?;
     if spec.flags.any(CommandFlags::READONLY) {
         tracking::note_reads(node, client, spec, &args);
     }

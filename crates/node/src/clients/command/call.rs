@@ -50,7 +50,7 @@ impl<'a> CommandCall<'a, '_> {
 
     /// Parses an integer argument.
     pub(crate) fn integer(&self, at: usize) -> Result<i64, CommandError> {
-        error::integer(self.arg(at))
+        error::parse_integer(self.arg(at))
     }
 
     /// Returns true if the command comes from the replication stream.
@@ -109,7 +109,7 @@ impl Node {
         key: Key<'_>,
         expired: bool,
     ) -> Option<&StoredValue> {
-        if self.config.keyspace_events.any(EventClass::KEY_MISS)
+        if self.config.keyspace_events.intersects(EventClass::KEY_MISS)
             && (expired || self.keys.get(key).is_none())
         {
             self.notify(ctx, EventClass::KEY_MISS, "keymiss", &key);
@@ -136,7 +136,7 @@ impl Node {
             self.expire_fields(ctx);
         }
 
-        if self.keys.expiring() == 0 {
+        if self.keys.expiring_count() == 0 {
             return false;
         }
         let key = key.into();

@@ -1,7 +1,7 @@
 //! The filters of CLIENT KILL and CLIENT LIST.
 
 use crate::clients::command::client_line::{ClientLine, PeerKind};
-use crate::clients::command::error::{integer, keyword, text};
+use crate::clients::command::error::{keyword, parse_integer, text};
 use crate::clients::command::{CommandCall, CommandError};
 use crate::effect::LinkId;
 use sim_store::rules::Since;
@@ -139,7 +139,7 @@ impl<'a> ClientFilter<'a> {
                 ClientCriterion::Ids(parse_ids(&values[..consumed])?)
             }
             // Older releases accept any integer, and zero means no filter.
-            "id" => match integer(value)? {
+            "id" => match parse_integer(value)? {
                 0 => return Ok(consumed),
                 id => ClientCriterion::Ids(vec![id as u64]),
             },
@@ -196,7 +196,7 @@ fn parse_ids(words: &[Vec<u8>]) -> Result<Vec<u64>, CommandError> {
     for word in words {
         match number::parse(word) {
             Some(id) if id > 0 => ids.push(id as u64),
-            _ => return Err(CommandError::fixed("ERR client-id should be greater than 0")),
+            _ => return Err(CommandError::from_static("ERR client-id should be greater than 0")),
         }
     }
     Ok(ids)

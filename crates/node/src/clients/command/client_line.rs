@@ -8,7 +8,7 @@ use crate::clients::command::{CommandError, DEFAULT_USER};
 use crate::effect::LinkId;
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
-use sim_store::text::written;
+use sim_store::text::format_with;
 
 const ACCEPTS_PRIMARY: Since = Since::valkey(8, 0);
 const SHOWS_CAPABILITIES: Since = Since::valkey(8, 1);
@@ -107,7 +107,7 @@ impl ClientLine<'_> {
         // A replication link has no client state, and is shown with the default values.
         let default_state = Client::default();
         let client = self.client.unwrap_or(&default_state);
-        written(|out| {
+        format_with(|out| {
             self.write_identity(out, client, now)?;
             self.write_state(out, client, release)?;
             Self::write_buffers(out, release);

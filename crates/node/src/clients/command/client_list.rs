@@ -4,7 +4,7 @@ use crate::Node;
 use crate::clients::client::Client;
 use crate::clients::command::client_filter::{ClientFilter, SHARES_FILTERS, SkipMe};
 pub(crate) use crate::clients::command::client_line::{ClientLine, PeerKind};
-use crate::clients::command::error::{CommandResult, integer, is_keyword};
+use crate::clients::command::error::{CommandResult, is_keyword, parse_integer};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult};
 use crate::effect::{Effect, LinkId};
 use sim_store::resp3::Reply;
@@ -97,7 +97,7 @@ pub(super) fn list(call: &CommandCall<'_, '_>) -> CommandResult {
         [keyword, ids @ ..] if is_keyword(keyword, "id") && !ids.is_empty() => {
             let ids: Vec<i64> = ids
                 .iter()
-                .map(|id| integer(id).map_err(|_| CommandError::err("Invalid client ID")))
+                .map(|id| parse_integer(id).map_err(|_| CommandError::err("Invalid client ID")))
                 .collect::<Result<_, _>>()?;
             Ok(describe_all(call, |line| ids.contains(&(line.registration.id as i64))))
         }

@@ -1,7 +1,7 @@
 //! Connection commands, such as PING, HELLO, CLIENT and ASKING.
 
 use crate::clients::client::{Block, Client, ReplyMode};
-use crate::clients::command::error::{CommandResult, integer, is_keyword, keyword, text};
+use crate::clients::command::error::{CommandResult, is_keyword, keyword, parse_integer, text};
 use crate::clients::command::{
     CommandCall, CommandError, CommandOutcome, ControlResult, acl, client_list, module, state,
     tracking, transaction, wait,
@@ -18,7 +18,7 @@ pub(super) fn ping(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let message = match call.args {
         [_] => None,
         [_, message] => Some(message),
-        _ => return Err(CommandError::arity("ping")),
+        _ => return Err(CommandError::wrong_arity("ping")),
     };
     let client = state(call.node, call.client, call.ctx);
     if client.is_subscribed() && !client.speaks_resp3 {
@@ -57,7 +57,7 @@ pub(super) fn hello(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
     let is_authenticated = state(call.node, call.client, call.ctx).user.is_some();
     if !is_authenticated && !call.node.clients.acl.is_open() {
-        return Err(CommandError::fixed(NOT_AUTHENTICATED_YET.get(call.release())));
+        return Err(CommandError::from_static(NOT_AUTHENTICATED_YET.get(call.release())));
     }
 
     if let Some(name) = options.name {
@@ -68,11 +68,11 @@ pub(super) fn hello(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 fn parse_protocol_version(argument: &[u8]) -> Result<i64, CommandError> {
-    match integer(argument) {
+    match parse_integer(argument) {
         Ok(version @ (2 | 3)) => Ok(version),
-        Ok(_) => Err(CommandError::fixed("NOPROTO unsupported protocol version")),
+        Ok(_) => Err(CommandError::from_static("NOPROTO unsupported protocol version")),
         Err(_) => {
-            Err(CommandError::fixed("ERR Protocol version is not an integer or out of range"))
+            Err(CommandError::from_static("ERR Protocol version is not an integer or out of range"))
         }
     }
 }
@@ -226,7 +226,7 @@ fn client_answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandRes
 
 fn check_name(name: &[u8]) -> Result<(), CommandError> {
     if !name.iter().all(u8::is_ascii_graphic) {
-        return Err(CommandError::fixed(
+        return Err(CommandError::from_static(
             "ERR Client names cannot contain spaces, newlines or special characters.",
         ));
     }
@@ -298,7 +298,7 @@ fn unblock(call: &mut CommandCall<'_, '_>) -> CommandResult {
         [reason] if is_keyword(reason, "timeout") => false,
         [reason] if is_keyword(reason, "error") => true,
         [_] => {
-            return Err(CommandError::fixed(
+            return Err(CommandError::from_static(
                 "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR",
             ));
         }

@@ -39,9 +39,9 @@ impl Node {
 
 /// Implements SELECT. Before Valkey 9.0, cluster mode only allows database 0 (§11.15).
 pub(super) fn select(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let number = error::database(call.arg(1))?;
+    let number = error::parse_database(call.arg(1))?;
     if number != 0 && call.node.config.forbids_select() {
-        return Err(CommandError::fixed("ERR SELECT is not allowed in cluster mode"));
+        return Err(CommandError::from_static("ERR SELECT is not allowed in cluster mode"));
     }
     let number = call.node.check_database(number)?;
     call.node.select_database(number);
@@ -57,9 +57,9 @@ pub(super) fn select(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// Implements `MOVE key database`.
 pub(super) fn move_key(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.node.config.forbids_select() {
-        return Err(CommandError::fixed("ERR MOVE is not allowed in cluster mode"));
+        return Err(CommandError::from_static("ERR MOVE is not allowed in cluster mode"));
     }
-    let target = call.node.check_database(error::database(call.arg(2))?)?;
+    let target = call.node.check_database(error::parse_database(call.arg(2))?)?;
     let source = call.node.keys.selected();
     if source == target {
         return Err(CommandError::SAME_OBJECT);
@@ -93,12 +93,12 @@ pub(super) fn move_key(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// Implements `SWAPDB database database`.
 pub(super) fn swapdb(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.node.in_cluster_mode() {
-        return Err(CommandError::fixed("ERR SWAPDB is not allowed in cluster mode"));
+        return Err(CommandError::from_static("ERR SWAPDB is not allowed in cluster mode"));
     }
-    let first =
-        error::database(call.arg(1)).map_err(|_| CommandError::err("invalid first DB index"))?;
-    let second =
-        error::database(call.arg(2)).map_err(|_| CommandError::err("invalid second DB index"))?;
+    let first = error::parse_database(call.arg(1))
+        .map_err(|_| CommandError::err("invalid first DB index"))?;
+    let second = error::parse_database(call.arg(2))
+        .map_err(|_| CommandError::err("invalid second DB index"))?;
     let first = call.node.check_database(first)?;
     let second = call.node.check_database(second)?;
 

@@ -9,7 +9,7 @@ use sim_store::keys::keyspace::{Key, Keyspace, StoredValue};
 use sim_store::keys::stream::StreamSettings;
 use sim_store::resp::Args;
 use sim_store::resp3::Reply;
-use sim_store::rng::Stream;
+use sim_store::rng::RngStream;
 use sim_store::slot::{Slot, SlotSet};
 
 impl CommandCall<'_, '_> {
@@ -123,11 +123,11 @@ impl DbHost for CommandCall<'_, '_> {
         CommandCall::check_buffer(self, bytes)
     }
 
-    fn note_work(&mut self, bytes: u64) {
+    fn charge_work(&mut self, bytes: u64) {
         self.ctx.out.memory.note_work(bytes);
     }
 
-    fn rng(&mut self) -> &mut Stream {
+    fn rng(&mut self) -> &mut RngStream {
         &mut self.node.server.draws
     }
 
@@ -152,7 +152,7 @@ impl DbHost for CommandCall<'_, '_> {
         self.node.clients.scripts.is_running
     }
 
-    fn speaks_resp3(&self) -> bool {
+    fn uses_resp3(&self) -> bool {
         self.node.clients.get(self.client).is_some_and(|client| client.speaks_resp3)
     }
 

@@ -123,7 +123,7 @@ fn answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
             Ok(Reply::ok())
         }
         ("sleep", 3) => {
-            let span = Span::micros(number::micros_of_seconds(call.arg(2)));
+            let span = Span::micros(number::parse_seconds_as_micros(call.arg(2)));
             call.ctx.out.view_notice(|| Notice::Asleep(span));
             call.ctx.out.effects.push(Effect::Sleep(span));
             Ok(Reply::ok())
@@ -133,7 +133,7 @@ fn answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
             call.node.log(call.ctx, Level::Warning, format_args!("DEBUG LOG: {message}"));
             Ok(Reply::ok())
         }
-        ("error", 3) => Ok(CommandError::coded(text(call.arg(2))).into()),
+        ("error", 3) => Ok(CommandError::with_code(text(call.arg(2))).into()),
         ("object", 3) => object(call),
         ("digest", 2) => Ok(Reply::Status(digest::of_keys(&call.node.keys).to_string())),
         ("digest-value", _) => {
@@ -176,7 +176,7 @@ fn reload(call: &mut CommandCall<'_, '_>) -> CommandResult {
                 return Err(CommandError::not_modelled(&format!("debug reload {option}")));
             }
             _ => {
-                return Err(CommandError::fixed(
+                return Err(CommandError::from_static(
                     "ERR DEBUG RELOAD only supports the MERGE, NOFLUSH and NOSAVE options.",
                 ));
             }
@@ -192,7 +192,7 @@ fn reload(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
     let is_loaded = node.load_file(ctx);
     if !is_loaded {
-        return Err(CommandError::fixed("ERR Error trying to load the RDB dump"));
+        return Err(CommandError::from_static("ERR Error trying to load the RDB dump"));
     }
     node.log(ctx, Level::Warning, format_args!("DB reloaded by DEBUG RELOAD"));
     Ok(Reply::ok())
@@ -217,7 +217,7 @@ fn object(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Status(format!(
         "Value at:0x7f0000000000 refcount:{} encoding:{} serializedlength:{} lru:0 \
          lru_seconds_idle:0",
-        key::references(entry),
+        key::refcount(entry),
         entry.encoding(),
         rdb::encode_value(&entry.value).len() - 1,
     )))
@@ -341,7 +341,7 @@ mod tests {
         let lines: Vec<(Level, &str)> =
             lab.lines.iter().map(|line| (line.level, line.text.as_str())).collect();
         let title = "=== REDIS BUG REPORT START: Cut & paste starting from here ===";
-        assert_eq!((lines[0].1, lab.lines[0].role), (title, Role::Nobody));
+        assert_eq!((lines[0].1, lab.lines[0].role), (title, Role::Raw));
         assert_eq!(lines[1], (Level::Warning, "Redis 6.2.3 crashed by signal: 11, si_code: 1"));
         assert_eq!(lines[2].1, "Accessing address: 0xffffffffffffffff");
         assert!(lines[3].1.starts_with("Crashed running the instruction at: 0x"));

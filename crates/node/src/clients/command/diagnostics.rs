@@ -39,7 +39,10 @@ fn statistics(call: &CommandCall<'_, '_>) -> Reply {
     for (index, keys) in call.node.keys.databases().filter(|(_, keys)| !keys.is_empty()) {
         let overheads = [
             ("overhead.hashtable.main", Reply::Int(keys.len() as i64 * OVERHEAD_PER_KEY)),
-            ("overhead.hashtable.expires", Reply::Int(keys.expiring() as i64 * OVERHEAD_PER_TTL)),
+            (
+                "overhead.hashtable.expires",
+                Reply::Int(keys.expiring_count() as i64 * OVERHEAD_PER_TTL),
+            ),
         ];
         databases.push((format!("db.{index}"), Reply::map(overheads)));
     }

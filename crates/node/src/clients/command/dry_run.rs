@@ -58,7 +58,7 @@ impl Node {
         let reason = self.clients.pause_reason();
         let lasts_until_deadline = match reason {
             PauseReason::Command => true,
-            PauseReason::Failover => !self.bus.rules.version.has(Rule::FailoverPauseEnds),
+            PauseReason::Failover => !self.bus.rules.version.has(Rule::UnpauseAfterFailover),
             PauseReason::Migration | PauseReason::Shutdown | PauseReason::Unknown => false,
         };
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::clients::command::error::{CommandResult, keyword, text};
 use crate::clients::command::{CommandCall, CommandError, script};
-use sim_store::keys::library::{Libraries, Library};
+use sim_store::keys::library::{FunctionLibrary, Libraries};
 use sim_store::keys::rdb;
 use sim_store::resp3::Reply;
 use sim_store::text::glob;
@@ -18,7 +18,7 @@ pub(super) fn function(call: &mut CommandCall<'_, '_>) -> CommandResult {
         ("flush", 2) => Ok(flush(call)),
         ("flush", 3) if call.is(2, "sync") || call.is(2, "async") => Ok(flush(call)),
         ("flush", 3) => {
-            Err(CommandError::fixed("ERR FUNCTION FLUSH only supports SYNC|ASYNC option"))
+            Err(CommandError::from_static("ERR FUNCTION FLUSH only supports SYNC|ASYNC option"))
         }
         ("delete", 3) => delete(call),
         ("kill", 2) => script::kill(call),
@@ -61,7 +61,7 @@ fn duplicate_function(function: &str) -> CommandError {
 fn delete(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let mut libraries = Libraries::clone(&call.node.keys.libraries);
     if libraries.0.remove(&*text(call.arg(2))).is_none() {
-        return Err(CommandError::fixed("ERR Library not found"));
+        return Err(CommandError::from_static("ERR Library not found"));
     }
     set(call, libraries);
     Ok(Reply::ok())
@@ -138,10 +138,10 @@ fn decode_libraries(
 ) -> Result<Vec<Vec<u8>>, CommandError> {
     let loader = call.node.config.rdb_loader();
     let decoded = call.decode(|limit| {
-        rdb::restore_libraries_within(payload, |version| loader.accepts(version), limit)
+        rdb::restore_libraries_with_limit(payload, |version| loader.accepts(version), limit)
     })?;
     decoded.map_err(|error| {
-        CommandError::fixed(match error {
+        CommandError::from_static(match error {
             rdb::RestoreError::Footer => "ERR DUMP payload version or checksum are wrong",
             rdb::RestoreError::Value => "ERR given type is not a function",
         })
@@ -175,7 +175,7 @@ fn list(call: &CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Array(libraries))
 }
 
-fn describe(name: &str, library: &Library, with_code: bool) -> Reply {
+fn describe(name: &str, library: &FunctionLibrary, with_code: bool) -> Reply {
     let functions = library.functions.iter().map(|function| {
         let description = function.description.as_ref().map_or(Reply::Nil, Reply::bulk);
         let flags = function.flags.iter().map(|flag| Reply::Status((*flag).to_owned()));
@@ -201,7 +201,7 @@ fn describe(name: &str, library: &Library, with_code: bool) -> Reply {
 fn stats(libraries: &Libraries, running: Reply) -> Reply {
     let counts = Reply::map([
         ("libraries_count", Reply::Int(libraries.0.len() as i64)),
-        ("functions_count", Reply::Int(libraries.functions() as i64)),
+        ("functions_count", Reply::Int(libraries.function_count() as i64)),
     ]);
     let engines = Reply::map([("LUA", counts)]);
     Reply::map([("running_script", running), ("engines", engines)])
@@ -233,13 +233,13 @@ mod tests {
         assert_eq!(lab.ask(0, "FCALL put 1 {b} 5"), Reply::ok());
         lab.ask(3, "READONLY");
         assert_eq!(lab.ask(3, "GET {b}"), Reply::bulk("5"), "the function's writes are replicated");
-        assert_eq!(lab.node(3).keys.libraries.functions(), 1);
+        assert_eq!(lab.node(3).keys.libraries.function_count(), 1);
         let refused = lab.ask(3, "FUNCTION FLUSH");
         assert!(refused.error().is_some_and(|error| error.starts_with("READONLY")), "{refused:?}");
         lab.ask(0, "FLUSHALL");
-        assert_eq!(lab.node(3).keys.libraries.functions(), 1, "FLUSHALL keeps functions");
+        assert_eq!(lab.node(3).keys.libraries.function_count(), 1, "FLUSHALL keeps functions");
         lab.ask(0, "FUNCTION DELETE mylib");
-        assert_eq!(lab.node(3).keys.libraries.functions(), 0);
+        assert_eq!(lab.node(3).keys.libraries.function_count(), 0);
         let offsets = [0, 3].map(|node| lab.node(node).replication.history.offset);
         assert_eq!(offsets[0], offsets[1]);
     }
@@ -249,6 +249,6 @@ mod tests {
         let mut lab = cluster();
         assert_eq!(lab.ask(0, "SAVE"), Reply::ok());
         let saved = lab.node(0).server.storage.file.as_ref().unwrap();
-        assert_eq!(saved.keys.loaded().libraries.functions(), 1);
+        assert_eq!(saved.keys.after_load().libraries.function_count(), 1);
     }
 }

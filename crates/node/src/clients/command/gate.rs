@@ -81,9 +81,9 @@ impl GateRefusal {
         let release = node.config.version.release();
         Some(match self {
             // The constant starts with the `-` of a RESP error.
-            GateRefusal::OutOfMemory => CommandError::fixed(&maxmemory::OUT_OF_MEMORY[1..]),
+            GateRefusal::OutOfMemory => CommandError::from_static(&maxmemory::OUT_OF_MEMORY[1..]),
             GateRefusal::NoReplicas => CommandError::NO_REPLICAS,
-            GateRefusal::ReadOnly => CommandError::fixed(READONLY),
+            GateRefusal::ReadOnly => CommandError::from_static(READONLY),
             GateRefusal::Subscribed => {
                 let kinds = SUBSCRIBE_PREFIXES.get(release);
                 CommandError::err(format_args!(
@@ -93,7 +93,7 @@ impl GateRefusal {
                 ))
             }
             GateRefusal::MasterDown => super::MASTER_DOWN,
-            GateRefusal::Loading => CommandError::fixed(LOADING.get(release)),
+            GateRefusal::Loading => CommandError::from_static(LOADING.get(release)),
             GateRefusal::BusyScript(error) => error,
             GateRefusal::Paused => return None,
         })

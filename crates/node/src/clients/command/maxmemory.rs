@@ -104,7 +104,7 @@ fn current_size(keys: &Keyspace, (database, name): &(u32, Vec<u8>)) -> Option<u6
 impl Node {
     /// Returns the estimated size of all keys, in bytes. This takes linear time.
     pub(crate) fn dataset_memory(&self) -> u64 {
-        let entries = self.keys.databases().flat_map(|(_, keys)| keys.unordered());
+        let entries = self.keys.databases().flat_map(|(_, keys)| keys.iter_unordered());
         entries.map(|(key, entry)| allocated_bytes(key, entry)).sum()
     }
 

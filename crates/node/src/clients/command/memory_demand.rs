@@ -12,7 +12,7 @@ use sim_store::keys::value::Value;
 
 impl From<MemoryExceeded> for CommandError {
     fn from(cause: MemoryExceeded) -> CommandError {
-        CommandError::coded(cause.reply_text())
+        CommandError::with_code(cause.reply_text())
     }
 }
 

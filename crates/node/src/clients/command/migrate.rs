@@ -1,7 +1,7 @@
 //! DUMP, RESTORE and MIGRATE (§11.16).
 
 use crate::Node;
-use crate::clients::command::error::{CommandResult, integer, text};
+use crate::clients::command::error::{CommandResult, parse_integer, text};
 use crate::clients::command::outcome::{AskingFlag, CommandOutcome, conclude};
 use crate::clients::command::transaction::{self, Execution};
 use crate::clients::command::{CommandCall, CommandError, ControlResult, known, wait};
@@ -27,7 +27,10 @@ const REPLACE_EXPIRES_OLD_KEY: Since = Since::redis_only(8, 2);
 pub(super) fn dump(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let key = call.arg(1);
     let format = call.node.config.rdb_format();
-    Ok(call.db().read(key).map_or(Reply::Nil, |value| Reply::Bulk(rdb::dump_in(value, format))))
+    Ok(call
+        .db()
+        .read(key)
+        .map_or(Reply::Nil, |value| Reply::Bulk(rdb::dump_with_format(value, format))))
 }
 
 #[derive(Debug, Default)]
@@ -48,14 +51,14 @@ fn restore_options(words: &[Vec<u8>]) -> Result<RestoreOptions, CommandError> {
             "replace" => options.replace = true,
             "absttl" => options.absolute = true,
             "idletime" if frequency.is_none() => {
-                let value = integer(words.next().ok_or(CommandError::SYNTAX)?)?;
+                let value = parse_integer(words.next().ok_or(CommandError::SYNTAX)?)?;
                 if value < 0 {
                     return Err(CommandError::err("Invalid IDLETIME value, must be >= 0"));
                 }
                 idle = Some(value);
             }
             "freq" if idle.is_none() => {
-                let value = integer(words.next().ok_or(CommandError::SYNTAX)?)?;
+                let value = parse_integer(words.next().ok_or(CommandError::SYNTAX)?)?;
                 if !(0..=255).contains(&value) {
                     return Err(CommandError::err("Invalid FREQ value, must be >= 0 and <= 255"));
                 }
@@ -73,11 +76,11 @@ pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let key = call.arg(1);
     let options = restore_options(&call.args[4..])?;
     if !options.replace && call.db().exists(key) {
-        return Err(CommandError::fixed("BUSYKEY Target key name already exists."));
+        return Err(CommandError::from_static("BUSYKEY Target key name already exists."));
     }
     let ttl = call.integer(2)?;
     if ttl < 0 {
-        return Err(CommandError::fixed("ERR Invalid TTL value, must be >= 0"));
+        return Err(CommandError::from_static("ERR Invalid TTL value, must be >= 0"));
     }
     let value = decode_value(call, call.arg(3))?;
 
@@ -88,14 +91,14 @@ pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let base = if options.absolute { Millis(0) } else { call.now() };
     // Real servers do not check for overflow, so a huge TTL gives a deadline in the past.
     let deadline = (ttl != 0).then(|| Millis(base.0.wrapping_add(ttl)));
-    if deadline.is_some_and(|deadline| call.db().has_passed(deadline)) {
+    if deadline.is_some_and(|deadline| call.db().is_already_expired(deadline)) {
         call.db().delete(key);
         call.db().propagate_instead([b"DEL", key]);
         return Ok(Reply::ok());
     }
 
     call.reserve(value.footprint())?;
-    let entry = StoredValue { value, expires: deadline, raw: false };
+    let entry = StoredValue { value, expires_at: deadline, is_raw: false };
     call.db().recreate(key.into(), entry, &[("restore", key)]);
 
     // Propagate a relative TTL as a deadline, so that replication lag does not extend it.
@@ -114,12 +117,12 @@ pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// Decodes a DUMP payload.
 fn decode_value(call: &mut CommandCall<'_, '_>, payload: &[u8]) -> Result<Value, CommandError> {
     let loader = call.node.config.rdb_loader();
-    let decoded = call.decode(|limit| rdb::restore_within(payload, loader, limit))?;
+    let decoded = call.decode(|limit| rdb::restore_with_limit(payload, loader, limit))?;
     decoded.map_err(|error| match error {
         RestoreError::Footer => {
-            CommandError::fixed("ERR DUMP payload version or checksum are wrong")
+            CommandError::from_static("ERR DUMP payload version or checksum are wrong")
         }
-        RestoreError::Value => CommandError::fixed("ERR Bad data format"),
+        RestoreError::Value => CommandError::from_static("ERR Bad data format"),
     })
 }
 
@@ -191,7 +194,7 @@ fn parse_migrate_args<'a>(call: &CommandCall<'a, '_>) -> Result<MigrateArgs<'a>,
                 auth = Some(args([b"AUTH".as_slice(), user, password]));
             }
             "keys" if !call.arg(3).is_empty() => {
-                return Err(CommandError::fixed(
+                return Err(CommandError::from_static(
                     "ERR When using MIGRATE KEYS option, the key argument must be set to the empty \
                      string",
                 ));
@@ -254,8 +257,8 @@ pub(super) fn migrate(call: &mut CommandCall<'_, '_>) -> ControlResult {
 /// Builds the RESTORE command for one key.
 fn restore_command(call: &CommandCall<'_, '_>, key: &[u8], replace: bool) -> Option<Args> {
     let entry = call.node.keys.get(key)?;
-    let ttl = entry.expires.map_or(0, |deadline| (deadline - call.now()).0.max(1));
-    let dump = rdb::dump_in(&entry.value, call.node.config.rdb_format());
+    let ttl = entry.expires_at.map_or(0, |deadline| (deadline - call.now()).0.max(1));
+    let dump = rdb::dump_with_format(&entry.value, call.node.config.rdb_format());
     let restore: &[u8] = if call.node.in_cluster_mode() { b"RESTORE-ASKING" } else { b"RESTORE" };
     let mut words = args([restore, key, ttl.to_string().as_bytes(), &dump]);
     if replace {
@@ -265,7 +268,7 @@ fn restore_command(call: &CommandCall<'_, '_>, key: &[u8], replace: bool) -> Opt
 }
 
 fn connect_error() -> CommandError {
-    CommandError::fixed("IOERR error or timeout connecting to the client")
+    CommandError::from_static("IOERR error or timeout connecting to the client")
 }
 
 /// Resumes a pending MIGRATE once the call to the target has completed (§11.16).
@@ -311,7 +314,7 @@ pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
 /// Converts a `CallError` to the error that MIGRATE returns. Redis uses a non-blocking connect, so
 /// it reports a refused connection as a write error.
 fn failure(error: CallError, release: Release) -> CommandError {
-    CommandError::fixed(match error {
+    CommandError::from_static(match error {
         CallError::Connect if REPORTS_CONNECT_TIMEOUT.is_in(release) => return connect_error(),
         CallError::Refused | CallError::Connect => {
             "IOERR error or timeout writing to target instance"

@@ -105,7 +105,7 @@ pub(crate) const LOADING: ByRelease<&str> = ByRelease(
 );
 
 const READONLY: &str = "READONLY You can't write against a read only replica.";
-const MASTER_DOWN: CommandError = CommandError::fixed(
+const MASTER_DOWN: CommandError = CommandError::from_static(
     "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
 );
 
@@ -292,7 +292,7 @@ fn check(
         match redirect::check(node, client, flags, spec, args, ctx) {
             Ok(key_slot) => slot = key_slot,
             Err(redirect) => {
-                let error = CommandError::coded(redirect.text(node, ctx));
+                let error = CommandError::with_code(redirect.text(node, ctx));
                 return Err(transaction::redirected(node, client, spec, error));
             }
         }
@@ -474,7 +474,7 @@ pub fn before_sleep(node: &mut Node, ctx: &mut Ctx<'_>) {
         wait::unblock_ready(node, ctx);
         // In all real releases, nodes.conf has already been saved by this point. Changes made by
         // these commands are not saved until the next event loop iteration, unless this rule is on.
-        if node.config.version.has(Rule::MovedSlotsAreSynced) {
+        if node.config.version.has(Rule::FsyncOnSetslot) {
             node.before_sleep(ctx);
         }
     }

@@ -94,7 +94,7 @@ fn execute(
     let mut key_count = 0;
     let mut has_existing_key = false;
     for (_, keys) in node.keys.databases() {
-        for (key, before) in keys.journaled() {
+        for (key, before) in keys.journal_entries() {
             key_count += 1;
             if let Some(entry) = before.filter(is_live) {
                 has_existing_key = true;
@@ -148,10 +148,10 @@ impl Contents {
             }
             Value::Stream(stream) => {
                 for entry in stream.iter() {
-                    self.add_element(key, &entry.id.bytes(), 0);
+                    self.add_element(key, &entry.id.to_bytes(), 0);
                 }
                 for (name, group) in &stream.groups {
-                    let position = hash((key, name, group.last_id.bytes()));
+                    let position = hash((key, name, group.last_id.to_bytes()));
                     self.digest = self.digest.wrapping_add(position);
                 }
             }

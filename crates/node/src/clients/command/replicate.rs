@@ -2,7 +2,7 @@
 //!
 //! Simulated replicas use dedicated links instead, so a client can only request a snapshot.
 
-use crate::clients::command::error::{CommandResult, integer, keyword, text};
+use crate::clients::command::error::{CommandResult, keyword, parse_integer, text};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult};
 use sim_store::resp3::Reply;
 use sim_store::rules::Since;
@@ -24,7 +24,7 @@ pub(super) fn replconf(call: &mut CommandCall<'_, '_>) -> ControlResult {
     for [option, value] in pairs {
         match keyword(option).as_str() {
             "listening-port" | "rdb-only" => {
-                integer(value)?;
+                parse_integer(value)?;
             }
             "ip-address" | "capa" => {}
             "version" if ANNOUNCES_VERSION.is_in(call.release()) => {}
@@ -51,7 +51,7 @@ pub(super) fn replconf(call: &mut CommandCall<'_, '_>) -> ControlResult {
 /// Implements SYNC. The client only receives the snapshot. A real Redis server would also send the
 /// replication stream afterwards.
 pub(super) fn sync(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    call.node.handle_client_sync(call.ctx, call.client).map_err(CommandError::fixed)?;
+    call.node.handle_client_sync(call.ctx, call.client).map_err(CommandError::from_static)?;
     Ok(CommandOutcome::Replies(Vec::new()))
 }
 

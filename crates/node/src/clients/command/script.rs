@@ -23,13 +23,13 @@ use host::{functions_of, run};
 use missing::{check, functions_of, is_name, run};
 
 use crate::Node;
-use crate::clients::command::error::{CommandResult, integer, text};
+use crate::clients::command::error::{CommandResult, parse_integer, text};
 use crate::clients::command::{CommandCall, CommandError, ControlResult, Spec};
 #[cfg(feature = "scripts")]
-use sim_store::script::{check, is_name};
+use sim_store::script::{check, is_valid_name};
 
 use sim_store::keys::digest::of_script;
-use sim_store::keys::footprint::{Footprint, MemoryTally};
+use sim_store::keys::footprint::{Footprint, MemoryUsage};
 use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
@@ -106,8 +106,8 @@ impl ScriptCache {
 }
 
 impl Footprint for ScriptCache {
-    fn tally(&self, tally: &mut MemoryTally) {
-        tally.all(self.texts.values());
+    fn add_usage_to(&self, usage: &mut MemoryUsage) {
+        usage.add_all(self.texts.values());
     }
 }
 
@@ -167,7 +167,7 @@ fn run_eval(
     if digest.len() != DIGEST_LENGTH {
         return Err(no_such_script(call.release()));
     }
-    let keys = key_count(call, integer(call.arg(2))?)?;
+    let keys = key_count(call, parse_integer(call.arg(2))?)?;
 
     let cached = call.node.clients.scripts.texts.get(&digest).cloned();
     let is_cached = cached.is_some();
@@ -233,7 +233,7 @@ pub(super) fn declared_flags(
 }
 
 fn no_such_script(release: Release) -> CommandError {
-    CommandError::fixed(NO_SCRIPT.get(release))
+    CommandError::from_static(NO_SCRIPT.get(release))
 }
 
 /// Checks that a script fits into the script cache, and that its syntax is valid.

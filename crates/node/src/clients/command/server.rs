@@ -128,21 +128,23 @@ pub(super) fn keys_of(release: Release, command: &[Vec<u8>]) -> CommandResult {
     let spec = lookup::find_in(&command[0], release)
         .filter(|spec| !unknown::has_unknown_subcommand(spec, command, release));
     let Some(spec) = spec else {
-        let invalid = CommandError::fixed("ERR Invalid command specified");
+        let invalid = CommandError::from_static("ERR Invalid command specified");
         return Err(unknown::not_modelled(command, release).unwrap_or(invalid));
     };
     if !spec.may_have_keys() || is_about_shard_channels(spec) || spec.is_routed_by_cursor() {
-        return Err(CommandError::fixed("ERR The command has no key arguments"));
+        return Err(CommandError::from_static("ERR The command has no key arguments"));
     }
     if unknown::check_arity(spec, command, release).is_err() {
-        return Err(CommandError::fixed("ERR Invalid number of arguments specified for command"));
+        return Err(CommandError::from_static(
+            "ERR Invalid number of arguments specified for command",
+        ));
     }
 
     let mut positions: Vec<usize> = spec.key_positions(command).collect();
     let recorded = catalog::recorded(release, spec, command);
     let keys_are_optional = recorded.is_some_and(|info| info.has_flag("no_mandatory_keys"));
     if positions.is_empty() && !keys_are_optional {
-        return Err(CommandError::fixed("ERR Invalid arguments specified for command"));
+        return Err(CommandError::from_static("ERR Invalid arguments specified for command"));
     }
 
     // Key specs list the destination of ZUNIONSTORE first, whereas Redis 6.2 lists it last.
@@ -154,7 +156,7 @@ pub(super) fn keys_of(release: Release, command: &[Vec<u8>]) -> CommandResult {
 
 pub(super) fn save(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.node.server.storage.is_saving() {
-        return Err(CommandError::fixed("ERR Background save already in progress"));
+        return Err(CommandError::from_static("ERR Background save already in progress"));
     }
     call.node.save(call.ctx);
     Ok(Reply::ok())
@@ -171,7 +173,7 @@ pub(super) fn bgsave(call: &mut CommandCall<'_, '_>) -> CommandResult {
         _ => return Err(CommandError::SYNTAX),
     };
     if call.node.server.storage.is_saving() {
-        return Err(CommandError::fixed("ERR Background save already in progress"));
+        return Err(CommandError::from_static("ERR Background save already in progress"));
     }
 
     let started = if call.in_exec && EXEC_SCHEDULES_SAVES.is_in(call.release()) {
@@ -186,7 +188,7 @@ pub(super) fn bgsave(call: &mut CommandCall<'_, '_>) -> CommandResult {
         Started::Now => "Background saving started",
         Started::Later => "Background saving scheduled",
         Started::Not => {
-            return Err(CommandError::fixed(
+            return Err(CommandError::from_static(
                 "ERR Another child process is active (AOF?): can't BGSAVE right now. Use BGSAVE \
                  SCHEDULE in order to schedule a BGSAVE whenever possible.",
             ));
@@ -209,7 +211,7 @@ pub(super) fn bgrewriteaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
         Started::Now => "Background append only file rewriting started",
         Started::Later => "Background append only file rewriting scheduled",
         Started::Not => {
-            return Err(CommandError::fixed(
+            return Err(CommandError::from_static(
                 "ERR Background append only file rewriting already in progress",
             ));
         }

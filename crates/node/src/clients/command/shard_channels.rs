@@ -25,7 +25,7 @@ pub(crate) fn is_shard_channel_command(spec: &Spec) -> bool {
 pub(super) fn ssubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     if call.in_exec {
         let text = "ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client";
-        return Err(CommandError::fixed(text));
+        return Err(CommandError::from_static(text));
     }
     let mut replies = Vec::new();
     for channel in &call.args[1..] {

@@ -36,7 +36,7 @@ pub(super) fn shutdown(call: &mut CommandCall<'_, '_>) -> ControlResult {
     if is_abort && HAS_ABORT.is_in(release) {
         let was_in_progress = call.node.abort_shutdown(call.ctx);
         if !was_in_progress {
-            return Err(CommandError::fixed("ERR No shutdown in progress."));
+            return Err(CommandError::from_static("ERR No shutdown in progress."));
         }
         return Ok(CommandOutcome::Reply(Reply::ok()));
     }
@@ -48,7 +48,7 @@ pub(super) fn shutdown(call: &mut CommandCall<'_, '_>) -> ControlResult {
     match call.node.prepare_for_shutdown(call.ctx, flags) {
         ShutdownState::Done => Ok(CommandOutcome::Replies(Vec::new())),
         ShutdownState::Waiting => Ok(CommandOutcome::Blocked(Block::Shutdown)),
-        ShutdownState::Failed => Err(CommandError::fixed(FAILED)),
+        ShutdownState::Failed => Err(CommandError::from_static(FAILED)),
     }
 }
 
@@ -57,7 +57,7 @@ pub(crate) fn fail_blocked(node: &mut Node, ctx: &mut Ctx<'_>) {
     for link in node.clients.waiting.clone() {
         let Some(client) = node.clients.get(link) else { continue };
         if matches!(client.block, Some(Block::Shutdown)) {
-            wait::end_wait(node, link, CommandError::fixed(FAILED).into(), ctx);
+            wait::end_wait(node, link, CommandError::from_static(FAILED).into(), ctx);
         }
     }
 }

@@ -153,7 +153,7 @@ fn get_counted(call: &CommandCall<'_, '_>) -> CommandResult {
     let count = if CHECKS_COUNT.is_in(call.release()) {
         number::parse(call.arg(2))
             .filter(|&count| count >= -1)
-            .ok_or(CommandError::fixed("ERR count should be greater than or equal to -1"))?
+            .ok_or(CommandError::from_static("ERR count should be greater than or equal to -1"))?
     } else {
         call.integer(2)?
     };

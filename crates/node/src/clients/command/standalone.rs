@@ -1,7 +1,7 @@
 //! Commands that are rejected in cluster mode: REPLICAOF and FAILOVER (§11.15).
 
 use crate::clients::command::client_list::own_line;
-use crate::clients::command::error::{CommandResult, integer, text};
+use crate::clients::command::error::{CommandResult, parse_integer, text};
 use crate::clients::command::{CommandCall, CommandError};
 use sim_store::id::Endpoint;
 use sim_store::resp3::Reply;
@@ -10,7 +10,7 @@ use sim_store::text::log::Level;
 /// Implements `REPLICAOF host port`, `REPLICAOF NO ONE` and the SLAVEOF alias.
 pub(super) fn replicaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.node.in_cluster_mode() {
-        return Err(CommandError::fixed("ERR REPLICAOF not allowed in cluster mode."));
+        return Err(CommandError::from_static("ERR REPLICAOF not allowed in cluster mode."));
     }
     let client_info = own_line(call);
     let client_info = client_info.trim_end();
@@ -48,7 +48,7 @@ pub(super) fn replicaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// Parses the master's address. Hostnames are not supported.
 fn master(call: &CommandCall<'_, '_>) -> Result<Endpoint, CommandError> {
     let host = text(call.arg(1));
-    let port = integer(call.arg(2))?;
+    let port = parse_integer(call.arg(2))?;
     match (host.parse(), u16::try_from(port)) {
         (Ok(ip), Ok(port)) => Ok(Endpoint { ip: Some(ip), port, cport: 0, pport: 0 }),
         _ => Err(CommandError::err(format_args!(
@@ -60,7 +60,7 @@ fn master(call: &CommandCall<'_, '_>) -> Result<Endpoint, CommandError> {
 /// Rejects FAILOVER, which is not allowed in cluster mode and not modelled in standalone mode.
 pub(super) fn failover(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.node.in_cluster_mode() {
-        return Err(CommandError::fixed(
+        return Err(CommandError::from_static(
             "ERR FAILOVER not allowed in cluster mode. Use CLUSTER FAILOVER command instead.",
         ));
     }

@@ -19,10 +19,10 @@ use crate::clients::command::{
     standalone, transaction, wait, wait_aof,
 };
 use sim_store::commands::Direction::{Forward, Reverse};
-use sim_store::commands::geo::GeoForm;
+use sim_store::commands::geo::GeoCommand;
 use sim_store::commands::list::ListEnd::{Head, Tail};
 use sim_store::commands::set::SetOperation::{Difference, Intersection, Union};
-use sim_store::commands::sorted_set::RangeKind::{Members, Ranks, Scores};
+use sim_store::commands::sorted_set::RangeKind::{Lex, Ranks, Scores};
 use sim_store::commands::sorted_set::ScoreEnd::{Highest, Lowest};
 use sim_store::commands::{
     TimeUnit, bitfield, bits, float_increment, geo, hash, hash_expiry, hyperloglog, key, lcs, list,
@@ -183,23 +183,23 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("zinter", V6_2, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["sortedset"], Data(|db| sorted_set::combine_and_reply(db, Intersection))).with_keys(Counted(1)),
     command("zintercard", V7_0, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["sortedset"], Data(sorted_set::zintercard)).with_keys(Counted(1)),
     command("zinterstore", V6_2, -4, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::combine_and_store(db, Intersection))).with_keys(DestinationAndCounted),
-    command("zlexcount", V6_2, 4, READONLY | FAST, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::count(db, Members))),
+    command("zlexcount", V6_2, 4, READONLY | FAST, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::count(db, Lex))),
     command("zmpop", V7_0, -4, WRITE | MOVABLEKEYS, [0, 0, 0], &["sortedset"], Data(sorted_set::zmpop)).with_keys(Counted(1)),
     command("zmscore", V6_2, -3, READONLY | FAST, [1, 1, 1], &["sortedset"], Data(sorted_set::zmscore)),
     command("zpopmax", V6_2, -2, WRITE | FAST, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::pop(db, Highest))),
     command("zpopmin", V6_2, -2, WRITE | FAST, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::pop(db, Lowest))),
     command("zrandmember", V6_2, -2, READONLY | RANDOM, [1, 1, 1], &["sortedset"], Data(sorted_set::zrandmember)),
     command("zrange", V6_2, -4, READONLY, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::range(db, None))),
-    command("zrangebylex", V6_2, -4, READONLY, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::range(db, Some((Members, Forward))))),
+    command("zrangebylex", V6_2, -4, READONLY, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::range(db, Some((Lex, Forward))))),
     command("zrangebyscore", V6_2, -4, READONLY, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::range(db, Some((Scores, Forward))))),
     command("zrangestore", V6_2, -5, WRITE | DENYOOM, [1, 2, 1], &["sortedset"], Data(sorted_set::zrangestore)),
     command("zrank", V6_2, 3, READONLY | FAST, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::rank(db, Forward))).with_options(V7_2),
     command("zrem", V6_2, -3, WRITE | FAST, [1, 1, 1], &["sortedset"], Data(sorted_set::zrem)),
-    command("zremrangebylex", V6_2, 4, WRITE, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::remove_range(db, Members))),
+    command("zremrangebylex", V6_2, 4, WRITE, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::remove_range(db, Lex))),
     command("zremrangebyrank", V6_2, 4, WRITE, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::remove_range(db, Ranks))),
     command("zremrangebyscore", V6_2, 4, WRITE, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::remove_range(db, Scores))),
     command("zrevrange", V6_2, -4, READONLY, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::range(db, Some((Ranks, Reverse))))),
-    command("zrevrangebylex", V6_2, -4, READONLY, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::range(db, Some((Members, Reverse))))),
+    command("zrevrangebylex", V6_2, -4, READONLY, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::range(db, Some((Lex, Reverse))))),
     command("zrevrangebyscore", V6_2, -4, READONLY, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::range(db, Some((Scores, Reverse))))),
     command("zrevrank", V6_2, 3, READONLY | FAST, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::rank(db, Reverse))).with_options(V7_2),
     command("zscan", V6_2, -3, READONLY | RANDOM, [1, 1, 1], &["sortedset"], Data(scan::zscan)),
@@ -212,12 +212,12 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("geodist", V6_2, -4, READONLY, [1, 1, 1], &["geo"], Data(geo::geodist)),
     command("geohash", V6_2, -2, READONLY, [1, 1, 1], &["geo"], Data(geo::geohash)),
     command("geopos", V6_2, -2, READONLY, [1, 1, 1], &["geo"], Data(geo::geopos)),
-    command("georadius", V6_2, -6, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["geo"], Data(|db| geo::search(db, GeoForm::Radius))).with_keys(Destination(5, &["store", "storedist"])),
-    command("georadius_ro", V6_2, -6, READONLY, [1, 1, 1], &["geo"], Data(|db| geo::search(db, GeoForm::Radius))),
-    command("georadiusbymember", V6_2, -5, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["geo"], Data(|db| geo::search(db, GeoForm::RadiusByMember))).with_keys(Destination(5, &["store", "storedist"])),
-    command("georadiusbymember_ro", V6_2, -5, READONLY, [1, 1, 1], &["geo"], Data(|db| geo::search(db, GeoForm::RadiusByMember))),
-    command("geosearch", V6_2, -7, READONLY, [1, 1, 1], &["geo"], Data(|db| geo::search(db, GeoForm::Search))),
-    command("geosearchstore", V6_2, -8, WRITE | DENYOOM, [1, 2, 1], &["geo"], Data(|db| geo::search(db, GeoForm::SearchStore))),
+    command("georadius", V6_2, -6, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["geo"], Data(|db| geo::search(db, GeoCommand::Radius))).with_keys(Destination(5, &["store", "storedist"])),
+    command("georadius_ro", V6_2, -6, READONLY, [1, 1, 1], &["geo"], Data(|db| geo::search(db, GeoCommand::Radius))),
+    command("georadiusbymember", V6_2, -5, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["geo"], Data(|db| geo::search(db, GeoCommand::RadiusByMember))).with_keys(Destination(5, &["store", "storedist"])),
+    command("georadiusbymember_ro", V6_2, -5, READONLY, [1, 1, 1], &["geo"], Data(|db| geo::search(db, GeoCommand::RadiusByMember))),
+    command("geosearch", V6_2, -7, READONLY, [1, 1, 1], &["geo"], Data(|db| geo::search(db, GeoCommand::Search))),
+    command("geosearchstore", V6_2, -8, WRITE | DENYOOM, [1, 2, 1], &["geo"], Data(|db| geo::search(db, GeoCommand::SearchStore))),
 
     // Streams
     command("xack", V6_2, -4, WRITE | RANDOM | FAST, [1, 1, 1], &["stream"], Data(stream::xack)),

@@ -1,7 +1,7 @@
 //! CLIENT TRACKING, CACHING, TRACKINGINFO and GETREDIR.
 
 use crate::Node;
-use crate::clients::command::error::{CommandResult, integer, keyword, text};
+use crate::clients::command::error::{CommandResult, keyword, parse_integer, text};
 use crate::clients::command::{CommandCall, CommandError, Spec, script, state};
 use crate::clients::tracking::{ClientTracking, TrackedReads};
 use crate::effect::LinkId;
@@ -123,7 +123,7 @@ impl TrackingOptions {
 }
 
 fn parse_redirect_target(node: &Node, argument: &[u8]) -> Result<u64, CommandError> {
-    let id = integer(argument)? as u64;
+    let id = parse_integer(argument)? as u64;
     if !node.clients.iter().any(|(_, client)| client.registration.id == id) {
         return Err(CommandError::err("The client ID you want redirect to does not exist"));
     }

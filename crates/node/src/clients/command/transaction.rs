@@ -26,7 +26,7 @@ const SKIPS_DOOMED_COMMANDS: Since = Since::redis(7, 0);
 const REFUSAL_NAMES_COMMAND: Since = Since::valkey(9, 0);
 
 pub(crate) const EXEC_ABORTED: CommandError =
-    CommandError::fixed("EXECABORT Transaction discarded because of previous errors.");
+    CommandError::from_static("EXECABORT Transaction discarded because of previous errors.");
 
 /// The progress of an EXEC, kept so that it can resume after a MIGRATE.
 #[derive(Debug, Clone)]
@@ -46,7 +46,7 @@ pub(super) fn refusal(spec: &Spec, args: &[Vec<u8>], release: Release) -> Option
         return None;
     }
     if !REFUSAL_NAMES_COMMAND.is_in(release) {
-        return Some(CommandError::fixed("ERR Command not allowed inside a transaction"));
+        return Some(CommandError::from_static("ERR Command not allowed inside a transaction"));
     }
     let name = spec.full_name(args, release);
     Some(CommandError::err(format_args!("Command '{name}' not allowed inside a transaction")))
@@ -123,7 +123,7 @@ pub(crate) fn rejected(
         discard(node, client);
         let reason = error.as_str();
         let reason = reason.strip_prefix("ERR ").unwrap_or(reason);
-        return CommandError::coded(format_args!(
+        return CommandError::with_code(format_args!(
             "EXECABORT Transaction discarded because of: {reason}"
         ));
     }
@@ -184,7 +184,7 @@ pub(crate) fn discard(node: &mut Node, client: LinkId) {
 pub(crate) fn multi(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let state = state(call.node, call.client, call.ctx);
     if state.transaction.is_some() {
-        return Err(CommandError::fixed("ERR MULTI calls can not be nested"));
+        return Err(CommandError::from_static("ERR MULTI calls can not be nested"));
     }
     state.transaction = Some(Transaction::default());
     Ok(Reply::ok())
@@ -192,7 +192,7 @@ pub(crate) fn multi(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 pub(crate) fn discard_command(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if state(call.node, call.client, call.ctx).transaction.is_none() {
-        return Err(CommandError::fixed("ERR DISCARD without MULTI"));
+        return Err(CommandError::from_static("ERR DISCARD without MULTI"));
     }
     discard(call.node, call.client);
     Ok(Reply::ok())
@@ -201,7 +201,7 @@ pub(crate) fn discard_command(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// Implements `WATCH key [key …]`.
 pub(crate) fn watch(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if state(call.node, call.client, call.ctx).transaction.is_some() {
-        return Err(CommandError::fixed("ERR WATCH inside MULTI is not allowed"));
+        return Err(CommandError::from_static("ERR WATCH inside MULTI is not allowed"));
     }
     for key in &call.args[1..] {
         let is_expired = WATCH_SEES_EXPIRY.is_in(call.release()) && is_expired(call, key);
@@ -217,7 +217,7 @@ pub(crate) fn unwatch(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Returns true if a key is past its deadline. WATCH and EXEC do not delete such a key.
 fn is_expired(call: &CommandCall<'_, '_>, key: &[u8]) -> bool {
-    let deadline = call.node.keys.get(key).and_then(|entry| entry.expires);
+    let deadline = call.node.keys.get(key).and_then(|entry| entry.expires_at);
     deadline.is_some_and(|deadline| deadline < call.now())
 }
 
@@ -244,7 +244,7 @@ pub(crate) fn exec(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let state = state(call.node, call.client, call.ctx);
     let watched_key_changed = state.touched || watched_key_expired;
     let Some(transaction) = state.transaction.take() else {
-        return Err(CommandError::fixed("ERR EXEC without MULTI"));
+        return Err(CommandError::from_static("ERR EXEC without MULTI"));
     };
     call.node.clients.unwatch(call.client);
 

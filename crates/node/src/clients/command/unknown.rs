@@ -86,7 +86,7 @@ pub(super) fn check_arity(
     if fits_command && (spec.subcommands.is_empty() || fits_subcommand(spec, args, release)) {
         return Ok(());
     }
-    Err(CommandError::arity(spec.full_name(args, release)))
+    Err(CommandError::wrong_arity(spec.full_name(args, release)))
 }
 
 /// Returns true unless the recorded arity of a subcommand rules out this many arguments.
@@ -108,10 +108,10 @@ pub(super) fn subcommand(args: &[Vec<u8>], release: Release) -> CommandError {
         return known;
     }
     if !SUBCOMMANDS_ARE_COMMANDS.is_in(release) {
-        return CommandError::subcommand(args);
+        return CommandError::unknown_subcommand(args);
     }
     match spec_of(args).and_then(|spec| spec.subcommand(args, release)) {
-        Some(name) => CommandError::arity(name),
+        Some(name) => CommandError::wrong_arity(name),
         None => CommandError::err(format_args!(
             "unknown subcommand '{}'. Try {} HELP.",
             text(&args[1]),
@@ -123,7 +123,7 @@ pub(super) fn subcommand(args: &[Vec<u8>], release: Release) -> CommandError {
 /// Returns the error for a variadic subcommand with invalid arguments.
 pub(super) fn syntax_error(args: &[Vec<u8>], release: Release) -> CommandError {
     if !SUBCOMMANDS_ARE_COMMANDS.is_in(release) {
-        return CommandError::subcommand(args);
+        return CommandError::unknown_subcommand(args);
     }
     CommandError::err(format_args!(
         "unknown subcommand or wrong number of arguments for '{}'. Try {} HELP.",

@@ -49,7 +49,7 @@ pub(crate) fn pause_flags(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> Command
     let release = node.config.version.release();
     let writes = match spec.subcommand(args, release) {
         // With `replicate-setslot`, SETSLOT is replicated (§8.5.3).
-        Some("cluster|setslot") => Some(node.config.version.has(Rule::ReplicasKnowOpenSlots)),
+        Some("cluster|setslot") => Some(node.config.version.has(Rule::ReplicateSetslot)),
         Some(_) => catalog::recorded(release, spec, args).map(|info| info.has_flag("write")),
         None => script::declared_flags(node, spec, args).map(|flags| !flags.no_writes),
     };
@@ -97,16 +97,16 @@ fn is_wait_over(node: &Node, block: &Block, now: Millis) -> bool {
         Block::Paused(_) => node.clients.effective_pause().is_none(),
         // Only SCRIPT KILL or a cancelled shutdown can unblock this client.
         Block::Script | Block::Shutdown => false,
-        Block::Wait { until, offset, replicas }
-        | Block::SetSlot(Acknowledgements { until, offset, replicas }, _) => {
-            node.acknowledged_by(*offset) >= *replicas || has_timed_out(*until, now)
+        Block::Wait { until: deadline, offset, replicas }
+        | Block::SetSlot(Acknowledgements { until: deadline, offset, replicas }, _) => {
+            node.acknowledged_by(*offset) >= *replicas || has_timed_out(*deadline, now)
         }
         Block::WaitAof(awaited, is_local) => {
             node.ends_aof_wait(awaited, *is_local) || has_timed_out(awaited.until, now)
         }
-        Block::List(ListPop { until, .. })
-        | Block::SortedSet(SortedSetPop { until, .. })
-        | Block::Stream(StreamReadRequest { until, .. }) => has_timed_out(*until, now),
+        Block::List(ListPop { deadline, .. })
+        | Block::SortedSet(SortedSetPop { deadline, .. })
+        | Block::Stream(StreamReadRequest { deadline, .. }) => has_timed_out(*deadline, now),
     }
 }
 
@@ -186,7 +186,7 @@ pub(crate) fn pause(call: &mut CommandCall<'_, '_>) -> Result<Reply, CommandErro
     let kind = match &call.args[3..] {
         [mode] if is_keyword(mode, "all") => Pause::All,
         [mode] if is_keyword(mode, "write") => Pause::Writes,
-        [_] => return Err(CommandError::fixed("ERR CLIENT PAUSE mode must be WRITE or ALL")),
+        [_] => return Err(CommandError::from_static("ERR CLIENT PAUSE mode must be WRITE or ALL")),
         _ => Pause::All,
     };
     let until = deadline_in_millis(call.arg(2), call.now())?.unwrap_or(Millis::NEVER);

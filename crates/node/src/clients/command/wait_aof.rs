@@ -11,7 +11,7 @@ use sim_store::rules::Since;
 
 const REPLIES_BEFORE_FSYNC: Since = Since::valkey(9, 1);
 
-const NO_AOF: CommandError = CommandError::fixed(
+const NO_AOF: CommandError = CommandError::from_static(
     "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.",
 );
 
@@ -27,7 +27,7 @@ pub(super) fn wait_aof(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let until = deadline_in_millis(call.arg(3), call.now())?;
 
     if call.node.replication.master.is_some() {
-        return Err(CommandError::fixed(
+        return Err(CommandError::from_static(
             "ERR WAITAOF cannot be used with replica instances. Please also note that writes to \
              replicas are just local and are not propagated.",
         ));

@@ -15,8 +15,8 @@ use std::fmt::{self, Write as _};
 use crate::Node;
 use crate::effect::Ctx;
 use crate::persistence::child::ChildTask;
+use sim_store::text::format_with;
 use sim_store::text::number::percentage;
-use sim_store::text::written;
 
 type InfoWriter = fn(&mut String, &Node, &Ctx<'_>) -> fmt::Result;
 
@@ -90,7 +90,7 @@ pub(crate) fn text_of(node: &Node, ctx: &Ctx<'_>, sections: &[&str]) -> String {
     let wants_default = is_named("default");
     let release = node.config.version.release();
 
-    written(|out| {
+    format_with(|out| {
         for section in &SECTIONS {
             let is_wanted = wants_all
                 || (wants_default && section.is_default)
@@ -305,7 +305,7 @@ fn cluster(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
 fn keyspace(out: &mut String, node: &Node, ctx: &Ctx<'_>) -> fmt::Result {
     for (number, keys) in node.keys.databases() {
         let mut count = keys.len();
-        let mut expiring = keys.expiring();
+        let mut expiring = keys.expiring_count();
         if node.has_import_job() {
             let jobs = &node.slot_migration;
             count -= jobs.imported_slots().map(|slot| keys.count_in_slot(slot)).sum::<usize>();

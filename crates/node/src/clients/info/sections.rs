@@ -88,7 +88,7 @@ fn key_sizes_of(out: &mut String, database: u32, keys: &Keyspace) -> fmt::Result
 
     // One histogram per type, in the order of `KINDS`.
     let mut counts = [[0_u64; BUCKETS]; KINDS.len()];
-    for (_, entry) in keys.unordered() {
+    for (_, entry) in keys.iter_unordered() {
         let (kind, size) = match &entry.value {
             Value::String(bytes) => (0, bytes.len()),
             Value::List(list) => (1, list.len()),

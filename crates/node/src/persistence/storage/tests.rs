@@ -128,7 +128,7 @@ fn modified_string_stays_raw_until_rewritten_or_loaded() {
     assert_eq!(lab.ask(0, "OBJECT REFCOUNT {k}a"), sim_store::resp::Reply::Int(1));
     lab.ask(0, "RENAME {k}a {k}d");
     assert_eq!(encoding(&mut lab, "{k}d"), "raw");
-    assert_eq!(lab.node(0).keys.loaded().get(b"{k}d").unwrap().encoding(), "int");
+    assert_eq!(lab.node(0).keys.after_load().get(b"{k}d").unwrap().encoding(), "int");
     lab.ask(0, "INCR {k}d");
     assert_eq!(encoding(&mut lab, "{k}d"), "int");
 }

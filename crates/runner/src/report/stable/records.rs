@@ -45,7 +45,7 @@ impl Sink for StableRecords<'_> {
             }
             RecordEvent::Pod(event) => event.text = mask_durations(&event.text),
             // A line without a role is printed without its process ID and date.
-            RecordEvent::Log { line, .. } => line.role = Role::Nobody,
+            RecordEvent::Log { line, .. } => line.role = Role::Raw,
             RecordEvent::Workload(outcome) => {
                 let verdict = format!("  {}", workload_verdict(&outcome.summary));
                 record.what = RecordEvent::Step(verdict, StepDuration::default());

@@ -91,7 +91,7 @@ use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{Command, ProcessAction, Step};
 use sim_scenario::template::BoundValue;
 use sim_scenario::units::{human, is_supported_date};
-use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 use sim_store::time::{Span, Time, Wall};
 use timers::Timers;
 use warnings::Warnings;
@@ -138,7 +138,7 @@ pub struct ScriptState {
     faults: ActiveFaults,
     pub(crate) names: BTreeMap<String, BoundValue>,
     /// The random number generator for selectors such as `any master`.
-    choices: SmallStream,
+    choices: SmallRngStream,
     listeners: Vec<Subscriber>,
     pods: pods::PodHistory,
     /// The index of the latest step that has started, and its start time.
@@ -180,7 +180,7 @@ impl ScriptState {
             standing: StandingChecks::default(),
             faults: ActiveFaults::default(),
             names: BTreeMap::new(),
-            choices: seed.small_stream(Purpose::Workload, 0, 0),
+            choices: seed.small_stream(RngPurpose::Workload, 0, 0),
             listeners: Vec::new(),
             pods: pods::PodHistory::default(),
             current_step: None,
@@ -511,7 +511,7 @@ impl dyn Backend<'_> + '_ {
 
             // Waits. `skip_reason` explains why one has returned immediately.
             Step::Wait(range) => {
-                let mut stream = self.script().seed.stream(Purpose::Script, number, 0);
+                let mut stream = self.script().seed.stream(RngPurpose::Script, number, 0);
                 self.advance(begin + stream.span(range.low, range.high))?;
             }
             Step::WaitUntil(..) if step.is_auto_wait() => {

@@ -17,7 +17,7 @@ use sim_scenario::step::{
 use sim_scenario::template::{self, BoundValue, PlaceholderValue, TemplatePiece};
 use sim_scenario::words::Line;
 use sim_store::id::NodeId;
-use sim_store::rng::{Purpose, Seed};
+use sim_store::rng::{RngPurpose, Seed};
 use sim_store::slot::Slot;
 
 impl dyn Backend<'_> + '_ {
@@ -97,7 +97,7 @@ fn count_of(step: &PlannedStep) -> Option<NodeCount> {
 /// Keeps a random selection of at most `count` nodes.
 fn draw(mut nodes: Vec<NodeNo>, count: usize, seed: Seed, step_number: u64) -> Vec<NodeNo> {
     // Stream 0 belongs to `ScriptState::choices`.
-    let mut rng = seed.small_stream(Purpose::Workload, 0, step_number + 1);
+    let mut rng = seed.small_stream(RngPurpose::Workload, 0, step_number + 1);
     while nodes.len() > count {
         nodes.remove(rng.below(nodes.len() as u32) as usize);
     }

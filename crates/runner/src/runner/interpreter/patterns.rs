@@ -13,7 +13,7 @@ use sim_engine::world::Fault;
 use sim_engine::world::schedule::{FaultPattern, Flap, swizzle};
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::Pattern;
-use sim_store::rng::Purpose;
+use sim_store::rng::RngPurpose;
 use sim_store::time::Time;
 
 /// The patterns that have faults left, in start order.
@@ -165,7 +165,7 @@ impl dyn Backend<'_> + '_ {
                 let cuts = partitions.generate(&network, |node: NodeNo| {
                     // Each step has a separate random stream for each node.
                     let stream_id = (step_number << 32) | u64::from(node.0);
-                    seed.small_stream(Purpose::Schedule, stream_id, 0)
+                    seed.small_stream(RngPurpose::Schedule, stream_id, 0)
                 });
 
                 // Every node is a group of its own.

@@ -209,7 +209,7 @@ mod tests {
         for text in ["first", "second", "third"] {
             let (pid, level, role) = (1, Level::Debug, Role::Master);
             let what = RecordPayload::Log { node, pid, wall, level, role, text };
-            let (event, cause) = (EventId::OUTSIDE, EventId::OUTSIDE);
+            let (event, cause) = (EventId::EXTERNAL, EventId::EXTERNAL);
             store.record(&Record { at: Time::ZERO, wall, event, cause, what }, &ids);
         }
         assert_eq!((store.logs[0].lines.len(), store.last_of(node)), (0, "third"));

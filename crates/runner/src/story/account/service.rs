@@ -78,7 +78,7 @@ pub(super) fn collect(
 
 /// Returns the intervals in which some of the slots were down, with those slots and their state.
 fn spells(all: &Downtime, slots: &SlotSet, is_ongoing: bool) -> Vec<(Time, Time, Service)> {
-    let own = all.filter(|period| slots.touches(period.first, period.last));
+    let own = all.filter(|period| slots.overlaps_range(period.first, period.last));
     let describe = |(from, to)| {
         let part = own.filter(|it| from <= it.from && it.to <= to && it.lasts == is_ongoing);
         let access = part.periods().iter().map(|period| period.service.access).max()?;

@@ -324,7 +324,7 @@ impl Ledger<'_> {
             notice_of(self.last(Series::Elections(replica))),
             Some(Notice::Election { epoch, .. }) if self.series(Series::Ballots(epoch.0)).len() > 1
         );
-        if had_rival && !self.view.node(replica).settings().version.has(Rule::ElectionsRestart) {
+        if had_rival && !self.view.node(replica).settings().version.has(Rule::ResetElectionState) {
             return Wait::SplitVote { replica, interval, follows_timeout };
         }
         Wait::ElectionRetry { replica, votes: self.votes(replica), interval, follows_timeout }

@@ -29,7 +29,7 @@ impl Ledger<'_> {
             }
             (Obstacle::Pause(PauseReason::Failover), _)
                 if service.served_by.is_some()
-                    && !view.settings().version.has(Rule::FailoverPauseEnds) =>
+                    && !view.settings().version.has(Rule::UnpauseAfterFailover) =>
             {
                 Wait::LeftoverPause { node }.into()
             }
@@ -192,7 +192,7 @@ impl Ledger<'_> {
         let Some(marked) = self.last(Series::Failures(node, id)) else {
             return Wait::Unexplained.into();
         };
-        let hold = self.view.node(node).timing().fail_undo().span();
+        let hold = self.view.node(node).timing().fail_undo_time().span();
         if self.now < marked.at + hold {
             return self.bounded(Wait::FailHold { node, master, hold }, node, marked.at + hold);
         }

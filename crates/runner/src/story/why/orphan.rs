@@ -51,7 +51,7 @@ impl Explainer<'_> {
     fn migration_candidate(&self, view: &View, orphan: NodeNo) -> Option<NodeNo> {
         let orphan_view = view.node(orphan);
         // With this rule, the next replica steps in, so there is no single candidate.
-        if orphan_view.settings().version.has(Rule::DeadReplicasDoNotMigrate) {
+        if orphan_view.settings().version.has(Rule::ReplicaMigrationFallback) {
             return None;
         }
 

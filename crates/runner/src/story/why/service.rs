@@ -67,7 +67,7 @@ impl Explainer<'_> {
         if downtime.lasts() {
             // The answer says "onwards", which is false for slots that have recovered.
             let lasting = downtime.filter(|period| period.lasts).slots();
-            downtime = downtime.filter(|period| lasting.touches(period.first, period.last));
+            downtime = downtime.filter(|period| lasting.overlaps_range(period.first, period.last));
         }
         let from = downtime.periods().first().map_or(from, |period| period.from);
         let mut nodes: Vec<NodeNo> =

@@ -74,7 +74,7 @@ impl Explainer<'_> {
     fn violating_decisions(&self, violation: &Violation) -> Vec<usize> {
         let mut decisions = Vec::new();
         for (index, event) in self.story.turns.iter().enumerate() {
-            let is_violating_event = if violation.event == EventId::OUTSIDE {
+            let is_violating_event = if violation.event == EventId::EXTERNAL {
                 matches!(event.act, Act::Notice(_, Notice::Promoted { .. }))
             } else {
                 event.event == violation.event

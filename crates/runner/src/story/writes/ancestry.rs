@@ -373,7 +373,7 @@ impl HistoryTree {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_store::keys::position::Position;
+    use sim_store::keys::position::ReplicationPosition;
 
     const MASTER: NodeNo = NodeNo(0);
 
@@ -405,7 +405,7 @@ mod tests {
     fn a_fork_keeps_only_the_replicated_writes() {
         let mut tree = HistoryTree::default();
         let root = update(&mut tree, MASTER, serving(1));
-        let former = Some(Position { id: id(1), offset: 100 });
+        let former = Some(ReplicationPosition { id: id(1), offset: 100 });
         let head = update(&mut tree, NodeNo(1), DatasetState { former, ..serving(2) });
         let sibling = update(&mut tree, NodeNo(2), DatasetState { former, ..serving(3) });
         let other_shard = update(&mut tree, NodeNo(3), serving(4));

@@ -311,7 +311,7 @@ fn words(step: &Step, roster: &Roster) -> Result<String, UnwritableStep> {
         },
         Step::Let(name, value) => format!("let {name} = {}", short::let_value(value, roster)),
         Step::Upgrade(nodes, version) => {
-            let versions: Vec<_> = Version::with_patches().collect();
+            let versions: Vec<_> = Version::all_with_patches().collect();
             format!("upgrade {} to {}", names(nodes, roster), word_for(&versions, version))
         }
         Step::Log(nodes) => format!("log {}", all_or(nodes, roster)),

@@ -24,7 +24,7 @@ use crate::process::server::LOG;
 use sim_engine::network::NodeNo;
 use sim_engine::network::streams::Streams;
 use sim_engine::world::fingerprint::Fingerprint;
-use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 use sim_store::time::{Span, Time, Wall};
 
 /// The maximum lateness of a timer. It keeps the crons of different nodes from staying in phase.
@@ -78,7 +78,7 @@ pub(super) struct Running {
     deadline: Option<Time>,
     /// The time that the node's clock reached in its last turn.
     pub(super) busy_until: Time,
-    jitter: SmallStream,
+    jitter: SmallRngStream,
     /// The lateness of the next timer. A peek does not draw a new one.
     lateness: Span,
     /// The time that the process has spent without listening, or `None` once it has started.
@@ -175,7 +175,7 @@ impl LockstepNode {
             input: self.initial_input(seed),
             deadline: None,
             busy_until: now,
-            jitter: self.random_stream(seed, Purpose::Loop),
+            jitter: self.random_stream(seed, RngPurpose::EventLoop),
             lateness: Span::ZERO,
             starting_for: Some(Span::ZERO),
             log_start: self.log.text().len(),
@@ -185,8 +185,8 @@ impl LockstepNode {
 
     /// Encodes the records that set up the library in a process's first turn.
     fn initial_input(&self, seed: Seed) -> Vec<u8> {
-        let pid = 1_000 + self.random_stream(seed, Purpose::Pid).below(30_000);
-        let random = self.random_stream(seed, Purpose::Identity).bits();
+        let pid = 1_000 + self.random_stream(seed, RngPurpose::Pid).below(30_000);
+        let random = self.random_stream(seed, RngPurpose::Identity).next_u64();
 
         let mut input = Vec::new();
         DriverRecord::Start { pid, random, ip: self.address.ip() }.write(&mut input);
@@ -195,7 +195,7 @@ impl LockstepNode {
     }
 
     /// Returns a stream that is specific to the node's latest process.
-    fn random_stream(&self, seed: Seed, purpose: Purpose) -> SmallStream {
+    fn random_stream(&self, seed: Seed, purpose: RngPurpose) -> SmallRngStream {
         seed.small_stream(purpose, self.number.0.into(), self.starts)
     }
 

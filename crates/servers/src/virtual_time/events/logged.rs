@@ -135,8 +135,8 @@ impl<S: EventSink> TraceReader<'_, S> {
 
     fn logged_failover_timeout(&mut self, node: NodeNo) {
         let view = self.view.node(node);
-        let ends_pause =
-            view.role() == NodeRole::Master && view.settings().version.has(Rule::FailoverPauseEnds);
+        let ends_pause = view.role() == NodeRole::Master
+            && view.settings().version.has(Rule::UnpauseAfterFailover);
         self.act(Act::Observed(node, Observation::FailoverTimedOut { ends_pause }));
     }
 }

@@ -28,7 +28,7 @@ use sim_runner::story::Act;
 use sim_scenario::plan::Plan;
 use sim_store::id::{Ids, NodeIx};
 use sim_store::resp::Args;
-use sim_store::text::number::micros_of_seconds;
+use sim_store::text::number::parse_seconds_as_micros;
 use sim_store::time::{Millis, Span, Time};
 
 /// Part of the first line of a server's crash report.
@@ -183,7 +183,7 @@ impl<'p, S: EventSink> TraceReader<'p, S> {
         let [name, subcommand, arguments @ ..] = args.as_slice() else { return };
         if name.eq_ignore_ascii_case(b"debug") && subcommand.eq_ignore_ascii_case(b"sleep") {
             let [seconds] = arguments else { return };
-            self.notice(node, Notice::Asleep(Span::micros(micros_of_seconds(seconds))));
+            self.notice(node, Notice::Asleep(Span::micros(parse_seconds_as_micros(seconds))));
         } else if name.eq_ignore_ascii_case(b"client") && subcommand.eq_ignore_ascii_case(b"pause")
         {
             let Some(process) = self.processes.get_mut(&node) else { return };

@@ -94,7 +94,7 @@ impl ClientInbox {
         match owner {
             None => self.mailboxes.entry(client).or_default().push_back(event),
             Some(owner) => {
-                let notification = ClientNotification { client, event, during: EventId::OUTSIDE };
+                let notification = ClientNotification { client, event, during: EventId::EXTERNAL };
                 self.notifications.push_back((owner, notification));
             }
         }

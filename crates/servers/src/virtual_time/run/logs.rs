@@ -84,7 +84,7 @@ fn parse(node: NodeNo, text: &str, written: Wall) -> LogLine {
     LogLine {
         node,
         pid: 0,
-        role: Role::Nobody,
+        role: Role::Raw,
         wall: written,
         level: Level::Warning,
         text: text.to_owned(),
@@ -105,7 +105,7 @@ fn parse_prefixed(node: NodeNo, line: &str) -> Option<LogLine> {
         pid: pid.parse().ok()?,
         role: roles.into_iter().find(|role| letter.starts_with(role.letter()))?,
         wall: Wall(u64::try_from(micros).ok()?),
-        level: levels.into_iter().find(|level| mark.starts_with(level.mark()))?,
+        level: levels.into_iter().find(|level| mark.starts_with(level.symbol()))?,
         text: text.to_owned(),
     })
 }

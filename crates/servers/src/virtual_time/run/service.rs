@@ -126,7 +126,7 @@ fn pause_timeout(command: &Args) -> Option<Span> {
 }
 
 fn fixed_failover_pause(version: Version) -> Option<Span> {
-    if version.has(Rule::FailoverPauseEnds) {
+    if version.has(Rule::UnpauseAfterFailover) {
         return None;
     }
     Some(Config::of(version).timing().failover_pause().span())

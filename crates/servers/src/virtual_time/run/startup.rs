@@ -18,7 +18,7 @@ use sim_runner::runner::{Halt, RunResult, setup};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_store::resp::args;
-use sim_store::rng::{Purpose, Seed, SmallStream};
+use sim_store::rng::{RngPurpose, Seed, SmallRngStream};
 use sim_store::time::{Span, Time, Wall};
 
 /// The nodes of a settled cluster start within this period, so that their crons are out of phase.
@@ -109,8 +109,8 @@ fn sync_delay(config: &Config) -> Span {
     Span::secs(config.repl_diskless_sync_delay.unsigned_abs().min(60))
 }
 
-fn startup_stream(seed: Seed, number: u64) -> SmallStream {
-    seed.small_stream(Purpose::Schedule, u64::MAX, number)
+fn startup_stream(seed: Seed, number: u64) -> SmallRngStream {
+    seed.small_stream(RngPurpose::Schedule, u64::MAX, number)
 }
 
 impl VirtualRun<'_> {

@@ -3,7 +3,7 @@
 mod query;
 mod search;
 
-pub use query::GeoForm;
+pub use query::GeoCommand;
 pub use search::search;
 
 use crate::commands::float_syntax::FloatSyntax;
@@ -22,7 +22,11 @@ const PRINTS_SHORTEST_COORDINATES: Since = Since::redis_only(7, 2);
 const UNITS_IGNORE_CASE: Since = Since::redis(7, 0);
 
 /// Parses and validates a longitude and a latitude.
-fn point(longitude: &[u8], latitude: &[u8], release: Release) -> Result<GeoPoint, CommandError> {
+fn parse_point(
+    longitude: &[u8],
+    latitude: &[u8],
+    release: Release,
+) -> Result<GeoPoint, CommandError> {
     let syntax = FloatSyntax::number(release);
     let longitude = syntax.parse(longitude).ok_or(CommandError::NOT_A_FLOAT)?;
     let latitude = syntax.parse(latitude).ok_or(CommandError::NOT_A_FLOAT)?;
@@ -38,7 +42,7 @@ fn point(longitude: &[u8], latitude: &[u8], release: Release) -> Result<GeoPoint
 }
 
 /// Parses a distance unit and returns its length in metres.
-fn unit(word: &[u8], release: Release) -> Result<f64, CommandError> {
+fn parse_unit(word: &[u8], release: Release) -> Result<f64, CommandError> {
     let is_old = !UNITS_IGNORE_CASE.is_in(release);
     let word = if is_old { word.to_vec() } else { word.to_ascii_lowercase() };
     match word.as_slice() {
@@ -46,10 +50,12 @@ fn unit(word: &[u8], release: Release) -> Result<f64, CommandError> {
         b"km" => Ok(1_000.0),
         b"ft" => Ok(0.3048),
         b"mi" => Ok(1_609.34),
-        _ if is_old => {
-            Err(CommandError::fixed("ERR unsupported unit provided. please use m, km, ft, mi"))
-        }
-        _ => Err(CommandError::fixed("ERR unsupported unit provided. please use M, KM, FT, MI")),
+        _ if is_old => Err(CommandError::from_static(
+            "ERR unsupported unit provided. please use m, km, ft, mi",
+        )),
+        _ => Err(CommandError::from_static(
+            "ERR unsupported unit provided. please use M, KM, FT, MI",
+        )),
     }
 }
 
@@ -58,7 +64,7 @@ fn visible_set<'d>(db: &'d Db<'_>, key: Key<'_>) -> Option<&'d SortedSet> {
     let entry = db.keys().get(key)?;
 
     // A replica keeps an expired key, but does not show it to its clients.
-    let has_expired = entry.expires.is_some_and(|deadline| deadline < db.now);
+    let has_expired = entry.expires_at.is_some_and(|deadline| deadline < db.now);
     if has_expired && !db.server.is_from_master() {
         return None;
     }
@@ -70,19 +76,19 @@ fn visible_set<'d>(db: &'d Db<'_>, key: Key<'_>) -> Option<&'d SortedSet> {
 }
 
 fn position_of(set: Option<&SortedSet>, member: &[u8]) -> Option<GeoPoint> {
-    set?.score(member).map(GeoPoint::of_score)
+    set?.score(member).map(GeoPoint::from_score)
 }
 
 /// Formats a longitude and latitude as the given release would.
-fn coordinates(point: GeoPoint, release: Release) -> Reply {
+fn coordinates_reply(point: GeoPoint, release: Release) -> Reply {
     Reply::Array(vec![coordinate(point.longitude, release), coordinate(point.latitude, release)])
 }
 
 fn coordinate(degrees: f64, release: Release) -> Reply {
     if PRINTS_SHORTEST_COORDINATES.is_in(release) {
-        Reply::Double(float::shortest(degrees))
+        Reply::Double(float::format_shortest(degrees))
     } else {
-        Reply::Double(float::without_zeros(&format!("{degrees:.17}")).to_owned())
+        Reply::Double(float::trim_trailing_zeros(&format!("{degrees:.17}")).to_owned())
     }
 }
 
@@ -111,7 +117,7 @@ pub fn geoadd(db: &mut Db<'_>) -> CommandResult {
     let mut command = args([b"ZADD", db.arg(1)]);
     command.extend_from_slice(options);
     for [longitude, latitude, member] in locations {
-        let score = point(longitude, latitude, db.release)?.score();
+        let score = parse_point(longitude, latitude, db.release)?.score();
         command.extend([score.to_string().into_bytes(), member.clone()]);
     }
     db.execute_as(command, zadd)
@@ -121,7 +127,7 @@ pub fn geoadd(db: &mut Db<'_>) -> CommandResult {
 pub fn geodist(db: &mut Db<'_>) -> CommandResult {
     let metres = match db.args {
         [_, _, _, _] => 1.0,
-        [_, _, _, _, word] => unit(word, db.release)?,
+        [_, _, _, _, word] => parse_unit(word, db.release)?,
         _ => return Err(CommandError::SYNTAX),
     };
     let key = db.key(1);
@@ -153,7 +159,7 @@ pub fn geopos(db: &mut Db<'_>) -> CommandResult {
     let set = read(db, db.key(1))?;
 
     let positions = members.iter().map(|member| match position_of(set, member) {
-        Some(point) => coordinates(point, release),
+        Some(point) => coordinates_reply(point, release),
         None => Reply::NilArray,
     });
     Ok(Reply::Array(positions.collect()))

@@ -1,7 +1,7 @@
 //! Argument parsing for GEOSEARCH and GEORADIUS.
 
 use crate::commands::float_syntax::FloatSyntax;
-use crate::commands::geo::{point, position_of, unit, visible_set};
+use crate::commands::geo::{parse_point, parse_unit, position_of, visible_set};
 use crate::commands::sorted_set::read;
 use crate::commands::{CommandError, Db};
 use crate::keys::geo_polygon::GeoPolygon;
@@ -11,15 +11,15 @@ use crate::rules::{ByRelease, Since};
 use crate::text::number;
 
 /// Since Redis 7.0, the error for combining STORE with a WITH* option mentions GEOSEARCHSTORE.
-const NAMES_STORE_COMMAND: Since = Since::redis(7, 0);
-const SHAPES: ByRelease<&str> =
+const ERROR_NAMES_STORE_COMMAND: Since = Since::redis(7, 0);
+const SHAPE_OPTION_NAMES: ByRelease<&str> =
     ByRelease("BYRADIUS and BYBOX", &[(Since::valkey(9, 0), "BYRADIUS, BYBOX and BYPOLYGON")]);
 const HAS_POLYGONS: Since = Since::valkey(9, 0);
-const NAMES_MISSING_MEMBER: Since = Since::valkey(9, 0);
+const ERROR_NAMES_MISSING_MEMBER: Since = Since::valkey(9, 0);
 
 /// The variant of the search command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum GeoForm {
+pub enum GeoCommand {
     /// GEORADIUS and GEORADIUS_RO.
     Radius,
     /// GEORADIUSBYMEMBER and GEORADIUSBYMEMBER_RO.
@@ -28,10 +28,10 @@ pub enum GeoForm {
     SearchStore,
 }
 
-impl GeoForm {
+impl GeoCommand {
     /// Returns true for GEOSEARCH and GEOSEARCHSTORE, which take the area as options.
     fn is_geosearch(self) -> bool {
-        matches!(self, GeoForm::Search | GeoForm::SearchStore)
+        matches!(self, GeoCommand::Search | GeoCommand::SearchStore)
     }
 }
 
@@ -62,42 +62,56 @@ pub(super) struct GeoQuery<'a> {
     pub(super) stores_distances: bool,
 }
 
-fn size(word: &[u8], wrong: &'static str, release: Release) -> Result<f64, CommandError> {
-    FloatSyntax::number(release).parse(word).ok_or(CommandError::fixed(wrong))
+fn parse_size(
+    word: &[u8],
+    error_message: &'static str,
+    release: Release,
+) -> Result<f64, CommandError> {
+    FloatSyntax::number(release).parse(word).ok_or(CommandError::from_static(error_message))
 }
 
-fn circle(radius: &[u8], word: &[u8], release: Release) -> Result<(GeoShape, f64), CommandError> {
-    let radius = size(radius, "ERR need numeric radius", release)?;
+fn parse_circle(
+    radius: &[u8],
+    word: &[u8],
+    release: Release,
+) -> Result<(GeoShape, f64), CommandError> {
+    let radius = parse_size(radius, "ERR need numeric radius", release)?;
     if radius < 0.0 {
-        return Err(CommandError::fixed("ERR radius cannot be negative"));
+        return Err(CommandError::from_static("ERR radius cannot be negative"));
     }
-    let metres = unit(word, release)?;
+    let metres = parse_unit(word, release)?;
     Ok((GeoShape::Circle(radius * metres), metres))
 }
 
-fn rectangle(words: &[Vec<u8>], release: Release) -> Result<(GeoShape, f64), CommandError> {
-    let width = size(&words[0], "ERR need numeric width", release)?;
-    let height = size(&words[1], "ERR need numeric height", release)?;
+fn parse_box(words: &[Vec<u8>], release: Release) -> Result<(GeoShape, f64), CommandError> {
+    let width = parse_size(&words[0], "ERR need numeric width", release)?;
+    let height = parse_size(&words[1], "ERR need numeric height", release)?;
     if width < 0.0 || height < 0.0 {
-        return Err(CommandError::fixed("ERR height or width cannot be negative"));
+        return Err(CommandError::from_static("ERR height or width cannot be negative"));
     }
-    let metres = unit(&words[2], release)?;
+    let metres = parse_unit(&words[2], release)?;
     Ok((GeoShape::Box(width * metres, height * metres), metres))
 }
 
 /// Parses `count longitude latitude …`, and ignores any later arguments.
-fn polygon(count: &[u8], words: &[Vec<u8>], release: Release) -> Result<GeoPolygon, CommandError> {
+fn parse_polygon(
+    count: &[u8],
+    words: &[Vec<u8>],
+    release: Release,
+) -> Result<GeoPolygon, CommandError> {
     let count = number::parse(count)
         .and_then(|count| i32::try_from(count).ok())
-        .ok_or(CommandError::fixed("ERR invalid number of vertices"))?;
+        .ok_or(CommandError::from_static("ERR invalid number of vertices"))?;
     let (pairs, _) = words.as_chunks::<2>();
     if count < 3 || count as usize > pairs.len() {
-        return Err(CommandError::fixed("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices"));
+        return Err(CommandError::from_static(
+            "ERR GEOSEARCH BYPOLYGON must have at least 3 vertices",
+        ));
     }
 
     let mut vertices = Vec::new();
     for [longitude, latitude] in &pairs[..count as usize] {
-        vertices.push(point(longitude, latitude, release)?);
+        vertices.push(parse_point(longitude, latitude, release)?);
     }
     Ok(GeoPolygon(vertices))
 }
@@ -113,18 +127,18 @@ fn member_position(
         return Ok(Some(position));
     }
 
-    if NAMES_MISSING_MEMBER.is_in(db.release) {
+    if ERROR_NAMES_MISSING_MEMBER.is_in(db.release) {
         let member = String::from_utf8_lossy(member);
         Err(CommandError::err(format_args!("member {member} does not exist")))
     } else {
-        Err(CommandError::fixed("ERR could not decode requested zset member"))
+        Err(CommandError::from_static("ERR could not decode requested zset member"))
     }
 }
 
 /// Returns the error for storing the result of a search that has a WITH* option.
-fn store_conflict(form: GeoForm, release: Release) -> CommandError {
-    let is_reworded = NAMES_STORE_COMMAND.is_in(release);
-    let subject = if is_reworded && form == GeoForm::SearchStore {
+fn store_conflict(command: GeoCommand, release: Release) -> CommandError {
+    let is_reworded = ERROR_NAMES_STORE_COMMAND.is_in(release);
+    let subject = if is_reworded && command == GeoCommand::SearchStore {
         "GEOSEARCHSTORE"
     } else {
         "STORE option in GEORADIUS"
@@ -139,7 +153,7 @@ impl<'a> GeoQuery<'a> {
     /// Parses the whole command. `source_index` is the position of the key to search.
     pub(super) fn parse(
         db: &mut Db<'a>,
-        form: GeoForm,
+        command: GeoCommand,
         source_index: usize,
     ) -> Result<GeoQuery<'a>, CommandError> {
         // A key of the wrong type is reported before any invalid argument.
@@ -148,32 +162,32 @@ impl<'a> GeoQuery<'a> {
         // The positional arguments depend on the command.
         let mut query = GeoQuery::default();
         let mut next_arg = source_index + 1;
-        match form {
-            GeoForm::Radius => {
+        match command {
+            GeoCommand::Radius => {
                 // key longitude latitude radius unit
-                query.centre = Some(point(db.arg(2), db.arg(3), db.release)?);
-                query.shape = Some(circle(db.arg(4), db.arg(5), db.release)?);
+                query.centre = Some(parse_point(db.arg(2), db.arg(3), db.release)?);
+                query.shape = Some(parse_circle(db.arg(4), db.arg(5), db.release)?);
                 next_arg = 6;
             }
-            GeoForm::RadiusByMember => {
+            GeoCommand::RadiusByMember => {
                 // key member radius unit
                 query.centre = member_position(db, source_index, db.arg(2))?;
                 // The radius is not even parsed if the key does not exist.
                 if query.centre.is_some() {
-                    query.shape = Some(circle(db.arg(3), db.arg(4), db.release)?);
+                    query.shape = Some(parse_circle(db.arg(3), db.arg(4), db.release)?);
                 }
                 next_arg = 5;
             }
-            GeoForm::Search => {}
-            GeoForm::SearchStore => query.target = Some(db.arg(1)),
+            GeoCommand::Search => {}
+            GeoCommand::SearchStore => query.target = Some(db.arg(1)),
         }
 
         while next_arg < db.args.len() {
-            let value_count = query.parse_option(db, form, source_index, next_arg)?;
+            let value_count = query.parse_option(db, command, source_index, next_arg)?;
             next_arg += 1 + value_count;
         }
 
-        query.check(db, form)?;
+        query.check(db, command)?;
         Ok(query)
     }
 
@@ -181,13 +195,13 @@ impl<'a> GeoQuery<'a> {
     fn parse_option(
         &mut self,
         db: &Db<'a>,
-        form: GeoForm,
+        command: GeoCommand,
         source_index: usize,
         index: usize,
     ) -> Result<usize, CommandError> {
         let name = db.arg(index).to_ascii_lowercase();
         let values = &db.args[index + 1..];
-        let accepts_store = !form.is_geosearch() && !db.name.ends_with("_ro");
+        let accepts_store = !command.is_geosearch() && !db.name.ends_with("_ro");
 
         match name.as_slice() {
             b"withdist" => self.with_distance = true,
@@ -196,10 +210,10 @@ impl<'a> GeoQuery<'a> {
             b"any" => self.any = true,
             b"asc" => self.nearest_first = Some(true),
             b"desc" => self.nearest_first = Some(false),
-            b"storedist" if form == GeoForm::SearchStore => self.stores_distances = true,
+            b"storedist" if command == GeoCommand::SearchStore => self.stores_distances = true,
             b"count" if !values.is_empty() => {
-                let Ok(count @ 1..) = usize::try_from(db.integer(index + 1)?) else {
-                    return Err(CommandError::fixed("ERR COUNT must be > 0"));
+                let Ok(count @ 1..) = usize::try_from(db.integer_arg(index + 1)?) else {
+                    return Err(CommandError::from_static("ERR COUNT must be > 0"));
                 };
                 self.count = Some(count);
                 return Ok(1);
@@ -209,7 +223,7 @@ impl<'a> GeoQuery<'a> {
                 self.stores_distances = name == b"storedist";
                 return Ok(1);
             }
-            _ if form.is_geosearch() => {
+            _ if command.is_geosearch() => {
                 return self.parse_area_option(db, source_index, name, values);
             }
             _ => return Err(CommandError::SYNTAX),
@@ -238,24 +252,24 @@ impl<'a> GeoQuery<'a> {
                 Ok(1)
             }
             (b"fromlonlat", [longitude, latitude, ..]) if may_set_centre => {
-                self.centre = Some(point(longitude, latitude, db.release)?);
+                self.centre = Some(parse_point(longitude, latitude, db.release)?);
                 self.centre_option = Some(name);
                 Ok(2)
             }
             (b"byradius", [radius, unit, ..]) if may_set_shape => {
-                self.shape = Some(circle(radius, unit, db.release)?);
+                self.shape = Some(parse_circle(radius, unit, db.release)?);
                 self.shape_option = Some(name);
                 Ok(2)
             }
             (b"bybox", _) if may_set_shape && values.len() >= 3 => {
-                self.shape = Some(rectangle(&values[..3], db.release)?);
+                self.shape = Some(parse_box(&values[..3], db.release)?);
                 self.shape_option = Some(name);
                 Ok(3)
             }
             (b"bypolygon", [count, coordinates @ ..])
                 if may_set_polygon && !coordinates.is_empty() =>
             {
-                let polygon = polygon(count, coordinates, db.release)?;
+                let polygon = parse_polygon(count, coordinates, db.release)?;
                 let vertex_count = polygon.0.len();
                 self.polygon = Some(polygon);
                 self.centre_option = Some(name.clone());
@@ -267,7 +281,7 @@ impl<'a> GeoQuery<'a> {
     }
 
     /// Rejects missing and conflicting options.
-    fn check(&self, db: &Db<'_>, form: GeoForm) -> Result<(), CommandError> {
+    fn check(&self, db: &Db<'_>, form: GeoCommand) -> Result<(), CommandError> {
         let wants_details = self.with_distance || self.with_hash || self.with_coordinates;
         if self.target.is_some() && wants_details {
             return Err(store_conflict(form, db.release));
@@ -280,14 +294,14 @@ impl<'a> GeoQuery<'a> {
             )));
         }
         if form.is_geosearch() && self.shape_option.is_none() {
-            let shapes = SHAPES.get(db.release);
+            let shapes = SHAPE_OPTION_NAMES.get(db.release);
             return Err(CommandError::err(format_args!(
                 "exactly one of {shapes} can be specified for {command}"
             )));
         }
 
         if self.any && self.count.is_none() {
-            return Err(CommandError::fixed("ERR the ANY argument requires COUNT argument"));
+            return Err(CommandError::from_static("ERR the ANY argument requires COUNT argument"));
         }
         Ok(())
     }

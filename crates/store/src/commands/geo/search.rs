@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::commands::Db;
 use crate::commands::error::CommandResult;
-use crate::commands::geo::query::{GeoForm, GeoQuery};
-use crate::commands::geo::{coordinates, visible_set};
+use crate::commands::geo::query::{GeoCommand, GeoQuery};
+use crate::commands::geo::{coordinates_reply, visible_set};
 use crate::commands::sorted_set::store;
 use crate::keys::geohash::GeoPoint;
 use crate::keys::keyspace::Key;
@@ -30,11 +30,11 @@ fn find(
     limit: usize,
 ) -> Vec<GeoMatch> {
     let members = areas.into_iter().flat_map(|scores| {
-        let ends = [RangeBound::With(scores.start), RangeBound::Without(scores.end)];
-        set.range(set.with_scores(ends))
+        let ends = [RangeBound::Inclusive(scores.start), RangeBound::Exclusive(scores.end)];
+        set.range(set.ranks_in_score_range(ends))
     });
     let near = members.filter_map(|entry| {
-        let distance = distance(GeoPoint::of_score(entry.score))?;
+        let distance = distance(GeoPoint::from_score(entry.score))?;
         Some(GeoMatch { distance, score: entry.score, member: Arc::clone(&entry.member) })
     });
     near.take(limit).collect()
@@ -52,11 +52,11 @@ fn find_matches(set: &SortedSet, query: &GeoQuery<'_>) -> Vec<GeoMatch> {
         && let Some((shape, _)) = query.shape
     {
         let distance_if_inside = |point| centre.distance_within(shape, point);
-        find(set, centre.scores_around(shape), &distance_if_inside, limit)
+        find(set, centre.score_ranges_for_shape(shape), &distance_if_inside, limit)
     } else if let Some(polygon) = &query.polygon {
         let centre = polygon.centre();
         let distance_if_inside = |point| polygon.contains(point).then(|| centre.distance(point));
-        find(set, polygon.scores(), &distance_if_inside, limit)
+        find(set, polygon.score_ranges(), &distance_if_inside, limit)
     } else {
         Vec::new()
     }
@@ -71,7 +71,7 @@ fn format_match(hit: GeoMatch, query: &GeoQuery<'_>, unit_metres: f64, release: 
         parts.push(Reply::Int(hit.score as i64));
     }
     if query.with_coordinates {
-        parts.push(coordinates(GeoPoint::of_score(hit.score), release));
+        parts.push(coordinates_reply(GeoPoint::from_score(hit.score), release));
     }
 
     // A member without details is not wrapped in an array.
@@ -79,9 +79,9 @@ fn format_match(hit: GeoMatch, query: &GeoQuery<'_>, unit_metres: f64, release: 
 }
 
 /// Implements GEORADIUS, GEORADIUSBYMEMBER, their `_RO` variants, GEOSEARCH and GEOSEARCHSTORE.
-pub fn search(db: &mut Db<'_>, form: GeoForm) -> CommandResult {
-    let source_index = if form == GeoForm::SearchStore { 2 } else { 1 };
-    let query = GeoQuery::parse(db, form, source_index)?;
+pub fn search(db: &mut Db<'_>, command: GeoCommand) -> CommandResult {
+    let source_index = if command == GeoCommand::SearchStore { 2 } else { 1 };
+    let query = GeoQuery::parse(db, command, source_index)?;
     let mut matches = match visible_set(db, db.key(source_index)) {
         Some(set) => find_matches(set, &query),
         None => Vec::new(),

@@ -24,7 +24,7 @@ const HGETDEL_PROPAGATES_HDEL: Since = Since::REDIS;
 const CHECKS_TYPE_FIRST: Since = Since::REDIS;
 /// The number of milliseconds to add before truncating a time to seconds. Redis rounds up, while
 /// Valkey rounds to the nearest second.
-const ROUNDING: ByRelease<i64> = ByRelease(999, &[(Since::VALKEY, 500)]);
+const TTL_ROUNDING_MS: ByRelease<i64> = ByRelease(999, &[(Since::VALKEY, 500)]);
 
 /// The replies for a single field.
 const MISSING_FIELD: i64 = -2;
@@ -49,21 +49,21 @@ fn check_type(db: &mut Db<'_>) -> Result<(), CommandError> {
 
 /// Returns true if fields with this TTL have to be deleted at once. A replica waits for the
 /// master's HDEL instead.
-fn expires_at_once(db: &Db<'_>, lifetime: FieldTtl) -> bool {
+fn expires_immediately(db: &Db<'_>, lifetime: FieldTtl) -> bool {
     lifetime.deadline().is_some_and(|deadline| deadline <= db.now) && !db.server.is_from_master()
 }
 
 /// Implements `HEXPIRE|HPEXPIRE|HEXPIREAT|HPEXPIREAT key time [NX|XX|GT|LT] FIELDS count field …`.
 pub fn expire(db: &mut Db<'_>, time: TimeUnit) -> CommandResult {
     check_type(db)?;
-    let (deadline, condition, fields) = parse::expire(db, time)?;
-    let results = set_lifetime(db, fields, FieldTtl::Until(deadline), condition)?;
+    let (deadline, condition, fields) = parse::parse_hexpire(db, time)?;
+    let results = set_field_ttls(db, fields, FieldTtl::ExpireAt(deadline), condition)?;
     Ok(Reply::Array(results.into_iter().map(Reply::Int).collect()))
 }
 
 /// Changes the TTL of the fields that exist and meet `condition`, or deletes them if the deadline
 /// has passed. Reports and propagates the change, and returns the result for each field.
-fn set_lifetime(
+fn set_field_ttls(
     db: &mut Db<'_>,
     fields: &[Vec<u8>],
     lifetime: FieldTtl,
@@ -71,7 +71,7 @@ fn set_lifetime(
 ) -> Result<Vec<i64>, CommandError> {
     let key = db.key(1);
     let new_deadline = lifetime.deadline();
-    let is_expired = expires_at_once(db, lifetime);
+    let is_expired = expires_immediately(db, lifetime);
     let Some(hash) = hash::write(db, key)? else { return Ok(vec![MISSING_FIELD; fields.len()]) };
 
     let mut results = Vec::with_capacity(fields.len());
@@ -110,7 +110,7 @@ fn set_lifetime(
 fn report_ttl_change(db: &mut Db<'_>, fields: &[&Vec<u8>], deadline: Option<Millis>) {
     let key = db.key(1);
     let event = if deadline.is_some() { "hexpire" } else { "hpersist" };
-    db.changed(&key, fields.len());
+    db.record_changes(&key, fields.len());
     db.notify_fields(event, &key, fields.iter().copied());
 
     let mut command = match deadline {
@@ -140,7 +140,7 @@ fn report_deletion(db: &mut Db<'_>, fields: &[&Vec<u8>], have_expired: bool) {
         db.delete(key);
     }
 
-    db.changed(&key, fields.len());
+    db.record_changes(&key, fields.len());
     if db.name != "hgetdel" || HGETDEL_PROPAGATES_HDEL.is_in(db.release) {
         db.propagate_instead(args([b"HDEL", key.bytes]).iter().chain(fields.iter().copied()));
     }
@@ -154,7 +154,7 @@ fn has_field(hash: Option<&Hash>, field: &[u8]) -> bool {
 pub fn ttl(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
     let origin = unit.origin(db.now);
     let replies_in_millis = unit.millis == 1;
-    let rounding = if replies_in_millis { 0 } else { ROUNDING.get(db.release) };
+    let rounding = if replies_in_millis { 0 } else { TTL_ROUNDING_MS.get(db.release) };
 
     let fields = match parse::fields(db, CommandError::SYNTAX) {
         Ok(fields) => fields,
@@ -187,8 +187,8 @@ pub fn ttl(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
 /// Implements `HPERSIST key FIELDS count field …`.
 pub fn hpersist(db: &mut Db<'_>) -> CommandResult {
     check_type(db)?;
-    let fields = parse::fields(db, parse::BAD_COUNT)?;
-    let results = set_lifetime(db, fields, FieldTtl::Persist, ExpireOptions::default())?;
+    let fields = parse::fields(db, parse::VALKEY_BAD_NUMFIELDS)?;
+    let results = set_field_ttls(db, fields, FieldTtl::Persist, ExpireOptions::default())?;
     Ok(Reply::Array(results.into_iter().map(Reply::Int).collect()))
 }
 
@@ -216,7 +216,7 @@ fn values(db: &mut Db<'_>, fields: &[Vec<u8>], deletes: bool) -> CommandResult {
 /// Implements `HGETDEL key FIELDS count field …`.
 pub fn hgetdel(db: &mut Db<'_>) -> CommandResult {
     check_type(db)?;
-    let fields = parse::fields(db, parse::BAD_COUNT)?;
+    let fields = parse::fields(db, parse::VALKEY_BAD_NUMFIELDS)?;
     let values = values(db, fields, true)?;
     if let Some(hash) = hash::write(db, db.key(1))? {
         let removed = hash::remove_fields(hash, fields);
@@ -229,9 +229,9 @@ pub fn hgetdel(db: &mut Db<'_>) -> CommandResult {
 pub fn hgetex(db: &mut Db<'_>) -> CommandResult {
     check_type(db)?;
     let (lifetime, fields) = parse::get(db)?;
-    let values = values(db, fields, expires_at_once(db, lifetime))?;
+    let values = values(db, fields, expires_immediately(db, lifetime))?;
     if lifetime != FieldTtl::Keep {
-        set_lifetime(db, fields, lifetime, ExpireOptions::default())?;
+        set_field_ttls(db, fields, lifetime, ExpireOptions::default())?;
     }
     Ok(values)
 }
@@ -239,10 +239,10 @@ pub fn hgetex(db: &mut Db<'_>) -> CommandResult {
 /// Implements `HSETEX key [option …] FIELDS count field value …`. Replies with 0 if a condition
 /// fails, and with 1 otherwise.
 pub fn hsetex(db: &mut Db<'_>) -> CommandResult {
-    let (options, pairs) = parse::set(db)?;
+    let (options, pairs) = parse::parse_hsetex(db)?;
     let key = db.key(1);
     let fields = pairs.iter().step_by(2);
-    let is_expired = expires_at_once(db, options.lifetime);
+    let is_expired = expires_immediately(db, options.ttl);
     let hash = hash::write(db, key)?;
     let hash = hash.as_deref();
 
@@ -262,19 +262,19 @@ pub fn hsetex(db: &mut Db<'_>) -> CommandResult {
         // Valkey does not store new fields whose deadline has passed, but publishes their events.
         let overwrites = fields.clone().any(|field| has_field(hash, field));
         if !overwrites && PAST_DEADLINE_EXPIRES_FIELDS.is_in(db.release) {
-            return report_unstored(db);
+            return report_expired_new_fields(db);
         }
         return set_expired_fields(db, pairs);
     }
 
     // Setting a field clears its TTL, so KEEPTTL has to read the deadlines first.
-    let deadlines = match (options.lifetime, hash) {
+    let deadlines = match (options.ttl, hash) {
         (FieldTtl::Keep, Some(hash)) => fields.clone().map(|field| hash.deadline(field)).collect(),
-        _ => vec![options.lifetime.deadline(); fields.len()],
+        _ => vec![options.ttl.deadline(); fields.len()],
     };
     set_fields(db, pairs, &deadlines)?;
 
-    if let Some(deadline) = options.lifetime.deadline() {
+    if let Some(deadline) = options.ttl.deadline() {
         db.notify_fields("hexpire", &key, fields);
         propagate_hsetex(db, pairs, deadline);
     }
@@ -332,11 +332,11 @@ fn set_expired_fields(db: &mut Db<'_>, pairs: &[Vec<u8>]) -> CommandResult {
 
 /// Reports new fields that Valkey does not store because their deadline has passed. The key does
 /// not count as modified.
-fn report_unstored(db: &mut Db<'_>) -> CommandResult {
+fn report_expired_new_fields(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let is_missing = !db.exists(key);
     if is_missing {
-        db.created(&key);
+        db.notify_created(&key);
     }
     db.notify(EventClass::HASH, "hset", &key);
     db.notify(EventClass::HASH, "hexpire", &key);

@@ -52,18 +52,18 @@ impl ZaddOptions {
 
     fn check_conflicts(&self, pair_count: usize) -> Result<(), CommandError> {
         if self.only_new && self.only_existing {
-            return Err(CommandError::fixed(
+            return Err(CommandError::from_static(
                 "ERR XX and NX options at the same time are not compatible",
             ));
         }
         if (self.only_new && (self.if_greater || self.if_less)) || (self.if_greater && self.if_less)
         {
-            return Err(CommandError::fixed(
+            return Err(CommandError::from_static(
                 "ERR GT, LT, and/or NX options at the same time are not compatible",
             ));
         }
         if self.increments && pair_count > 1 {
-            return Err(CommandError::fixed(
+            return Err(CommandError::from_static(
                 "ERR INCR option supports a single increment-element pair",
             ));
         }
@@ -82,7 +82,7 @@ impl ZaddOptions {
 
         let new = if self.increments { old + given } else { given };
         if new.is_nan() {
-            return Err(CommandError::fixed("ERR resulting score is not a number (NaN)"));
+            return Err(CommandError::from_static("ERR resulting score is not a number (NaN)"));
         }
 
         let passes_gt = !self.if_greater || new > old;
@@ -126,7 +126,7 @@ fn add(db: &mut Db<'_>, options: ZaddOptions, first_score: usize) -> CommandResu
     }
 
     let event = if options.increments { "zincr" } else { "zadd" };
-    db.edited(key, EventClass::SORTED_SET, event, added + updated);
+    db.notify_collection_modified(key, EventClass::SORTED_SET, event, added + updated);
 
     // INCR takes a single member, and replies with its new score.
     if options.increments {

@@ -33,7 +33,7 @@ enum Aggregate {
 impl Aggregate {
     fn combine(self, total: f64, score: f64) -> f64 {
         match self {
-            Aggregate::Sum | Aggregate::Count => number_or_zero(total + score),
+            Aggregate::Sum | Aggregate::Count => nan_to_zero(total + score),
             Aggregate::Min if score < total => score,
             Aggregate::Max if score > total => score,
             Aggregate::Min | Aggregate::Max => total,
@@ -41,13 +41,13 @@ impl Aggregate {
     }
 
     /// Applies the weight of an input to one of its scores. COUNT ignores the score.
-    fn weigh(self, weight: f64, score: f64) -> f64 {
+    fn apply_weight(self, weight: f64, score: f64) -> f64 {
         if self == Aggregate::Count { weight } else { weight * score }
     }
 }
 
 /// Maps NaN to zero, as Redis does for `inf + -inf` and `inf * 0`.
-fn number_or_zero(number: f64) -> f64 {
+fn nan_to_zero(number: f64) -> f64 {
     if number.is_nan() { 0.0 } else { number }
 }
 
@@ -63,8 +63,8 @@ struct CombineArgs<'a> {
 
 /// The command variant, which determines the options it accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum CombinePurpose {
-    Show,
+enum CombineMode {
+    Reply,
     Store,
     Count,
 }
@@ -75,12 +75,12 @@ impl<'a> CombineArgs<'a> {
         db: &mut Db<'a>,
         numkeys_index: usize,
         operation: SetOperation,
-        purpose: CombinePurpose,
+        mode: CombineMode,
     ) -> Result<CombineArgs<'a>, CommandError> {
         let keys = input_keys(db, numkeys_index)?;
         let mut sources = Vec::with_capacity(keys.len());
         for key in keys {
-            sources.push(source(db, key, purpose == CombinePurpose::Store)?);
+            sources.push(source(db, key, mode == CombineMode::Store)?);
         }
 
         let mut options = CombineArgs {
@@ -90,23 +90,22 @@ impl<'a> CombineArgs<'a> {
             with_scores: false,
             limit: usize::MAX,
         };
-        let combines_scores =
-            operation != SetOperation::Difference && purpose != CombinePurpose::Count;
+        let combines_scores = operation != SetOperation::Difference && mode != CombineMode::Count;
 
         let mut index = numkeys_index + 1 + keys.len();
         while index < db.args.len() {
             let values = &db.args[index + 1..];
             let has_value = !values.is_empty();
-            if db.is(index, "weights") && combines_scores && values.len() >= keys.len() {
+            if db.arg_matches(index, "weights") && combines_scores && values.len() >= keys.len() {
                 options.weights = weights(&values[..keys.len()], FloatSyntax::number(db.release))?;
                 index += 1 + keys.len();
-            } else if db.is(index, "aggregate") && combines_scores && has_value {
+            } else if db.arg_matches(index, "aggregate") && combines_scores && has_value {
                 options.aggregate = aggregate(db, index + 1)?;
                 index += 2;
-            } else if db.is(index, "withscores") && purpose == CombinePurpose::Show {
+            } else if db.arg_matches(index, "withscores") && mode == CombineMode::Reply {
                 options.with_scores = true;
                 index += 1;
-            } else if db.is(index, "limit") && purpose == CombinePurpose::Count && has_value {
+            } else if db.arg_matches(index, "limit") && mode == CombineMode::Count && has_value {
                 options.limit = cardinality_limit(&values[0])?;
                 index += 2;
             } else {
@@ -124,7 +123,7 @@ impl<'a> CombineArgs<'a> {
         operation: SetOperation,
     ) -> Result<SortedSet, CommandError> {
         /// The number of copies of a member that exist at once.
-        const COPIES: u64 = 2;
+        const COPIES_PER_MEMBER: u64 = 2;
 
         // Floating-point addition is not associative, so process the inputs smallest first, like
         // Redis.
@@ -139,10 +138,10 @@ impl<'a> CombineArgs<'a> {
         // Charge for the memory and the lookups before doing the work.
         let mut bytes = 0;
         for &(key, _) in visited {
-            bytes += COPIES * CombineInput::look_up(db, key).footprint();
+            bytes += COPIES_PER_MEMBER * CombineInput::look_up(db, key).footprint();
         }
         db.server.check_buffer(bytes)?;
-        db.server.note_work(bytes.saturating_mul(LOOKUP_COST + probed.len() as u64));
+        db.server.charge_work(bytes.saturating_mul(LOOKUP_COST + probed.len() as u64));
 
         // Start with the members of the visited inputs, then filter them with the other inputs.
         let mut scores = MemberScores::new();
@@ -164,7 +163,7 @@ impl<'a> CombineArgs<'a> {
     /// Adds the members of `input`, aggregating the scores of those already present.
     fn add_input(&self, scores: &mut MemberScores, input: &CombineInput<'_>, weight: f64) {
         for ScoredMember { score, member } in input.members() {
-            let score = number_or_zero(self.aggregate.weigh(weight, score));
+            let score = nan_to_zero(self.aggregate.apply_weight(weight, score));
             scores
                 .entry(member)
                 .and_modify(|total| *total = self.aggregate.combine(*total, score))
@@ -177,7 +176,7 @@ impl<'a> CombineArgs<'a> {
         scores.retain(|member, total| {
             let Some(score) = input.score(member) else { return false };
             // Like Redis, pass a NaN product on to the aggregate.
-            *total = self.aggregate.combine(*total, self.aggregate.weigh(weight, score));
+            *total = self.aggregate.combine(*total, self.aggregate.apply_weight(weight, score));
             true
         });
     }
@@ -226,7 +225,7 @@ impl<'v> CombineInput<'v> {
 
 fn weights(words: &[Vec<u8>], syntax: FloatSyntax) -> Result<Vec<f64>, CommandError> {
     let weights = words.iter().map(|word| syntax.parse(word));
-    let wrong = CommandError::fixed("ERR weight value is not a float");
+    let wrong = CommandError::from_static("ERR weight value is not a float");
     weights.collect::<Option<_>>().ok_or(wrong)
 }
 
@@ -242,7 +241,7 @@ fn aggregate(db: &Db<'_>, index: usize) -> Result<Aggregate, CommandError> {
 
 /// Parses `numkeys key [key …]`, starting at `index`, and returns the keys.
 fn input_keys<'a>(db: &Db<'a>, index: usize) -> Result<&'a [Vec<u8>], CommandError> {
-    let Ok(count @ 1..) = usize::try_from(db.integer(index)?) else {
+    let Ok(count @ 1..) = usize::try_from(db.integer_arg(index)?) else {
         let command = if QUOTES_COMMAND_NAME.is_in(db.release) {
             format!("'{}' command", db.name)
         } else {
@@ -261,7 +260,7 @@ fn source<'k>(
     key: &'k [u8],
     stores: bool,
 ) -> Result<Option<&'k [u8]>, CommandError> {
-    match db.source(key.into(), stores) {
+    match db.read_source(key.into(), stores) {
         None => Ok(None),
         Some(Value::SortedSet(_) | Value::Set(_)) => Ok(Some(key)),
         Some(_) => Err(CommandError::WRONG_TYPE),
@@ -270,14 +269,14 @@ fn source<'k>(
 
 /// Implements ZINTER, ZUNION and ZDIFF.
 pub fn combine_and_reply(db: &mut Db<'_>, operation: SetOperation) -> CommandResult {
-    let options = CombineArgs::parse(db, 1, operation, CombinePurpose::Show)?;
+    let options = CombineArgs::parse(db, 1, operation, CombineMode::Reply)?;
     let set = options.evaluate(db, operation)?;
     Ok(members_reply(set.iter(), options.with_scores.then_some(db.release)))
 }
 
 /// Implements ZINTERSTORE, ZUNIONSTORE and ZDIFFSTORE.
 pub fn combine_and_store(db: &mut Db<'_>, operation: SetOperation) -> CommandResult {
-    let options = CombineArgs::parse(db, 2, operation, CombinePurpose::Store)?;
+    let options = CombineArgs::parse(db, 2, operation, CombineMode::Store)?;
     let target = db.key(1);
     let set = options.evaluate(db, operation)?;
     store(db, target, set)
@@ -285,7 +284,7 @@ pub fn combine_and_store(db: &mut Db<'_>, operation: SetOperation) -> CommandRes
 
 /// Implements `ZINTERCARD numkeys key [key …] [LIMIT limit]`.
 pub fn zintercard(db: &mut Db<'_>) -> CommandResult {
-    let options = CombineArgs::parse(db, 1, SetOperation::Intersection, CombinePurpose::Count)?;
+    let options = CombineArgs::parse(db, 1, SetOperation::Intersection, CombineMode::Count)?;
     let len = options.evaluate(db, SetOperation::Intersection)?.len();
     Ok(Reply::Int(len.min(options.limit) as i64))
 }

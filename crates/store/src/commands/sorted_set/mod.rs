@@ -42,7 +42,7 @@ pub(super) fn store(db: &mut Db<'_>, target: Key<'_>, mut set: SortedSet) -> Com
 
 /// Returns the value that `score` has once it is stored in `set`.
 fn stored_score(set: &SortedSet, score: f64, release: Release) -> f64 {
-    let loses_sign = !set.is_large && STORES_INTEGRAL_SCORES.is_in(release);
+    let loses_sign = !set.is_skiplist && STORES_INTEGRAL_SCORES.is_in(release);
     if score == 0.0 && loses_sign { 0.0 } else { score }
 }
 
@@ -52,7 +52,7 @@ fn score_of(set: Option<&SortedSet>, member: &[u8], release: Release) -> Reply {
 }
 
 /// Returns a member and its score.
-fn scored(entry: &ScoredMember, release: Release) -> Vec<Reply> {
+fn member_with_score(entry: &ScoredMember, release: Release) -> Vec<Reply> {
     vec![Reply::bulk(&entry.member), Reply::Double(format_score(entry.score, release))]
 }
 
@@ -63,9 +63,9 @@ fn members_reply<'s>(
     scores_for: Option<Release>,
 ) -> Reply {
     match scores_for {
-        Some(release) => {
-            Reply::Pairs(members.map(|entry| Reply::Array(scored(entry, release))).collect())
-        }
+        Some(release) => Reply::Pairs(
+            members.map(|entry| Reply::Array(member_with_score(entry, release))).collect(),
+        ),
         None => Reply::Array(members.map(|entry| Reply::bulk(&entry.member)).collect()),
     }
 }
@@ -102,7 +102,7 @@ pub fn zrem(db: &mut Db<'_>) -> CommandResult {
     for member in members {
         removed += usize::from(set.remove(member).is_some());
     }
-    db.edited(key, EventClass::SORTED_SET, "zrem", removed);
+    db.notify_collection_modified(key, EventClass::SORTED_SET, "zrem", removed);
     Ok(Reply::Int(removed as i64))
 }
 
@@ -114,7 +114,7 @@ pub fn rank(db: &mut Db<'_>, direction: Direction) -> CommandResult {
         [] => false,
         [option] if option.eq_ignore_ascii_case(b"withscore") => true,
         [_] => return Err(CommandError::SYNTAX),
-        _ => return Err(CommandError::arity(db.name)),
+        _ => return Err(CommandError::wrong_arity(db.name)),
     };
 
     let not_found = if with_score { Reply::NilArray } else { Reply::Nil };

@@ -1,8 +1,8 @@
 //! Sorted set pops and their blocking variants.
 
-use crate::commands::blocking::{BlockingOutcome, BlockingResult, KeyWait, SortedSetPop};
-use crate::commands::error::{self, CommandResult, integer};
-use crate::commands::sorted_set::{members_reply, scored, write};
+use crate::commands::blocking::{BlockedOnType, BlockingOutcome, BlockingResult, SortedSetPop};
+use crate::commands::error::{self, CommandResult, parse_integer};
+use crate::commands::sorted_set::{member_with_score, members_reply, write};
 use crate::commands::{CommandError, Db, EventClass};
 use crate::keys::keyspace::Value;
 use crate::keys::sorted_set::{ScoredMember, SortedSet};
@@ -54,7 +54,7 @@ impl ScoreEnd {
 
     /// Returns the command to propagate for a pop. The command only includes a count if the client
     /// specified one.
-    fn propagated(self, key: &[u8], count: Option<usize>) -> Args {
+    fn propagated_command(self, key: &[u8], count: Option<usize>) -> Args {
         let name = match self {
             ScoreEnd::Lowest => "ZPOPMIN",
             ScoreEnd::Highest => "ZPOPMAX",
@@ -67,8 +67,8 @@ impl ScoreEnd {
 
 /// Builds the reply for BZPOPMIN and BZPOPMAX. If `in_pairs` is set, uses the nested format of
 /// ZMPOP and BZMPOP instead.
-fn popped(key: &[u8], popped: &[ScoredMember], in_pairs: bool, release: Release) -> Reply {
-    let members = popped.iter().map(|entry| scored(entry, release));
+fn pop_reply(key: &[u8], popped: &[ScoredMember], in_pairs: bool, release: Release) -> Reply {
+    let members = popped.iter().map(|entry| member_with_score(entry, release));
     let key = Reply::bulk(key);
     if in_pairs {
         Reply::Array(vec![key, Reply::Array(members.map(Reply::Array).collect())])
@@ -84,7 +84,7 @@ pub fn pop(db: &mut Db<'_>, end: ScoreEnd) -> CommandResult {
         [] => None,
         [count] if REJECTS_NEGATIVE_COUNT.is_in(db.release) => Some(error::count(count)?),
         // Older releases accept a count below 1, and do not even look up the key.
-        [count] => match usize::try_from(integer(count)?) {
+        [count] => match usize::try_from(parse_integer(count)?) {
             Ok(0) | Err(_) => return Ok(Reply::Array(Vec::new())),
             Ok(count) => Some(count),
         },
@@ -95,14 +95,14 @@ pub fn pop(db: &mut Db<'_>, end: ScoreEnd) -> CommandResult {
         Some(set) => end.pop(set, count.unwrap_or(1)),
         None => Vec::new(),
     };
-    db.edited(key, EventClass::SORTED_SET, end.event(), members.len());
+    db.notify_collection_modified(key, EventClass::SORTED_SET, end.event(), members.len());
 
     if count.is_some() {
         let score_format = Some(db.release);
         return Ok(members_reply(members.iter(), score_format));
     }
     // Without a count, the reply is a flat array of member and score in both RESP2 and RESP3.
-    let pair = members.first().map(|entry| scored(entry, db.release));
+    let pair = members.first().map(|entry| member_with_score(entry, db.release));
     Ok(Reply::Array(pair.unwrap_or_default()))
 }
 
@@ -111,10 +111,15 @@ fn pop_first(db: &mut Db<'_>, request: &SortedSetPop) -> Result<Option<Reply>, C
     for key in &request.keys {
         let Some(set) = write(db, key.into())? else { continue };
         let members = request.end.pop(set, request.count.unwrap_or(1));
-        db.edited(key.into(), EventClass::SORTED_SET, request.end.event(), members.len());
+        db.notify_collection_modified(
+            key.into(),
+            EventClass::SORTED_SET,
+            request.end.event(),
+            members.len(),
+        );
         let count = request.count.map(|_| members.len());
-        db.server.propagate_instead(request.end.propagated(key, count));
-        return Ok(Some(popped(key, &members, request.count.is_some(), db.release)));
+        db.server.propagate_instead(request.end.propagated_command(key, count));
+        return Ok(Some(pop_reply(key, &members, request.count.is_some(), db.release)));
     }
     Ok(None)
 }
@@ -122,10 +127,10 @@ fn pop_first(db: &mut Db<'_>, request: &SortedSetPop) -> Result<Option<Reply>, C
 fn multi_pop(
     db: &Db<'_>,
     first: usize,
-    until: Option<Millis>,
+    deadline: Option<Millis>,
 ) -> Result<SortedSetPop, CommandError> {
     let (keys, end, count) = db.multi_pop(first, ScoreEnd::parse)?;
-    Ok(SortedSetPop { until, keys, end, count: Some(count) })
+    Ok(SortedSetPop { deadline, keys, end, count: Some(count) })
 }
 
 /// Implements `ZMPOP numkeys key [key …] MIN|MAX [COUNT count]`.
@@ -137,7 +142,7 @@ pub fn zmpop(db: &mut Db<'_>) -> CommandResult {
 fn pop_or_block(db: &mut Db<'_>, request: SortedSetPop) -> BlockingResult {
     Ok(match pop_first(db, &request)? {
         Some(reply) => BlockingOutcome::Done(reply),
-        None => db.block(KeyWait::SortedSet(request), Reply::NilArray),
+        None => db.block(BlockedOnType::SortedSet(request), Reply::NilArray),
     })
 }
 
@@ -150,9 +155,9 @@ pub fn bzmpop(db: &mut Db<'_>) -> BlockingResult {
 /// Implements `BZPOPMIN|BZPOPMAX key [key …] timeout`.
 pub fn pop_one_or_block(db: &mut Db<'_>, end: ScoreEnd) -> BlockingResult {
     let last = db.args.len() - 1;
-    let until = db.deadline_in_seconds(last)?;
+    let deadline = db.deadline_in_seconds(last)?;
     let keys = db.args[1..last].to_vec();
-    pop_or_block(db, SortedSetPop { until, keys, end, count: None })
+    pop_or_block(db, SortedSetPop { deadline, keys, end, count: None })
 }
 
 /// Serves a blocked client from the sorted set at `key`. Returns `None` if the client has to keep waiting.
@@ -162,6 +167,8 @@ pub fn serve(db: &mut Db<'_>, key: &[u8], request: &SortedSetPop) -> Option<Repl
     db.notify(EventClass::SORTED_SET, request.end.event(), key);
     db.remove_if_empty(key.into());
     db.touch(key);
-    db.server.propagate_instead(request.end.propagated(key, request.count.map(|_| members.len())));
-    Some(popped(key, &members, request.count.is_some(), db.release))
+    db.server.propagate_instead(
+        request.end.propagated_command(key, request.count.map(|_| members.len())),
+    );
+    Some(pop_reply(key, &members, request.count.is_some(), db.release))
 }

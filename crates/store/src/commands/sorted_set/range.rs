@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::commands::error::{CommandResult, integer};
+use crate::commands::error::{CommandResult, parse_integer};
 use crate::commands::float_syntax::FloatSyntax;
 use crate::commands::list::resolve_range;
 use crate::commands::sorted_set::{members_reply, read, store, write};
@@ -22,14 +22,14 @@ pub enum RangeKind {
     Ranks,
     Scores,
     /// Lexicographic bounds (BYLEX).
-    Members,
+    Lex,
 }
 
 #[derive(Debug, Clone, Copy)]
 enum SortedRange<'a> {
     Ranks(i64, i64),
     Scores([RangeBound<f64>; 2]),
-    Members([RangeBound<&'a [u8]>; 2]),
+    Lex([RangeBound<&'a [u8]>; 2]),
 }
 
 impl SortedRange<'_> {
@@ -40,11 +40,11 @@ impl SortedRange<'_> {
         release: Release,
     ) -> Result<SortedRange<'a>, CommandError> {
         Ok(match kind {
-            RangeKind::Ranks => SortedRange::Ranks(integer(start)?, integer(end)?),
+            RangeKind::Ranks => SortedRange::Ranks(parse_integer(start)?, parse_integer(end)?),
             RangeKind::Scores => {
                 SortedRange::Scores([score(start, release)?, score(end, release)?])
             }
-            RangeKind::Members => SortedRange::Members([member(start)?, member(end)?]),
+            RangeKind::Lex => SortedRange::Lex([member(start)?, member(end)?]),
         })
     }
 
@@ -57,28 +57,28 @@ impl SortedRange<'_> {
                 let len = set.len();
                 if reverse { len - range.end..len - range.start } else { range }
             }
-            SortedRange::Scores(ends) => set.with_scores(ends),
-            SortedRange::Members(ends) => set.between(ends),
+            SortedRange::Scores(ends) => set.ranks_in_score_range(ends),
+            SortedRange::Lex(ends) => set.ranks_in_lex_range(ends),
         }
     }
 }
 
 fn score(text: &[u8], release: Release) -> Result<RangeBound<f64>, CommandError> {
-    let wrong = CommandError::fixed("ERR min or max is not a float");
+    let wrong = CommandError::from_static("ERR min or max is not a float");
     let syntax = FloatSyntax::bound(release);
     match text.strip_prefix(b"(") {
-        Some(open) => syntax.parse(open).map(RangeBound::Without).ok_or(wrong),
-        None => syntax.parse(text).map(RangeBound::With).ok_or(wrong),
+        Some(open) => syntax.parse(open).map(RangeBound::Exclusive).ok_or(wrong),
+        None => syntax.parse(text).map(RangeBound::Inclusive).ok_or(wrong),
     }
 }
 
 fn member(text: &[u8]) -> Result<RangeBound<&[u8]>, CommandError> {
     match text {
-        b"-" => Ok(RangeBound::Front),
-        b"+" => Ok(RangeBound::Back),
-        [b'[', member @ ..] => Ok(RangeBound::With(member)),
-        [b'(', member @ ..] => Ok(RangeBound::Without(member)),
-        _ => Err(CommandError::fixed("ERR min or max not valid string range item")),
+        b"-" => Ok(RangeBound::NegativeInfinity),
+        b"+" => Ok(RangeBound::PositiveInfinity),
+        [b'[', member @ ..] => Ok(RangeBound::Inclusive(member)),
+        [b'(', member @ ..] => Ok(RangeBound::Exclusive(member)),
+        _ => Err(CommandError::from_static("ERR min or max not valid string range item")),
     }
 }
 
@@ -116,17 +116,17 @@ impl ZrangeOptions {
         }
 
         while index < db.args.len() {
-            if db.is(index, "withscores") && !stores_result {
+            if db.arg_matches(index, "withscores") && !stores_result {
                 options.with_scores = true;
-            } else if db.is(index, "limit") && index + 2 < db.args.len() {
-                options.offset = db.integer(index + 1)?;
-                options.count = db.integer(index + 2)?;
+            } else if db.arg_matches(index, "limit") && index + 2 < db.args.len() {
+                options.offset = db.integer_arg(index + 1)?;
+                options.count = db.integer_arg(index + 2)?;
                 index += 2;
-            } else if db.is(index, "rev") && implied.is_none() && !options.reverse {
+            } else if db.arg_matches(index, "rev") && implied.is_none() && !options.reverse {
                 options.reverse = true;
-            } else if db.is(index, "bylex") && options.kind.is_none() {
-                options.kind = Some(RangeKind::Members);
-            } else if db.is(index, "byscore") && options.kind.is_none() {
+            } else if db.arg_matches(index, "bylex") && options.kind.is_none() {
+                options.kind = Some(RangeKind::Lex);
+            } else if db.arg_matches(index, "byscore") && options.kind.is_none() {
                 options.kind = Some(RangeKind::Scores);
             } else {
                 return Err(CommandError::SYNTAX);
@@ -162,13 +162,13 @@ impl RangeArgs<'_> {
         let kind = options.kind.unwrap_or(RangeKind::Ranks);
 
         if options.count != NO_LIMIT && kind == RangeKind::Ranks {
-            return Err(CommandError::fixed(
+            return Err(CommandError::from_static(
                 "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or \
                  BYLEX",
             ));
         }
-        if options.with_scores && kind == RangeKind::Members {
-            return Err(CommandError::fixed(
+        if options.with_scores && kind == RangeKind::Lex {
+            return Err(CommandError::from_static(
                 "ERR syntax error, WITHSCORES not supported in combination with BYLEX",
             ));
         }
@@ -192,7 +192,7 @@ impl RangeArgs<'_> {
 
     fn select<'s>(&self, set: &'s SortedSet, release: Release) -> Vec<&'s ScoredMember> {
         let indices = self.range.indices(set, self.reverse);
-        let from_end = self.skip < 0 && set.is_large && COUNTS_OFFSET_FROM_END.is_in(release);
+        let from_end = self.skip < 0 && set.is_skiplist && COUNTS_OFFSET_FROM_END.is_in(release);
         let skip = if from_end { self.skip + indices.len() as i64 } else { self.skip };
         let skip = usize::try_from(skip).unwrap_or(usize::MAX);
 
@@ -221,7 +221,7 @@ pub fn zrangestore(db: &mut Db<'_>) -> CommandResult {
     let target = db.key(1);
     let source = db.key(2);
     let release = db.release;
-    let found = match db.source_to_store(source) {
+    let found = match db.read_source_for_store(source) {
         None => SortedSet::default(),
         Some(Value::SortedSet(set)) => options.select(set, release).into_iter().cloned().collect(),
         Some(_) => return Err(CommandError::WRONG_TYPE),
@@ -247,6 +247,6 @@ pub fn remove_range(db: &mut Db<'_>, kind: RangeKind) -> CommandResult {
     for index in range.indices(set, false).rev() {
         removed += usize::from(set.remove_at(index).is_some());
     }
-    db.edited(key, EventClass::SORTED_SET, db.name, removed);
+    db.notify_collection_modified(key, EventClass::SORTED_SET, db.name, removed);
     Ok(Reply::Int(removed as i64))
 }

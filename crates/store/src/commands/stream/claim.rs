@@ -1,12 +1,12 @@
 //! XCLAIM and XAUTOCLAIM, which transfer pending entries to another consumer.
 
-use crate::commands::error::{CommandResult, integer, is_keyword, positive_count, text};
+use crate::commands::error::{CommandResult, is_keyword, parse_integer, positive_count, text};
 use crate::commands::stream::deliver::{propagate_all, setid_command, xclaim_command};
-use crate::commands::stream::group::{group_mut, no_key_or_group, report_new_consumer};
+use crate::commands::stream::group::{group_mut, no_key_or_group_error, report_new_consumer};
 use crate::commands::stream::{entry_reply, id_reply, parse_id, read, start_bound, write};
 use crate::commands::{CommandError, Db};
 use crate::keys::stream::{Stream, StreamId};
-use crate::keys::stream_group::{PendingItem, StreamGroup};
+use crate::keys::stream_group::{PendingEntry, StreamGroup};
 use crate::resp::{Args, args};
 use crate::resp3::Reply;
 use crate::rules::Since;
@@ -18,31 +18,31 @@ const DROPS_DELETED_ENTRIES: Since = Since::redis(7, 0);
 const EMPTY_CLAIM_CREATES_CONSUMER: Since = Since::redis(7, 2);
 
 /// The parameters of a claim.
-struct ItemClaim<'a> {
+struct ClaimRequest<'a> {
     key: &'a [u8],
     group: &'a [u8],
     consumer: &'a [u8],
     min_idle: i64,
     now: Millis,
     /// The delivery time to record.
-    delivered: Millis,
+    delivery_time: Millis,
     /// The RETRYCOUNT option. If `None`, the delivery count is incremented.
-    deliveries: Option<u64>,
+    retry_count: Option<u64>,
     /// The FORCE option: also claim entries that are not pending.
     force: bool,
-    only_ids: bool,
+    just_id: bool,
     /// True if deleted entries are dropped from the pending list. Redis 6.2 instead claims such
     /// entries and returns nil for them.
-    forgets_deleted: bool,
+    drops_deleted_entries: bool,
 }
 
 /// The result of claiming one entry.
-enum ClaimedItem {
+enum EntryClaimResult {
     Transferred(Reply),
     Deleted,
 }
 
-impl ItemClaim<'_> {
+impl ClaimRequest<'_> {
     /// Returns true if the consumer exists.
     fn has_consumer(&self, db: &mut Db<'_>) -> bool {
         let Ok(Some(group)) = group_mut(db, db.key(1), self.group) else { return false };
@@ -70,18 +70,18 @@ impl ItemClaim<'_> {
         stream: &mut Stream,
         id: StreamId,
         propagated: &mut Vec<Args>,
-    ) -> Option<ClaimedItem> {
+    ) -> Option<EntryClaimResult> {
         let entry = stream.get(id).map(entry_reply);
         let group = stream.groups.get_mut(self.group)?;
 
         let old_deliveries = match group.pending.get(&id) {
             // The entry was deleted from the stream while it was pending.
-            Some(pending) if entry.is_none() && self.forgets_deleted => {
+            Some(pending) if entry.is_none() && self.drops_deleted_entries => {
                 propagated.push(self.removal_command(id, pending, group.last_id));
                 group.acknowledge(id);
-                return Some(ClaimedItem::Deleted);
+                return Some(EntryClaimResult::Deleted);
             }
-            Some(pending) if pending.is_idle_for(self.min_idle, self.now) => pending.deliveries,
+            Some(pending) if pending.is_idle_for(self.min_idle, self.now) => pending.delivery_count,
             // FORCE makes an existing entry pending, as if it had been delivered once.
             None if self.force && entry.is_some() => 1,
             _ => return None,
@@ -90,12 +90,12 @@ impl ItemClaim<'_> {
         let command = self.transfer(group, id, old_deliveries);
         propagated.push(command);
 
-        let reply = if self.only_ids { id_reply(id) } else { entry.unwrap_or(Reply::Nil) };
-        Some(ClaimedItem::Transferred(reply))
+        let reply = if self.just_id { id_reply(id) } else { entry.unwrap_or(Reply::Nil) };
+        Some(EntryClaimResult::Transferred(reply))
     }
 
     /// Returns the command that removes a deleted entry from the pending list of a replica.
-    fn removal_command(&self, id: StreamId, pending: &PendingItem, last_id: StreamId) -> Args {
+    fn removal_command(&self, id: StreamId, pending: &PendingEntry, last_id: StreamId) -> Args {
         if pending.is_released {
             return args([b"XACK", self.key, self.group, id.to_string().as_bytes()]);
         }
@@ -105,19 +105,19 @@ impl ItemClaim<'_> {
 
     /// Makes an entry pending for the claiming consumer, and returns the command to propagate.
     fn transfer(&self, group: &mut StreamGroup, id: StreamId, old_deliveries: u64) -> Args {
-        let deliveries = match self.deliveries {
+        let deliveries = match self.retry_count {
             Some(retry_count) => retry_count,
             // JUSTID does not count as a delivery.
-            None if self.only_ids => old_deliveries,
+            None if self.just_id => old_deliveries,
             None => old_deliveries + 1,
         };
 
         group.touch_consumer(self.consumer, self.now);
         if let Some(consumer) = group.consumers.get_mut(self.consumer) {
-            consumer.active = Some(self.now);
+            consumer.active_time = Some(self.now);
         }
 
-        let pending = PendingItem::new(self.consumer, self.delivered, deliveries);
+        let pending = PendingEntry::new(self.consumer, self.delivery_time, deliveries);
         let command = xclaim_command(self.key, self.group, id, &pending, group.last_id);
         group.deliver(id, pending);
         command
@@ -126,31 +126,31 @@ impl ItemClaim<'_> {
 
 fn idle_time(db: &Db<'_>, index: usize) -> Result<i64, CommandError> {
     let name = db.name.to_uppercase();
-    integer(db.arg(index))
+    parse_integer(db.arg(index))
         .map(|idle| idle.max(0))
         .map_err(|_| CommandError::err(format_args!("Invalid min-idle-time argument for {name}")))
 }
 
 /// Parses `key group consumer min-idle-time`, with which both commands start.
-fn parse_claim<'a>(db: &Db<'a>) -> Result<ItemClaim<'a>, CommandError> {
-    Ok(ItemClaim {
+fn parse_claim<'a>(db: &Db<'a>) -> Result<ClaimRequest<'a>, CommandError> {
+    Ok(ClaimRequest {
         key: db.arg(1),
         group: db.arg(2),
         consumer: db.arg(3),
         min_idle: idle_time(db, 4)?,
         now: db.now,
-        delivered: db.now,
-        deliveries: None,
+        delivery_time: db.now,
+        retry_count: None,
         force: false,
-        only_ids: false,
-        forgets_deleted: DROPS_DELETED_ENTRIES.is_in(db.release),
+        just_id: false,
+        drops_deleted_entries: DROPS_DELETED_ENTRIES.is_in(db.release),
     })
 }
 
 /// Parses the options that follow XCLAIM's IDs, and returns the LASTID value.
 fn parse_xclaim_options(
     words: &[Vec<u8>],
-    claim: &mut ItemClaim<'_>,
+    claim: &mut ClaimRequest<'_>,
 ) -> Result<StreamId, CommandError> {
     let mut last_id = StreamId::default();
     let mut words = words.iter();
@@ -161,15 +161,15 @@ fn parse_xclaim_options(
 
         match (name.as_slice(), value) {
             (b"FORCE", _) => claim.force = true,
-            (b"JUSTID", _) => claim.only_ids = true,
+            (b"JUSTID", _) => claim.just_id = true,
             (b"IDLE", Some(value)) => {
                 let idle = option_integer(&name, value)?;
-                claim.delivered = Millis(claim.now.0.saturating_sub(idle));
+                claim.delivery_time = Millis(claim.now.0.saturating_sub(idle));
             }
-            (b"TIME", Some(value)) => claim.delivered = Millis(option_integer(&name, value)?),
+            (b"TIME", Some(value)) => claim.delivery_time = Millis(option_integer(&name, value)?),
             (b"RETRYCOUNT", Some(value)) => {
                 // A negative count is treated as if the option were absent.
-                claim.deliveries = u64::try_from(option_integer(&name, value)?).ok();
+                claim.retry_count = u64::try_from(option_integer(&name, value)?).ok();
             }
             (b"LASTID", Some(value)) => last_id = parse_id(value)?,
             _ => {
@@ -180,20 +180,23 @@ fn parse_xclaim_options(
     }
 
     // An impossible delivery time is replaced rather than rejected.
-    if claim.delivered.0 < 0 || claim.delivered > claim.now {
-        claim.delivered = claim.now;
+    if claim.delivery_time.0 < 0 || claim.delivery_time > claim.now {
+        claim.delivery_time = claim.now;
     }
     Ok(last_id)
 }
 
 fn option_integer(name: &[u8], value: &[u8]) -> Result<i64, CommandError> {
-    integer(value).map_err(|_| {
+    parse_integer(value).map_err(|_| {
         CommandError::err(format_args!("Invalid {} option argument for XCLAIM", text(name)))
     })
 }
 
 /// Parses the options of XAUTOCLAIM, and returns the COUNT value.
-fn parse_xautoclaim_options(db: &Db<'_>, claim: &mut ItemClaim<'_>) -> Result<usize, CommandError> {
+fn parse_xautoclaim_options(
+    db: &Db<'_>,
+    claim: &mut ClaimRequest<'_>,
+) -> Result<usize, CommandError> {
     const DEFAULT_COUNT: usize = 100;
     /// Redis's limit, which keeps the size of an array of 16-byte IDs from overflowing.
     const MAX_COUNT: u64 = i64::MAX as u64 / 16;
@@ -205,10 +208,10 @@ fn parse_xautoclaim_options(db: &Db<'_>, claim: &mut ItemClaim<'_>) -> Result<us
             let value = words.next().ok_or(CommandError::SYNTAX)?;
             count = match positive_count(value) {
                 Ok(count) if count as u64 <= MAX_COUNT => count,
-                _ => return Err(CommandError::fixed("ERR COUNT must be > 0")),
+                _ => return Err(CommandError::from_static("ERR COUNT must be > 0")),
             };
         } else if is_keyword(word, "justid") {
-            claim.only_ids = true;
+            claim.just_id = true;
         } else {
             return Err(CommandError::SYNTAX);
         }
@@ -221,7 +224,7 @@ fn check_group(db: &mut Db<'_>) -> Result<(), CommandError> {
     let group = db.arg(2);
     match read(db, key)? {
         Some(stream) if stream.groups.contains_key(group) => Ok(()),
-        _ => Err(no_key_or_group(group, key.bytes)),
+        _ => Err(no_key_or_group_error(group, key.bytes)),
     }
 }
 
@@ -251,7 +254,7 @@ pub fn xclaim(db: &mut Db<'_>) -> CommandResult {
 
         for id in ids {
             let outcome = claim.apply(stream, id, &mut propagated);
-            if let Some(ClaimedItem::Transferred(reply)) = outcome {
+            if let Some(EntryClaimResult::Transferred(reply)) = outcome {
                 claimed.push(reply);
             }
         }
@@ -282,7 +285,7 @@ pub fn xautoclaim(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let had_consumer = claim.has_consumer(db);
     let Some(group) = group_mut(db, key, claim.group)? else {
-        return Err(no_key_or_group(claim.group, key.bytes));
+        return Err(no_key_or_group_error(claim.group, key.bytes));
     };
 
     // Collect one extra ID, which becomes the cursor if all attempts are used.
@@ -301,8 +304,8 @@ pub fn xautoclaim(db: &mut Db<'_>) -> CommandResult {
                 break;
             }
             match claim.apply(stream, id, &mut propagated) {
-                Some(ClaimedItem::Transferred(reply)) => claimed.push(reply),
-                Some(ClaimedItem::Deleted) => deleted.push(id_reply(id)),
+                Some(EntryClaimResult::Transferred(reply)) => claimed.push(reply),
+                Some(EntryClaimResult::Deleted) => deleted.push(id_reply(id)),
                 None => {}
             }
         }
@@ -311,7 +314,7 @@ pub fn xautoclaim(db: &mut Db<'_>) -> CommandResult {
 
     let mut reply = vec![id_reply(cursor), Reply::Array(claimed)];
     // Redis 6.2 keeps deleted entries pending, so its reply does not list them.
-    if claim.forgets_deleted {
+    if claim.drops_deleted_entries {
         reply.push(Reply::Array(deleted));
     }
     Ok(Reply::Array(reply))

@@ -26,7 +26,7 @@ pub fn xdel(db: &mut Db<'_>) -> CommandResult {
 
 fn report_deletions(db: &mut Db<'_>, deleted: usize) {
     if deleted > 0 {
-        db.changed(db.arg(1), deleted);
+        db.record_changes(db.arg(1), deleted);
         db.notify(EventClass::STREAM, "xdel", db.arg(1));
     }
 }
@@ -44,13 +44,14 @@ fn parse<'a>(
         {
             policy = Some(given);
             index += 1;
-        } else if db.is(index, "ids")
+        } else if db.arg_matches(index, "ids")
             && let [count, rest @ ..] = &db.args[index + 1..]
         {
-            let count = positive_count(count)
-                .map_err(|_| CommandError::fixed("ERR Number of IDs must be a positive integer"))?;
+            let count = positive_count(count).map_err(|_| {
+                CommandError::from_static("ERR Number of IDs must be a positive integer")
+            })?;
             if count > rest.len() {
-                return Err(CommandError::fixed(
+                return Err(CommandError::from_static(
                     "ERR The `numids` parameter must match the number of arguments",
                 ));
             }
@@ -61,7 +62,7 @@ fn parse<'a>(
         }
     }
 
-    let id_args = id_args.ok_or(CommandError::fixed("ERR IDS option is required"))?;
+    let id_args = id_args.ok_or(CommandError::from_static("ERR IDS option is required"))?;
     Ok((policy.unwrap_or_default(), id_args))
 }
 

@@ -1,11 +1,11 @@
 //! Delivery of stream entries to the consumers of a group.
 
 use crate::commands::Db;
-use crate::commands::blocking::GroupReader;
+use crate::commands::blocking::GroupConsumer;
 use crate::commands::stream::quota::ReadReplyBuilder;
 use crate::commands::stream::{entry_reply, id_reply};
 use crate::keys::stream::{Stream, StreamId};
-use crate::keys::stream_group::{PendingItem, StreamGroup};
+use crate::keys::stream_group::{PendingEntry, StreamGroup};
 use crate::resp::{Args, args};
 use crate::resp3::Reply;
 use crate::rules::Since;
@@ -26,12 +26,12 @@ const ALWAYS_PROPAGATES_CONSUMER: Since = Since::redis(8, 8);
 /// A read from a single stream by a member of a consumer group.
 pub(super) struct GroupRead<'a> {
     pub(super) key: &'a [u8],
-    pub(super) reader: &'a GroupReader,
+    pub(super) reader: &'a GroupConsumer,
     /// The ID after which to start reading. `StreamId::MAX` stands for `>`, which selects the
     /// entries that were never delivered to the group.
-    pub(super) after: StreamId,
+    pub(super) after_id: StreamId,
     /// The CLAIM option, if it applies to this stream.
-    pub(super) claims_after: Option<i64>,
+    pub(super) claim_min_idle: Option<i64>,
     pub(super) now: Millis,
     pub(super) release: Release,
 }
@@ -44,16 +44,16 @@ impl GroupRead<'_> {
             return true;
         }
 
-        let Some(min_idle) = self.claims_after else { return false };
+        let Some(min_idle) = self.claim_min_idle else { return false };
         group
             .pending
             .iter()
-            .any(|(id, item)| item.is_idle_for(min_idle, self.now) && stream.get(*id).is_some())
+            .any(|(id, entry)| entry.is_idle_for(min_idle, self.now) && stream.get(*id).is_some())
     }
 
     /// Returns true if the consumer reads its own pending entries instead of new ones.
     fn reads_history(&self) -> bool {
-        self.after != StreamId::MAX
+        self.after_id != StreamId::MAX
     }
 
     /// Executes XREADGROUP on one stream. Adds the entries to `reply`, and the commands for
@@ -64,7 +64,7 @@ impl GroupRead<'_> {
         reply: &mut ReadReplyBuilder<'_>,
         propagated: &mut Vec<Args>,
     ) -> bool {
-        let GroupReader { group: group_name, consumer, no_ack, .. } = self.reader;
+        let GroupConsumer { group: group_name, consumer, no_ack, .. } = self.reader;
         let has_reply = reply.has_room() && self.is_ready(stream);
         if !has_reply && !EMPTY_READ_CREATES_CONSUMER.is_in(self.release) {
             return false;
@@ -75,14 +75,14 @@ impl GroupRead<'_> {
 
         let old_command_count = propagated.len();
         if has_reply {
-            reply.open(self.key);
+            reply.begin_stream(self.key);
             if self.reads_history() {
                 self.read_history(stream, reply);
             } else {
                 self.claim(stream, reply, propagated);
                 self.deliver(stream, reply, propagated);
             }
-            reply.close();
+            reply.end_stream();
         }
 
         // A replica normally creates the consumer when it executes the XCLAIM for a delivery. There
@@ -105,18 +105,18 @@ impl GroupRead<'_> {
         deliveries: u64,
         last_id: StreamId,
     ) -> Args {
-        let pending = PendingItem::new(&self.reader.consumer, self.now, deliveries);
+        let pending = PendingEntry::new(&self.reader.consumer, self.now, deliveries);
         let command = xclaim_command(self.key, &self.reader.group, id, &pending, last_id);
         group.deliver(id, pending);
         if let Some(consumer) = group.consumers.get_mut(&self.reader.consumer) {
-            consumer.active = Some(self.now);
+            consumer.active_time = Some(self.now);
         }
         command
     }
 
     /// Adds the idle time and the delivery count to an entry if the read has the CLAIM option.
     fn with_claim_details(&self, mut entry: Reply, idle: i64, deliveries: u64) -> Reply {
-        if self.claims_after.is_some()
+        if self.claim_min_idle.is_some()
             && let Reply::Array(parts) = &mut entry
         {
             parts.extend([Reply::Int(idle), Reply::Int(deliveries as i64)]);
@@ -131,7 +131,7 @@ impl GroupRead<'_> {
         reply: &mut ReadReplyBuilder<'_>,
         propagated: &mut Vec<Args>,
     ) {
-        let Some(min_idle) = self.claims_after else { return };
+        let Some(min_idle) = self.claim_min_idle else { return };
         let Some(group) = stream.groups.get(&self.reader.group) else { return };
         let idle_ids = group.claim_order(&|item| item.is_idle_for(min_idle, self.now));
 
@@ -144,8 +144,8 @@ impl GroupRead<'_> {
             let Some(group) = stream.groups.get_mut(&self.reader.group) else { continue };
             let Some(pending) = group.pending.get(&id) else { continue };
 
-            let idle = (self.now - pending.delivered).0.max(0);
-            let deliveries = pending.deliveries;
+            let idle = (self.now - pending.delivery_time).0.max(0);
+            let deliveries = pending.delivery_count;
             reply.push(self.with_claim_details(entry, idle, deliveries));
 
             let command = self.assign(group, id, deliveries + 1, group.last_id);
@@ -176,7 +176,8 @@ impl GroupRead<'_> {
             let entries_read = stream.entries_read_after(id, group, 1, release);
             let Some(group) = stream.groups.get_mut(group_name) else { return };
             group.last_id = id;
-            group.read = if COUNTS_ENTRIES_READ.is_in(release) { entries_read } else { None };
+            group.entries_read =
+                if COUNTS_ENTRIES_READ.is_in(release) { entries_read } else { None };
 
             // Without NOACK, the entry stays pending until it is acknowledged.
             if !self.reader.no_ack {
@@ -198,7 +199,7 @@ impl GroupRead<'_> {
 
     /// Reads the consumer's pending entries. Deleted entries appear as an ID with no fields.
     fn read_history(&self, stream: &mut Stream, reply: &mut ReadReplyBuilder<'_>) {
-        let mut after = self.after;
+        let mut after = self.after_id;
         while reply.has_room() {
             let Some(id) = self.next_pending(stream, after) else { break };
             after = id;
@@ -213,8 +214,8 @@ impl GroupRead<'_> {
             if let Some(group) = stream.groups.get_mut(&self.reader.group)
                 && let Some(pending) = group.pending.get(&id)
             {
-                let deliveries = pending.deliveries + 1;
-                group.deliver(id, PendingItem::new(&self.reader.consumer, self.now, deliveries));
+                let deliveries = pending.delivery_count + 1;
+                group.deliver(id, PendingEntry::new(&self.reader.consumer, self.now, deliveries));
             }
         }
     }
@@ -237,7 +238,7 @@ pub(super) fn setid_command(
     let last_id = group.last_id.to_string();
     let mut words = args([b"XGROUP", &b"SETID"[..], key, name, last_id.as_bytes()]);
     if COUNTS_ENTRIES_READ.is_in(release) {
-        let read = group.read.map_or("-1".to_owned(), |read| read.to_string());
+        let read = group.entries_read.map_or("-1".to_owned(), |read| read.to_string());
         words.extend(args(["ENTRIESREAD", &read]));
     }
     words
@@ -248,16 +249,16 @@ pub(super) fn xclaim_command(
     key: &[u8],
     group: &[u8],
     id: StreamId,
-    item: &PendingItem,
+    entry: &PendingEntry,
     last_id: StreamId,
 ) -> Args {
     let id = id.to_string();
     let last_id = last_id.to_string();
-    let time = item.delivered.to_string();
-    let count = item.deliveries.to_string();
+    let time = entry.delivery_time.to_string();
+    let count = entry.delivery_count.to_string();
 
     let min_idle = b"0";
-    let mut words = args([b"XCLAIM", key, group, &item.consumer, min_idle, id.as_bytes()]);
+    let mut words = args([b"XCLAIM", key, group, &entry.consumer, min_idle, id.as_bytes()]);
     words.extend(args([
         "TIME",
         &time,

@@ -29,14 +29,14 @@ pub(super) fn report_new_consumer(db: &mut Db<'_>, key: &[u8]) {
 
 /// Records a change to a consumer group. This is not a modification of the key for WATCH or for
 /// client-side caching.
-fn record(db: &mut Db<'_>, key: &[u8], event: &str) {
+fn record_group_change(db: &mut Db<'_>, key: &[u8], event: &str) {
     db.server.count_changes(1);
     db.notify(EventClass::STREAM, event, key);
 }
 
 /// Returns the NOGROUP error for a missing consumer group.
-pub(super) fn no_group(group: &[u8], key: &[u8]) -> CommandError {
-    CommandError::coded(format_args!(
+pub(super) fn no_group_error(group: &[u8], key: &[u8]) -> CommandError {
+    CommandError::with_code(format_args!(
         "NOGROUP No such consumer group '{}' for key name '{}'",
         text(group),
         text(key)
@@ -45,8 +45,8 @@ pub(super) fn no_group(group: &[u8], key: &[u8]) -> CommandError {
 
 /// Returns the NOGROUP error used by commands that do not distinguish a missing key from a missing
 /// group.
-pub(super) fn no_key_or_group(group: &[u8], key: &[u8]) -> CommandError {
-    CommandError::coded(format_args!(
+pub(super) fn no_key_or_group_error(group: &[u8], key: &[u8]) -> CommandError {
+    CommandError::with_code(format_args!(
         "NOGROUP No such key '{}' or consumer group '{}'",
         text(key),
         text(group)
@@ -64,7 +64,7 @@ pub(super) fn group_mut<'c>(
 /// Implements `XGROUP CREATE|SETID|DESTROY|CREATECONSUMER|DELCONSUMER key group [option …]`.
 pub fn xgroup(db: &mut Db<'_>) -> CommandResult {
     let arg_count = db.args.len();
-    if arg_count == 2 && db.is(1, "help") {
+    if arg_count == 2 && db.arg_matches(1, "help") {
         return Ok(db.server.help());
     }
 
@@ -79,10 +79,10 @@ pub fn xgroup(db: &mut Db<'_>) -> CommandResult {
 
     let mut options = GroupOptions::parse(db, &subcommand)?;
     let stream = look_up_stream(db, &subcommand, &options)?;
-    let entries_added = stream.map_or(0, |stream| stream.added);
+    let entries_added = stream.map_or(0, |stream| stream.entries_added);
     // Newer releases cap ENTRIESREAD at the number of entries ever added to the stream.
     if LIMITS_ENTRIES_READ.is_in(db.release) {
-        options.read = options.read.map(|read| read.min(entries_added));
+        options.entries_read = options.entries_read.map(|read| read.min(entries_added));
     }
 
     match subcommand.as_str() {
@@ -117,10 +117,10 @@ fn look_up_stream<'d>(
     let key = db.key(2);
     let group = db.arg(3);
     let Some(stream) = write(db, key)? else {
-        if options.makes_stream {
+        if options.mkstream {
             return Ok(None);
         }
-        return Err(CommandError::fixed(
+        return Err(CommandError::from_static(
             "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want \
              to use the MKSTREAM option to create an empty stream automatically.",
         ));
@@ -128,16 +128,16 @@ fn look_up_stream<'d>(
 
     let needs_group = matches!(subcommand, "setid" | "createconsumer" | "delconsumer");
     if needs_group && !stream.groups.contains_key(group) {
-        return Err(no_group(group, key.bytes));
+        return Err(no_group_error(group, key.bytes));
     }
     Ok(Some(stream))
 }
 
 #[derive(Debug, Default)]
 struct GroupOptions {
-    makes_stream: bool,
+    mkstream: bool,
     /// The ENTRIESREAD option.
-    read: Option<u64>,
+    entries_read: Option<u64>,
 }
 
 impl GroupOptions {
@@ -146,18 +146,18 @@ impl GroupOptions {
         let mut options = GroupOptions::default();
         let mut index = 5;
         while index < db.args.len() {
-            if subcommand == "create" && db.is(index, "mkstream") {
-                options.makes_stream = true;
+            if subcommand == "create" && db.arg_matches(index, "mkstream") {
+                options.mkstream = true;
                 index += 1;
-            } else if db.is(index, "entriesread") && index + 1 < db.args.len() {
-                let read = db.integer(index + 1)?;
+            } else if db.arg_matches(index, "entriesread") && index + 1 < db.args.len() {
+                let read = db.integer_arg(index + 1)?;
                 if read < -1 {
-                    return Err(CommandError::fixed(
+                    return Err(CommandError::from_static(
                         "ERR value for ENTRIESREAD must be positive or -1",
                     ));
                 }
                 // -1 means that the number is unknown.
-                options.read = u64::try_from(read).ok();
+                options.entries_read = u64::try_from(read).ok();
                 index += 2;
             } else {
                 return Err(db.server.subcommand_syntax_error());
@@ -184,12 +184,13 @@ fn create(db: &mut Db<'_>, options: &GroupOptions) -> CommandResult {
     }
     let stream = open_or_create(db, key)?;
     if stream.groups.contains_key(name) {
-        return Err(CommandError::fixed("BUSYGROUP Consumer Group name already exists"));
+        return Err(CommandError::from_static("BUSYGROUP Consumer Group name already exists"));
     }
 
-    let group = StreamGroup { last_id, read: options.read, ..StreamGroup::default() };
+    let group =
+        StreamGroup { last_id, entries_read: options.entries_read, ..StreamGroup::default() };
     stream.groups.insert(name.to_vec(), group);
-    record(db, &key, "xgroup-create");
+    record_group_change(db, &key, "xgroup-create");
     Ok(Reply::ok())
 }
 
@@ -203,9 +204,9 @@ fn set_id(db: &mut Db<'_>, options: &GroupOptions) -> CommandResult {
 
     if let Some(group) = group_mut(db, key, db.arg(3))? {
         group.last_id = last_id;
-        group.read = options.read;
+        group.entries_read = options.entries_read;
     }
-    record(db, &key, "xgroup-setid");
+    record_group_change(db, &key, "xgroup-setid");
     Ok(Reply::ok())
 }
 
@@ -216,7 +217,7 @@ fn destroy(db: &mut Db<'_>) -> CommandResult {
 
     let existed = stream.groups.remove(group).is_some();
     if existed {
-        record(db, &key, "xgroup-destroy");
+        record_group_change(db, &key, "xgroup-destroy");
         db.server.signal_ready(&key);
     }
     Ok(Reply::Int(i64::from(existed)))
@@ -232,7 +233,7 @@ fn create_consumer(db: &mut Db<'_>) -> CommandResult {
     }
 
     group.touch_consumer(consumer, now);
-    record(db, &key, "xgroup-createconsumer");
+    record_group_change(db, &key, "xgroup-createconsumer");
     Ok(Reply::Int(1))
 }
 
@@ -242,7 +243,7 @@ fn delete_consumer(db: &mut Db<'_>) -> CommandResult {
     let name = db.arg(4);
     let pending = group_mut(db, key, group)?.and_then(|group| group.delete_consumer(name));
     if pending.is_some() || !SKIPS_MISSING_CONSUMER.is_in(db.release) {
-        record(db, &key, "xgroup-delconsumer");
+        record_group_change(db, &key, "xgroup-delconsumer");
     }
     Ok(Reply::Int(pending.unwrap_or(0) as i64))
 }

@@ -2,7 +2,7 @@
 
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::commands::error::{CommandResult, integer, is_keyword};
+use crate::commands::error::{CommandResult, is_keyword, parse_integer};
 use crate::commands::stream::{parse_id, write};
 use crate::commands::{CommandError, Db};
 use crate::resp3::Reply;
@@ -19,10 +19,10 @@ impl<'a> IdempotentId<'a> {
     /// Parses the option at `index`, if there is one.
     pub(super) fn parse(db: &Db<'a>, index: usize) -> Option<IdempotentId<'a>> {
         match &db.args[index + 1..] {
-            [producer, name, ..] if db.is(index, "idmp") => {
+            [producer, name, ..] if db.arg_matches(index, "idmp") => {
                 Some(IdempotentId { producer, name: Some(name) })
             }
-            [producer, ..] if db.is(index, "idmpauto") => {
+            [producer, ..] if db.arg_matches(index, "idmpauto") => {
                 Some(IdempotentId { producer, name: None })
             }
             _ => None,
@@ -43,7 +43,7 @@ impl<'a> IdempotentId<'a> {
             )));
         }
         if self.name == Some(b"") {
-            return Err(CommandError::fixed(
+            return Err(CommandError::from_static(
                 "ERR syntax error, IDMP requires a non-empty idempotent ID",
             ));
         }
@@ -81,7 +81,7 @@ impl IdmpSetting {
             return Err(CommandError::err(format_args!("{name} specified multiple times")));
         }
 
-        let value = integer(word)?;
+        let value = parse_integer(word)?;
         if !(1..=max).contains(&value) {
             return Err(CommandError::err(format_args!(
                 "{name} must be between 1 and {max} {unit}"
@@ -97,7 +97,7 @@ pub fn xcfgset(db: &mut Db<'_>) -> CommandResult {
     let options = &db.args[2..];
     let stream = write(db, db.key(1))?.ok_or(CommandError::NO_SUCH_KEY)?;
     if options.is_empty() {
-        return Err(CommandError::fixed("ERR At least one parameter must be specified"));
+        return Err(CommandError::from_static("ERR At least one parameter must be specified"));
     }
 
     let mut duration =
@@ -133,21 +133,21 @@ pub fn xidmprecord(db: &mut Db<'_>) -> CommandResult {
     let now = db.now;
     let id = parse_id(db.arg(4))?;
     if producer.is_empty() {
-        return Err(CommandError::fixed("ERR producer ID must be non-empty"));
+        return Err(CommandError::from_static("ERR producer ID must be non-empty"));
     }
     if idempotent_id.is_empty() {
-        return Err(CommandError::fixed("ERR idempotent ID must be non-empty"));
+        return Err(CommandError::from_static("ERR idempotent ID must be non-empty"));
     }
 
     let stream = write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
     if stream.get(id).is_none() {
-        return Err(CommandError::fixed("ERR No such message in stream"));
+        return Err(CommandError::from_static("ERR No such message in stream"));
     }
 
     match stream.idempotency.find(producer, idempotent_id, now) {
         Some(recorded_id) if recorded_id == id => {}
         Some(_) => {
-            return Err(CommandError::fixed(
+            return Err(CommandError::from_static(
                 "ERR IID already exists for this producer with a different stream ID",
             ));
         }

@@ -1,6 +1,6 @@
 //! The XINFO command.
 
-use crate::commands::stream::group::no_group;
+use crate::commands::stream::group::no_group_error;
 use crate::commands::stream::{entry_reply, id_reply, read};
 use crate::commands::{CommandError, CommandResult, Db};
 use crate::keys::stream::{Stream, StreamId};
@@ -17,7 +17,7 @@ const REPORTS_ACTIVE_TIME: Since = Since::redis(7, 2);
 const REPORTS_IDEMPOTENCY: Since = Since::redis(8, 6);
 const REPORTS_NACKED: Since = Since::redis(8, 8);
 /// Since Redis 8.10, `radix-tree-nodes` does not count the leaves.
-const OMITS_LEAVES: Since = Since::redis(8, 10);
+const NODE_COUNT_OMITS_LEAVES: Since = Since::redis(8, 10);
 
 type InfoFields = Vec<(&'static str, Reply)>;
 
@@ -28,10 +28,10 @@ fn count(number: usize) -> Reply {
 /// Implements XINFO STREAM, XINFO GROUPS and XINFO CONSUMERS.
 pub fn xinfo(db: &mut Db<'_>) -> CommandResult {
     match db.args.len() {
-        2 if db.is(1, "help") => Ok(db.server.help()),
-        3 if db.is(1, "groups") => xinfo_groups(db),
-        4 if db.is(1, "consumers") => xinfo_consumers(db),
-        3.. if db.is(1, "stream") => xinfo_stream(db),
+        2 if db.arg_matches(1, "help") => Ok(db.server.help()),
+        3 if db.arg_matches(1, "groups") => xinfo_groups(db),
+        4 if db.arg_matches(1, "consumers") => xinfo_consumers(db),
+        3.. if db.arg_matches(1, "stream") => xinfo_stream(db),
         arg_count => {
             if arg_count > 2 && !CHECKS_SUBCOMMAND_FIRST.is_in(db.release) {
                 existing_stream(db)?;
@@ -60,7 +60,7 @@ fn xinfo_consumers(db: &mut Db<'_>) -> CommandResult {
     let key = db.arg(2);
     let group_name = db.arg(3);
     let stream = existing_stream(db)?;
-    let group = stream.groups.get(group_name).ok_or_else(|| no_group(group_name, key))?;
+    let group = stream.groups.get(group_name).ok_or_else(|| no_group_error(group_name, key))?;
 
     let consumers = group
         .consumers
@@ -79,15 +79,15 @@ fn xinfo_stream(db: &mut Db<'_>) -> CommandResult {
     // Errors about the key take precedence over those about the options.
     let limit = parse_full_limit(db);
     let stream = existing_stream(db)?;
-    Ok(stream_in_full(stream, limit?, now, release))
+    Ok(full_stream_info(stream, limit?, now, release))
 }
 
 /// Parses `FULL [COUNT count]`, and returns the maximum length of each list in the reply.
 fn parse_full_limit(db: &Db<'_>) -> Result<usize, CommandError> {
     const DEFAULT_LIMIT: usize = 10;
     match db.args.len() {
-        4 if db.is(3, "full") => Ok(DEFAULT_LIMIT),
-        6 if db.is(3, "full") && db.is(4, "count") => match db.integer(5)? {
+        4 if db.arg_matches(3, "full") => Ok(DEFAULT_LIMIT),
+        6 if db.arg_matches(3, "full") && db.arg_matches(4, "count") => match db.integer_arg(5)? {
             0 => Ok(usize::MAX),
             count => Ok(usize::try_from(count).unwrap_or(DEFAULT_LIMIT)),
         },
@@ -108,14 +108,14 @@ fn common_fields(stream: &Stream, now: Millis, release: Release) -> InfoFields {
         let first_id = stream.iter().next().map_or(StreamId::default(), |item| item.id);
         fields.extend([
             ("max-deleted-entry-id", id_reply(stream.last_deleted)),
-            ("entries-added", Reply::Int(stream.added as i64)),
+            ("entries-added", Reply::Int(stream.entries_added as i64)),
             ("recorded-first-entry-id", id_reply(first_id)),
         ]);
     }
 
     if REPORTS_IDEMPOTENCY.is_in(release) {
         let log = &stream.idempotency;
-        let (producers, ids) = log.tracked(now);
+        let (producers, ids) = log.tracked_counts(now);
         fields.extend([
             ("idmp-duration", Reply::Int(log.duration as i64)),
             ("idmp-maxsize", Reply::Int(log.max_size as i64)),
@@ -141,9 +141,9 @@ fn stream_summary(stream: &Stream, now: Millis, release: Release) -> Reply {
 /// Computes `radix-tree-nodes`. The tree has a node wherever the IDs diverge, plus a compressed
 /// node for each run of bytes in between.
 fn tree_nodes(stream: &Stream, release: Release) -> usize {
-    let ids: Vec<_> = stream.nodes().map(|(node, _)| node.master.id.bytes()).collect();
+    let ids: Vec<_> = stream.nodes().map(|(node, _)| node.master_entry.id.to_bytes()).collect();
     let nodes = subtree_nodes(&ids, 0);
-    if OMITS_LEAVES.is_in(release) { nodes - ids.len() } else { nodes }
+    if NODE_COUNT_OMITS_LEAVES.is_in(release) { nodes - ids.len() } else { nodes }
 }
 
 /// Counts the radix tree nodes for sorted IDs that share their first `depth` bytes.
@@ -174,17 +174,17 @@ fn group_summary(
         ("pending", count(group.pending.len())),
         ("last-delivered-id", id_reply(group.last_id)),
     ];
-    fields.extend(progress(stream, group, release));
+    fields.extend(lag_fields(stream, group, release));
     fields
 }
 
 /// Returns the `entries-read` and `lag` fields, added in Redis 7.0.
-fn progress(stream: &Stream, group: &StreamGroup, release: Release) -> InfoFields {
+fn lag_fields(stream: &Stream, group: &StreamGroup, release: Release) -> InfoFields {
     if !REPORTS_LAG.is_in(release) {
         return Vec::new();
     }
-    let read = group.read.map_or(Reply::Nil, |read| Reply::Int(read as i64));
-    let lag = stream.lag_in(group, release).map_or(Reply::Nil, Reply::Int);
+    let read = group.entries_read.map_or(Reply::Nil, |read| Reply::Int(read as i64));
+    let lag = stream.lag_for_release(group, release).map_or(Reply::Nil, Reply::Int);
     vec![("entries-read", read), ("lag", lag)]
 }
 
@@ -197,21 +197,21 @@ fn consumer_summary(
     let mut fields = vec![
         ("name", Reply::bulk(name)),
         ("pending", count(consumer.pending.len())),
-        ("idle", Reply::Int((now - consumer.seen).0.max(0))),
+        ("idle", Reply::Int((now - consumer.seen_time).0.max(0))),
     ];
     if REPORTS_ACTIVE_TIME.is_in(release) {
-        let inactive = consumer.active.map_or(-1, |active| (now - active).0.max(0));
+        let inactive = consumer.active_time.map_or(-1, |active| (now - active).0.max(0));
         fields.push(("inactive", Reply::Int(inactive)));
     }
     Reply::map(fields)
 }
 
-fn stream_in_full(stream: &Stream, limit: usize, now: Millis, release: Release) -> Reply {
+fn full_stream_info(stream: &Stream, limit: usize, now: Millis, release: Release) -> Reply {
     let entries = stream.iter().take(limit).map(entry_reply);
     let groups = stream
         .groups
         .iter()
-        .map(|(name, group)| group_in_full(stream, name, group, limit, release));
+        .map(|(name, group)| full_group_info(stream, name, group, limit, release));
 
     let mut fields = common_fields(stream, now, release);
     fields.push(("entries", Reply::Array(entries.collect())));
@@ -220,7 +220,7 @@ fn stream_in_full(stream: &Stream, limit: usize, now: Millis, release: Release) 
 }
 
 /// Describes a group for XINFO STREAM FULL, with up to `limit` entries of each pending list.
-fn group_in_full(
+fn full_group_info(
     stream: &Stream,
     name: &[u8],
     group: &StreamGroup,
@@ -229,19 +229,19 @@ fn group_in_full(
 ) -> Reply {
     let mut fields =
         vec![("name", Reply::bulk(name)), ("last-delivered-id", id_reply(group.last_id))];
-    fields.extend(progress(stream, group, release));
+    fields.extend(lag_fields(stream, group, release));
     fields.push(("pel-count", count(group.pending.len())));
     if REPORTS_NACKED.is_in(release) {
-        let released = group.pending.values().filter(|item| item.is_released);
+        let released = group.pending.values().filter(|entry| entry.is_released);
         fields.push(("nacked-count", count(released.count())));
     }
 
-    let pending = group.pending.iter().take(limit).map(|(id, item)| {
+    let pending = group.pending.iter().take(limit).map(|(id, entry)| {
         Reply::Array(vec![
             id_reply(*id),
-            Reply::bulk(&item.consumer),
-            Reply::Int(item.delivered.0),
-            Reply::Int(item.deliveries as i64),
+            Reply::bulk(&entry.consumer),
+            Reply::Int(entry.delivery_time.0),
+            Reply::Int(entry.delivery_count as i64),
         ])
     });
     fields.push(("pending", Reply::Array(pending.collect())));
@@ -249,33 +249,34 @@ fn group_in_full(
     let consumers = group
         .consumers
         .iter()
-        .map(|(name, consumer)| consumer_in_full(group, name, consumer, limit, release));
+        .map(|(name, consumer)| full_consumer_info(group, name, consumer, limit, release));
     fields.push(("consumers", Reply::Array(consumers.collect())));
     Reply::map(fields)
 }
 
 /// Describes a consumer for XINFO STREAM FULL, with up to `limit` of its pending entries.
-fn consumer_in_full(
+fn full_consumer_info(
     group: &StreamGroup,
     name: &[u8],
     consumer: &StreamConsumer,
     limit: usize,
     release: Release,
 ) -> Reply {
-    let mut fields = vec![("name", Reply::bulk(name)), ("seen-time", Reply::Int(consumer.seen.0))];
+    let mut fields =
+        vec![("name", Reply::bulk(name)), ("seen-time", Reply::Int(consumer.seen_time.0))];
     if REPORTS_ACTIVE_TIME.is_in(release) {
-        let active = consumer.active.map_or(-1, |active| active.0);
+        let active = consumer.active_time.map_or(-1, |active| active.0);
         fields.push(("active-time", Reply::Int(active)));
     }
     fields.push(("pel-count", count(consumer.pending.len())));
 
     let mut pending = Vec::new();
     for id in consumer.pending.iter().take(limit) {
-        let Some(item) = group.pending.get(id) else { continue };
+        let Some(entry) = group.pending.get(id) else { continue };
         pending.push(Reply::Array(vec![
             id_reply(*id),
-            Reply::Int(item.delivered.0),
-            Reply::Int(item.deliveries as i64),
+            Reply::Int(entry.delivery_time.0),
+            Reply::Int(entry.delivery_count as i64),
         ]));
     }
     fields.push(("pending", Reply::Array(pending)));

@@ -24,7 +24,7 @@ pub use pending::xpending;
 pub use read::{RETRIES_WHOLE_COMMAND, is_claim_due, serve, xread};
 pub use read_options::read_keys;
 
-use crate::commands::error::{CommandResult, integer, is_keyword};
+use crate::commands::error::{CommandResult, is_keyword, parse_integer};
 use crate::commands::{CommandError, Db, Direction, EventClass};
 use crate::keys::keyspace::{Key, Value};
 use crate::keys::stream::{ReferencePolicy, Stream, StreamEntry, StreamId};
@@ -38,7 +38,7 @@ const XSETID_PARSES_FIRST: Since = Since::redis(7, 0);
 const XSETID_CHECKS_DELETED_ID: Since = Since::redis(7, 2);
 
 const BAD_ID: CommandError =
-    CommandError::fixed("ERR Invalid stream ID specified as stream command argument");
+    CommandError::from_static("ERR Invalid stream ID specified as stream command argument");
 
 /// Parses an entry ID, whose sequence number defaults to 0.
 fn parse_id(text: &[u8]) -> Result<StreamId, CommandError> {
@@ -64,7 +64,7 @@ fn reference_policy(db: &Db<'_>, index: usize) -> Option<ReferencePolicy> {
         ("delref", ReferencePolicy::Delete),
         ("acked", ReferencePolicy::Acknowledged),
     ];
-    policies.into_iter().find(|(name, _)| db.is(index, name)).map(|(_, policy)| policy)
+    policies.into_iter().find(|(name, _)| db.arg_matches(index, name)).map(|(_, policy)| policy)
 }
 
 accessors!(Stream, Stream);
@@ -81,7 +81,7 @@ fn open_or_create<'d>(db: &'d mut Db<'_>, key: Key<'_>) -> Result<&'d mut Stream
 }
 
 fn entry_reply(item: &StreamEntry) -> Reply {
-    let words = item.words.iter().map(Reply::bulk);
+    let words = item.fields.iter().map(Reply::bulk);
     Reply::Array(vec![Reply::bulk(item.id.to_string()), Reply::Array(words.collect())])
 }
 
@@ -97,7 +97,9 @@ pub fn xlen(db: &mut Db<'_>) -> CommandResult {
 /// Parses the start of a range. A leading `(` makes it exclusive.
 fn start_bound(text: &[u8]) -> Result<StreamId, CommandError> {
     let Some(excluded) = text.strip_prefix(b"(") else { return inclusive_bound(text, 0) };
-    parse_id(excluded)?.next().ok_or(CommandError::fixed("ERR invalid start ID for the interval"))
+    parse_id(excluded)?
+        .next()
+        .ok_or(CommandError::from_static("ERR invalid start ID for the interval"))
 }
 
 /// Parses the end of a range. A leading `(` makes it exclusive.
@@ -105,7 +107,7 @@ fn end_bound(text: &[u8]) -> Result<StreamId, CommandError> {
     let Some(excluded) = text.strip_prefix(b"(") else { return inclusive_bound(text, u64::MAX) };
     parse_id_with_default_seq(excluded, u64::MAX)?
         .previous()
-        .ok_or(CommandError::fixed("ERR invalid end ID for the interval"))
+        .ok_or(CommandError::from_static("ERR invalid end ID for the interval"))
 }
 
 fn inclusive_bound(text: &[u8], missing_seq: u64) -> Result<StreamId, CommandError> {
@@ -131,7 +133,7 @@ pub fn range(db: &mut Db<'_>, direction: Direction) -> CommandResult {
         if !is_keyword(name, "count") {
             return Err(CommandError::SYNTAX);
         }
-        count = usize::try_from(integer(value)?.max(0)).unwrap_or(usize::MAX);
+        count = usize::try_from(parse_integer(value)?.max(0)).unwrap_or(usize::MAX);
     }
 
     let Some(stream) = read(db, db.key(1))? else { return Ok(Reply::Array(Vec::new())) };
@@ -149,7 +151,7 @@ pub fn range(db: &mut Db<'_>, direction: Direction) -> CommandResult {
 
 struct XsetidArgs {
     last_id: StreamId,
-    added: Option<u64>,
+    entries_added: Option<u64>,
     last_deleted: Option<StreamId>,
 }
 
@@ -157,19 +159,19 @@ impl XsetidArgs {
     /// Parses the arguments that follow `XSETID key`.
     fn parse(db: &Db<'_>) -> Result<XsetidArgs, CommandError> {
         let last_id = parse_id(db.arg(2))?;
-        let mut added = None;
+        let mut entries_added = None;
         let mut last_deleted = None;
 
         for option in db.args[3..].chunks(2) {
             let [name, value] = option else { return Err(CommandError::SYNTAX) };
             if is_keyword(name, "entriesadded") {
-                let count = u64::try_from(integer(value)?)
-                    .map_err(|_| CommandError::fixed("ERR entries_added must be positive"))?;
-                added = Some(count);
+                let count = u64::try_from(parse_integer(value)?)
+                    .map_err(|_| CommandError::from_static("ERR entries_added must be positive"))?;
+                entries_added = Some(count);
             } else if is_keyword(name, "maxdeletedid") {
                 let deleted = parse_id(value)?;
                 if deleted > last_id {
-                    return Err(CommandError::fixed(
+                    return Err(CommandError::from_static(
                         "ERR The ID specified in XSETID is smaller than the provided \
                          max_deleted_entry_id",
                     ));
@@ -180,7 +182,7 @@ impl XsetidArgs {
                 return Err(CommandError::SYNTAX);
             }
         }
-        Ok(XsetidArgs { last_id, added, last_deleted })
+        Ok(XsetidArgs { last_id, entries_added, last_deleted })
     }
 }
 
@@ -193,27 +195,27 @@ pub fn xsetid(db: &mut Db<'_>) -> CommandResult {
     if !XSETID_PARSES_FIRST.is_in(release) && write(db, key)?.is_none() {
         return Err(CommandError::NO_SUCH_KEY);
     }
-    let XsetidArgs { last_id, added, last_deleted } = XsetidArgs::parse(db)?;
+    let XsetidArgs { last_id, entries_added, last_deleted } = XsetidArgs::parse(db)?;
     let stream = write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
 
     if XSETID_CHECKS_DELETED_ID.is_in(release) && last_id < stream.last_deleted {
-        return Err(CommandError::fixed(
+        return Err(CommandError::from_static(
             "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id",
         ));
     }
     if stream.iter().next_back().is_some_and(|last| last_id < last.id) {
-        return Err(CommandError::fixed(
+        return Err(CommandError::from_static(
             "ERR The ID specified in XSETID is smaller than the target stream top item",
         ));
     }
-    if added.is_some_and(|added| added < stream.len() as u64) {
-        return Err(CommandError::fixed(
+    if entries_added.is_some_and(|added| added < stream.len() as u64) {
+        return Err(CommandError::from_static(
             "ERR The entries_added specified in XSETID is smaller than the target stream length",
         ));
     }
 
     stream.last_id = last_id;
-    stream.added = added.unwrap_or(stream.added);
+    stream.entries_added = entries_added.unwrap_or(stream.entries_added);
     stream.last_deleted = last_deleted.unwrap_or(stream.last_deleted);
     db.server.count_changes(1);
     db.notify(EventClass::STREAM, "xsetid", &key);

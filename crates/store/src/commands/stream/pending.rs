@@ -1,11 +1,11 @@
 //! XPENDING, which lists entries that were delivered but not acknowledged.
 
-use crate::commands::error::{CommandResult, integer, is_keyword};
-use crate::commands::stream::group::no_key_or_group;
+use crate::commands::error::{CommandResult, is_keyword, parse_integer};
+use crate::commands::stream::group::no_key_or_group_error;
 use crate::commands::stream::{end_bound, id_reply, read, start_bound};
 use crate::commands::{CommandError, Db};
 use crate::keys::stream::StreamId;
-use crate::keys::stream_group::{PendingItem, StreamGroup};
+use crate::keys::stream_group::{PendingEntry, StreamGroup};
 use crate::resp3::Reply;
 use crate::time::Millis;
 
@@ -31,12 +31,12 @@ impl PendingFilter<'_> {
 
         let mut min_idle = 0;
         if is_keyword(&words[0], "idle") {
-            min_idle = integer(&words[1])?;
+            min_idle = parse_integer(&words[1])?;
             words = &words[2..];
         }
 
         let [start, end, count, rest @ ..] = words else { return Err(CommandError::SYNTAX) };
-        let count = usize::try_from(integer(count)?).unwrap_or(0);
+        let count = usize::try_from(parse_integer(count)?).unwrap_or(0);
         let from = start_bound(start)?;
         let to = end_bound(end)?;
         // Redis ignores any arguments after the consumer.
@@ -45,9 +45,9 @@ impl PendingFilter<'_> {
     }
 
     /// Applies the idle time and consumer filters. A released entry belongs to no consumer.
-    fn matches(&self, item: &PendingItem, now: Millis) -> bool {
-        item.is_idle_for(self.min_idle, now)
-            && self.consumer.is_none_or(|consumer| item.consumer == consumer && !item.is_released)
+    fn matches(&self, entry: &PendingEntry, now: Millis) -> bool {
+        entry.is_idle_for(self.min_idle, now)
+            && self.consumer.is_none_or(|consumer| entry.consumer == consumer && !entry.is_released)
     }
 }
 
@@ -77,7 +77,7 @@ pub fn xpending(db: &mut Db<'_>) -> CommandResult {
     let now = db.now;
     let filter = PendingFilter::parse(&db.args[3..])?;
     let Some(group) = read(db, key)?.and_then(|stream| stream.groups.get(group_name)) else {
-        return Err(no_key_or_group(group_name, key.bytes));
+        return Err(no_key_or_group_error(group_name, key.bytes));
     };
 
     let Some(filter) = filter else { return Ok(summary(group)) };
@@ -88,18 +88,18 @@ pub fn xpending(db: &mut Db<'_>) -> CommandResult {
     let entries = group
         .pending
         .range(filter.from..=filter.to)
-        .filter(|(_, item)| filter.matches(item, now))
+        .filter(|(_, entry)| filter.matches(entry, now))
         .take(filter.count)
-        .map(|(id, item)| pending_reply(*id, item, now));
+        .map(|(id, entry)| pending_reply(*id, entry, now));
     Ok(Reply::Array(entries.collect()))
 }
 
-fn pending_reply(id: StreamId, item: &PendingItem, now: Millis) -> Reply {
-    let idle = if item.is_released { -1 } else { (now - item.delivered).0.max(0) };
+fn pending_reply(id: StreamId, entry: &PendingEntry, now: Millis) -> Reply {
+    let idle = if entry.is_released { -1 } else { (now - entry.delivery_time).0.max(0) };
     Reply::Array(vec![
         id_reply(id),
-        Reply::bulk(&item.consumer),
+        Reply::bulk(&entry.consumer),
         Reply::Int(idle),
-        Reply::Int(item.deliveries as i64),
+        Reply::Int(entry.delivery_count as i64),
     ])
 }

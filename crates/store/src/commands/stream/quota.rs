@@ -34,7 +34,7 @@ impl<'a> ReadReplyBuilder<'a> {
     }
 
     /// Starts the entries of a stream.
-    pub(super) fn open(&mut self, key: &[u8]) {
+    pub(super) fn begin_stream(&mut self, key: &[u8]) {
         self.bytes += if self.is_resp3 { 0 } else { header_bytes(2) };
         self.streams.push(Reply::bulk(key));
         self.bytes += header_bytes(key.len() as i64) + key.len() + 2;
@@ -49,7 +49,7 @@ impl<'a> ReadReplyBuilder<'a> {
     }
 
     /// Ends the entries of a stream. Their number is only written, and counted, at this point.
-    pub(super) fn close(&mut self) {
+    pub(super) fn end_stream(&mut self) {
         self.bytes += header_bytes(self.entries.len() as i64);
         self.streams.push(Reply::Array(std::mem::take(&mut self.entries)));
     }

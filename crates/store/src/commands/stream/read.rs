@@ -1,11 +1,13 @@
 //! XREAD and XREADGROUP.
 
-use crate::commands::blocking::{BlockingOutcome, BlockingResult, KeyWait, StreamReadRequest};
+use crate::commands::blocking::{
+    BlockedOnType, BlockingOutcome, BlockingResult, StreamReadRequest,
+};
 use crate::commands::stream::deliver::{GroupRead, propagate_all};
 use crate::commands::stream::entry_reply;
 use crate::commands::stream::group::report_new_consumer;
 use crate::commands::stream::quota::ReadReplyBuilder;
-use crate::commands::stream::read_options::{before_latest, look_up, parse};
+use crate::commands::stream::read_options::{id_before_last_entry, look_up, parse};
 use crate::commands::{CommandError, Db};
 use crate::keys::keyspace::{Keyspace, Value};
 use crate::keys::stream::{Stream, StreamId};
@@ -19,7 +21,7 @@ use crate::time::Millis;
 pub const RETRIES_WHOLE_COMMAND: Since = Since::redis(7, 2);
 const DELETION_UNBLOCKS_GROUPS: Since = Since::redis(7, 0);
 /// The COUNT of a blocked read that has none, before [`RETRIES_WHOLE_COMMAND`].
-const BLOCKED_COUNT: usize = 1_000;
+const DEFAULT_BLOCKED_COUNT: usize = 1_000;
 
 /// Implements XREAD and XREADGROUP.
 pub fn xread(db: &mut Db<'_>) -> BlockingResult {
@@ -34,9 +36,9 @@ pub fn xread(db: &mut Db<'_>) -> BlockingResult {
     }
 
     if request.count == usize::MAX && !RETRIES_WHOLE_COMMAND.is_in(db.release) {
-        request.count = BLOCKED_COUNT;
+        request.count = DEFAULT_BLOCKED_COUNT;
     }
-    Ok(db.block(KeyWait::Stream(request), Reply::NilArray))
+    Ok(db.block(BlockedOnType::Stream(request), Reply::NilArray))
 }
 
 /// Reads the streams at `key_indices` in the request's keys. Returns `None` if there is nothing to
@@ -47,7 +49,7 @@ fn execute(
     key_indices: std::ops::Range<usize>,
 ) -> Option<Reply> {
     let Db { now, release, .. } = *db;
-    let mut builder = ReadReplyBuilder::new(request, db.server.speaks_resp3());
+    let mut builder = ReadReplyBuilder::new(request, db.server.uses_resp3());
     let mut propagated = Vec::new();
 
     for index in key_indices {
@@ -82,22 +84,22 @@ fn read_entries(stream: &Stream, key: &[u8], after: StreamId, builder: &mut Read
         return;
     }
 
-    builder.open(key);
+    builder.begin_stream(key);
     for entry in entries {
         if !builder.has_room() {
             break;
         }
         builder.push(entry_reply(entry));
     }
-    builder.close();
+    builder.end_stream();
 }
 
 /// Returns the ID after which XREAD starts in the stream at `index`.
 fn start(request: &StreamReadRequest, index: usize, stream: &Stream, release: Release) -> StreamId {
-    if request.latest.contains(&index) {
-        before_latest(stream, release)
+    if request.last_entry_streams.contains(&index) {
+        id_before_last_entry(stream, release)
     } else {
-        request.after[index]
+        request.after_ids[index]
     }
 }
 
@@ -105,7 +107,7 @@ fn start(request: &StreamReadRequest, index: usize, stream: &Stream, release: Re
 pub fn serve(db: &mut Db<'_>, key: &[u8], request: &StreamReadRequest) -> Option<Reply> {
     let index = request.keys.iter().position(|other| other == key)?;
     let stream = stream_at(db.keys(), key);
-    let group = request.group.as_deref().map(|reader| reader.group.as_slice());
+    let group = request.group.as_deref().map(|consumer| consumer.group.as_slice());
 
     // Deleting the stream only unblocks XREADGROUP, and only in newer releases.
     let unblocks_on_deletion = group.is_some() && DELETION_UNBLOCKS_GROUPS.is_in(db.release);
@@ -124,11 +126,11 @@ pub fn serve(db: &mut Db<'_>, key: &[u8], request: &StreamReadRequest) -> Option
 
     // Older releases only read the stream that has changed.
     let Some(stream) = stream else {
-        return Some(CommandError::fixed("UNBLOCKED the stream key no longer exists").into());
+        return Some(CommandError::from_static("UNBLOCKED the stream key no longer exists").into());
     };
     if group.is_some_and(|group| !stream.groups.contains_key(group)) {
         let message = "NOGROUP the consumer group this client was blocked on no longer exists";
-        return Some(CommandError::fixed(message).into());
+        return Some(CommandError::from_static(message).into());
     }
     execute(db, request, index..index + 1)
 }
@@ -143,7 +145,7 @@ pub fn is_claim_due(
     release: Release,
 ) -> bool {
     let Some(read) = group_read(request, index, now, release) else { return false };
-    read.claims_after.is_some()
+    read.claim_min_idle.is_some()
         && stream_at(keys, read.key).is_some_and(|stream| read.is_ready(stream))
 }
 
@@ -161,30 +163,38 @@ fn group_read(
     now: Millis,
     release: Release,
 ) -> Option<GroupRead<'_>> {
-    let reader = request.group.as_deref()?;
+    let consumer = request.group.as_deref()?;
     let key = request.keys.get(index)?;
 
     // Redis ignores CLAIM from the first stream whose history is read.
-    let mut claims_after = reader.claims_after;
-    if claims_after.is_some() && request.after[..=index].iter().any(|id| *id != StreamId::MAX) {
-        claims_after = None;
+    let mut claim_min_idle = consumer.claim_min_idle;
+    if claim_min_idle.is_some() && request.after_ids[..=index].iter().any(|id| *id != StreamId::MAX)
+    {
+        claim_min_idle = None;
     }
-    Some(GroupRead { key, reader, after: request.after[index], claims_after, now, release })
+    Some(GroupRead {
+        key,
+        reader: consumer,
+        after_id: request.after_ids[index],
+        claim_min_idle,
+        now,
+        release,
+    })
 }
 
 /// Reserves memory for the new entries that XREADGROUP will deliver.
 fn reserve_deliveries(db: &mut Db<'_>, request: &StreamReadRequest) -> Result<(), CommandError> {
-    let Some(reader) = request.group.as_deref() else { return Ok(()) };
-    for (key, after) in request.keys.iter().zip(&request.after) {
+    let Some(consumer) = request.group.as_deref() else { return Ok(()) };
+    for (key, after) in request.keys.iter().zip(&request.after_ids) {
         let reads_history = *after != StreamId::MAX;
         if reads_history {
             continue;
         }
         let Some(stream) = stream_at(db.keys(), key) else { continue };
-        let Some(group) = stream.groups.get(&reader.group) else { continue };
+        let Some(group) = stream.groups.get(&consumer.group) else { continue };
         let entries = stream.entries_after(group.last_id).take(request.count).count();
         if entries > 0 {
-            db.reserve_claims(entries, [key, &reader.group, &reader.consumer])?;
+            db.reserve_claims(entries, [key, &consumer.group, &consumer.consumer])?;
         }
     }
     Ok(())

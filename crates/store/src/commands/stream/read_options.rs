@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::commands::blocking::{GroupReader, StreamReadRequest, deadline_in_millis};
+use crate::commands::blocking::{GroupConsumer, StreamReadRequest, deadline_in_millis};
 use crate::commands::error::{is_keyword, text};
 use crate::commands::stream::{parse_id, read};
 use crate::commands::{CommandError, Db};
@@ -24,14 +24,14 @@ const HAS_REPLY_LIMITS: Since = Since::redis(8, 10);
 #[derive(Default)]
 struct XreadOptions<'a> {
     blocks: bool,
-    until: Option<Millis>,
+    deadline: Option<Millis>,
     count: Option<usize>,
     max_count: Option<usize>,
     max_size: Option<usize>,
     group: Option<&'a [u8]>,
     consumer: &'a [u8],
     no_ack: bool,
-    claims_after: Option<i64>,
+    claim_min_idle: Option<i64>,
 }
 
 impl<'a> XreadOptions<'a> {
@@ -41,14 +41,16 @@ impl<'a> XreadOptions<'a> {
         let mut index = 1;
         while index < db.args.len() {
             match &db.args[index + 1..] {
-                streams @ [_, ..] if db.is(index, "streams") => return Ok((options, streams)),
-                [group, consumer, ..] if db.is(index, "group") => {
+                streams @ [_, ..] if db.arg_matches(index, "streams") => {
+                    return Ok((options, streams));
+                }
+                [group, consumer, ..] if db.arg_matches(index, "group") => {
                     require_xreadgroup(db, "GROUP")?;
                     options.group = Some(group);
                     options.consumer = consumer;
                     index += 3;
                 }
-                _ if db.is(index, "noack") => {
+                _ if db.arg_matches(index, "noack") => {
                     require_xreadgroup(db, "NOACK")?;
                     options.no_ack = true;
                     index += 1;
@@ -70,33 +72,33 @@ impl<'a> XreadOptions<'a> {
         let value_index = index + 1;
         let has_limits = HAS_REPLY_LIMITS.is_in(db.release);
 
-        if db.is(index, "block") {
+        if db.arg_matches(index, "block") {
             check_may_block(db)?;
             self.blocks = true;
-            self.until = deadline_in_millis(db.arg(value_index), db.now)?;
-        } else if db.is(index, "count") {
-            self.count = positive(db, value_index)?;
-        } else if db.is(index, "maxcount") && has_limits {
-            let invalid = CommandError::fixed("ERR MAXCOUNT must be a positive integer");
-            self.max_count = Some(positive(db, value_index)?.ok_or(invalid)?);
-        } else if db.is(index, "maxsize") && has_limits {
-            let invalid = CommandError::fixed("ERR MAXSIZE must be a positive integer");
-            self.max_size = Some(positive(db, value_index)?.ok_or(invalid)?);
-        } else if db.is(index, "claim") && HAS_CLAIM.is_in(db.release) {
+            self.deadline = deadline_in_millis(db.arg(value_index), db.now)?;
+        } else if db.arg_matches(index, "count") {
+            self.count = parse_positive(db, value_index)?;
+        } else if db.arg_matches(index, "maxcount") && has_limits {
+            let invalid = CommandError::from_static("ERR MAXCOUNT must be a positive integer");
+            self.max_count = Some(parse_positive(db, value_index)?.ok_or(invalid)?);
+        } else if db.arg_matches(index, "maxsize") && has_limits {
+            let invalid = CommandError::from_static("ERR MAXSIZE must be a positive integer");
+            self.max_size = Some(parse_positive(db, value_index)?.ok_or(invalid)?);
+        } else if db.arg_matches(index, "claim") && HAS_CLAIM.is_in(db.release) {
             require_xreadgroup(db, "CLAIM")?;
-            self.claims_after = Some(min_idle_time(db, value_index)?);
+            self.claim_min_idle = Some(min_idle_time(db, value_index)?);
         } else {
             return Err(CommandError::SYNTAX);
         }
         Ok(())
     }
 
-    fn group_reader(&self) -> Option<GroupReader> {
-        Some(GroupReader {
+    fn group_consumer(&self) -> Option<GroupConsumer> {
+        Some(GroupConsumer {
             group: self.group?.to_vec(),
             consumer: self.consumer.to_vec(),
             no_ack: self.no_ack,
-            claims_after: self.claims_after,
+            claim_min_idle: self.claim_min_idle,
         })
     }
 }
@@ -105,33 +107,35 @@ impl<'a> XreadOptions<'a> {
 pub(super) fn parse(db: &mut Db<'_>) -> Result<(StreamReadRequest, bool), CommandError> {
     let (options, streams) = XreadOptions::parse(db)?;
     if !streams.len().is_multiple_of(2) {
-        return Err(unbalanced(db));
+        return Err(unbalanced_streams_error(db));
     }
     if db.name == "xreadgroup" && options.group.is_none() {
-        return Err(CommandError::fixed("ERR Missing GROUP option for XREADGROUP"));
+        return Err(CommandError::from_static("ERR Missing GROUP option for XREADGROUP"));
     }
     if let Some(max_count) = options.max_count
         && options.count.is_some_and(|count| count > max_count)
     {
-        return Err(CommandError::fixed("ERR MAXCOUNT must be greater than or equal to COUNT"));
+        return Err(CommandError::from_static(
+            "ERR MAXCOUNT must be greater than or equal to COUNT",
+        ));
     }
 
     // STREAMS is followed by all the keys, and then by one ID for each key.
     let (keys, ids) = streams.split_at(streams.len() / 2);
-    let mut after = Vec::with_capacity(keys.len());
+    let mut after_ids = Vec::with_capacity(keys.len());
     for (key, id) in keys.iter().zip(ids) {
-        after.push(start(db, key, id, options.group)?);
+        after_ids.push(start(db, key, id, options.group)?);
     }
 
     let request = StreamReadRequest {
-        until: options.until,
+        deadline: options.deadline,
         keys: keys.to_vec(),
-        after,
-        latest: (0..ids.len()).filter(|&index| ids[index] == b"+").collect(),
+        after_ids,
+        last_entry_streams: (0..ids.len()).filter(|&index| ids[index] == b"+").collect(),
         count: options.count.unwrap_or(usize::MAX),
         max_count: options.max_count.unwrap_or(usize::MAX),
         max_size: options.max_size,
-        group: options.group_reader().map(Box::new),
+        group: options.group_consumer().map(Box::new),
     };
     Ok((request, options.blocks))
 }
@@ -147,16 +151,18 @@ fn check_may_block(db: &Db<'_>) -> Result<(), CommandError> {
 }
 
 /// Parses an integer, and returns it if it is positive.
-fn positive(db: &Db<'_>, index: usize) -> Result<Option<usize>, CommandError> {
-    let number = db.integer(index)?;
+fn parse_positive(db: &Db<'_>, index: usize) -> Result<Option<usize>, CommandError> {
+    let number = db.integer_arg(index)?;
     Ok((number > 0).then(|| usize::try_from(number).unwrap_or(usize::MAX)))
 }
 
 fn min_idle_time(db: &Db<'_>, index: usize) -> Result<i64, CommandError> {
-    match db.integer(index) {
+    match db.integer_arg(index) {
         Ok(idle @ 0..) => Ok(idle),
-        Ok(_) => Err(CommandError::fixed("ERR min-idle-time must be a positive integer")),
-        Err(_) => Err(CommandError::fixed("ERR min-idle-time is not an integer or out of range")),
+        Ok(_) => Err(CommandError::from_static("ERR min-idle-time must be a positive integer")),
+        Err(_) => {
+            Err(CommandError::from_static("ERR min-idle-time is not an integer or out of range"))
+        }
     }
 }
 
@@ -169,7 +175,7 @@ fn require_xreadgroup(db: &Db<'_>, option: &str) -> Result<(), CommandError> {
     Ok(())
 }
 
-fn unbalanced(db: &Db<'_>) -> CommandError {
+fn unbalanced_streams_error(db: &Db<'_>) -> CommandError {
     let (name, choices) = match db.name {
         _ if !UNBALANCED_ERROR_NAMES_COMMAND.is_in(db.release) => ("XREAD", "an ID or '$'"),
         "xreadgroup" => ("'xreadgroup'", "an ID or '>'"),
@@ -192,7 +198,7 @@ pub(super) fn look_up<'d>(
 
     let has_group = stream.is_some_and(|stream| stream.groups.contains_key(group));
     if !has_group {
-        return Err(CommandError::coded(format_args!(
+        return Err(CommandError::with_code(format_args!(
             "NOGROUP No such key '{}' or consumer group '{}' in XREADGROUP with GROUP option",
             text(key),
             text(group)
@@ -223,12 +229,12 @@ fn start(
             text(word)
         ))),
         b"+" if last_id == Some(StreamId::default()) && !PLUS_ACCEPTS_NEW_STREAM.is_in(release) => {
-            Err(CommandError::fixed("ERR the stream last element ID is 0-0"))
+            Err(CommandError::from_static("ERR the stream last element ID is 0-0"))
         }
-        // The ID for `+` is a placeholder: `before_latest` resolves it when the stream is read.
+        // The ID for `+` is a placeholder: `id_before_last_entry` resolves it when the stream is read.
         b"$" | b"+" => Ok(last_id.unwrap_or_default()),
         b">" if group.is_some() => Ok(StreamId::MAX),
-        b">" => Err(CommandError::fixed(
+        b">" => Err(CommandError::from_static(
             "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> \
              <consumer> option.",
         )),
@@ -237,7 +243,7 @@ fn start(
 }
 
 /// Returns the exclusive start ID that `+` stands for.
-pub(super) fn before_latest(stream: &Stream, release: Release) -> StreamId {
+pub(super) fn id_before_last_entry(stream: &Stream, release: Release) -> StreamId {
     let latest = match stream.iter().next_back() {
         Some(entry) if !PLUS_IS_LAST_ID.is_in(release) => entry.id,
         _ => stream.last_id,

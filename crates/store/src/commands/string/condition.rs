@@ -13,35 +13,41 @@ const HAS_OTHER_COMPARISONS: Since = Since::redis(8, 4);
 
 /// The IFEQ, IFNE, IFDEQ or IFDNE option.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Comparison {
+pub(super) struct ValueCondition {
     wants_equal: bool,
     uses_digest: bool,
 }
 
-impl Comparison {
+impl ValueCondition {
     /// Parses the option at `index`, if the release has it.
-    pub(super) fn named(db: &Db<'_>, index: usize) -> Option<Comparison> {
+    pub(super) fn parse_option(db: &Db<'_>, index: usize) -> Option<ValueCondition> {
         let has_all = HAS_OTHER_COMPARISONS.is_in(db.release);
-        if db.is(index, "ifeq") && HAS_IFEQ.is_in(db.release) {
-            Some(Comparison { wants_equal: true, uses_digest: false })
-        } else if db.is(index, "ifne") && has_all {
-            Some(Comparison { wants_equal: false, uses_digest: false })
-        } else if db.is(index, "ifdeq") && has_all {
-            Some(Comparison { wants_equal: true, uses_digest: true })
-        } else if db.is(index, "ifdne") && has_all {
-            Some(Comparison { wants_equal: false, uses_digest: true })
+        if db.arg_matches(index, "ifeq") && HAS_IFEQ.is_in(db.release) {
+            Some(ValueCondition { wants_equal: true, uses_digest: false })
+        } else if db.arg_matches(index, "ifne") && has_all {
+            Some(ValueCondition { wants_equal: false, uses_digest: false })
+        } else if db.arg_matches(index, "ifdeq") && has_all {
+            Some(ValueCondition { wants_equal: true, uses_digest: true })
+        } else if db.arg_matches(index, "ifdne") && has_all {
+            Some(ValueCondition { wants_equal: false, uses_digest: true })
         } else {
             None
         }
     }
 
     /// Evaluates the comparison. A missing value differs from every operand.
-    pub(super) fn holds(self, value: Option<&[u8]>, operand: &[u8]) -> Result<bool, CommandError> {
+    pub(super) fn is_satisfied(
+        self,
+        value: Option<&[u8]>,
+        operand: &[u8],
+    ) -> Result<bool, CommandError> {
         let is_equal = match value {
             None => false,
             Some(value) if !self.uses_digest => value == operand,
             Some(_) if operand.len() != 16 => {
-                return Err(CommandError::fixed("ERR must be exactly 16 hexadecimal characters"));
+                return Err(CommandError::from_static(
+                    "ERR must be exactly 16 hexadecimal characters",
+                ));
             }
             Some(value) => digest_of(value).as_bytes().eq_ignore_ascii_case(operand),
         };
@@ -72,17 +78,17 @@ pub fn delex(db: &mut Db<'_>) -> CommandResult {
     let (key, operand) = match db.args {
         [_, _] => return key::del(db),
         [_, _, _, operand] => (db.key(1), operand),
-        _ => return Err(CommandError::arity(db.name)),
+        _ => return Err(CommandError::wrong_arity(db.name)),
     };
 
     // An invalid condition is only reported if the key holds a string.
-    let comparison = Comparison::named(db, 2)
-        .ok_or(CommandError::fixed("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE"));
+    let condition = ValueCondition::parse_option(db, 2)
+        .ok_or(CommandError::from_static("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE"));
     let matches = match db.read(key) {
         None => false,
-        Some(Value::String(value)) => comparison?.holds(Some(value), operand)?,
+        Some(Value::String(value)) => condition?.is_satisfied(Some(value), operand)?,
         Some(_) => {
-            return Err(CommandError::fixed(
+            return Err(CommandError::from_static(
                 "ERR Key should be of string type if conditions are specified",
             ));
         }

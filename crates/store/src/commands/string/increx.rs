@@ -4,10 +4,11 @@ use crate::commands::string::options::Expiry;
 use crate::commands::string::write;
 use crate::commands::{CommandError, CommandResult, Db, EventClass, TimeUnit};
 use crate::resp3::Reply;
-use crate::text::long_double::{LongDouble, LongDoubleText};
+use crate::text::long_double::{LongDouble, ParsedLongDouble};
 use crate::text::number;
 
-const CROSSED_BOUNDS: CommandError = CommandError::fixed("ERR LBOUND can't be greater than UBOUND");
+const LBOUND_ABOVE_UBOUND: CommandError =
+    CommandError::from_static("ERR LBOUND can't be greater than UBOUND");
 
 /// The BYINT or BYFLOAT option.
 #[derive(Debug, Clone, Copy)]
@@ -29,7 +30,7 @@ struct IncrexOptions<'a> {
 }
 
 /// The result of an increment.
-struct Incremented {
+struct IncrexResult {
     /// The new value, or `None` if the result was out of bounds.
     stored: Option<String>,
     /// The resulting value and the applied increment.
@@ -44,8 +45,8 @@ fn integer(word: &[u8], name: &str) -> Result<i64, CommandError> {
 /// Parses a float, and returns `None` for an infinite one.
 fn float(word: &[u8], name: &str) -> Result<Option<LongDouble>, CommandError> {
     match LongDouble::parse(word) {
-        Some(LongDoubleText::Finite(number)) => Ok(Some(number)),
-        Some(LongDoubleText::Infinite) => Ok(None),
+        Some(ParsedLongDouble::Finite(number)) => Ok(Some(number)),
+        Some(ParsedLongDouble::Infinite) => Ok(None),
         None => Err(CommandError::err(format_args!("{name} is not a valid float"))),
     }
 }
@@ -70,7 +71,7 @@ impl IncrexBound {
 }
 
 fn double_reply(number: LongDouble) -> Reply {
-    Reply::Double(number.print())
+    Reply::Double(number.format())
 }
 
 impl<'a> IncrexOptions<'a> {
@@ -106,7 +107,7 @@ impl<'a> IncrexOptions<'a> {
             }
             b"byfloat" if self.step.is_none() => {
                 let step = float(value, "Increment")?
-                    .ok_or(CommandError::fixed("ERR BYFLOAT increment cannot be Infinity"))?;
+                    .ok_or(CommandError::from_static("ERR BYFLOAT increment cannot be Infinity"))?;
                 self.step = Some(IncrexStep::Float(step));
             }
             b"lbound" if self.lower.is_none() => self.lower = Some(value),
@@ -121,30 +122,33 @@ impl<'a> IncrexOptions<'a> {
     }
 
     /// Validates the TTL options and returns the current value of the key.
-    fn current<'d>(&self, db: &'d mut Db<'_>) -> Result<&'d [u8], CommandError> {
+    fn current_value<'d>(&self, db: &'d mut Db<'_>) -> Result<&'d [u8], CommandError> {
         if self.expiry.deadline(db)?.is_none() && self.keeps_ttl {
-            return Err(CommandError::fixed("ERR ENX flag requires an expiration"));
+            return Err(CommandError::from_static("ERR ENX flag requires an expiration"));
         }
         let key = db.key(1);
         Ok(write(db, key)?.map_or(b"0".as_slice(), |value| &value[..]))
     }
 
-    fn add_integer(&self, db: &mut Db<'_>, step: i64) -> Result<Incremented, CommandError> {
+    fn add_integer(&self, db: &mut Db<'_>, step: i64) -> Result<IncrexResult, CommandError> {
         let lower = self.lower.map_or(Ok(i64::MIN), |word| integer(word, "LBOUND"))?;
         let upper = self.upper.map_or(Ok(i64::MAX), |word| integer(word, "UBOUND"))?;
         if lower > upper {
-            return Err(CROSSED_BOUNDS);
+            return Err(LBOUND_ABOVE_UBOUND);
         }
 
-        let before = integer(self.current(db)?, "value")?;
+        let before = integer(self.current_value(db)?, "value")?;
         let after = before.saturating_add(step).clamp(lower, upper);
         let is_clamped = before.checked_add(step) != Some(after);
         if is_clamped && !self.saturates {
-            return Ok(Incremented { stored: None, reply: [before, 0].map(Reply::Int) });
+            return Ok(IncrexResult { stored: None, reply: [before, 0].map(Reply::Int) });
         }
-        let overflow = CommandError::fixed("ERR applied increment would overflow");
+        let overflow = CommandError::from_static("ERR applied increment would overflow");
         let applied = after.checked_sub(before).ok_or(overflow)?;
-        Ok(Incremented { stored: Some(after.to_string()), reply: [after, applied].map(Reply::Int) })
+        Ok(IncrexResult {
+            stored: Some(after.to_string()),
+            reply: [after, applied].map(Reply::Int),
+        })
     }
 
     /// Returns the lower and the upper bound. An open end becomes the most extreme finite number.
@@ -164,17 +168,17 @@ impl<'a> IncrexOptions<'a> {
             (MinusInfinity, MinusInfinity) | (PlusInfinity, PlusInfinity) => {
                 Err(CommandError::not_modelled("increx with equal infinite bounds"))
             }
-            _ => Err(CROSSED_BOUNDS),
+            _ => Err(LBOUND_ABOVE_UBOUND),
         }
     }
 
     /// Computes the result of BYFLOAT, without storing it.
-    fn add_float(&self, db: &mut Db<'_>, step: LongDouble) -> Result<Incremented, CommandError> {
+    fn add_float(&self, db: &mut Db<'_>, step: LongDouble) -> Result<IncrexResult, CommandError> {
         let (lower, upper) = self.float_bounds()?;
-        let before = float(self.current(db)?, "value")?
-            .ok_or(CommandError::fixed("ERR value cannot be Infinity"))?;
+        let before = float(self.current_value(db)?, "value")?
+            .ok_or(CommandError::from_static("ERR value cannot be Infinity"))?;
 
-        let (after, is_clamped) = match before.plus(step) {
+        let (after, is_clamped) = match before.checked_add(step) {
             Some(sum) if sum.compare(lower).is_lt() => (lower, true),
             Some(sum) if sum.compare(upper).is_gt() => (upper, true),
             Some(sum) => (sum, false),
@@ -185,13 +189,13 @@ impl<'a> IncrexOptions<'a> {
         // Without SATURATE, an out-of-bounds result leaves the value unchanged.
         if is_clamped && !self.saturates {
             let reply = [before, LongDouble::ZERO].map(double_reply);
-            return Ok(Incremented { stored: None, reply });
+            return Ok(IncrexResult { stored: None, reply });
         }
 
         let applied = after
-            .plus(before.negated())
-            .ok_or(CommandError::fixed("ERR applied increment would be Infinity"))?;
-        Ok(Incremented { stored: Some(after.print()), reply: [after, applied].map(double_reply) })
+            .checked_add(before.negated())
+            .ok_or(CommandError::from_static("ERR applied increment would be Infinity"))?;
+        Ok(IncrexResult { stored: Some(after.format()), reply: [after, applied].map(double_reply) })
     }
 
     /// Stores the new value, applies the TTL options and propagates the result as a SET.
@@ -202,13 +206,13 @@ impl<'a> IncrexOptions<'a> {
         if self.keeps_ttl && db.deadline_of(key).is_some() {
             deadline = None;
         }
-        if deadline.is_some_and(|deadline| db.has_passed(deadline)) {
+        if deadline.is_some_and(|deadline| db.is_already_expired(deadline)) {
             db.expire_now(key);
             return Ok(());
         }
 
         db.update_string(key, value);
-        db.modified(&key, EventClass::STRING, event);
+        db.notify_modified(&key, EventClass::STRING, event);
 
         if let Some(deadline) = deadline {
             db.expire_at(key, deadline);

@@ -1,6 +1,6 @@
 //! The options that SET, GETEX and MSETEX share.
 
-use crate::commands::string::condition::Comparison;
+use crate::commands::string::condition::ValueCondition;
 use crate::commands::{CommandError, Db, TimeUnit};
 use crate::rules::Since;
 use crate::time::Millis;
@@ -34,7 +34,7 @@ impl Expiry {
     /// Returns the time at which the key expires. The TTL argument must be positive.
     pub(super) fn deadline(self, db: &Db<'_>) -> Result<Option<Millis>, CommandError> {
         let Expiry::At { time_index, unit } = self else { return Ok(None) };
-        let number = db.integer(time_index)?;
+        let number = db.integer_arg(time_index)?;
         match unit.deadline(number, db.now) {
             Some(deadline) if number > 0 => Ok(Some(deadline)),
             _ => Err(db.invalid_expire_time()),
@@ -53,7 +53,7 @@ pub(super) enum SetCondition {
     Absent,
     /// XX.
     Present,
-    Value(Comparison),
+    Value(ValueCondition),
 }
 
 #[derive(Debug, Default)]
@@ -78,28 +78,28 @@ impl<'a> SetOptions<'a> {
         let mut options = SetOptions::default();
         while index < db.args.len() {
             let has_value = index + 1 < db.args.len();
-            if !is_getex && db.is(index, "nx") {
+            if !is_getex && db.arg_matches(index, "nx") {
                 options.set_condition(SetCondition::Absent)?;
-            } else if !is_getex && db.is(index, "xx") {
+            } else if !is_getex && db.arg_matches(index, "xx") {
                 options.set_condition(SetCondition::Present)?;
-            } else if is_set && db.is(index, "get") {
+            } else if is_set && db.arg_matches(index, "get") {
                 options.get = true;
-            } else if is_getex && db.is(index, "persist") {
+            } else if is_getex && db.arg_matches(index, "persist") {
                 options.set_expiry(Expiry::Persist)?;
-            } else if !is_getex && db.is(index, "keepttl") {
+            } else if !is_getex && db.arg_matches(index, "keepttl") {
                 options.set_expiry(Expiry::KeepTtl)?;
             } else if has_value && let Some(unit) = TimeUnit::named(db.arg(index)) {
                 index += 1;
                 options.set_expiry(Expiry::At { time_index: index, unit })?;
             } else if is_set
                 && has_value
-                && let Some(comparison) = Comparison::named(db, index)
+                && let Some(condition) = ValueCondition::parse_option(db, index)
             {
                 if options.condition.is_some() && !ALLOWS_REPEATED_COMPARISON.is_in(db.release) {
                     return Err(CommandError::SYNTAX);
                 }
                 index += 1;
-                options.set_condition(SetCondition::Value(comparison))?;
+                options.set_condition(SetCondition::Value(condition))?;
                 options.operand = db.arg(index);
             } else {
                 return Err(CommandError::SYNTAX);

@@ -32,7 +32,7 @@ fn may_set(db: &mut Db<'_>, key: Key<'_>, options: &SetOptions<'_>) -> Result<bo
         Some(SetCondition::Absent) => Ok(!db.exists(key)),
         Some(SetCondition::Present) => Ok(db.exists(key)),
         Some(SetCondition::Value(comparison)) => {
-            comparison.holds(write(db, key)?.map(|value| &value[..]), options.operand)
+            comparison.is_satisfied(write(db, key)?.map(|value| &value[..]), options.operand)
         }
     }
 }
@@ -73,7 +73,7 @@ pub fn set(db: &mut Db<'_>) -> CommandResult {
     }
 
     if let Some(deadline) = deadline {
-        set_until(db, key, value, &options, deadline);
+        set_with_deadline(db, key, value, &options, deadline);
     } else {
         replace(db, key, value, options.expiry);
         db.notify(EventClass::STRING, "set", &key);
@@ -94,14 +94,14 @@ fn rewrite_for_replicas(db: &mut Db<'_>, options: &SetOptions<'_>) {
 
 /// Sets a key with a TTL, and propagates the TTL in milliseconds. Before Redis 7, relative TTLs are
 /// propagated as is, so a replica only starts the countdown when it receives the command.
-fn set_until(
+fn set_with_deadline(
     db: &mut Db<'_>,
     key: Key<'_>,
     value: &[u8],
     options: &SetOptions<'_>,
     deadline: Millis,
 ) {
-    if SKIPS_EXPIRED_VALUE.is_in(db.release) && db.has_passed(deadline) {
+    if SKIPS_EXPIRED_VALUE.is_in(db.release) && db.is_already_expired(deadline) {
         db.expire_if_needed(key);
         db.expire_now(key);
         return;
@@ -138,7 +138,7 @@ pub fn set_with_expiry(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
     let expiry = Expiry::At { time_index: 2, unit };
     if let Some(deadline) = expiry.deadline(db)? {
         let options = SetOptions { expiry, ..SetOptions::default() };
-        set_until(db, db.key(1), db.arg(3), &options, deadline);
+        set_with_deadline(db, db.key(1), db.arg(3), &options, deadline);
     }
     Ok(Reply::ok())
 }
@@ -165,10 +165,10 @@ pub fn getex(db: &mut Db<'_>) -> CommandResult {
     let reply = Reply::bulk(bytes);
 
     match expiry.deadline(db)? {
-        Some(deadline) if db.has_passed(deadline) => db.expire_now(key),
+        Some(deadline) if db.is_already_expired(deadline) => db.expire_now(key),
         Some(deadline) => {
             db.expire_at(key, deadline);
-            db.touched(&key);
+            db.record_change(&key);
             let is_absolute = expiry.is_absolute() || PROPAGATES_ABSOLUTE_TTL.is_in(db.release);
             let (command, number) =
                 if is_absolute { ("PEXPIREAT", deadline) } else { ("PEXPIRE", deadline - db.now) };
@@ -177,7 +177,7 @@ pub fn getex(db: &mut Db<'_>) -> CommandResult {
         None if expiry == Expiry::Persist => {
             let had_ttl = db.keys_mut().set_expiry(key, None).is_some();
             if had_ttl {
-                db.modified(&key, EventClass::GENERIC, "persist");
+                db.notify_modified(&key, EventClass::GENERIC, "persist");
                 db.propagate_instead([b"PERSIST", key.bytes]);
             }
         }
@@ -192,9 +192,9 @@ fn pairs<'a>(db: &Db<'a>) -> Result<&'a [Vec<u8>], CommandError> {
     if pairs.len().is_multiple_of(2) {
         Ok(pairs)
     } else if QUOTES_COMMAND_NAME.is_in(db.release) {
-        Err(CommandError::arity(db.name))
+        Err(CommandError::wrong_arity(db.name))
     } else {
-        Err(CommandError::fixed("ERR wrong number of arguments for MSET"))
+        Err(CommandError::from_static("ERR wrong number of arguments for MSET"))
     }
 }
 
@@ -255,7 +255,7 @@ pub fn msetex(db: &mut Db<'_>) -> CommandResult {
 
 /// Parses the `numkeys key value [key value …]` arguments of MSETEX.
 fn counted_pairs<'a>(db: &Db<'a>) -> Result<&'a [[Vec<u8>; 2]], CommandError> {
-    let [invalid_count, too_few] = MSETEX_ERRORS.get(db.release).map(CommandError::fixed);
+    let [invalid_count, too_few] = MSETEX_ERRORS.get(db.release).map(CommandError::from_static);
     let count = match number::parse(db.arg(1)) {
         Some(count) if (1..=i32::MAX.into()).contains(&count) => count as usize,
         _ => return Err(invalid_count),

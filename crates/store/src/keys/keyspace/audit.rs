@@ -16,10 +16,10 @@ impl Keyspace {
         let mut len = 0;
         let mut expiring = 0;
         self.table.audit(|slot, keys| {
-            for (key, entry) in keys.unordered() {
+            for (key, entry) in keys.iter_unordered() {
                 assert_eq!(Slot::of_key(key).index(), slot, "a key is stored in the wrong slot");
                 len += 1;
-                expiring += usize::from(entry.expires.is_some());
+                expiring += usize::from(entry.expires_at.is_some());
                 match &entry.value {
                     Value::SortedSet(set) => set.audit(),
                     Value::Stream(stream) => stream.audit(),
@@ -32,7 +32,7 @@ impl Keyspace {
 
         let mut sum = 0;
         for (deadline, key) in self.deadlines() {
-            let expires = self.get(key).and_then(|entry| entry.expires);
+            let expires = self.get(key).and_then(|entry| entry.expires_at);
             assert_eq!(expires, Some(deadline), "stale entry in the expiry index");
             sum += i128::from(deadline.0);
         }
@@ -82,7 +82,7 @@ mod tests {
     #[should_panic(expected = "stale entry")]
     fn detects_a_changed_ttl() {
         let mut keys = one_expiring_key();
-        keys.entry_mut(b"key").unwrap().expires = Some(Millis(6));
+        keys.entry_mut(b"key").unwrap().expires_at = Some(Millis(6));
         keys.audit();
     }
 

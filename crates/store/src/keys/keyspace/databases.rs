@@ -18,7 +18,7 @@ pub(super) struct OtherDatabases {
     selected: u32,
     /// The databases that are not selected, in ascending order. Only their keys and journals are
     /// meaningful. An empty database may be missing.
-    pub(super) parked: Vec<(u32, Keyspace)>,
+    pub(super) unselected: Vec<(u32, Keyspace)>,
 }
 
 impl Keyspace {
@@ -26,14 +26,14 @@ impl Keyspace {
     #[must_use]
     #[inline]
     pub fn selected(&self) -> u32 {
-        self.others.selected
+        self.other_databases.selected
     }
 
     /// Returns true if a database other than 0 is selected or in use.
     #[must_use]
     #[inline]
     pub fn uses_databases(&self) -> bool {
-        !self.others.parked.is_empty()
+        !self.other_databases.unselected.is_empty()
     }
 
     /// Selects a database, and returns the number of the previous one.
@@ -47,13 +47,14 @@ impl Keyspace {
     }
 
     /// Selects database `number` by moving its contents into this keyspace's own fields. The
-    /// previous database moves to `parked`, the sorted list of unselected databases.
+    /// previous database moves to `unselected`, the sorted list of unselected databases.
     #[cold]
     fn swap_in(&mut self, number: u32) {
-        let OtherDatabases { selected: previous, mut parked } = std::mem::take(&mut self.others);
-        let mut other = match parked.iter().position(|(database, _)| *database == number) {
-            Some(index) => parked.remove(index).1,
-            None => Keyspace { journal: self.journal.sibling(), ..Keyspace::default() },
+        let OtherDatabases { selected: previous, mut unselected } =
+            std::mem::take(&mut self.other_databases);
+        let mut other = match unselected.iter().position(|(database, _)| *database == number) {
+            Some(index) => unselected.remove(index).1,
+            None => Keyspace { journal: self.journal.for_other_database(), ..Keyspace::default() },
         };
 
         swap(&mut self.table, &mut other.table);
@@ -66,23 +67,23 @@ impl Keyspace {
         // `other` now holds the previous database. Even without keys, its journal may be needed.
         let is_in_use = previous == 0 || !other.is_empty() || other.is_changed();
         if is_in_use {
-            let index = parked.partition_point(|(database, _)| *database < previous);
-            parked.insert(index, (previous, other));
+            let index = unselected.partition_point(|(database, _)| *database < previous);
+            unselected.insert(index, (previous, other));
         }
-        self.others = OtherDatabases { selected: number, parked };
+        self.other_databases = OtherDatabases { selected: number, unselected };
     }
 
     /// Iterates over the databases in use in ascending order. Some of them may be empty.
     pub fn databases(&self) -> impl Iterator<Item = (u32, &Keyspace)> {
-        let OtherDatabases { selected, parked } = &self.others;
-        let selected_rank = parked.partition_point(|(number, _)| number < selected);
+        let OtherDatabases { selected, unselected } = &self.other_databases;
+        let selected_rank = unselected.partition_point(|(number, _)| number < selected);
 
-        (0..=parked.len()).map(move |rank| {
+        (0..=unselected.len()).map(move |rank| {
             if rank == selected_rank {
                 return (*selected, self);
             }
             let index = if rank < selected_rank { rank } else { rank - 1 };
-            let (number, keys) = &parked[index];
+            let (number, keys) = &unselected[index];
             (*number, keys)
         })
     }
@@ -137,13 +138,13 @@ impl Keyspace {
     /// keys deleted.
     pub fn clear(&mut self) -> usize {
         let mut deleted = 0;
-        for (_, database) in &mut self.others.parked {
+        for (_, database) in &mut self.other_databases.unselected {
             deleted += database.clear_selected();
         }
 
         // `clear_selected` only counts a flush if database 0 is selected.
         if self.selected() != 0 {
-            self.flushes += 1;
+            self.flush_count += 1;
         }
         deleted += self.clear_selected();
         deleted
@@ -159,7 +160,7 @@ impl Keyspace {
             self.select(to);
             self.clear_selected();
             let Some(source) = snapshot.database(from) else { continue };
-            for (key, entry) in source.unordered() {
+            for (key, entry) in source.iter_unordered() {
                 self.insert_entry(key, entry.clone());
             }
         }
@@ -192,9 +193,9 @@ mod tests {
             keys.select(selected);
             assert_eq!((numbers(&keys, 0), numbers(&keys, 2)), (vec![0, 2, 7], vec![7]));
             assert_eq!(keys.without_journal().selected(), 0);
-            assert!(keys.loaded() == three() && keys.loaded() != Keyspace::default());
+            assert!(keys.after_load() == three() && keys.after_load() != Keyspace::default());
             assert_eq!(keys.clone().delete_slot(Slot::of_key(b"t")), 3);
-            assert_eq!((keys.clear(), keys.total_len(), keys.flushes), (3, 0, 1));
+            assert_eq!((keys.clear(), keys.total_len(), keys.flush_count), (3, 0, 1));
         }
     }
 

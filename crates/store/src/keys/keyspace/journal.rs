@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::keys::footprint::{Footprint, MemoryTally};
+use crate::keys::footprint::{Footprint, MemoryUsage};
 use crate::keys::keyspace::{Keyspace, StoredValue};
 
 /// The previous value of each changed key, or `None` for a key that did not exist. Nothing is
@@ -16,19 +16,19 @@ pub(super) struct Journal {
     /// True if a key has changed since the last call to `take_touched`.
     touched: bool,
     /// The flush count when the journal was started.
-    flushes: u32,
+    flush_count: u32,
 }
 
 impl Journal {
     /// Returns an empty journal for another database, which is active if this one is.
-    pub(super) fn sibling(&self) -> Journal {
+    pub(super) fn for_other_database(&self) -> Journal {
         let entries = self.entries.as_ref().map(|_| BTreeMap::new());
-        Journal { entries, touched: false, flushes: self.flushes }
+        Journal { entries, touched: false, flush_count: self.flush_count }
     }
 
     /// Returns true if the journal is active and has no entry for `key` yet.
     #[inline]
-    pub(super) fn lacks(&mut self, key: &[u8]) -> bool {
+    pub(super) fn needs_entry(&mut self, key: &[u8]) -> bool {
         let Some(entries) = &self.entries else { return false };
         self.touched = true;
         !entries.contains_key(key)
@@ -48,17 +48,20 @@ impl Journal {
 impl Keyspace {
     /// Starts a new, empty journal.
     pub fn begin_journal(&mut self) {
-        self.journal =
-            Journal { entries: Some(BTreeMap::new()), touched: false, flushes: self.flushes };
-        for (_, database) in &mut self.others.parked {
-            database.journal = self.journal.sibling();
+        self.journal = Journal {
+            entries: Some(BTreeMap::new()),
+            touched: false,
+            flush_count: self.flush_count,
+        };
+        for (_, database) in &mut self.other_databases.unselected {
+            database.journal = self.journal.for_other_database();
         }
     }
 
     /// Disables the journal and discards its entries.
     pub fn end_journal(&mut self) {
         self.journal = Journal::default();
-        for (_, database) in &mut self.others.parked {
+        for (_, database) in &mut self.other_databases.unselected {
             database.end_journal();
         }
     }
@@ -82,20 +85,20 @@ impl Keyspace {
     }
 
     /// Returns the recorded keys of this database, with their previous values.
-    pub fn journaled(&self) -> impl Iterator<Item = (&[u8], Option<&StoredValue>)> {
+    pub fn journal_entries(&self) -> impl Iterator<Item = (&[u8], Option<&StoredValue>)> {
         self.journal.entries.iter().flatten().map(|(key, before)| (key.as_slice(), before.as_ref()))
     }
 
     /// Returns true if the journal has recorded a change in any database.
     pub fn is_changed(&self) -> bool {
         self.journal.entries.as_ref().is_some_and(|entries| !entries.is_empty())
-            || self.others.parked.iter().any(|(_, keys)| keys.is_changed())
+            || self.other_databases.unselected.iter().any(|(_, keys)| keys.is_changed())
     }
 
     /// Returns true if any key was accessed for writing since the last call.
     pub fn take_touched(&mut self) -> bool {
         let mut touched = std::mem::take(&mut self.journal.touched);
-        for (_, database) in &mut self.others.parked {
+        for (_, database) in &mut self.other_databases.unselected {
             touched |= database.take_touched();
         }
         touched
@@ -105,13 +108,13 @@ impl Keyspace {
     #[must_use]
     pub fn rolled_back(mut self) -> Keyspace {
         self.select(0);
-        for (_, keys) in &mut self.others.parked {
+        for (_, keys) in &mut self.other_databases.unselected {
             *keys = std::mem::take(keys).rolled_back();
         }
 
         // Taking the entries disables the journal, so the rollback itself is not recorded.
         let Some(entries) = self.journal.entries.take() else { return self };
-        self.flushes = self.journal.flushes;
+        self.flush_count = self.journal.flush_count;
         for (key, before) in entries {
             self.remove(&key);
             if let Some(entry) = before {
@@ -123,10 +126,10 @@ impl Keyspace {
 }
 
 impl Footprint for Journal {
-    fn tally(&self, tally: &mut MemoryTally) {
+    fn add_usage_to(&self, usage: &mut MemoryUsage) {
         for (key, before) in self.entries.iter().flatten() {
-            key.tally(tally);
-            tally.all(before);
+            key.add_usage_to(usage);
+            usage.add_all(before);
         }
     }
 }
@@ -184,6 +187,6 @@ mod tests {
         let back = keys.rolled_back();
         assert_eq!(back.get(b"a").unwrap().value, Value::String(b"2".to_vec()));
         assert_eq!(back.get(b"b").unwrap().value, Value::String(b"1".to_vec()));
-        assert_eq!((back.len(), back.expiring()), (4, 1));
+        assert_eq!((back.len(), back.expiring_count()), (4, 1));
     }
 }

@@ -31,15 +31,15 @@ impl Keyspace {
     }
 
     /// Iterates over all keys without sorting them. The order only depends on the set of keys.
-    pub fn unordered(&self) -> impl Iterator<Item = (&[u8], &StoredValue)> {
-        self.table.occupied_from(0).flat_map(|(_, keys)| keys.unordered())
+    pub fn iter_unordered(&self) -> impl Iterator<Item = (&[u8], &StoredValue)> {
+        self.table.occupied_from(0).flat_map(|(_, keys)| keys.iter_unordered())
     }
 
     /// Visits the keys of all databases, each with the number of its database. No slot is computed.
     pub fn for_each_entry(&self, visit: &mut dyn FnMut(u32, Key<'_>, &StoredValue)) {
         for (database, keys) in self.databases() {
             for (slot, keys) in keys.table.occupied_from(0) {
-                for (bytes, entry) in keys.unordered() {
+                for (bytes, entry) in keys.iter_unordered() {
                     visit(database, Key { bytes, slot }, entry);
                 }
             }
@@ -56,7 +56,7 @@ impl Keyspace {
         self.table.slot(slot).into_iter().flat_map(|keys| keys.iter_from(0)).map(|(key, _)| key)
     }
 
-    /// Returns the key at `index` of [`Keyspace::unordered`].
+    /// Returns the key at `index` of [`Keyspace::iter_unordered`].
     pub(crate) fn key_at(&self, index: usize) -> Option<&[u8]> {
         let (slot, index) = self.table.locate(index)?;
         self.key_in_slot(slot, index)
@@ -86,7 +86,7 @@ impl Keyspace {
             }
 
             let first_hash = if slot == cursor.slot { cursor.hash } else { 0 };
-            let page = keys.page(first_hash, remaining);
+            let page = keys.scan_page(first_hash, remaining);
             remaining = remaining.saturating_sub(page.items.len());
             for (bytes, entry) in page.items {
                 visit(Key { bytes, slot }, entry);

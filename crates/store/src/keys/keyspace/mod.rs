@@ -17,14 +17,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::keys::dump::SlotImport;
-use crate::keys::footprint::{self, Footprint, MemoryTally};
+use crate::keys::footprint::{self, Footprint, MemoryUsage};
 use crate::keys::keyspace::databases::OtherDatabases;
 use crate::keys::keyspace::journal::Journal;
 use crate::keys::keyspace::slot_keys::SlotKeys;
 use crate::keys::keyspace::slot_table::SlotKeyTable;
 use crate::keys::library::Libraries;
-use crate::keys::position::Position;
 use crate::keys::position::ReplicationId;
+use crate::keys::position::ReplicationPosition;
 use crate::keys::rdb::RdbFormat;
 use crate::rules::version::Release;
 use crate::slot::{Slot, SlotSet};
@@ -40,27 +40,27 @@ pub use crate::keys::value::Value;
 pub struct StoredValue {
     pub value: Value,
     /// The wall-clock time at which the key expires.
-    pub expires: Option<Millis>,
+    pub expires_at: Option<Millis>,
     /// True for a string that was modified in place, which Redis stores with the `raw` encoding.
-    pub raw: bool,
+    pub is_raw: bool,
 }
 
 impl StoredValue {
     #[must_use]
     pub fn has_expired(&self, now: Millis) -> bool {
-        self.expires.is_some_and(|deadline| deadline < now)
+        self.expires_at.is_some_and(|deadline| deadline < now)
     }
 
     /// Returns the OBJECT ENCODING name in Redis 6.2.
     #[must_use]
     pub fn encoding(&self) -> &'static str {
-        if self.raw { "raw" } else { self.value.encoding() }
+        if self.is_raw { "raw" } else { self.value.encoding() }
     }
 
     /// Returns the OBJECT ENCODING name in `release`.
     #[must_use]
-    pub fn encoding_in(&self, release: Release) -> &'static str {
-        if self.raw { "raw" } else { self.value.encoding_in(release) }
+    pub fn encoding_for_release(&self, release: Release) -> &'static str {
+        if self.is_raw { "raw" } else { self.value.encoding_for_release(release) }
     }
 }
 
@@ -76,7 +76,7 @@ pub struct Keyspace {
     field_deadlines: BTreeSet<(Millis, Vec<u8>)>,
     /// The sum of all key deadlines, for computing the average TTL.
     deadline_sum: i128,
-    others: OtherDatabases,
+    other_databases: OtherDatabases,
     /// The snapshot's save time, in Unix seconds.
     pub saved_at: Option<i64>,
     /// The format of the snapshot, or of the base of the append-only file. An append-only file that
@@ -87,15 +87,15 @@ pub struct Keyspace {
     /// The replication offset in the manifest of an append-only file, or 0 if it has none.
     pub aof_offset: u64,
     /// The snapshot's replication ID and offset, if known.
-    pub position: Option<Position>,
+    pub position: Option<ReplicationPosition>,
     /// The atomic slot imports that were running at the time of the snapshot.
     pub imports: Vec<SlotImport>,
     /// The replication ID at the time of the snapshot. Unlike [`Keyspace::position`], this is
     /// recorded for every snapshot. Real RDB files do not contain it, so only observers may use it.
-    pub copied_in: Option<ReplicationId>,
+    pub snapshot_replid: Option<ReplicationId>,
     /// The number of times the keyspace has been flushed. Observers need this to detect a flush,
     /// which does not change the replication ID. Nodes never read it.
-    pub flushes: u32,
+    pub flush_count: u32,
     /// The undo log of changes since the last AOF fsync.
     journal: Journal,
     /// The loaded function libraries, which are saved and replicated along with the keys.
@@ -112,7 +112,7 @@ impl PartialEq for Keyspace {
         }
 
         self.databases().all(|(number, keys)| match other.database(number) {
-            Some(other_keys) => keys.unordered().eq(other_keys.unordered()),
+            Some(other_keys) => keys.iter_unordered().eq(other_keys.iter_unordered()),
             None => keys.is_empty(),
         })
     }
@@ -146,7 +146,7 @@ impl Keyspace {
         // Check that the key exists first, to avoid cloning a shared slot unnecessarily.
         if has_journal || Arc::strong_count(keys) > 1 {
             let before = keys.get(&key)?;
-            if self.journal.lacks(&key) {
+            if self.journal.needs_entry(&key) {
                 self.journal.record(&key, Some(before));
             }
         }
@@ -155,7 +155,7 @@ impl Keyspace {
 
     /// Records a key's current state in the journal before it is modified.
     fn record_in_journal(&mut self, key: Key<'_>) {
-        if self.journal.lacks(&key) {
+        if self.journal.needs_entry(&key) {
             let before = self.get(key).cloned();
             self.journal.record(&key, before.as_ref());
         }
@@ -181,9 +181,13 @@ impl Keyspace {
             && let Some(entry) = Arc::make_mut(keys).get_mut(&key)
         {
             entry.value = value;
-            entry.raw = false;
+            entry.is_raw = false;
         } else {
-            self.table.insert(key.slot, &key, StoredValue { value, expires: None, raw: false });
+            self.table.insert(
+                key.slot,
+                &key,
+                StoredValue { value, expires_at: None, is_raw: false },
+            );
             self.len += 1;
         }
     }
@@ -191,8 +195,8 @@ impl Keyspace {
     /// Inserts an entry, preserving its TTL and encoding.
     pub(crate) fn insert_entry(&mut self, key: &[u8], entry: StoredValue) {
         self.insert(key, entry.value);
-        self.set_expiry(key, entry.expires);
-        if entry.raw {
+        self.set_expiry(key, entry.expires_at);
+        if entry.is_raw {
             self.make_raw(key);
         }
     }
@@ -201,9 +205,9 @@ impl Keyspace {
     pub fn insert_string<'k>(&mut self, key: impl Into<Key<'k>>, string: &[u8]) {
         let key = key.into();
         match self.entry_mut(key) {
-            Some(StoredValue { value: Value::String(old), raw, .. }) => {
+            Some(StoredValue { value: Value::String(old), is_raw, .. }) => {
                 footprint::overwrite(old, string);
-                *raw = false;
+                *is_raw = false;
             }
             _ => self.insert(key, Value::String(string.to_vec())),
         }
@@ -212,24 +216,24 @@ impl Keyspace {
     /// Marks a string as modified in place, which gives it the `raw` encoding.
     pub fn make_raw<'k>(&mut self, key: impl Into<Key<'k>>) {
         if let Some(entry) = self.entry_mut(key) {
-            entry.raw = true;
+            entry.is_raw = true;
         }
     }
 
     /// Returns the keyspace that results from loading this snapshot. Loading resets string
     /// encodings.
     #[must_use]
-    pub fn loaded(&self) -> Keyspace {
-        let mut loaded = self.replayed();
-        for (_, database) in &mut loaded.others.parked {
-            *database = database.loaded();
+    pub fn after_load(&self) -> Keyspace {
+        let mut loaded = self.after_aof_replay();
+        for (_, database) in &mut loaded.other_databases.unselected {
+            *database = database.after_load();
         }
 
         for keys in loaded.table.occupied_mut() {
             // A slot without raw strings stays shared with the snapshot.
-            if keys.unordered().any(|(_, entry)| entry.raw) {
+            if keys.iter_unordered().any(|(_, entry)| entry.is_raw) {
                 for entry in Arc::make_mut(keys).values_mut() {
-                    entry.raw = false;
+                    entry.is_raw = false;
                 }
             }
         }
@@ -239,7 +243,7 @@ impl Keyspace {
     /// Returns the keyspace as if it had been rebuilt by replaying commands, which preserves string
     /// encodings.
     #[must_use]
-    pub fn replayed(&self) -> Keyspace {
+    pub fn after_aof_replay(&self) -> Keyspace {
         let mut keys = Keyspace {
             saved_at: None,
             format: None,
@@ -255,8 +259,8 @@ impl Keyspace {
 
     /// Returns a copy that contains only the keys in `slots`.
     #[must_use]
-    pub fn only(&self, slots: &SlotSet) -> Keyspace {
-        let mut copy = self.replayed();
+    pub fn filter_slots(&self, slots: &SlotSet) -> Keyspace {
+        let mut copy = self.after_aof_replay();
         for slot in self.occupied_slots() {
             if !slots.contains(slot) {
                 copy.delete_slot(slot);
@@ -270,7 +274,7 @@ impl Keyspace {
         for (database, key, entry) in copy.entries_from(from).take(count) {
             self.select(database);
             self.insert(key, entry.value.clone());
-            self.set_expiry(key, entry.expires);
+            self.set_expiry(key, entry.expires_at);
         }
         self.select(0);
     }
@@ -280,7 +284,7 @@ impl Keyspace {
         let entry = self.table.remove(key.slot, &key)?;
         self.journal.record(&key, Some(&entry));
         self.len -= 1;
-        if let Some(deadline) = entry.expires {
+        if let Some(deadline) = entry.expires_at {
             self.drop_deadline(deadline, key.to_vec());
         }
         Some(entry)
@@ -294,7 +298,7 @@ impl Keyspace {
     ) -> Option<Millis> {
         let key = key.into();
         let entry = self.entry_mut(key)?;
-        let previous = std::mem::replace(&mut entry.expires, expires);
+        let previous = std::mem::replace(&mut entry.expires_at, expires);
         if previous == expires {
             return previous;
         }
@@ -314,20 +318,20 @@ impl Keyspace {
         let deleted = self.len;
         // Observers use this counter to detect a flush of database 0.
         if self.selected() == 0 {
-            self.flushes += 1;
+            self.flush_count += 1;
         }
 
         let mut journal = std::mem::take(&mut self.journal);
-        for (key, entry) in self.unordered() {
+        for (key, entry) in self.iter_unordered() {
             journal.record(key, Some(entry));
         }
 
         *self = Keyspace {
-            others: std::mem::take(&mut self.others),
+            other_databases: std::mem::take(&mut self.other_databases),
             libraries: std::mem::take(&mut self.libraries),
             journal,
-            copied_in: self.copied_in,
-            flushes: self.flushes,
+            snapshot_replid: self.snapshot_replid,
+            flush_count: self.flush_count,
             ..Keyspace::default()
         };
         deleted
@@ -388,7 +392,7 @@ impl Keyspace {
 
     /// Returns the number of keys with a TTL.
     #[must_use]
-    pub fn expiring(&self) -> usize {
+    pub fn expiring_count(&self) -> usize {
         self.deadlines.len()
     }
 
@@ -419,15 +423,15 @@ impl Keyspace {
     /// Deletes a slot's keys from all databases, and returns how many there were (§5.8.6).
     pub fn delete_slot(&mut self, slot: Slot) -> usize {
         let mut deleted = 0;
-        for (_, database) in &mut self.others.parked {
+        for (_, database) in &mut self.other_databases.unselected {
             deleted += database.delete_slot(slot);
         }
 
         let Some(keys) = self.table.take_slot(slot) else { return deleted };
         self.len -= keys.len();
-        for (key, entry) in keys.unordered() {
+        for (key, entry) in keys.iter_unordered() {
             self.journal.record(key, Some(entry));
-            if let Some(deadline) = entry.expires {
+            if let Some(deadline) = entry.expires_at {
                 self.drop_deadline(deadline, key.to_vec());
             }
         }
@@ -436,16 +440,16 @@ impl Keyspace {
 }
 
 impl Footprint for Keyspace {
-    fn tally(&self, tally: &mut MemoryTally) {
-        for (key, entry) in self.unordered() {
-            key.tally(tally);
-            entry.tally(tally);
+    fn add_usage_to(&self, usage: &mut MemoryUsage) {
+        for (key, entry) in self.iter_unordered() {
+            key.add_usage_to(usage);
+            entry.add_usage_to(usage);
         }
-        tally.all(self.deadlines.iter().chain(&self.field_deadlines).map(|(_, key)| key));
-        tally.all(self.libraries.0.values().map(|library| &library.code));
-        self.journal.tally(tally);
-        for (_, database) in &self.others.parked {
-            database.tally(tally);
+        usage.add_all(self.deadlines.iter().chain(&self.field_deadlines).map(|(_, key)| key));
+        usage.add_all(self.libraries.0.values().map(|library| &library.code));
+        self.journal.add_usage_to(usage);
+        for (_, database) in &self.other_databases.unselected {
+            database.add_usage_to(usage);
         }
     }
 }
@@ -511,12 +515,12 @@ mod tests {
                 .iter()
                 .map(|(key, entry)| {
                     let Value::String(bytes) = &entry.value else { unreachable!() };
-                    (key.to_vec(), (bytes[0], entry.expires.map(|at| at.0)))
+                    (key.to_vec(), (bytes[0], entry.expires_at.map(|at| at.0)))
                 })
                 .collect();
             prop_assert_eq!(&shown, &model);
             let expiring = model.values().filter(|(_, expires)| expires.is_some()).count();
-            prop_assert_eq!(keys.expiring(), expiring);
+            prop_assert_eq!(keys.expiring_count(), expiring);
             prop_assert_eq!(keys.deadlines().count(), expiring);
             let sum: i64 = keys.deadlines().map(|(deadline, _)| deadline.0).sum();
             prop_assert_eq!(keys.mean_deadline(), sum.checked_div(expiring as i64).map(Millis));

@@ -11,26 +11,26 @@ use crate::keys::scan_table::{ScanPage, ScanTable, sort_by_name};
 
 /// The maximum number of keys kept in a plain `Vec`. Unless keys share a hash tag, this is enough
 /// for three million of them.
-const FEW: usize = 256;
+const SMALL_SLOT_MAX: usize = 256;
 
 type SlotEntry = (HashedName, StoredValue);
 
-/// The keys in one slot. Once a slot has switched to `Many`, it never switches back.
+/// The keys in one slot. Once a slot has switched to `Large`, it never switches back.
 #[derive(Debug, Clone)]
 pub(super) enum SlotKeys {
     /// So few keys that they can be sorted by bytes on demand.
-    Few(Vec<SlotEntry>),
-    Many(Box<ManyKeys>),
+    Small(Vec<SlotEntry>),
+    Large(Box<LargeSlotKeys>),
 }
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct ManyKeys {
+pub(super) struct LargeSlotKeys {
     entries: ScanTable<StoredValue>,
     /// The keys in byte order.
     names: ChunkedVec<HashedName>,
 }
 
-impl ManyKeys {
+impl LargeSlotKeys {
     fn rank(&self, key: &[u8]) -> usize {
         self.names.partition_point(|other| **other < *key)
     }
@@ -43,7 +43,7 @@ impl ManyKeys {
 
 impl Default for SlotKeys {
     fn default() -> SlotKeys {
-        SlotKeys::Few(Vec::new())
+        SlotKeys::Small(Vec::new())
     }
 }
 
@@ -77,43 +77,43 @@ fn search(keys: &[SlotEntry], key: &[u8]) -> Option<usize> {
 impl SlotKeys {
     pub(super) fn len(&self) -> usize {
         match self {
-            SlotKeys::Few(keys) => keys.len(),
-            SlotKeys::Many(keys) => keys.entries.len(),
+            SlotKeys::Small(keys) => keys.len(),
+            SlotKeys::Large(keys) => keys.entries.len(),
         }
     }
 
     #[inline]
     pub(super) fn get(&self, key: &[u8]) -> Option<&StoredValue> {
         match self {
-            SlotKeys::Few(keys) => search(keys, key).map(|index| &keys[index].1),
-            SlotKeys::Many(keys) => keys.entries.get(key),
+            SlotKeys::Small(keys) => search(keys, key).map(|index| &keys[index].1),
+            SlotKeys::Large(keys) => keys.entries.get(key),
         }
     }
 
     #[inline]
     pub(super) fn get_mut(&mut self, key: &[u8]) -> Option<&mut StoredValue> {
         match self {
-            SlotKeys::Few(keys) => search(keys, key).map(|index| &mut keys[index].1),
-            SlotKeys::Many(keys) => keys.entries.get_mut(key),
+            SlotKeys::Small(keys) => search(keys, key).map(|index| &mut keys[index].1),
+            SlotKeys::Large(keys) => keys.entries.get_mut(key),
         }
     }
 
     /// Reads the entries that a search for `hash` visits first, without branching on their content.
     #[inline]
     pub(super) fn prefetch(&self, hash: u32) {
-        let SlotKeys::Few(keys) = self else { return };
+        let SlotKeys::Small(keys) = self else { return };
         let expected = expected_position(keys, hash);
         let last = keys.len().saturating_sub(1);
         for index in [expected.saturating_sub(1), expected, last.min(expected + 1)] {
-            std::hint::black_box(keys.get(index).map(|(key, entry)| (key.hash(), entry.raw)));
+            std::hint::black_box(keys.get(index).map(|(key, entry)| (key.hash(), entry.is_raw)));
         }
     }
 
     /// Returns the key at `index` of the scan order.
     pub(super) fn key_at(&self, index: usize) -> Option<&[u8]> {
         let entry = match self {
-            SlotKeys::Few(keys) => keys.get(index),
-            SlotKeys::Many(keys) => keys.entries.get_index(index),
+            SlotKeys::Small(keys) => keys.get(index),
+            SlotKeys::Large(keys) => keys.entries.get_index(index),
         };
         entry.map(|(key, _)| &**key)
     }
@@ -122,30 +122,30 @@ impl SlotKeys {
     pub(super) fn insert(&mut self, key: &[u8], entry: StoredValue) {
         let name = HashedName::new(key);
         match self {
-            SlotKeys::Few(keys) if keys.len() < FEW => {
+            SlotKeys::Small(keys) if keys.len() < SMALL_SLOT_MAX => {
                 reserve_one(keys);
                 keys.insert(position(keys, name.hash(), key), (name, entry));
             }
-            SlotKeys::Few(keys) => {
-                let mut many = ManyKeys::default();
+            SlotKeys::Small(keys) => {
+                let mut large = LargeSlotKeys::default();
                 for (name, entry) in keys.drain(..) {
-                    many.insert(name, entry);
+                    large.insert(name, entry);
                 }
-                many.insert(name, entry);
-                *self = SlotKeys::Many(Box::new(many));
+                large.insert(name, entry);
+                *self = SlotKeys::Large(Box::new(large));
             }
-            SlotKeys::Many(keys) => keys.insert(name, entry),
+            SlotKeys::Large(keys) => keys.insert(name, entry),
         }
     }
 
     pub(super) fn remove(&mut self, key: &[u8]) -> Option<StoredValue> {
         match self {
-            SlotKeys::Few(keys) => {
+            SlotKeys::Small(keys) => {
                 let index = search(keys, key)?;
                 let (_, entry) = keys.remove(index);
                 Some(entry)
             }
-            SlotKeys::Many(keys) => {
+            SlotKeys::Large(keys) => {
                 let entry = keys.entries.remove(key)?;
                 keys.names.remove(keys.rank(key));
                 Some(entry)
@@ -154,54 +154,54 @@ impl SlotKeys {
     }
 
     /// Iterates over the keys in scan order.
-    pub(super) fn unordered(&self) -> impl Iterator<Item = (&[u8], &StoredValue)> {
-        let (few, many) = match self {
-            SlotKeys::Few(keys) => (keys.as_slice(), None),
-            SlotKeys::Many(keys) => (&[][..], Some(keys)),
+    pub(super) fn iter_unordered(&self) -> impl Iterator<Item = (&[u8], &StoredValue)> {
+        let (small, large) = match self {
+            SlotKeys::Small(keys) => (keys.as_slice(), None),
+            SlotKeys::Large(keys) => (&[][..], Some(keys)),
         };
-        let many = many.into_iter().flat_map(|keys| keys.entries.iter());
-        few.iter().chain(many).map(|(key, entry)| (&**key, entry))
+        let large = large.into_iter().flat_map(|keys| keys.entries.iter());
+        small.iter().chain(large).map(|(key, entry)| (&**key, entry))
     }
 
     /// Iterates over the keys in byte order, starting at index `first`, which must be in bounds.
     pub(super) fn iter_from(&self, first: usize) -> impl Iterator<Item = (&[u8], &StoredValue)> {
         // One of the two sources is empty. Chaining them gives both variants one iterator type.
-        let (mut few, many): (SmallVec<[_; 4]>, _) = match self {
-            SlotKeys::Few(keys) => {
+        let (mut small, large): (SmallVec<[_; 4]>, _) = match self {
+            SlotKeys::Small(keys) => {
                 (keys.iter().map(|(key, entry)| (&**key, entry)).collect(), None)
             }
-            SlotKeys::Many(keys) => (SmallVec::new(), Some(keys)),
+            SlotKeys::Large(keys) => (SmallVec::new(), Some(keys)),
         };
-        sort_by_name(&mut few);
-        let many = many.into_iter().flat_map(move |keys| {
+        sort_by_name(&mut small);
+        let large = large.into_iter().flat_map(move |keys| {
             let names = keys.names.range(first..keys.names.len());
             names.filter_map(|key| Some((&**key, keys.entries.get(key)?)))
         });
-        few.into_iter().skip(first).chain(many)
+        small.into_iter().skip(first).chain(large)
     }
 
     /// Returns about `count` keys whose hashes are at least `cursor`.
-    pub(super) fn page(&self, cursor: u32, count: usize) -> ScanPage<(&[u8], &StoredValue)> {
+    pub(super) fn scan_page(&self, cursor: u32, count: usize) -> ScanPage<(&[u8], &StoredValue)> {
         match self {
-            SlotKeys::Few(keys) => {
+            SlotKeys::Small(keys) => {
                 ScanPage::take(keys[position(keys, cursor, b"")..].iter(), count)
             }
-            SlotKeys::Many(keys) => keys.entries.page(cursor, count),
+            SlotKeys::Large(keys) => keys.entries.scan_page(cursor, count),
         }
     }
 
     pub(super) fn values_mut(&mut self) -> impl Iterator<Item = &mut StoredValue> {
-        let (few, many) = match self {
-            SlotKeys::Few(keys) => (Some(keys), None),
-            SlotKeys::Many(keys) => (None, Some(keys)),
+        let (small, large) = match self {
+            SlotKeys::Small(keys) => (Some(keys), None),
+            SlotKeys::Large(keys) => (None, Some(keys)),
         };
-        let few = few.into_iter().flatten().map(|(_, entry)| entry);
-        few.chain(many.into_iter().flat_map(|keys| keys.entries.values_mut()))
+        let small = small.into_iter().flatten().map(|(_, entry)| entry);
+        small.chain(large.into_iter().flat_map(|keys| keys.entries.values_mut()))
     }
 
     pub(super) fn audit(&self) {
         assert!(self.len() > 0, "an empty slot was not freed");
-        if let SlotKeys::Many(keys) = self {
+        if let SlotKeys::Large(keys) = self {
             assert_eq!(keys.names.len(), keys.entries.len(), "the key indexes of a slot differ");
         }
     }
@@ -215,13 +215,13 @@ mod tests {
     use std::collections::BTreeMap;
 
     fn entry(value: u8) -> StoredValue {
-        StoredValue { value: Value::String(vec![value]), expires: None, raw: false }
+        StoredValue { value: Value::String(vec![value]), expires_at: None, is_raw: false }
     }
 
     proptest! {
         #[test]
         fn few_and_many_keys_are_kept_in_byte_order(
-            present in 0..2 * FEW,
+            present in 0..2 * SMALL_SLOT_MAX,
             steps in prop::collection::vec((any::<bool>(), prop::collection::vec(0..6_u8, 0..4), any::<u8>()), 0..300)
         ) {
             let mut keys = SlotKeys::default();

@@ -14,20 +14,20 @@ const VERSION: ByRelease<u16> = ByRelease(
     9,
     &[
         (Since::redis(7, 0), 10),
-        (Since::redis(7, 2), LAST_SHARED),
+        (Since::redis(7, 2), LAST_SHARED_VERSION),
         (Since::redis(7, 4), 12),
         (Since::redis(8, 6), 13),
         (Since::redis(8, 8), 14),
         (Since::redis(8, 10), 15),
-        (Since::valkey(9, 0), FIRST_OF_VALKEY),
+        (Since::valkey(9, 0), FIRST_VALKEY_VERSION),
     ],
 );
 /// The last version that both Redis and Valkey write.
-const LAST_SHARED: u16 = 11;
+const LAST_SHARED_VERSION: u16 = 11;
 /// The first version with the signature `VALKEY`.
-pub(super) const FIRST_OF_VALKEY: u16 = 80;
+pub(super) const FIRST_VALKEY_VERSION: u16 = 80;
 
-const KNOWS_VALKEY_SIGNATURE: Since = Since::valkey(8, 1);
+const ACCEPTS_VALKEY_SIGNATURE: Since = Since::valkey(8, 1);
 const RELAXED_CHECK_ACCEPTS_FOREIGN: Since = Since::valkey(9, 0);
 const WRITES_FOR_OLDER_REPLICAS: Since = Since::valkey(9, 1);
 
@@ -44,7 +44,7 @@ impl RdbFormat {
 
     /// Returns the format in which `release` writes files and DUMP payloads.
     #[must_use]
-    pub fn of(release: Release) -> RdbFormat {
+    pub fn for_release(release: Release) -> RdbFormat {
         RdbFormat { release, version: VERSION.get(release) }
     }
 
@@ -52,12 +52,12 @@ impl RdbFormat {
     /// `replica` is the release that the replica has announced, which only Valkey does.
     #[must_use]
     pub fn for_replica(master: Release, replica: Option<Release>) -> RdbFormat {
-        let native = RdbFormat::of(master);
+        let native = RdbFormat::for_release(master);
         if !WRITES_FOR_OLDER_REPLICAS.is_in(master) {
             return native;
         }
 
-        let replica_version = replica.map_or(LAST_SHARED, |release| VERSION.get(release));
+        let replica_version = replica.map_or(LAST_SHARED_VERSION, |release| VERSION.get(release));
         RdbFormat { version: native.version.min(replica_version), ..native }
     }
 
@@ -65,20 +65,20 @@ impl RdbFormat {
     /// data that an older version lacks.
     #[must_use]
     pub fn can_store(self, keys: &Keyspace) -> bool {
-        self.version > LAST_SHARED || !self.needs_unshared_type(keys)
+        self.version > LAST_SHARED_VERSION || !self.has_post_fork_type(keys)
     }
 
     /// Returns true if a value has a type that was added after Redis and Valkey diverged.
-    fn needs_unshared_type(self, keys: &Keyspace) -> bool {
+    fn has_post_fork_type(self, keys: &Keyspace) -> bool {
         keys.databases()
-            .flat_map(|(_, keys)| keys.unordered())
-            .any(|(_, entry)| write::kind_of(&entry.value, self) > kind::LAST_SHARED)
+            .flat_map(|(_, keys)| keys.iter_unordered())
+            .any(|(_, entry)| write::type_code(&entry.value, self) > kind::LAST_SHARED_TYPE)
     }
 
     /// Returns the first nine bytes of a file.
     pub(super) fn signature(self) -> String {
         match self.version {
-            version @ FIRST_OF_VALKEY.. => format!("VALKEY{version:03}"),
+            version @ FIRST_VALKEY_VERSION.. => format!("VALKEY{version:03}"),
             version => format!("REDIS{version:04}"),
         }
     }
@@ -136,7 +136,7 @@ impl RdbLoader {
 
     /// Returns true if the server knows all types of an accepted version. Otherwise it only knows
     /// the types that Redis and Valkey share.
-    pub(super) fn knows_all_types(self, version: u16) -> bool {
+    pub(super) fn supports_all_types(self, version: u16) -> bool {
         RdbLoader { is_relaxed: false, ..self }.accepts(version)
     }
 
@@ -146,11 +146,11 @@ impl RdbLoader {
     /// Returns the first problem that the server would find.
     pub fn check_file(self, format: RdbFormat, keys: &Keyspace) -> Result<(), LoadError> {
         let version = format.version;
-        if version >= FIRST_OF_VALKEY && !KNOWS_VALKEY_SIGNATURE.is_in(self.release) {
+        if version >= FIRST_VALKEY_VERSION && !ACCEPTS_VALKEY_SIGNATURE.is_in(self.release) {
             Err(LoadError::Signature)
         } else if !self.accepts(version) {
             Err(LoadError::Version(version))
-        } else if !self.knows_all_types(version) && format.needs_unshared_type(keys) {
+        } else if !self.supports_all_types(version) && format.has_post_fork_type(keys) {
             Err(LoadError::Type(version))
         } else {
             Ok(())
@@ -159,7 +159,7 @@ impl RdbLoader {
 }
 
 const fn is_foreign_to_valkey(version: u16) -> bool {
-    version > LAST_SHARED && version < FIRST_OF_VALKEY
+    version > LAST_SHARED_VERSION && version < FIRST_VALKEY_VERSION
 }
 
 #[cfg(test)]
@@ -197,9 +197,9 @@ mod tests {
             ("valkey-9.1", true, "xxxxxxxxxxxxxx"),
         ] {
             let loader = RdbLoader { release: release(name), is_relaxed };
-            let writers = Version::of_each_series().map(|(_, version)| version.release());
-            let loads = writers.filter(|writer| writer.is_compared()).map(|writer| {
-                let format = RdbFormat::of(writer);
+            let writers = Version::one_per_series().map(|(_, version)| version.release());
+            let loads = writers.filter(|writer| writer.has_verified_model()).map(|writer| {
+                let format = RdbFormat::for_release(writer);
                 let loads = loader.check_file(format, &Keyspace::default()).is_ok();
                 assert_eq!(loader.accepts(format.version), loads, "{name}: payloads match files");
                 if loads { 'x' } else { '-' }
@@ -217,7 +217,7 @@ mod tests {
         keys.insert(b"hash", Value::Hash(hash));
         let valkey = release("valkey-9.1");
         let loader = RdbLoader { release: valkey, is_relaxed: true };
-        let of_redis = RdbFormat::of(release("redis-8.2"));
+        let of_redis = RdbFormat::for_release(release("redis-8.2"));
         assert_eq!(loader.check_file(of_redis, &keys), Err(LoadError::Type(12)));
         assert!(RdbFormat::for_replica(valkey, Some(valkey)).can_store(&keys));
         assert!(!RdbFormat::for_replica(valkey, Some(release("valkey-8.1"))).can_store(&keys));

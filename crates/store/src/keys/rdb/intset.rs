@@ -29,7 +29,7 @@ pub(super) fn read(bytes: &[u8]) -> Option<BTreeSet<i64>> {
         return None;
     }
 
-    Some(content.chunks_exact(width).map(super::signed).collect())
+    Some(content.chunks_exact(width).map(super::decode_signed).collect())
 }
 
 #[cfg(test)]

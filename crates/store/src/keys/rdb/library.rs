@@ -5,7 +5,7 @@ use super::write::string;
 use super::{RestoreError, decode, with_footer};
 
 /// The opcode that precedes each library.
-const LIBRARY: u8 = 0xf5;
+const OPCODE_FUNCTION: u8 = 0xf5;
 
 /// Serialises library sources as a payload with the given RDB version.
 #[must_use]
@@ -18,7 +18,7 @@ pub fn dump_libraries<'a>(codes: impl Iterator<Item = &'a [u8]>, version: u16) -
 /// Writes library sources in the format shared by payloads and RDB files.
 pub(super) fn write_libraries<'a>(codes: impl Iterator<Item = &'a [u8]>, out: &mut Vec<u8>) {
     for code in codes {
-        out.push(LIBRARY);
+        out.push(OPCODE_FUNCTION);
         string(out, code);
     }
 }
@@ -29,13 +29,13 @@ pub(super) fn write_libraries<'a>(codes: impl Iterator<Item = &'a [u8]>, out: &m
 /// Fails if the payload is newer than `version`, is corrupt or contains anything other than
 /// libraries.
 pub fn restore_libraries(bytes: &[u8], version: u16) -> Result<Vec<Vec<u8>>, RestoreError> {
-    restore_libraries_within(bytes, |found| found <= version, u64::MAX)
+    restore_libraries_with_limit(bytes, |found| found <= version, u64::MAX)
         .unwrap_or(Err(RestoreError::Value))
 }
 
 /// Like [`restore_libraries`], but with a predicate for the RDB version. Returns `None` as soon as
 /// the sources exceed `limit` bytes.
-pub fn restore_libraries_within(
+pub fn restore_libraries_with_limit(
     bytes: &[u8],
     accepts: impl FnOnce(u16) -> bool,
     limit: u64,
@@ -43,7 +43,7 @@ pub fn restore_libraries_within(
     decode(bytes, accepts, limit, |reader, _| {
         let mut codes = Vec::new();
         while let Some([kind]) = reader.array() {
-            if kind != LIBRARY {
+            if kind != OPCODE_FUNCTION {
                 return None;
             }
             codes.push(reader.string()?);

@@ -8,7 +8,7 @@ const END: u8 = 0xff;
 pub(super) fn write(words: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Vec<u8> {
     let mut out = ListpackWriter::default();
     for word in words {
-        out.word(word.as_ref());
+        out.push_string(word.as_ref());
     }
     out.finish()
 }
@@ -27,7 +27,7 @@ impl ListpackWriter {
     }
 
     /// Appends an integer in its smallest encoding.
-    pub(super) fn number(&mut self, number: i64) {
+    pub(super) fn push_integer(&mut self, number: i64) {
         let start = self.body.len();
         match number {
             0..=127 => self.body.push(number as u8),
@@ -35,29 +35,29 @@ impl ListpackWriter {
                 let bits = (number & 0x1fff) as u16;
                 self.body.extend((0xc000 | bits).to_be_bytes());
             }
-            -32_768..=32_767 => self.wide(0xf1, &number.to_le_bytes()[..2]),
-            -8_388_608..=8_388_607 => self.wide(0xf2, &number.to_le_bytes()[..3]),
-            -2_147_483_648..=2_147_483_647 => self.wide(0xf3, &number.to_le_bytes()[..4]),
-            _ => self.wide(0xf4, &number.to_le_bytes()),
+            -32_768..=32_767 => self.write_tagged(0xf1, &number.to_le_bytes()[..2]),
+            -8_388_608..=8_388_607 => self.write_tagged(0xf2, &number.to_le_bytes()[..3]),
+            -2_147_483_648..=2_147_483_647 => self.write_tagged(0xf3, &number.to_le_bytes()[..4]),
+            _ => self.write_tagged(0xf4, &number.to_le_bytes()),
         }
         self.end_element(start);
     }
 
-    fn wide(&mut self, kind: u8, bytes: &[u8]) {
+    fn write_tagged(&mut self, kind: u8, bytes: &[u8]) {
         self.body.push(kind);
         self.body.extend(bytes);
     }
 
     /// Appends a string, encoding it as an integer if possible.
-    pub(super) fn word(&mut self, word: &[u8]) {
+    pub(super) fn push_string(&mut self, word: &[u8]) {
         if let Some(number) = crate::text::number::parse(word) {
-            return self.number(number);
+            return self.push_integer(number);
         }
         let start = self.body.len();
         match word.len() {
             len @ 0..64 => self.body.push(0x80 | len as u8),
             len @ 64..4_096 => self.body.extend((0xe000 | len as u16).to_be_bytes()),
-            len => self.wide(0xf0, &(len as u32).to_le_bytes()),
+            len => self.write_tagged(0xf0, &(len as u32).to_le_bytes()),
         }
         self.body.extend(word);
         self.end_element(start);
@@ -148,7 +148,7 @@ fn string_element(bytes: &[u8], header_len: usize, len: usize) -> Option<(Vec<u8
 }
 
 fn integer_element(bytes: &[u8], width: usize) -> Option<(Vec<u8>, usize)> {
-    let number = super::signed(bytes.get(1..=width)?);
+    let number = super::decode_signed(bytes.get(1..=width)?);
     Some((number.to_string().into_bytes(), 1 + width))
 }
 

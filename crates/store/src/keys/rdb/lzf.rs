@@ -4,7 +4,7 @@
 pub(super) const RATIO_MAX: usize = 88;
 
 /// Decompresses LZF data. Returns `None` unless the output is exactly `length` bytes.
-pub(super) fn unpack(packed: &[u8], length: usize) -> Option<Vec<u8>> {
+pub(super) fn decompress(packed: &[u8], length: usize) -> Option<Vec<u8>> {
     let mut out = Vec::new();
     let mut input = packed.iter().copied();
     while let Some(control) = input.next() {
@@ -45,14 +45,14 @@ mod tests {
 
     #[test]
     fn literals_and_copies_are_unpacked() {
-        assert_eq!(unpack(b"\x01ab\x20\x01", 5).as_deref(), Some(b"ababa".as_slice()));
-        assert_eq!(unpack(b"\x00a\xe0\x0b\x00", 21).as_deref(), Some([b'a'; 21].as_slice()));
+        assert_eq!(decompress(b"\x01ab\x20\x01", 5).as_deref(), Some(b"ababa".as_slice()));
+        assert_eq!(decompress(b"\x00a\xe0\x0b\x00", 21).as_deref(), Some([b'a'; 21].as_slice()));
     }
 
     #[test]
     fn invalid_or_truncated_input_is_rejected() {
-        assert_eq!(unpack(b"\x00a\x20\x05", 4), None);
-        assert_eq!(unpack(b"\x05abc", 6), None);
-        assert_eq!(unpack(b"\x00a", 2), None);
+        assert_eq!(decompress(b"\x00a\x20\x05", 4), None);
+        assert_eq!(decompress(b"\x05abc", 6), None);
+        assert_eq!(decompress(b"\x00a", 2), None);
     }
 }

@@ -20,10 +20,10 @@ use crate::keys::keyspace::Value;
 
 pub use file::file;
 pub use format::{LoadError, RdbFormat, RdbLoader};
-pub use library::restore_libraries_within;
+pub use library::restore_libraries_with_limit;
 pub use library::{dump_libraries, restore_libraries};
-pub(crate) use stream::{item_bytes, node_bytes};
-pub use write::{length_bytes, string_bytes, value as encode_value, value_bytes};
+pub(crate) use stream::{entry_bytes, node_bytes};
+pub use write::{encode_value, length_bytes, string_bytes, value_bytes};
 
 /// The size of the footer of a DUMP payload, which holds the version and the checksum.
 const FOOTER_BYTES: usize = 10;
@@ -51,7 +51,7 @@ mod kind {
     pub(super) const SET_LISTPACK: u8 = 20;
     pub(super) const STREAM_LISTPACKS_3: u8 = 21;
     /// The last type that has the same meaning in Redis and Valkey.
-    pub(super) const LAST_SHARED: u8 = STREAM_LISTPACKS_3;
+    pub(super) const LAST_SHARED_TYPE: u8 = STREAM_LISTPACKS_3;
     /// Valkey's hash with field TTLs.
     pub(super) const HASH_2: u8 = 22;
     pub(super) const HASH_WITH_DEADLINES: u8 = 24;
@@ -77,13 +77,13 @@ pub enum RestoreError {
 /// Serialises a value as a DUMP payload of Redis 6.2.
 #[must_use]
 pub fn dump(value: &Value) -> Vec<u8> {
-    dump_in(value, RdbFormat::BASELINE)
+    dump_with_format(value, RdbFormat::BASELINE)
 }
 
 /// Serialises a value as a DUMP payload in the given format.
 #[must_use]
-pub fn dump_in(value: &Value, format: RdbFormat) -> Vec<u8> {
-    with_footer(write::value_in(value, format), format.version)
+pub fn dump_with_format(value: &Value, format: RdbFormat) -> Vec<u8> {
+    with_footer(write::value_with_format(value, format), format.version)
 }
 
 fn with_footer(mut bytes: Vec<u8>, version: u16) -> Vec<u8> {
@@ -99,12 +99,12 @@ fn with_footer(mut bytes: Vec<u8>, version: u16) -> Vec<u8> {
 /// Fails if the version is too new, the checksum is wrong or the value is malformed.
 pub fn restore(bytes: &[u8]) -> Result<Value, RestoreError> {
     let loader = RdbLoader { release: RdbFormat::BASELINE.release, is_relaxed: false };
-    restore_within(bytes, loader, u64::MAX).unwrap_or(Err(RestoreError::Value))
+    restore_with_limit(bytes, loader, u64::MAX).unwrap_or(Err(RestoreError::Value))
 }
 
 /// Deserialises a DUMP payload as `loader` does. Stops and returns `None` as soon as the decoded
 /// value exceeds `limit` bytes.
-pub fn restore_within(
+pub fn restore_with_limit(
     bytes: &[u8],
     loader: RdbLoader,
     limit: u64,
@@ -112,7 +112,7 @@ pub fn restore_within(
     let accepts = |version| loader.accepts(version);
     decode(bytes, accepts, limit, |reader, version| {
         let [kind] = reader.array()?;
-        if kind > kind::LAST_SHARED && !loader.knows_all_types(version) {
+        if kind > kind::LAST_SHARED_TYPE && !loader.supports_all_types(version) {
             return None;
         }
         read::value(reader, kind, version)
@@ -151,7 +151,7 @@ fn split_footer(bytes: &[u8]) -> Option<(&[u8], u16)> {
 }
 
 /// Decodes a little-endian signed integer of one to eight bytes.
-fn signed(bytes: &[u8]) -> i64 {
+fn decode_signed(bytes: &[u8]) -> i64 {
     let sign = if bytes.last().is_some_and(|last| last & 0x80 != 0) { 0xff } else { 0 };
     let mut wide = [sign; 8];
     wide[..bytes.len()].copy_from_slice(bytes);
@@ -163,7 +163,7 @@ mod tests {
     use super::*;
     use crate::keys::sorted_set::SortedSet;
     use crate::keys::stream::{Stream, StreamId};
-    use crate::keys::stream_group::{PendingItem, StreamGroup};
+    use crate::keys::stream_group::{PendingEntry, StreamGroup};
     use crate::keys::value::{Hash, Set};
     use crate::rules::Version;
     use crate::time::Millis;
@@ -180,7 +180,7 @@ mod tests {
         }
         payload.extend(packed);
         let payload = with_footer(payload, 9);
-        let restore = |limit| restore_within(&payload, loader(RdbFormat::BASELINE), limit);
+        let restore = |limit| restore_with_limit(&payload, loader(RdbFormat::BASELINE), limit);
         assert_eq!(restore(100_000), None);
         assert_eq!(restore(300_000), Some(Ok(Value::String(vec![b'x'; 264_001]))));
     }
@@ -199,10 +199,10 @@ mod tests {
             };
             let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
             let payload: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect();
-            let format = RdbFormat::of(Version::named(name).unwrap().release());
-            let value = restore_within(&payload, loader(format), u64::MAX).unwrap();
+            let format = RdbFormat::for_release(Version::named(name).unwrap().release());
+            let value = restore_with_limit(&payload, loader(format), u64::MAX).unwrap();
             let value = value.unwrap_or_else(|error| panic!("{name} {key}: {error:?}"));
-            assert_eq!(dump_in(&value, format), payload, "{name} {key}");
+            assert_eq!(dump_with_format(&value, format), payload, "{name} {key}");
         }
     }
 
@@ -267,7 +267,7 @@ mod tests {
             group.touch_consumer(consumer, Millis(5));
         }
         for item in stream.iter() {
-            let pending = PendingItem::new(b"busy", Millis(7), 70);
+            let pending = PendingEntry::new(b"busy", Millis(7), 70);
             group.deliver(item.id, pending);
         }
         stream.groups.insert(b"group".to_vec(), group);
@@ -302,20 +302,22 @@ mod tests {
         let (before, after) = (&stream.groups[&b"group"[..]], &read.groups[&b"group"[..]]);
         // The order of deliveries within a millisecond is not saved.
         let saved = |group: &StreamGroup| -> Vec<_> {
-            let items = group.pending.iter();
-            items.map(|(id, it)| (*id, it.consumer.clone(), it.delivered, it.deliveries)).collect()
+            let entrys = group.pending.iter();
+            entrys
+                .map(|(id, it)| (*id, it.consumer.clone(), it.delivery_time, it.delivery_count))
+                .collect()
         };
         assert_eq!(saved(before), saved(after));
         assert!(before.consumers.keys().eq(after.consumers.keys()));
-        assert_eq!(after.consumers[&b"idle"[..]].seen, Millis(5));
+        assert_eq!(after.consumers[&b"idle"[..]].seen_time, Millis(5));
     }
 
     proptest! {
         #[test]
         fn dump_round_trips(value in value()) {
             for (_, version) in Version::ALL {
-                let format = RdbFormat::of(version.release());
-                let restored = restore_within(&dump_in(&value, format), loader(format), u64::MAX);
+                let format = RdbFormat::for_release(version.release());
+                let restored = restore_with_limit(&dump_with_format(&value, format), loader(format), u64::MAX);
                 prop_assert_eq!(restored, Some(Ok(value.clone())));
             }
         }

@@ -2,7 +2,7 @@
 
 use crate::keys::footprint::{ELEMENT_BYTES, Footprint};
 use crate::keys::keyspace::Value;
-use crate::keys::rdb::format::FIRST_OF_VALKEY;
+use crate::keys::rdb::format::FIRST_VALKEY_VERSION;
 use crate::keys::rdb::{intset, kind, listpack, lzf, stream, ziplist};
 use crate::keys::sorted_set::SortedSet;
 use crate::keys::value::{Hash, Set};
@@ -30,7 +30,7 @@ pub(super) fn value(reader: &mut RdbReader<'_>, kind: u8, version: u16) -> Optio
         kind::HASH => hash(&reader.string_pairs()?),
         kind::HASH_ZIPLIST => hash(&reader.ziplist()?),
         kind::HASH_LISTPACK => hash(&reader.listpack()?),
-        kind::HASH_2 if version >= FIRST_OF_VALKEY => read_valkey_hash_with_deadlines(reader),
+        kind::HASH_2 if version >= FIRST_VALKEY_VERSION => read_valkey_hash_with_deadlines(reader),
         kind::HASH_WITH_DEADLINES => read_hash_with_deadlines(reader),
         kind::HASH_LISTPACK_WITH_DEADLINES => read_listpack_with_deadlines(reader),
 
@@ -64,7 +64,7 @@ fn read_listpack_nodes(reader: &mut RdbReader<'_>) -> Option<Value> {
 }
 
 fn read_intset(reader: &mut RdbReader<'_>) -> Option<Value> {
-    let integers = intset::read(&reader.packed()?)?;
+    let integers = intset::read(&reader.read_packed()?)?;
     set(integers.iter().map(|integer| integer.to_string().into_bytes()).collect())
 }
 
@@ -211,7 +211,7 @@ fn hash(words: &[Vec<u8>]) -> Option<Value> {
 const LENGTH_32_BIT: u8 = 0x80;
 const LENGTH_64_BIT: u8 = 0x81;
 
-// The markers of `Length::Special`.
+// The markers of `Length::Encoded`.
 const ENCODED_INT8: u8 = 0;
 const ENCODED_INT16: u8 = 1;
 const ENCODED_INT32: u8 = 2;
@@ -222,18 +222,18 @@ enum Length {
     /// An ordinary length or count.
     Plain(usize),
     /// A marker for an integer-encoded or compressed string.
-    Special(u8),
+    Encoded(u8),
 }
 
 pub(super) struct RdbReader<'a> {
-    rest: &'a [u8],
+    remaining: &'a [u8],
     /// The remaining memory budget for decoded data, or `None` once it is exceeded.
     budget: Option<u64>,
 }
 
 impl<'a> RdbReader<'a> {
-    pub(super) fn new(rest: &'a [u8], limit: u64) -> RdbReader<'a> {
-        RdbReader { rest, budget: Some(limit) }
+    pub(super) fn new(remaining: &'a [u8], limit: u64) -> RdbReader<'a> {
+        RdbReader { remaining, budget: Some(limit) }
     }
 
     pub(super) fn is_over_limit(&self) -> bool {
@@ -248,7 +248,7 @@ impl<'a> RdbReader<'a> {
 
     /// Reads a ziplist, listpack or intset, and checks that its decoded form fits in the memory
     /// budget. The check assumes the worst case of one element for every two bytes.
-    pub(super) fn packed(&mut self) -> Option<Vec<u8>> {
+    pub(super) fn read_packed(&mut self) -> Option<Vec<u8>> {
         let room = self.budget;
         let packed = self.string()?;
         self.allocate(packed.len() as u64 / 2 * ELEMENT_BYTES)?;
@@ -257,20 +257,20 @@ impl<'a> RdbReader<'a> {
     }
 
     fn ziplist(&mut self) -> Option<Vec<Vec<u8>>> {
-        let elements = ziplist::read(&self.packed()?)?;
+        let elements = ziplist::read(&self.read_packed()?)?;
         self.allocate(elements.footprint())?;
         Some(elements)
     }
 
     fn listpack(&mut self) -> Option<Vec<Vec<u8>>> {
-        let elements = listpack::read(&self.packed()?)?;
+        let elements = listpack::read(&self.read_packed()?)?;
         self.allocate(elements.footprint())?;
         Some(elements)
     }
 
     pub(super) fn take(&mut self, count: usize) -> Option<&'a [u8]> {
-        let (taken, rest) = self.rest.split_at_checked(count)?;
-        self.rest = rest;
+        let (taken, rest) = self.remaining.split_at_checked(count)?;
+        self.remaining = rest;
         Some(taken)
     }
 
@@ -289,7 +289,7 @@ impl<'a> RdbReader<'a> {
             }
             LENGTH_32_BIT => u32::from_be_bytes(self.array()?) as usize,
             LENGTH_64_BIT => usize::try_from(u64::from_be_bytes(self.array()?)).ok()?,
-            0xc0.. => return Some(Length::Special(first & 0x3f)),
+            0xc0.. => return Some(Length::Encoded(first & 0x3f)),
             _ => return None,
         };
         Some(Length::Plain(length))
@@ -298,14 +298,14 @@ impl<'a> RdbReader<'a> {
     pub(super) fn plain_length(&mut self) -> Option<usize> {
         match self.length()? {
             Length::Plain(length) => Some(length),
-            Length::Special(_) => None,
+            Length::Encoded(_) => None,
         }
     }
 
     /// Reads a number in the length encoding. Unlike a length, it may exceed `usize`.
     pub(super) fn number(&mut self) -> Option<u64> {
-        if let [LENGTH_64_BIT, rest @ ..] = self.rest {
-            self.rest = rest;
+        if let [LENGTH_64_BIT, rest @ ..] = self.remaining {
+            self.remaining = rest;
             return self.array().map(u64::from_be_bytes);
         }
         self.plain_length().map(|number| number as u64)
@@ -319,16 +319,16 @@ impl<'a> RdbReader<'a> {
                 self.allocate(length as u64)?;
                 Some(string.to_vec())
             }
-            Length::Special(ENCODED_INT8) => self.integer_string(1),
-            Length::Special(ENCODED_INT16) => self.integer_string(2),
-            Length::Special(ENCODED_INT32) => self.integer_string(4),
-            Length::Special(ENCODED_LZF) => self.compressed_string(),
-            Length::Special(_) => None,
+            Length::Encoded(ENCODED_INT8) => self.integer_string(1),
+            Length::Encoded(ENCODED_INT16) => self.integer_string(2),
+            Length::Encoded(ENCODED_INT32) => self.integer_string(4),
+            Length::Encoded(ENCODED_LZF) => self.compressed_string(),
+            Length::Encoded(_) => None,
         }
     }
 
     fn integer_string(&mut self, width: usize) -> Option<Vec<u8>> {
-        let number = super::signed(self.take(width)?);
+        let number = super::decode_signed(self.take(width)?);
         Some(number.to_string().into_bytes())
     }
 
@@ -343,7 +343,7 @@ impl<'a> RdbReader<'a> {
             return None;
         }
         self.allocate(length as u64)?;
-        lzf::unpack(compressed, length)
+        lzf::decompress(compressed, length)
     }
 
     fn score(&mut self) -> Option<f64> {

@@ -2,30 +2,30 @@
 //! delta-encoded against the ID and field names of the master entry.
 
 use super::read::RdbReader;
-use super::write::{length, string, unsigned};
+use super::write::{length, string, write_unsigned};
 use crate::keys::footprint::Footprint;
 use crate::keys::rdb::{kind, listpack};
 use crate::keys::stream::{IdempotencyLog, Stream, StreamEntry, StreamId};
-use crate::keys::stream_group::{PendingItem, StreamConsumer, StreamGroup};
+use crate::keys::stream_group::{PendingEntry, StreamConsumer, StreamGroup};
 use crate::text::number;
 use crate::time::Millis;
 
 const DELETED: i64 = 1;
 const SAME_FIELDS: i64 = 2;
 /// The `entries-read` value of a group for which the counter is unknown.
-const UNKNOWN_READ: u64 = u64::MAX;
+const UNKNOWN_ENTRIES_READ: u64 = u64::MAX;
 /// The largest value of a counter, which Redis stores as a signed number.
 const COUNTER_MAX: u64 = i64::MAX as u64;
 
 fn fields(item: &StreamEntry) -> impl Iterator<Item = &Vec<u8>> {
-    item.words.iter().step_by(2)
+    item.fields.iter().step_by(2)
 }
 
 /// Returns the encoded size of an entry in a node with the given master entry.
-pub(crate) fn item_bytes(master: &StreamEntry, item: &StreamEntry) -> usize {
+pub(crate) fn entry_bytes(master: &StreamEntry, item: &StreamEntry) -> usize {
     let mut alone = listpack::ListpackWriter::default();
     let empty = alone.bytes();
-    write_item(&mut alone, master, item);
+    write_entry(&mut alone, master, item);
     alone.bytes() - empty
 }
 
@@ -43,42 +43,42 @@ fn encode_node<'a>(
     let mut out = listpack::ListpackWriter::default();
 
     // The master entry: the numbers of live and deleted entries, the fields and a terminator.
-    out.number(count as i64);
-    out.number(0);
-    out.number(fields(master).count() as i64);
+    out.push_integer(count as i64);
+    out.push_integer(0);
+    out.push_integer(fields(master).count() as i64);
     for field in fields(master) {
-        out.word(field);
+        out.push_string(field);
     }
-    out.number(0);
+    out.push_integer(0);
 
     for item in items {
-        write_item(&mut out, master, item);
+        write_entry(&mut out, master, item);
     }
     out
 }
 
 /// Writes an entry relative to the master entry, followed by the number of elements written.
-fn write_item(out: &mut listpack::ListpackWriter, master: &StreamEntry, item: &StreamEntry) {
+fn write_entry(out: &mut listpack::ListpackWriter, master: &StreamEntry, item: &StreamEntry) {
     /// The flags and the two parts of the ID.
     const HEADER_ELEMENTS: i64 = 3;
 
     let has_master_fields = fields(item).eq(fields(master));
-    out.number(if has_master_fields { SAME_FIELDS } else { 0 });
-    out.number(item.id.ms.wrapping_sub(master.id.ms) as i64);
-    out.number(item.id.seq.wrapping_sub(master.id.seq) as i64);
+    out.push_integer(if has_master_fields { SAME_FIELDS } else { 0 });
+    out.push_integer(item.id.ms.wrapping_sub(master.id.ms) as i64);
+    out.push_integer(item.id.seq.wrapping_sub(master.id.seq) as i64);
 
-    let field_count = (item.words.len() / 2) as i64;
+    let field_count = (item.fields.len() / 2) as i64;
     if has_master_fields {
-        for value in item.words.iter().skip(1).step_by(2) {
-            out.word(value);
+        for value in item.fields.iter().skip(1).step_by(2) {
+            out.push_string(value);
         }
-        out.number(HEADER_ELEMENTS + field_count);
+        out.push_integer(HEADER_ELEMENTS + field_count);
     } else {
-        out.number(field_count);
-        for word in &item.words {
-            out.word(word);
+        out.push_integer(field_count);
+        for word in &item.fields {
+            out.push_string(word);
         }
-        out.number(HEADER_ELEMENTS + 1 + 2 * field_count);
+        out.push_integer(HEADER_ELEMENTS + 1 + 2 * field_count);
     }
 }
 
@@ -87,8 +87,8 @@ pub(super) fn write(out: &mut Vec<u8>, stream: &Stream, kind: u8) {
     let nodes = stream.nodes();
     length(out, nodes.len());
     for (node, items) in nodes {
-        string(out, &node.master.id.bytes());
-        string(out, &encode_node(&node.master, items, node.items).finish());
+        string(out, &node.master_entry.id.to_bytes());
+        string(out, &encode_node(&node.master_entry, items, node.live_entries).finish());
     }
 
     length(out, stream.len());
@@ -97,7 +97,7 @@ pub(super) fn write(out: &mut Vec<u8>, stream: &Stream, kind: u8) {
         let first_id = stream.iter().next().map(|first| first.id).unwrap_or_default();
         write_id(out, first_id);
         write_id(out, stream.last_deleted);
-        unsigned(out, stream.added);
+        write_unsigned(out, stream.entries_added);
     }
 
     length(out, stream.groups.len());
@@ -111,8 +111,8 @@ pub(super) fn write(out: &mut Vec<u8>, stream: &Stream, kind: u8) {
 }
 
 fn write_idempotency(out: &mut Vec<u8>, log: &IdempotencyLog) {
-    unsigned(out, log.duration);
-    unsigned(out, log.max_size);
+    write_unsigned(out, log.duration);
+    write_unsigned(out, log.max_size);
     length(out, log.producers.len());
     for (producer, ids) in &log.producers {
         string(out, producer);
@@ -122,13 +122,13 @@ fn write_idempotency(out: &mut Vec<u8>, log: &IdempotencyLog) {
             write_id(out, *id);
         }
     }
-    unsigned(out, log.added);
-    unsigned(out, log.duplicates);
+    write_unsigned(out, log.added);
+    write_unsigned(out, log.duplicates);
 }
 
 fn write_id(out: &mut Vec<u8>, id: StreamId) {
-    unsigned(out, id.ms);
-    unsigned(out, id.seq);
+    write_unsigned(out, id.ms);
+    write_unsigned(out, id.seq);
 }
 
 /// Writes a consumer group, with the fields that the stream's RDB type `kind` has.
@@ -136,14 +136,14 @@ fn write_group(out: &mut Vec<u8>, name: &[u8], group: &StreamGroup, kind: u8) {
     string(out, name);
     write_id(out, group.last_id);
     if kind >= kind::STREAM_LISTPACKS_2 {
-        unsigned(out, group.read.unwrap_or(UNKNOWN_READ));
+        write_unsigned(out, group.entries_read.unwrap_or(UNKNOWN_ENTRIES_READ));
     }
 
     length(out, group.pending.len());
-    for (id, item) in &group.pending {
-        out.extend(id.bytes());
-        out.extend(item.delivered.0.to_le_bytes());
-        unsigned(out, item.deliveries);
+    for (id, entry) in &group.pending {
+        out.extend(id.to_bytes());
+        out.extend(entry.delivery_time.0.to_le_bytes());
+        write_unsigned(out, entry.delivery_count);
     }
 
     length(out, group.consumers.len());
@@ -153,24 +153,24 @@ fn write_group(out: &mut Vec<u8>, name: &[u8], group: &StreamGroup, kind: u8) {
 
     if kind >= kind::STREAM_LISTPACKS_5 {
         // Entries that XNACK has released belong to no consumer, so they are listed separately.
-        let released = group.claim_order(&|item| item.is_released);
+        let released = group.claim_order(&|entry| entry.is_released);
         length(out, released.len());
         for id in released {
-            out.extend(id.bytes());
+            out.extend(id.to_bytes());
         }
     }
 }
 
 fn write_consumer(out: &mut Vec<u8>, name: &[u8], consumer: &StreamConsumer, kind: u8) {
     string(out, name);
-    out.extend(consumer.seen.0.to_le_bytes());
+    out.extend(consumer.seen_time.0.to_le_bytes());
     if kind >= kind::STREAM_LISTPACKS_3 {
-        out.extend(consumer.active.map_or(-1, |active| active.0).to_le_bytes());
+        out.extend(consumer.active_time.map_or(-1, |active| active.0).to_le_bytes());
     }
 
     length(out, consumer.pending.len());
     for id in &consumer.pending {
-        out.extend(id.bytes());
+        out.extend(id.to_bytes());
     }
 }
 
@@ -181,7 +181,7 @@ pub(super) fn read(reader: &mut RdbReader<'_>, kind: u8) -> Option<Stream> {
     let node_count = reader.plain_length()?;
     for _ in 0..node_count {
         let master_id = reader.string()?;
-        let listpack = reader.packed()?;
+        let listpack = reader.read_packed()?;
         let (items, added) = read_node(reader, &master_id, &listpack)?;
         let is_in_order = stream.push_node(items, added, listpack.len());
         if !is_in_order {
@@ -215,13 +215,13 @@ fn read_metadata(reader: &mut RdbReader<'_>, stream: &mut Stream, kind: u8) -> O
         // The ID of the first entry is redundant.
         read_id(reader)?;
         stream.last_deleted = read_id(reader)?;
-        stream.added = read_counter(reader)?;
+        stream.entries_added = read_counter(reader)?;
     } else {
-        stream.added = length as u64;
+        stream.entries_added = length as u64;
     }
 
     let exceeds_last_id = stream.iter().next_back().is_some_and(|last| last.id > stream.last_id);
-    if stream.len() != length || stream.added < length as u64 || exceeds_last_id {
+    if stream.len() != length || stream.entries_added < length as u64 || exceeds_last_id {
         return None;
     }
     Some(())
@@ -251,7 +251,7 @@ fn read_counter(reader: &mut RdbReader<'_>) -> Option<u64> {
 }
 
 fn read_raw_id(reader: &mut RdbReader<'_>) -> Option<StreamId> {
-    StreamId::of_bytes(reader.take(16)?)
+    StreamId::from_bytes(reader.take(16)?)
 }
 
 fn read_id(reader: &mut RdbReader<'_>) -> Option<StreamId> {
@@ -267,8 +267,8 @@ fn read_time(reader: &mut RdbReader<'_>) -> Option<Millis> {
 #[derive(Clone, Copy)]
 struct PendingRecord {
     id: StreamId,
-    delivered: Millis,
-    deliveries: u64,
+    delivery_time: Millis,
+    delivery_count: u64,
 }
 
 /// Reads a consumer group. Returns `None` if it is malformed.
@@ -278,7 +278,7 @@ fn read_group(reader: &mut RdbReader<'_>, kind: u8) -> Option<StreamGroup> {
         // Redis stores the counter as a signed number, where -1 means unknown.
         let entries_read = reader.number()?;
         if entries_read <= COUNTER_MAX {
-            group.read = Some(entries_read);
+            group.entries_read = Some(entries_read);
         }
     }
 
@@ -290,8 +290,8 @@ fn read_group(reader: &mut RdbReader<'_>, kind: u8) -> Option<StreamGroup> {
     }
 
     // Entries with the same delivery time are claimed in the order of their IDs.
-    for item in group.pending.values_mut() {
-        item.sequence = 0;
+    for entry in group.pending.values_mut() {
+        entry.sequence = 0;
     }
 
     if kind >= kind::STREAM_LISTPACKS_5 {
@@ -299,7 +299,7 @@ fn read_group(reader: &mut RdbReader<'_>, kind: u8) -> Option<StreamGroup> {
         let released_count = reader.plain_length()?;
         for _ in 0..released_count {
             let record = find_record(&records, read_raw_id(reader)?)?;
-            group.deliver(record.id, PendingItem::released(record.deliveries));
+            group.deliver(record.id, PendingEntry::released(record.delivery_count));
         }
     }
 
@@ -311,9 +311,9 @@ fn read_pending_list(reader: &mut RdbReader<'_>) -> Option<Vec<PendingRecord>> {
     let mut records = Vec::new();
     for _ in 0..reader.plain_length()? {
         let id = read_raw_id(reader)?;
-        let delivered = read_time(reader)?;
-        let deliveries = reader.number()?;
-        records.push(PendingRecord { id, delivered, deliveries });
+        let delivery_time = read_time(reader)?;
+        let delivery_count = reader.number()?;
+        records.push(PendingRecord { id, delivery_time, delivery_count });
     }
     Some(records)
 }
@@ -331,16 +331,16 @@ fn read_consumer(
     kind: u8,
 ) -> Option<()> {
     let name = reader.string()?;
-    let seen = read_time(reader)?;
-    let active = if kind >= kind::STREAM_LISTPACKS_3 {
+    let seen_time = read_time(reader)?;
+    let active_time = if kind >= kind::STREAM_LISTPACKS_3 {
         // The time is -1 if the consumer has never received an entry.
         let time = i64::from_le_bytes(reader.array()?);
         (time >= 0).then_some(Millis(time))
     } else {
         // Older formats do not store the active time.
-        Some(seen)
+        Some(seen_time)
     };
-    let consumer = StreamConsumer { seen, active, ..StreamConsumer::default() };
+    let consumer = StreamConsumer { seen_time, active_time, ..StreamConsumer::default() };
     group.consumers.insert(name.clone(), consumer);
 
     let pending_count = reader.plain_length()?;
@@ -348,7 +348,10 @@ fn read_consumer(
         let record = find_record(records, read_raw_id(reader)?)?;
         // Each pending entry holds a copy of the name, which counts against the memory budget.
         reader.allocate(name.footprint())?;
-        group.deliver(record.id, PendingItem::new(&name, record.delivered, record.deliveries));
+        group.deliver(
+            record.id,
+            PendingEntry::new(&name, record.delivery_time, record.delivery_count),
+        );
     }
     Some(())
 }
@@ -360,14 +363,14 @@ fn read_node(
     master_id: &[u8],
     bytes: &[u8],
 ) -> Option<(Vec<StreamEntry>, usize)> {
-    let master_id = StreamId::of_bytes(master_id)?;
+    let master_id = StreamId::from_bytes(master_id)?;
     let mut elements = listpack::read(bytes)?.into_iter();
 
     // The node starts with the master entry.
     let live_count = next_count(&mut elements)?;
     let deleted_count = next_count(&mut elements)?;
     let field_count = next_count(&mut elements)?;
-    let master_fields = next_words(&mut elements, field_count)?;
+    let master_fields = next_elements(&mut elements, field_count)?;
     let _terminator = next_integer(&mut elements)?;
 
     let total = live_count.checked_add(deleted_count)?;
@@ -378,14 +381,14 @@ fn read_node(
             ms: master_id.ms.wrapping_add(next_integer(&mut elements)? as u64),
             seq: master_id.seq.wrapping_add(next_integer(&mut elements)? as u64),
         };
-        let words = next_fields_and_values(&mut elements, flags, &master_fields)?;
+        let fields = next_fields_and_values(&mut elements, flags, &master_fields)?;
         let _element_count = next_integer(&mut elements)?;
 
         // Entries can reuse the field names of the master entry, so the decoded size can be
         // quadratic in the input size.
-        reader.allocate(words.footprint())?;
+        reader.allocate(fields.footprint())?;
         if flags & DELETED == 0 {
-            items.push(StreamEntry { id, words });
+            items.push(StreamEntry { id, fields });
         }
     }
 
@@ -402,10 +405,10 @@ fn next_fields_and_values(
 ) -> Option<Vec<Vec<u8>>> {
     if flags & SAME_FIELDS == 0 {
         let field_count = next_count(elements)?;
-        return next_words(elements, field_count.checked_mul(2)?);
+        return next_elements(elements, field_count.checked_mul(2)?);
     }
 
-    let values = next_words(elements, master_fields.len())?;
+    let values = next_elements(elements, master_fields.len())?;
     let pairs = master_fields.iter().cloned().zip(values);
     Some(pairs.flat_map(|(field, value)| [field, value]).collect())
 }
@@ -418,7 +421,10 @@ fn next_count(elements: &mut impl Iterator<Item = Vec<u8>>) -> Option<usize> {
     usize::try_from(next_integer(elements)?).ok()
 }
 
-fn next_words(elements: &mut impl Iterator<Item = Vec<u8>>, count: usize) -> Option<Vec<Vec<u8>>> {
+fn next_elements(
+    elements: &mut impl Iterator<Item = Vec<u8>>,
+    count: usize,
+) -> Option<Vec<Vec<u8>>> {
     let words: Vec<Vec<u8>> = elements.take(count).collect();
     (words.len() == count).then_some(words)
 }
@@ -444,7 +450,7 @@ mod tests {
             (7, &[b'x'; 1_000], vec![5, 2]),
         ] {
             let stream = stream(count, value);
-            let sizes: Vec<usize> = stream.nodes().map(|(node, _)| node.items).collect();
+            let sizes: Vec<usize> = stream.nodes().map(|(node, _)| node.live_entries).collect();
             assert_eq!(sizes, expected, "{count}");
         }
     }

@@ -1,7 +1,7 @@
 //! RDB value encoding and size computation.
 
 use crate::keys::keyspace::Value;
-use crate::keys::rdb::format::FIRST_OF_VALKEY;
+use crate::keys::rdb::format::FIRST_VALKEY_VERSION;
 use crate::keys::rdb::listpack::{self, ListpackWriter};
 use crate::keys::rdb::{RdbFormat, intset, kind, stream, ziplist};
 use crate::keys::sorted_set::{SortedSet, format_score};
@@ -13,12 +13,12 @@ const QUICKLIST_NODE_BYTES: usize = 8_192;
 
 /// Encodes a value as Redis 6.2 does, with its type byte but without a DUMP footer.
 #[must_use]
-pub fn value(value: &Value) -> Vec<u8> {
-    value_in(value, RdbFormat::BASELINE)
+pub fn encode_value(value: &Value) -> Vec<u8> {
+    value_with_format(value, RdbFormat::BASELINE)
 }
 
 /// Returns the type code under which `format` stores a value (`rdbSaveObjectType`).
-pub(super) fn kind_of(value: &Value, format: RdbFormat) -> u8 {
+pub(super) fn type_code(value: &Value, format: RdbFormat) -> u8 {
     let RdbFormat { release, version } = format;
     let uses_ziplists = version < 10;
     let has_listpack_sets = version >= 11;
@@ -35,31 +35,31 @@ pub(super) fn kind_of(value: &Value, format: RdbFormat) -> u8 {
         }
         Value::Set(_) => kind::SET,
 
-        Value::SortedSet(set) if set.is_large => kind::SORTED_SET,
+        Value::SortedSet(set) if set.is_skiplist => kind::SORTED_SET,
         Value::SortedSet(_) if uses_ziplists => kind::SORTED_SET_ZIPLIST,
         Value::SortedSet(_) => kind::SORTED_SET_LISTPACK,
 
         Value::Hash(hash) if hash.first_deadline().is_some() => match version {
-            FIRST_OF_VALKEY.. => kind::HASH_2,
-            12.. if !hash.table => kind::HASH_LISTPACK_WITH_DEADLINES,
+            FIRST_VALKEY_VERSION.. => kind::HASH_2,
+            12.. if !hash.is_hash_table => kind::HASH_LISTPACK_WITH_DEADLINES,
             _ => kind::HASH_WITH_DEADLINES,
         },
-        Value::Hash(hash) if hash.table => kind::HASH,
+        Value::Hash(hash) if hash.is_hash_table => kind::HASH,
         Value::Hash(_) if uses_ziplists => kind::HASH_ZIPLIST,
         Value::Hash(_) => kind::HASH_LISTPACK,
 
         Value::Stream(_) => match version {
             ..10 => kind::STREAM_LISTPACKS,
             10 => kind::STREAM_LISTPACKS_2,
-            11 | 12 | FIRST_OF_VALKEY.. => kind::STREAM_LISTPACKS_3,
+            11 | 12 | FIRST_VALKEY_VERSION.. => kind::STREAM_LISTPACKS_3,
             _ => kind::STREAM_LISTPACKS_5,
         },
     }
 }
 
 /// Encodes a value in the given format, with its type byte but without a DUMP footer.
-pub(super) fn value_in(value: &Value, format: RdbFormat) -> Vec<u8> {
-    let kind = kind_of(value, format);
+pub(super) fn value_with_format(value: &Value, format: RdbFormat) -> Vec<u8> {
+    let kind = type_code(value, format);
     let mut out = vec![kind];
     match value {
         Value::String(bytes) => string(&mut out, bytes),
@@ -177,9 +177,9 @@ fn write_listpack_with_deadlines(out: &mut Vec<u8>, hash: &Hash) {
 
     let mut packed = ListpackWriter::default();
     for (field, value, deadline) in entries {
-        packed.word(field);
-        packed.word(value);
-        packed.number(deadline.map_or(0, |deadline| deadline.0));
+        packed.push_string(field);
+        packed.push_string(value);
+        packed.push_integer(deadline.map_or(0, |deadline| deadline.0));
     }
     string(out, &packed.finish());
 }
@@ -194,10 +194,10 @@ fn listpack_nodes<'a>(elements: impl Iterator<Item = &'a Vec<u8>>) -> Vec<Vec<u8
         if let Some(node) = nodes.last_mut()
             && node.bytes() + element.len() + OVERHEAD <= QUICKLIST_NODE_BYTES
         {
-            node.word(element);
+            node.push_string(element);
         } else {
             let mut node = ListpackWriter::default();
-            node.word(element);
+            node.push_string(element);
             nodes.push(node);
         }
     }
@@ -207,9 +207,9 @@ fn listpack_nodes<'a>(elements: impl Iterator<Item = &'a Vec<u8>>) -> Vec<Vec<u8
 /// Splits a list into ziplist nodes, filling them from the head.
 fn quicklist<'a>(elements: impl Iterator<Item = &'a Vec<u8>>) -> Vec<Vec<u8>> {
     let mut nodes: Vec<Vec<&Vec<u8>>> = Vec::new();
-    let mut fill = NodeFill::default();
+    let mut size = QuicklistNodeSize::default();
     for element in elements {
-        let fits = fill.add(ziplist::content_bytes(element));
+        let fits = size.add(ziplist::content_bytes(element));
         match nodes.last_mut() {
             Some(node) if fits => node.push(element),
             _ => nodes.push(vec![element]),
@@ -222,21 +222,21 @@ fn quicklist<'a>(elements: impl Iterator<Item = &'a Vec<u8>>) -> Vec<Vec<u8>> {
 fn quicklist_bytes<'a>(elements: impl Iterator<Item = &'a Vec<u8>>) -> u64 {
     let mut total = 0;
     let mut node_count = 0;
-    // `fill` is the estimate that decides where a node ends. `node_bytes` is the exact size.
-    let mut fill = NodeFill::default();
+    // `size` is the estimate that decides where a node ends. `node_bytes` is the exact size.
+    let mut size = QuicklistNodeSize::default();
     let mut node_bytes = 0;
     let mut previous_entry_bytes = 0;
 
     for element in elements {
         let content_bytes = ziplist::content_bytes(element);
-        let fits = fill.add(content_bytes);
+        let fits = size.add(content_bytes);
         if !fits {
             // Finish the current node, if there is one, and start the next.
             if node_count > 0 {
                 total += length_bytes(node_bytes) + node_bytes as u64;
             }
             node_count += 1;
-            node_bytes = ziplist::FRAME_BYTES;
+            node_bytes = ziplist::EMPTY_BYTES;
             previous_entry_bytes = 0;
         }
 
@@ -253,11 +253,11 @@ fn quicklist_bytes<'a>(elements: impl Iterator<Item = &'a Vec<u8>>) -> u64 {
 
 /// The estimated size of the quicklist node being filled.
 #[derive(Default)]
-struct NodeFill {
+struct QuicklistNodeSize {
     used: Option<usize>,
 }
 
-impl NodeFill {
+impl QuicklistNodeSize {
     /// Adds an element. Returns true if the element fits in the current node, or false if it starts
     /// a new node.
     fn add(&mut self, content_bytes: usize) -> bool {
@@ -269,7 +269,7 @@ impl NodeFill {
             return true;
         }
 
-        self.used = Some(ziplist::FRAME_BYTES + entry_bytes);
+        self.used = Some(ziplist::EMPTY_BYTES + entry_bytes);
         false
     }
 }
@@ -280,7 +280,7 @@ pub fn value_bytes(value: &Value) -> u64 {
     match value {
         Value::String(bytes) => 1 + string_bytes(bytes),
         Value::List(elements) => 1 + quicklist_bytes(elements.iter()),
-        _ => self::value(value).len() as u64,
+        _ => self::encode_value(value).len() as u64,
     }
 }
 
@@ -308,11 +308,11 @@ pub fn string_bytes(bytes: &[u8]) -> u64 {
 
 /// Writes a length prefix in its shortest form.
 pub(super) fn length(out: &mut Vec<u8>, length: usize) {
-    unsigned(out, length as u64);
+    write_unsigned(out, length as u64);
 }
 
 /// Writes a number in the length encoding.
-pub(super) fn unsigned(out: &mut Vec<u8>, length: u64) {
+pub(super) fn write_unsigned(out: &mut Vec<u8>, length: u64) {
     match length {
         0..0x40 => out.push(length as u8),
         0x40..0x4000 => out.extend((0x4000 | length as u16).to_be_bytes()),
@@ -367,7 +367,7 @@ mod tests {
             let spelt = (number >> shift).to_string().into_bytes();
             prop_assert_eq!(string_bytes(&spelt), written(&spelt));
             let value = Value::String(spelt);
-            prop_assert_eq!(value_bytes(&value), self::value(&value).len() as u64);
+            prop_assert_eq!(value_bytes(&value), self::encode_value(&value).len() as u64);
         }
     }
 

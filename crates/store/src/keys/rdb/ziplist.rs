@@ -1,16 +1,16 @@
 //! The ziplist encoding, in which each entry starts with the length of the previous one.
 
-use crate::keys::rdb::signed;
+use crate::keys::rdb::decode_signed;
 use crate::text::number;
 
 /// The size of an empty ziplist: total size, tail offset, entry count and end marker.
-pub(super) const FRAME_BYTES: usize = 11;
+pub(super) const EMPTY_BYTES: usize = 11;
 const HEAD_BYTES: usize = 10;
 const END: u8 = 0xff;
 /// The first byte of a five-byte `prevlen` field. Smaller lengths take one byte.
 const BIG_PREVLEN: u8 = 254;
 /// Strings of at least this length are never encoded as integers.
-const NUMBER_BYTES: usize = 32;
+const INTEGER_STRING_LIMIT: usize = 32;
 
 /// Encodes a sequence of strings as a ziplist.
 pub(super) fn write(entries: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Vec<u8> {
@@ -68,7 +68,7 @@ pub(super) const fn prevlen_bytes(previous: usize) -> usize {
 
 /// Returns the entry's value if it should be encoded as an integer.
 fn as_number(entry: &[u8]) -> Option<i64> {
-    if entry.len() < NUMBER_BYTES { number::parse(entry) } else { None }
+    if entry.len() < INTEGER_STRING_LIMIT { number::parse(entry) } else { None }
 }
 
 /// Writes an entry without its `prevlen` field.
@@ -115,7 +115,7 @@ fn width(number: i64) -> (u8, usize) {
 /// Decodes a ziplist. Returns `None` if it is malformed.
 pub(super) fn read(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
     let size = u32::from_le_bytes(bytes.get(..4)?.try_into().ok()?);
-    if size as usize != bytes.len() || bytes.len() < FRAME_BYTES || *bytes.last()? != END {
+    if size as usize != bytes.len() || bytes.len() < EMPTY_BYTES || *bytes.last()? != END {
         return None;
     }
     let mut rest = &bytes[HEAD_BYTES..bytes.len() - 1];
@@ -162,7 +162,7 @@ fn read_string(bytes: &[u8], length: usize) -> Option<(Vec<u8>, &[u8])> {
 
 fn read_integer(bytes: &[u8], width: usize) -> Option<(Vec<u8>, &[u8])> {
     let (integer, rest) = bytes.split_at_checked(width)?;
-    Some((signed(integer).to_string().into_bytes(), rest))
+    Some((decode_signed(integer).to_string().into_bytes(), rest))
 }
 
 #[cfg(test)]
@@ -175,7 +175,7 @@ mod tests {
         let mut entries = integers.map(|integer| integer.to_string().into_bytes()).to_vec();
         entries.extend([0, 63, 64, 16_383, 16_384].map(|len| vec![b'x'; len]));
         for entry in &entries {
-            assert_eq!(write([entry]).len(), FRAME_BYTES + 1 + content_bytes(entry));
+            assert_eq!(write([entry]).len(), EMPTY_BYTES + 1 + content_bytes(entry));
         }
         assert_eq!(read(&write(&entries)), Some(entries));
     }

@@ -34,7 +34,7 @@ impl Default for IdempotencyLog {
 }
 
 impl ProducerLog {
-    fn forget_oldest(&mut self) {
+    fn evict_oldest(&mut self) {
         if let Some((name, _)) = self.records.pop_front() {
             self.index.remove(&name);
         }
@@ -44,17 +44,17 @@ impl ProducerLog {
 impl IdempotencyLog {
     /// Returns the number of a producer's oldest records that have expired. A real server removes
     /// them in its cron, up to a second later.
-    fn expired(&self, producer: &ProducerLog, now: Millis) -> usize {
+    fn expired_count(&self, producer: &ProducerLog, now: Millis) -> usize {
         let limit = now.0.unsigned_abs().saturating_sub(self.duration.saturating_mul(1_000));
         producer.records.iter().take_while(|(_, id)| id.ms <= limit).count()
     }
 
     /// Returns the entry that `producer` has already added under the idempotent ID `name`.
     pub(crate) fn find(&mut self, producer: &[u8], name: &[u8], now: Millis) -> Option<StreamId> {
-        let expired = self.expired(self.producers.get(producer)?, now);
+        let expired = self.expired_count(self.producers.get(producer)?, now);
         let log = self.producers.get_mut(producer)?;
         for _ in 0..expired {
-            log.forget_oldest();
+            log.evict_oldest();
         }
         log.index.get(name).copied()
     }
@@ -67,17 +67,17 @@ impl IdempotencyLog {
         }
         log.records.push_back((name, id));
         if log.records.len() as u64 > self.max_size {
-            log.forget_oldest();
+            log.evict_oldest();
         }
         self.added += 1;
     }
 
     /// Returns the number of producers and the number of IDs that have not expired.
-    pub(crate) fn tracked(&self, now: Millis) -> (usize, usize) {
+    pub(crate) fn tracked_counts(&self, now: Millis) -> (usize, usize) {
         let mut producers = 0;
         let mut ids = 0;
         for log in self.producers.values() {
-            let live = log.records.len() - self.expired(log, now);
+            let live = log.records.len() - self.expired_count(log, now);
             if live > 0 {
                 producers += 1;
                 ids += live;

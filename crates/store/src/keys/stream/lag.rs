@@ -19,19 +19,19 @@ const DETECTS_TRIMMING: Since =
     Since::redis(8, 0).and_redis_7_2(7).and_redis_7_4(2).and_valkey(8, 1);
 
 /// The release for the methods that do not take one.
-const REFERENCE: Release = Release::Redis(8, 2, 3);
+const DEFAULT_RELEASE: Release = Release::Redis(8, 2, 3);
 
 impl Stream {
     fn first_id(&self) -> StreamId {
-        self.items.front().map(|item| item.id).unwrap_or_default()
+        self.entries.front().map(|item| item.id).unwrap_or_default()
     }
 
     /// Returns the total number of entries added up to `id`, or `None` if deletions make it
     /// impossible to tell.
     pub(crate) fn entries_added_up_to(&self, id: StreamId, release: Release) -> Option<u64> {
         // Like Redis, count all former entries of an empty stream as preceding `id`.
-        if self.added == 0 || (self.is_empty() && id <= self.last_id) {
-            return Some(self.added);
+        if self.entries_added == 0 || (self.is_empty() && id <= self.last_id) {
+            return Some(self.entries_added);
         }
 
         let precedes_deletion = id != StreamId::default() && id < self.last_deleted;
@@ -40,7 +40,7 @@ impl Stream {
         }
 
         if id == self.last_id {
-            return Some(self.added);
+            return Some(self.entries_added);
         }
         if id > self.last_id {
             return None;
@@ -52,7 +52,7 @@ impl Stream {
         if id > first_id || self.last_deleted >= first_id {
             return None;
         }
-        let removed = self.added.saturating_sub(self.len() as u64);
+        let removed = self.entries_added.saturating_sub(self.len() as u64);
         if id == first_id { Some(removed + 1) } else { Some(removed) }
     }
 
@@ -70,8 +70,13 @@ impl Stream {
     /// Returns the group's new `entries-read` value after reading `count` more entries, ending at
     /// `id`.
     #[must_use]
-    pub fn count_up_to(&self, id: StreamId, group: &StreamGroup, count: u64) -> Option<u64> {
-        self.entries_read_after(id, group, count, REFERENCE)
+    pub fn default_entries_read_after(
+        &self,
+        id: StreamId,
+        group: &StreamGroup,
+        count: u64,
+    ) -> Option<u64> {
+        self.entries_read_after(id, group, count, DEFAULT_RELEASE)
     }
 
     /// Returns the group's `entries-read` value in `release` after reading `count` more entries,
@@ -87,7 +92,7 @@ impl Stream {
         let deletions_from =
             if DETECTS_EARLIER_DELETIONS.is_in(release) { group.last_id } else { id };
         let missed_trimmed = group.last_id < self.first_id() && DETECTS_TRIMMING.is_in(release);
-        if let Some(read) = group.read
+        if let Some(read) = group.entries_read
             && !missed_trimmed
             && !self.has_tombstone_from(deletions_from, release)
         {
@@ -95,8 +100,8 @@ impl Stream {
         }
 
         // Otherwise derive the counter from the stream, unless it has never had any entries.
-        if self.added == 0 {
-            return group.read;
+        if self.entries_added == 0 {
+            return group.entries_read;
         }
         self.entries_added_up_to(id, release)
     }
@@ -104,12 +109,12 @@ impl Stream {
     /// Returns the number of entries the group has not read, or `None` if that is unknown.
     #[must_use]
     pub fn lag(&self, group: &StreamGroup) -> Option<u64> {
-        self.lag_in(group, REFERENCE).map(|lag| lag.max(0).unsigned_abs())
+        self.lag_for_release(group, DEFAULT_RELEASE).map(|lag| lag.max(0).unsigned_abs())
     }
 
     /// Returns the lag that `release` reports. It is negative if ENTRIESREAD was set too high.
-    pub(crate) fn lag_in(&self, group: &StreamGroup, release: Release) -> Option<i64> {
-        if self.added == 0 {
+    pub(crate) fn lag_for_release(&self, group: &StreamGroup, release: Release) -> Option<i64> {
+        if self.entries_added == 0 {
             return Some(0);
         }
 
@@ -118,10 +123,10 @@ impl Stream {
             return Some(self.len() as i64);
         }
 
-        let read = match group.read {
+        let read = match group.entries_read {
             Some(read) if !self.has_tombstone_from(group.last_id, release) => read,
             _ => self.entries_added_up_to(group.last_id, release)?,
         };
-        Some(self.added.wrapping_sub(read) as i64)
+        Some(self.entries_added.wrapping_sub(read) as i64)
     }
 }

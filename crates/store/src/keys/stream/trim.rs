@@ -1,6 +1,6 @@
 //! Trimming of streams, and the treatment of entries that consumer groups still refer to.
 
-use super::{Stream, StreamId, StreamLimit};
+use super::{Stream, StreamId, TrimStrategy};
 
 /// How a deletion treats the consumer groups' references to an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -17,22 +17,22 @@ pub(crate) enum ReferencePolicy {
 /// The trimming options of XADD and XTRIM.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TrimRequest {
-    pub(crate) limit: StreamLimit,
+    pub(crate) limit: TrimStrategy,
     /// If true, trimming stops at the first node that cannot be removed without visiting its
     /// entries.
-    pub(crate) only_nodes: bool,
+    pub(crate) whole_nodes_only: bool,
     /// The LIMIT option, or 0 for no limit.
     pub(crate) max_removed: usize,
     pub(crate) policy: ReferencePolicy,
 }
 
 impl Stream {
-    /// Removes the oldest entries and returns how many were removed. If `only_nodes` is `Some(n)`,
+    /// Removes the oldest entries and returns how many were removed. If `whole_nodes_only` is `Some(n)`,
     /// only whole nodes are removed, up to a total of `n` entries. `Some(0)` means no limit.
-    pub fn trim(&mut self, limit: StreamLimit, only_nodes: Option<usize>) -> usize {
+    pub fn trim(&mut self, strategy: TrimStrategy, only_nodes: Option<usize>) -> usize {
         self.trim_with(TrimRequest {
-            limit,
-            only_nodes: only_nodes.is_some(),
+            limit: strategy,
+            whole_nodes_only: only_nodes.is_some(),
             max_removed: only_nodes.unwrap_or(0),
             policy: ReferencePolicy::Keep,
         })
@@ -46,20 +46,20 @@ impl Stream {
         let mut node_start = 0;
 
         while let Some(node) = self.nodes.get(node_index) {
-            let node_len = node.items;
+            let node_len = node.live_entries;
             let has_removal_limit = request.max_removed > 0;
             if has_removal_limit && removed + node_len > request.max_removed {
                 break;
             }
 
             let is_all_excess = match request.limit {
-                StreamLimit::Length(length) => self.len() - node_len >= length,
-                StreamLimit::Id(min_id) => node.last < min_id,
+                TrimStrategy::MaxLen(length) => self.len() - node_len >= length,
+                TrimStrategy::MinId(min_id) => node.last_id < min_id,
             };
             // A node cannot be dropped as a whole if the policy has to check each entry for
             // references from consumer groups.
             let can_drop_node = is_all_excess && request.policy == ReferencePolicy::Keep;
-            if request.only_nodes && !can_drop_node {
+            if request.whole_nodes_only && !can_drop_node {
                 break;
             }
 
@@ -68,7 +68,7 @@ impl Stream {
             if kept == 0 {
                 self.nodes.remove(node_index);
             } else {
-                self.nodes[node_index].items = kept;
+                self.nodes[node_index].live_entries = kept;
                 node_index += 1;
                 node_start += kept;
             }
@@ -86,10 +86,10 @@ impl Stream {
         let mut index = start;
         let mut kept = count;
         for _ in 0..count {
-            let Some(id) = self.items.get(index).map(|item| item.id) else { break };
+            let Some(id) = self.entries.get(index).map(|item| item.id) else { break };
             let is_excess = match request.limit {
-                StreamLimit::Length(length) => self.len() > length,
-                StreamLimit::Id(min_id) => id < min_id,
+                TrimStrategy::MaxLen(length) => self.len() > length,
+                TrimStrategy::MinId(min_id) => id < min_id,
             };
             if !is_excess {
                 break;
@@ -98,7 +98,7 @@ impl Stream {
             // The policy may protect an entry that a consumer group still needs.
             let may_delete = self.apply_reference_policy(id, request.policy);
             if may_delete {
-                self.items.remove(index);
+                self.entries.remove(index);
                 kept -= 1;
             } else {
                 index += 1;

@@ -8,7 +8,7 @@ use super::{CONSTANT_BIT, ChunkReader, HEADER_BYTES, LuaPrototype, op};
 
 /// The globals that belong to one call, and the functions that never return a shared table or
 /// compile code.
-const HARMLESS: [&str; 20] = [
+const SAFE_GLOBALS: [&str; 20] = [
     "ARGV",
     "KEYS",
     "_VERSION",
@@ -32,7 +32,7 @@ const HARMLESS: [&str; 20] = [
 ];
 
 /// The libraries that contain only constants and functions without lasting state.
-const STATELESS: [&str; 10] =
+const STATELESS_LIBRARIES: [&str; 10] =
     ["bit", "cmsgpack", "coroutine", "math", "os", "redis", "server", "string", "struct", "table"];
 
 /// Returns true if the chunk assigns no global, and uses a library only to read a named member.
@@ -46,7 +46,7 @@ impl LuaPrototype<'_> {
         for (pc, instruction) in self.code.iter().enumerate() {
             match instruction.op() {
                 op::SETGLOBAL => return false,
-                op::GETGLOBAL if !self.is_harmless_read(pc) => return false,
+                op::GETGLOBAL if !self.is_safe_read(pc) => return false,
                 _ => {}
             }
         }
@@ -54,18 +54,18 @@ impl LuaPrototype<'_> {
     }
 
     /// Returns true if the GETGLOBAL instruction at `pc` exposes no shared state.
-    fn is_harmless_read(&self, pc: usize) -> bool {
+    fn is_safe_read(&self, pc: usize) -> bool {
         match self.string_constant(self.code[pc].bx()).unwrap_or_default() {
             // The other members of `cjson` change its settings.
-            "cjson" => matches!(self.member_read(pc), Some("decode" | "encode" | "null")),
-            name if STATELESS.contains(&name) => self.member_read(pc).is_some(),
-            name => HARMLESS.contains(&name),
+            "cjson" => matches!(self.accessed_member(pc), Some("decode" | "encode" | "null")),
+            name if STATELESS_LIBRARIES.contains(&name) => self.accessed_member(pc).is_some(),
+            name => SAFE_GLOBALS.contains(&name),
         }
     }
 
     /// Recognises the bytecode for `table.member`, where instruction `pc` loads the table. Returns
     /// the member's name, provided that its value overwrites the table in the same register.
-    fn member_read(&self, pc: usize) -> Option<&str> {
+    fn accessed_member(&self, pc: usize) -> Option<&str> {
         let table_register = self.code.get(pc)?.a();
         let next = *self.code.get(pc + 1)?;
 

@@ -2,16 +2,16 @@
 
 use mlua::{Lua, Result, Value};
 
-use super::{ARRAY_MARK, JsonSettings, refuse};
+use super::{ARRAY_MARK, JsonSettings, json_error};
 use crate::script::budget::{DEPTH_MAX, ScriptBudget, TABLE_COST, VALUE_COST};
 
 /// Implements `cjson.decode`.
 pub(super) fn decode(lua: &Lua, text: &[u8], settings: &JsonSettings) -> Result<Value> {
     // JSON starts with an ASCII character, which has a zero byte in the wider encodings.
     if text.len() >= 2 && (text[0] == 0 || text[1] == 0) {
-        return Err(refuse(lua, "JSON parser does not support UTF-16 or UTF-32".to_owned()));
+        return Err(json_error(lua, "JSON parser does not support UTF-16 or UTF-32".to_owned()));
     }
-    let budget = ScriptBudget::of(lua);
+    let budget = ScriptBudget::from_lua(lua);
     budget.spend(text.len())?;
 
     let depth_max = settings.decode_depth.min(DEPTH_MAX as i64);
@@ -37,7 +37,7 @@ enum JsonToken {
     Boolean(bool),
     Null,
     End,
-    Bad(&'static str),
+    Invalid(&'static str),
 }
 
 /// A token and its byte offset.
@@ -61,7 +61,7 @@ impl JsonToken {
             JsonToken::Boolean(_) => "T_BOOLEAN",
             JsonToken::Null => "T_NULL",
             JsonToken::End => "T_END",
-            JsonToken::Bad(reason) => reason,
+            JsonToken::Invalid(reason) => reason,
         }
     }
 }
@@ -80,7 +80,7 @@ impl JsonDecoder<'_> {
     fn unexpected(&self, wanted: &str, token: &SpannedToken) -> mlua::Error {
         let found = token.kind.name();
         let position = token.start + 1;
-        refuse(self.lua, format!("Expected {wanted} but found {found} at character {position}"))
+        json_error(self.lua, format!("Expected {wanted} but found {found} at character {position}"))
     }
 
     fn enter_container(&mut self) -> Result<()> {
@@ -92,7 +92,7 @@ impl JsonDecoder<'_> {
         let depth = self.depth;
         let offset = self.offset;
         let text = format!("Found too many nested data structures ({depth}) at character {offset}");
-        Err(refuse(self.lua, text))
+        Err(json_error(self.lua, text))
     }
 
     fn value(&mut self, token: SpannedToken) -> Result<Value> {
@@ -181,7 +181,7 @@ impl JsonDecoder<'_> {
             }
             Some(b'"') => {
                 self.offset += 1;
-                self.string().map_or_else(JsonToken::Bad, JsonToken::Text)
+                self.string().map_or_else(JsonToken::Invalid, JsonToken::Text)
             }
             Some(b'-' | b'0'..=b'9') => self.number(),
             Some(_) => self.literal(),
@@ -201,7 +201,7 @@ impl JsonDecoder<'_> {
                 return token;
             }
         }
-        JsonToken::Bad("invalid token")
+        JsonToken::Invalid("invalid token")
     }
 
     fn number(&mut self) -> JsonToken {
@@ -210,7 +210,7 @@ impl JsonDecoder<'_> {
         let length = rest.iter().take_while(is_part).count();
         let number = std::str::from_utf8(&rest[..length]).ok().and_then(|text| text.parse().ok());
         self.offset += length;
-        number.map_or(JsonToken::Bad("invalid number"), JsonToken::Number)
+        number.map_or(JsonToken::Invalid("invalid number"), JsonToken::Number)
     }
 
     /// Reads a string up to its closing quote.
@@ -221,13 +221,13 @@ impl JsonDecoder<'_> {
             self.offset += 1;
             match byte {
                 b'"' => return Ok(text),
-                b'\\' => self.escaped(&mut text)?,
+                b'\\' => self.read_escape(&mut text)?,
                 _ => text.push(byte),
             }
         }
     }
 
-    fn escaped(&mut self, text: &mut Vec<u8>) -> std::result::Result<(), &'static str> {
+    fn read_escape(&mut self, text: &mut Vec<u8>) -> std::result::Result<(), &'static str> {
         let byte = *self.text.get(self.offset).ok_or("unexpected end of string")?;
         self.offset += 1;
         text.push(match byte {
@@ -249,7 +249,7 @@ impl JsonDecoder<'_> {
 
     /// Decodes a `\u` escape, which may be a surrogate pair.
     fn unicode_escape(&mut self) -> Option<char> {
-        let high = self.four_digits()?;
+        let high = self.read_hex4()?;
         if !(0xD800..0xDC00).contains(&high) {
             return char::from_u32(high);
         }
@@ -257,11 +257,11 @@ impl JsonDecoder<'_> {
             return None;
         }
         self.offset += 2;
-        let low = self.four_digits()?.checked_sub(0xDC00).filter(|low| *low < 0x400)?;
+        let low = self.read_hex4()?.checked_sub(0xDC00).filter(|low| *low < 0x400)?;
         char::from_u32(0x1_0000 + ((high - 0xD800) << 10) + low)
     }
 
-    fn four_digits(&mut self) -> Option<u32> {
+    fn read_hex4(&mut self) -> Option<u32> {
         let digits = std::str::from_utf8(self.text.get(self.offset..self.offset + 4)?).ok()?;
         self.offset += 4;
         // `from_str_radix` would also accept a sign.

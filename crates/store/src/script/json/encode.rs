@@ -3,12 +3,12 @@
 use mlua::{Lua, Result, Table, Value};
 
 use super::settings::JsonSwitch;
-use super::{ARRAY_MARK, JsonSettings, has_array_marks, refuse};
+use super::{ARRAY_MARK, JsonSettings, has_array_marks, json_error};
 use crate::script::budget::{DEPTH_MAX, ScriptBudget, TABLE_COST, VALUE_COST};
-use crate::script::numbers::general;
+use crate::script::numbers::format_g;
 
 pub(super) fn encode(lua: &Lua, value: &Value, settings: &JsonSettings) -> Result<Vec<u8>> {
-    let budget = ScriptBudget::of(lua);
+    let budget = ScriptBudget::from_lua(lua);
     let mut encoder = JsonEncoder { lua, budget: &budget, settings, out: Vec::new() };
     encoder.value(value, 0)?;
     Ok(encoder.out)
@@ -22,8 +22,8 @@ struct JsonEncoder<'a> {
 }
 
 impl JsonEncoder<'_> {
-    fn refuse(&self, kind: &str, reason: &str) -> mlua::Error {
-        refuse(self.lua, format!("Cannot serialise {kind}: {reason}"))
+    fn serialise_error(&self, kind: &str, reason: &str) -> mlua::Error {
+        json_error(self.lua, format!("Cannot serialise {kind}: {reason}"))
     }
 
     fn value(&mut self, value: &Value, depth: i64) -> Result<()> {
@@ -36,20 +36,20 @@ impl JsonEncoder<'_> {
             Value::Nil => self.out.extend(b"null"),
             value if *value == Value::NULL => self.out.extend(b"null"),
             Value::Table(table) => self.table(table, depth + 1)?,
-            other => return Err(self.refuse(other.type_name(), "type not supported")),
+            other => return Err(self.serialise_error(other.type_name(), "type not supported")),
         }
         Ok(())
     }
 
     fn number(&mut self, number: f64) -> Result<()> {
         if !number.is_finite() && self.settings.encodes_nan == JsonSwitch::Off {
-            return Err(self.refuse("number", "must not be NaN or Inf"));
+            return Err(self.serialise_error("number", "must not be NaN or Inf"));
         }
         self.budget.spend(VALUE_COST)?;
         if !number.is_finite() && self.settings.encodes_nan == JsonSwitch::Null {
             self.out.extend(b"null");
         } else {
-            self.out.extend(general(number, self.settings.precision as usize).bytes());
+            self.out.extend(format_g(number, self.settings.precision as usize).bytes());
         }
         Ok(())
     }
@@ -82,7 +82,10 @@ impl JsonEncoder<'_> {
     fn table(&mut self, table: &Table, depth: i64) -> Result<()> {
         self.budget.spend(TABLE_COST)?;
         if depth > self.settings.encode_depth.min(DEPTH_MAX as i64) {
-            return Err(refuse(self.lua, format!("Cannot serialise, excessive depth ({depth})")));
+            return Err(json_error(
+                self.lua,
+                format!("Cannot serialise, excessive depth ({depth})"),
+            ));
         }
 
         if self.is_marked_as_array(table)? {
@@ -131,7 +134,7 @@ impl JsonEncoder<'_> {
                 }
                 other => {
                     let reason = "table key must be a number or string";
-                    return Err(self.refuse(other.type_name(), reason));
+                    return Err(self.serialise_error(other.type_name(), reason));
                 }
             }
             self.out.push(b':');
@@ -167,7 +170,7 @@ impl JsonEncoder<'_> {
         } else if converts_sparse {
             Ok(None)
         } else {
-            Err(self.refuse("table", "excessively sparse array"))
+            Err(self.serialise_error("table", "excessively sparse array"))
         }
     }
 }

@@ -57,12 +57,12 @@ pub(super) enum JsonSwitch {
     Null,
 }
 
-type Configure = fn(&Lua, &NativeArgs, &mut JsonSettings) -> Result<MultiValue>;
+type ConfigFunction = fn(&Lua, &NativeArgs, &mut JsonSettings) -> Result<MultiValue>;
 
 const ARRAY_MARKS_FUNCTION: &str = "decode_array_with_array_mt";
 
 /// The name, the maximum number of arguments and the body of each function.
-const FUNCTIONS: [(&str, usize, Configure); 8] = [
+const FUNCTIONS: [(&str, usize, ConfigFunction); 8] = [
     ("encode_max_depth", 1, |lua, args, settings| {
         set_integer(lua, args, 1, 1..=i32::MAX, &mut settings.encode_depth)?.into_lua_multi(lua)
     }),
@@ -88,7 +88,7 @@ const FUNCTIONS: [(&str, usize, Configure); 8] = [
         (converts, ratio, safe).into_lua_multi(lua)
     }),
     ("encode_invalid_numbers", 1, |lua, args, settings| {
-        settings.encodes_nan = switch(lua, args)?.unwrap_or(settings.encodes_nan);
+        settings.encodes_nan = parse_switch(lua, args)?.unwrap_or(settings.encodes_nan);
         match settings.encodes_nan {
             JsonSwitch::Null => "null".into_lua_multi(lua),
             other => (other == JsonSwitch::On).into_lua_multi(lua),
@@ -104,14 +104,14 @@ pub(super) fn register(lua: &Lua, table: &Table, settings: &Rc<Cell<JsonSettings
         let shared = Rc::clone(settings);
         let function = move |lua: &Lua, args: NativeArgs| {
             if args.len() > arity {
-                return Err(arguments::invalid(lua, arity + 1, "found too many arguments"));
+                return Err(arguments::bad_argument(lua, arity + 1, "found too many arguments"));
             }
             let mut settings = shared.get();
             let result = configure(lua, &args, &mut settings);
             shared.set(settings);
             result
         };
-        table.raw_set(name, budget::function(lua, function)?)?;
+        table.raw_set(name, budget::metered_function(lua, function)?)?;
     }
     Ok(())
 }
@@ -127,15 +127,17 @@ fn set_integer(
     if !range.contains(&value) {
         // The real library always reports the first argument.
         let reason = format!("expected integer between {} and {}", range.start(), range.end());
-        return Err(arguments::invalid(lua, 1, &reason));
+        return Err(arguments::bad_argument(lua, 1, &reason));
     }
     *setting = value.into();
     Ok(*setting)
 }
 
 fn set_flag(lua: &Lua, args: &NativeArgs, setting: &mut bool) -> Result<bool> {
-    match switch(lua, args)? {
-        Some(JsonSwitch::Null) => return Err(arguments::invalid(lua, 1, "invalid option 'null'")),
+    match parse_switch(lua, args)? {
+        Some(JsonSwitch::Null) => {
+            return Err(arguments::bad_argument(lua, 1, "invalid option 'null'"));
+        }
         Some(value) => *setting = value == JsonSwitch::On,
         None => {}
     }
@@ -143,18 +145,18 @@ fn set_flag(lua: &Lua, args: &NativeArgs, setting: &mut bool) -> Result<bool> {
 }
 
 /// Parses the first argument, which is a Boolean or the name of a value.
-fn switch(lua: &Lua, args: &NativeArgs) -> Result<Option<JsonSwitch>> {
-    let Some(value) = args.given(1) else { return Ok(None) };
+fn parse_switch(lua: &Lua, args: &NativeArgs) -> Result<Option<JsonSwitch>> {
+    let Some(value) = args.optional(1) else { return Ok(None) };
     if let Value::Boolean(is_on) = *value {
         return Ok(Some(if is_on { JsonSwitch::On } else { JsonSwitch::Off }));
     }
 
     let name = args.string(lua, 1)?;
-    budget::ScriptBudget::of(lua).spend(name.as_bytes().len())?;
+    budget::ScriptBudget::from_lua(lua).spend(name.as_bytes().len())?;
     match name.to_string_lossy().as_str() {
         "off" => Ok(Some(JsonSwitch::Off)),
         "on" => Ok(Some(JsonSwitch::On)),
         "null" => Ok(Some(JsonSwitch::Null)),
-        name => Err(arguments::invalid(lua, 1, &format!("invalid option '{name}'"))),
+        name => Err(arguments::bad_argument(lua, 1, &format!("invalid option '{name}'"))),
     }
 }

@@ -113,26 +113,26 @@ fn with_call<R>(text: &str, release: Release, body: impl FnOnce(ScriptCall<'_>) 
         keys: &[b"key".to_vec()],
         arguments: &[b"argument".to_vec()],
         release,
-        work: WORK_MAX,
+        instruction_budget: WORK_MAX,
     })
 }
 
-type Observed = (Reply, ScriptEnding, ScriptRandom, TracingHost);
+type Observed = (Reply, ScriptTermination, ScriptRandom, TracingHost);
 
 fn observe(call: ScriptCall<'_>) -> Observed {
     let (mut host, random) = (TracingHost::default(), Cell::new(SEED));
-    let (reply, ending) = run(call, &mut host, &random);
-    (reply, ending, random.get(), host)
+    let (reply, termination) = run(call, &mut host, &random);
+    (reply, termination, random.get(), host)
 }
 
 fn observe_new(call: ScriptCall<'_>) -> Observed {
     let mut host = TracingHost::default();
     let outcome = run_in_new_interpreter(call, HostJournal::new(&mut host), SEED);
-    (outcome.reply, outcome.ending, outcome.random, host)
+    (outcome.reply, outcome.termination, outcome.rng, host)
 }
 
 fn is_reused(call: ScriptCall<'_>) -> bool {
-    attempt(call, &mut HostJournal::new(&mut TracingHost::default()), SEED).is_some()
+    try_run_cached(call, &mut HostJournal::new(&mut TracingHost::default()), SEED).is_some()
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn the_cache_stays_small() {
 fn a_restart_that_takes_another_path_executes_nothing() {
     let mut host = TracingHost::default();
     let mut journal = HostJournal::new(&mut host);
-    with_call("redis.call('a')", RELEASES[0], |call| attempt(call, &mut journal, SEED));
+    with_call("redis.call('a')", RELEASES[0], |call| try_run_cached(call, &mut journal, SEED));
     let restart = |call: ScriptCall<'_>| run_in_new_interpreter(call, journal, SEED);
     let outcome = with_call("pcall(redis.call, 'b') redis.call('c')", RELEASES[0], restart);
     assert!(outcome.reply.error().is_some_and(|error| error.ends_with("is not modelled")));

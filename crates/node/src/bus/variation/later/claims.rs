@@ -11,19 +11,19 @@ use sim_store::slot::{Slot, SlotSet};
 
 questions! {
     /// The slots and config epoch that a replica advertises for its master are ignored.
-    ignores_replica_claims = Rule::ReplicasClaimNothing;
+    ignores_replica_claims = Rule::IgnoreReplicaSlotClaims;
     /// Every promotion counts as a claim, because the bitmap of an empty shard does not change.
-    treats_promotion_as_claim = Rule::EmptyMastersFollow;
+    treats_promotion_as_claim = Rule::EmptyShardFollowsFailover;
     /// A claim also applies to importing slots, so a migration survives a failover.
     reassigns_open_slots = Rule::ImportsFollowFailovers;
     /// A master takes a slot that it is importing once the source stops claiming it.
     completes_released_imports = Rule::ImportersTakeReleasedSlots;
     /// Replicas track the migrating and importing slots of their master.
-    replicates_open_slots = Rule::ReplicasKnowOpenSlots;
+    replicates_open_slots = Rule::ReplicateSetslot;
     /// Any claim wins the slots that this node has granted in an atomic migration.
     releases_granted_slots = Rule::GrantedSlotsIgnoreEpochs;
     /// A master that gives away its last slot with SETSLOT replicates the new owner.
-    demotes_on_last_setslot = Rule::LastSlotMakesAReplica;
+    demotes_on_last_setslot = Rule::DemoteOnLastSetslot;
     /// An imported slot is broadcast only once `nodes.conf` is saved. A paused command runs after
     /// the regular save, so Valkey saves the file again.
     saves_before_announcing_import = Since::valkey(8, 1);
@@ -35,14 +35,14 @@ questions! {
 
 /// Broadcasts this node's new config epoch once it is saved.
 pub(crate) fn broadcast_new_epoch(bus: &mut Bus) {
-    if bus.rules.version.has(Rule::EpochsAreTold) {
+    if bus.rules.version.has(Rule::BroadcastEpochBump) {
         bus.todo.add(Todo::TELL_ALL);
     }
 }
 
 /// Records the slots that a node owns but no longer claims.
 pub(crate) fn note_unclaimed_slots(bus: &mut Bus, claim: Claim<'_>) {
-    if bus.rules.version.has(Rule::UnclaimedSlotsAreFree) {
+    if bus.rules.version.has(Rule::ReassignUnclaimedSlots) {
         let owned = Arc::clone(&bus.table.peer(claim.claimer).slots);
         remove_from_unclaimed(bus, |unclaimed| unclaimed.subtract(&owned));
         let released = owned.without(claim.slots);
@@ -88,7 +88,7 @@ pub(crate) fn has_released_slots(bus: &Bus) -> bool {
 
 /// Returns true if the claimer has been promoted in this node's shard, which has no slots.
 pub(crate) fn is_empty_shard_failover(bus: &Bus, claim: Claim<'_>) -> bool {
-    bus.rules.version.has(Rule::EmptyMastersFollow)
+    bus.rules.version.has(Rule::EmptyShardFollowsFailover)
         && bus.same_shard(claim.claimer, bus.myself)
         && claim.slots.is_empty()
         && bus.my_master() != Some(claim.claimer)
@@ -98,7 +98,7 @@ pub(crate) fn is_empty_shard_failover(bus: &Bus, claim: Claim<'_>) -> bool {
 
 /// Uses shard IDs to decide whether a claim that emptied this node's shard is a failover.
 pub(crate) fn is_failover_by_shard_id(bus: &Bus, claimer: PeerIx) -> Option<bool> {
-    if !bus.rules.version.has(Rule::ClaimsRespectShards) {
+    if !bus.rules.version.has(Rule::FollowOnlyWithinShard) {
         return None;
     }
     Some(bus.same_shard(claimer, bus.myself))
@@ -106,7 +106,7 @@ pub(crate) fn is_failover_by_shard_id(bus: &Bus, claimer: PeerIx) -> Option<bool
 
 /// Returns true if this node logs that it remains a master after losing its last slot.
 pub(crate) fn reports_empty_master(bus: &Bus) -> bool {
-    bus.rules.version.has(Rule::ClaimsRespectShards) && bus.is_master()
+    bus.rules.version.has(Rule::FollowOnlyWithinShard) && bus.is_master()
 }
 
 /// A slot range that a claim moves from one shard to another.

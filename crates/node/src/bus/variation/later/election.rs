@@ -9,28 +9,28 @@ use sim_store::time::Millis;
 
 questions! {
     /// A replica also replaces a master that has no slots.
-    replaces_empty_masters = Rule::EmptyMastersAreReplaced;
+    replaces_empty_masters = Rule::EmptyShardFailover;
     /// Failed shards hold their elections in order of shard ID.
-    staggers_elections = Rule::ShardsTakeTurns;
+    staggers_elections = Rule::StaggerElectionsByShard;
     /// Deferred work updates the cluster state before it runs the failover step.
-    updates_state_before_failover = Rule::FailureActsAtOnce;
+    updates_state_before_failover = Rule::StartFailoverOnFail;
     /// The winner broadcasts in the next event loop iteration. A manual failover has ended by then,
     /// so the PONG does not have the PAUSED flag.
-    defers_promotion_broadcast = Rule::WinnersTellLater;
+    defers_promotion_broadcast = Rule::ClearPausedBeforeBroadcast;
     /// `CLUSTER FAILOVER FORCE` does not wait for the next cron tick.
-    starts_forced_failover_at_once = Rule::ManualFailoversStartAfresh;
+    starts_forced_failover_at_once = Rule::ManualFailoverResetsVotes;
     /// The write pause ends together with the manual failover.
-    unpauses_after_failover = Rule::FailoverPauseEnds;
+    unpauses_after_failover = Rule::UnpauseAfterFailover;
 }
 
 /// Returns true if an election that was scheduled without a delay starts in the same step.
 pub(crate) fn starts_election_at_once(bus: &Bus, now: Millis) -> bool {
-    bus.rules.version.has(Rule::ElectionsRestart) && now >= bus.election.time
+    bus.rules.version.has(Rule::ResetElectionState) && now >= bus.election.time
 }
 
 /// Returns true if a sibling with this replica's offset ranks first because its ID is smaller.
 pub(crate) fn wins_rank_tie(bus: &Bus, ctx: &BusCtx<'_>, sibling: PeerIx) -> bool {
-    bus.rules.version.has(Rule::TiesGoById)
+    bus.rules.version.has(Rule::BreakRankTiesById)
         && bus.table.peer(sibling).repl_offset == ctx.replication().rank_offset
         && bus.id_of(ctx.ids, sibling) < bus.id_of(ctx.ids, bus.myself)
 }
@@ -107,7 +107,7 @@ fn shard_rank(bus: &Bus, ctx: &BusCtx<'_>) -> u32 {
 /// master fail.
 fn skip_delay_if_best(bus: &mut Bus, ctx: &mut BusCtx<'_>, master: PeerIx, line: BusLine<'_>) {
     let now = ctx.now.millis();
-    if bus.rules.version.has(Rule::BestReplicaAsksAtOnce)
+    if bus.rules.version.has(Rule::BestReplicaSkipsDelay)
         && bus.election.time != now
         && bus.is_best_replica(ctx, master)
     {
@@ -127,7 +127,7 @@ pub(crate) fn forces_votes(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
 /// At that point, the election can no longer be won.
 pub(crate) fn abandon_stale_election(bus: &mut Bus, ctx: &mut BusCtx<'_>, rival: PeerIx) {
     let is_running = bus.election.asked && !bus.election.time.is_never();
-    if !bus.rules.version.has(Rule::ElectionsRestart) || !is_running {
+    if !bus.rules.version.has(Rule::ResetElectionState) || !is_running {
         return;
     }
 
@@ -143,14 +143,14 @@ pub(crate) fn abandon_stale_election(bus: &mut Bus, ctx: &mut BusCtx<'_>, rival:
 
 /// Resets the election after a role change, so that a new one can be scheduled immediately.
 pub(crate) fn reset_election(bus: &mut Bus) {
-    if bus.rules.version.has(Rule::ElectionsRestart) {
+    if bus.rules.version.has(Rule::ResetElectionState) {
         bus.election.time = Millis::NEVER;
     }
 }
 
 /// Discards an earlier election, which would delay a manual failover until the next retry is due.
 pub(crate) fn discard_earlier_election(bus: &mut Bus, ctx: &mut BusCtx<'_>) {
-    if bus.rules.version.has(Rule::ManualFailoversStartAfresh) && !bus.election.time.is_never() {
+    if bus.rules.version.has(Rule::ManualFailoverResetsVotes) && !bus.election.time.is_never() {
         bus.election.time = Millis::NEVER;
         bus.log(ctx, BusLine::ElectionDiscarded { epoch: bus.election.epoch });
     }
@@ -170,7 +170,7 @@ pub(crate) fn verify_keys_after_promotion(bus: &Bus, ctx: &mut BusCtx<'_>) {
 
 /// Returns true if this master does not vote because it has just started and is not serving yet.
 pub(crate) fn abstains_during_startup(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
-    bus.rules.version.has(Rule::RestartedMastersDoNotVote)
+    bus.rules.version.has(Rule::NoVoteDuringStartup)
         && !bus.state_ok
         && ctx.now.millis() - bus.first_state_check < ctx.config.timing().writable_delay()
 }
@@ -182,7 +182,7 @@ pub(crate) fn update_stale_candidate(
     candidate: PeerIx,
     denial: Denial,
 ) {
-    if bus.rules.version.has(Rule::RefusalsExplain)
+    if bus.rules.version.has(Rule::UpdateOnVoteDenial)
         && let Denial::OldSlot(slot, _) = denial
         && let Some(owner) = bus.slots.owner(slot)
     {

@@ -16,7 +16,7 @@ const LOGS_SUSPICIONS: Since = Since::valkey(8, 0);
 
 questions! {
     /// A node without an address is marked as FAIL without a quorum.
-    treats_noaddr_as_fail = Rule::OtherIdMeansFail;
+    treats_noaddr_as_fail = Rule::MarkNoaddrAsFail;
     /// The log names the reason why the cluster state has changed to `fail`.
     logs_why_cluster_is_down = Since::valkey(8, 1);
 }
@@ -25,7 +25,7 @@ questions! {
 /// report.
 #[inline]
 pub(crate) fn reads_reports_from_replicas(bus: &Bus) -> bool {
-    bus.rules.version.has(Rule::SlotOwnersReport) && !is_valkey_before(bus, REVOKES_REPORTS)
+    bus.rules.version.has(Rule::QuorumOfSlotOwners) && !is_valkey_before(bus, REVOKES_REPORTS)
 }
 
 /// Returns true if this node logs PFAIL at the `notice` level.
@@ -36,22 +36,22 @@ pub(crate) fn logs_pfail_as_notice(bus: &Bus) -> bool {
 /// Returns true if this node checks for a quorum as soon as it flags a peer as PFAIL.
 pub(crate) fn checks_quorum_on_pfail(bus: &Bus) -> bool {
     let version = bus.rules.version;
-    if version.has(Rule::SuspicionDecides) && bus.owns_slots(bus.myself) {
+    if version.has(Rule::CheckQuorumOnPfail) && bus.owns_slots(bus.myself) {
         return true;
     }
-    version.has(Rule::SoleMasterDecides) && bus.is_master() && bus.size == 1
+    version.has(Rule::SingleMasterMarksFail) && bus.is_master() && bus.size == 1
 }
 
 /// Returns true if a node's suspicions do not count, because it is not a master with slots.
 #[inline]
 pub(crate) fn excludes_from_quorum(bus: &Bus, reporter: PeerIx) -> bool {
-    bus.rules.version.has(Rule::SlotOwnersReport) && !bus.owns_slots(reporter)
+    bus.rules.version.has(Rule::QuorumOfSlotOwners) && !bus.owns_slots(reporter)
 }
 
 /// Returns true if a failure report is neither stored nor followed by a quorum check.
 #[inline]
 pub(crate) fn ignores_report(bus: &Bus, reporter: PeerIx, suspect: PeerIx) -> bool {
-    if bus.rules.version.has(Rule::ReportsInSeconds) {
+    if bus.rules.version.has(Rule::RoundFailureReportTimes) {
         // Since Valkey 9, even a report that does not count triggers the quorum check.
         bus.table.flags(suspect).any(Flags::FAIL)
     } else {
@@ -62,7 +62,7 @@ pub(crate) fn ignores_report(bus: &Bus, reporter: PeerIx, suspect: PeerIx) -> bo
 /// Returns the timestamp of a new failure report, rounded up to the next second.
 #[inline]
 pub(crate) fn rounded_report_time(bus: &Bus, now: Millis) -> Option<Millis> {
-    if !bus.rules.version.has(Rule::ReportsInSeconds) {
+    if !bus.rules.version.has(Rule::RoundFailureReportTimes) {
         return None;
     }
     Some(Millis((now.secs() + 1) * 1_000))
@@ -71,7 +71,7 @@ pub(crate) fn rounded_report_time(bus: &Bus, now: Millis) -> Option<Millis> {
 /// Removes the failure reports of nodes that have lost their slots since. Only Valkey 8.1 does this.
 #[inline]
 pub(crate) fn drop_reports_of_former_owners(bus: &mut Bus, ctx: &mut BusCtx<'_>, suspect: PeerIx) {
-    if !reads_reports_from_replicas(bus) || bus.rules.version.has(Rule::ReportsInSeconds) {
+    if !reads_reports_from_replicas(bus) || bus.rules.version.has(Rule::RoundFailureReportTimes) {
         return;
     }
 
@@ -89,8 +89,8 @@ pub(crate) fn react_to_master_failure(bus: &mut Bus, failed: PeerIx) {
 
     let version = bus.rules.version;
     bus.siblings.my_master_failed =
-        version.has(Rule::BestReplicaAsksAtOnce) || version.has(Rule::BestReplicaForcesVotes);
-    if version.has(Rule::FailureActsAtOnce) {
+        version.has(Rule::BestReplicaSkipsDelay) || version.has(Rule::BestReplicaForcesVotes);
+    if version.has(Rule::StartFailoverOnFail) {
         bus.todo.add(Todo::FAILOVER);
     }
 }

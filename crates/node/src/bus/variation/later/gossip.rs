@@ -22,9 +22,9 @@ questions! {
     /// A heartbeat does not spend a gossip entry on its receiver.
     omits_receiver_from_gossip = Rule::GossipSkipsReceiver;
     /// Gossip entries are selected by [`sample_neighbours`].
-    gossips_about_neighbours = Rule::GossipIsOneSample;
+    gossips_about_neighbours = Rule::ContiguousGossipSample;
     /// Heartbeats carry the blacklist.
-    gossips_forgotten_nodes = Rule::ForgetTravels;
+    gossips_forgotten_nodes = Rule::GossipForgottenNodes;
     /// Heartbeats with ping extensions are accepted.
     parses_extensions = Since::redis(7, 0);
 }
@@ -65,7 +65,7 @@ pub(crate) fn freezes_pong_time(bus: &Bus, peer: PeerIx) -> bool {
 /// Points replication at a peer's gossiped address, if the peer is this node's master.
 pub(crate) fn follow_moved_master(bus: &Bus, ctx: &mut BusCtx<'_>, peer: PeerIx, to: Endpoint) {
     let is_my_master = !bus.is_master() && bus.my_master() == Some(peer);
-    if is_my_master && bus.rules.version.has(Rule::MovedMastersAreFollowed) {
+    if is_my_master && bus.rules.version.has(Rule::FollowGossipedAddress) {
         ctx.decide(Decision::Follow(to));
     }
 }
@@ -74,7 +74,7 @@ pub(crate) fn follow_moved_master(bus: &Bus, ctx: &mut BusCtx<'_>, peer: PeerIx,
 /// ID in the packet is only checked after the header has been applied.
 #[inline]
 pub(crate) fn sender_by_link(bus: &Bus, end: &LinkEnd) -> Option<PeerIx> {
-    if !bus.rules.version.has(Rule::LinksIdentifySenders) {
+    if !bus.rules.version.has(Rule::IdentifySenderByLink) {
         return None;
     }
     end.peer.filter(|&peer| !bus.table.flags(peer).any(Flags::HANDSHAKE))

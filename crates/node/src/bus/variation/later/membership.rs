@@ -17,17 +17,17 @@ const SOFT_RESET_MOVES_MASTER: Since = Since::valkey(9, 1);
 
 questions! {
     /// MEET is repeated until it is answered, and resent to a peer that has no inbound link.
-    repeats_meet = Rule::MeetingsAreRepeated;
+    repeats_meet = Rule::RetryMeet;
     /// The gossip in a MEET from an unknown node can add nodes.
-    trusts_gossip_in_meet = Rule::MeetingsIntroduceOthers;
+    trusts_gossip_in_meet = Rule::TrustGossipInMeet;
     /// A peer's inbound link is closed when the peer reconnects or is removed.
-    closes_old_inbound_links = Rule::OldConnectionsEnd;
+    closes_old_inbound_links = Rule::ClosePreviousInboundLink;
     /// Attempts to reconnect are rate-limited.
     throttles_reconnections = Rule::ReconnectionsAreThrottled;
     /// The config epoch on a replica's line of `nodes.conf` is not loaded.
-    ignores_saved_replica_epoch = Rule::ReplicasLoadNoEpoch;
+    ignores_saved_replica_epoch = Rule::ReplicaIgnoresSavedEpoch;
     /// At startup, keys in slots that another node owns are deleted.
-    deletes_foreign_keys = Rule::ForeignKeysAreDeleted;
+    deletes_foreign_keys = Rule::DeleteUnownedKeysOnLoad;
     /// The first `nodes.conf` of a new node already lists its ports.
     saves_ports_at_first_start = Since::valkey(8, 0);
     /// A replica that is reset also overwrites its RDB file.
@@ -67,7 +67,7 @@ pub(crate) fn postpones_reconnection(bus: &Bus, ctx: &BusCtx<'_>, peer: PeerIx) 
 
 /// Returns true if `version` writes shard IDs to `nodes.conf`.
 pub(crate) fn saves_shard_ids(version: Version) -> bool {
-    version.has(Rule::NodesHaveShards)
+    version.has(Rule::ShardIds)
 }
 
 /// Returns true if `cluster_size` is 0 rather than 1 until the first state update.

@@ -12,13 +12,13 @@ const BROADCASTS_EVERY_SWITCH: Since = Since::valkey(9, 0);
 
 questions! {
     /// A packet that announces a demotion with a stale config epoch is dropped.
-    drops_stale_demotions = Rule::OldRolesAreDropped;
+    drops_stale_demotions = Rule::IgnoreStaleDemotion;
     /// The slots of a master that is demoted within its shard move to its successor.
-    transfers_slots_on_demotion = Rule::SlotsAreHandedOver;
+    transfers_slots_on_demotion = Rule::TransferSlotsOnDemotion;
     /// A slot transfer on demotion is logged only if there are slots to move.
     omits_empty_handovers_from_log = Since::VALKEY;
     /// A master that is demoted within its shard keeps its slots until its successor claims them.
-    keeps_slots_on_demotion = Rule::SlotsWaitForTheirOwner;
+    keeps_slots_on_demotion = Rule::KeepSlotsOnDemotion;
     /// A demotion only affects a successor that is still flagged as a replica.
     promotes_only_replicas = Since::valkey(8, 1);
     /// A peer's demotion is fsynced to `nodes.conf`.
@@ -26,9 +26,9 @@ questions! {
     /// A replica that a peer's message turns into a master also stops replicating.
     stops_replicating_as_master = Since::valkey(9, 0);
     /// A node broadcasts a PONG after switching to a new master.
-    broadcasts_role_changes = Rule::FollowersTellAll;
+    broadcasts_role_changes = Rule::BroadcastRoleChange;
     /// A replica discards its replication history when it switches to an unrelated master.
-    discards_unrelated_history = Rule::OtherShardsStartEmpty;
+    discards_unrelated_history = Rule::ResetOffsetOnShardChange;
 }
 
 /// Returns true if only the successor's config epoch can make a demotion stale.
@@ -58,7 +58,7 @@ pub(crate) fn is_demoted_within_shard(bus: &Bus, demoted: PeerIx, successor: Pee
 /// for a chain of replicas.
 pub(crate) fn grandmaster_after_claim(bus: &Bus) -> Option<PeerIx> {
     let version = bus.rules.version;
-    if !version.has(Rule::ReplicasFollowMasters) || version.has(Rule::ReplicasFollowAtOnce) {
+    if !version.has(Rule::ReplicasFollowMasters) || version.has(Rule::RepointOnMasterDemotion) {
         return None;
     }
     grandmaster(bus)
@@ -67,7 +67,7 @@ pub(crate) fn grandmaster_after_claim(bus: &Bus) -> Option<PeerIx> {
 /// Returns the master that a sub-replica switches to after a peer's role change, which is when
 /// Valkey checks for a chain of replicas.
 pub(crate) fn grandmaster_after_role_change(bus: &Bus) -> Option<PeerIx> {
-    if !bus.rules.version.has(Rule::ReplicasFollowAtOnce) {
+    if !bus.rules.version.has(Rule::RepointOnMasterDemotion) {
         return None;
     }
     grandmaster(bus)

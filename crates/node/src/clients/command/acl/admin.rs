@@ -4,7 +4,7 @@ use crate::clients::client::Client;
 use crate::clients::command::acl::permissions::{AclPermissions, Forbidden, HAS_DATABASE_RULES};
 use crate::clients::command::acl::user::{self, AclUser, HAS_SELECTORS};
 use crate::clients::command::acl::{DEFAULT, DETAILED_DENIALS};
-use crate::clients::command::error::{CommandResult, integer, keyword, text};
+use crate::clients::command::error::{CommandResult, keyword, parse_integer, text};
 use crate::clients::command::{CommandCall, CommandError, catalog, lookup, server, state, unknown};
 use crate::effect::{Effect, LinkId};
 use sim_store::resp3::Reply;
@@ -52,7 +52,7 @@ pub(in crate::clients::command) fn acl(call: &mut CommandCall<'_, '_>) -> Comman
         ("cat", 2 | 3) => categories(call),
         ("genpass", 2 | 3) => generate(call),
         ("log", 2 | 3) => show_log(call),
-        ("save" | "load", 2) => Err(CommandError::fixed(NO_FILE.get(call.release()))),
+        ("save" | "load", 2) => Err(CommandError::from_static(NO_FILE.get(call.release()))),
         _ => Err(call.unknown_subcommand()),
     }
 }
@@ -263,7 +263,7 @@ fn categories(call: &CommandCall<'_, '_>) -> CommandResult {
 /// Implements `ACL GENPASS [bits]`. Each call returns a different password, but the sequence is
 /// deterministic.
 fn generate(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let bits = call.args.get(2).map_or(Ok(256), |bits| integer(bits))?;
+    let bits = call.args.get(2).map_or(Ok(256), |bits| parse_integer(bits))?;
     if !(1..=4096).contains(&bits) {
         return Err(CommandError::err(
             "ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096",
@@ -288,7 +288,7 @@ fn show_log(call: &mut CommandCall<'_, '_>) -> CommandResult {
         call.node.clients.acl.log.clear();
         return Ok(Reply::ok());
     }
-    let count = call.args.get(2).map_or(Ok(10), |count| integer(count))?;
+    let count = call.args.get(2).map_or(Ok(10), |count| parse_integer(count))?;
     let count = usize::try_from(count).unwrap_or_default();
     Ok(call.node.clients.acl.log.show(count, call.now(), call.release()))
 }

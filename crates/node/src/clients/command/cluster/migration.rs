@@ -7,8 +7,8 @@ use sim_store::resp3::Reply;
 use sim_store::slot::SlotSet;
 
 const ARITY: CommandError =
-    CommandError::fixed("ERR wrong number of arguments for 'cluster|migration' command");
-const UNKNOWN: CommandError = CommandError::fixed("ERR unknown argument");
+    CommandError::from_static("ERR wrong number of arguments for 'cluster|migration' command");
+const UNKNOWN: CommandError = CommandError::from_static("ERR unknown argument");
 
 /// Implements CLUSTER MIGRATION.
 pub(super) fn migration(call: &mut CommandCall<'_, '_>) -> CommandResult {
@@ -63,7 +63,7 @@ fn ranges(words: &[Vec<u8>]) -> Result<SlotSet, CommandError> {
 /// clients may not send this command.
 pub(super) fn sync_slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.node.replication.upstream.link() != Some(call.client) {
-        return Err(CommandError::fixed(
+        return Err(CommandError::from_static(
             "ERR CLUSTER SYNCSLOTS subcommands are only allowed for internal clients",
         ));
     }

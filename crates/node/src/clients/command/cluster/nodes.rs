@@ -25,7 +25,7 @@ pub(super) fn meet(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let checks_ports = MEET_CHECKS_PORTS.is_in(call.release());
     let port = parse_port(call, call.arg(3), "base")?;
     if checks_ports && valid_port(port).is_none() {
-        return Err(CommandError::fixed("ERR Port number is out of range"));
+        return Err(CommandError::from_static("ERR Port number is out of range"));
     }
 
     let bus_port = match call.args.get(4) {
@@ -33,7 +33,7 @@ pub(super) fn meet(call: &mut CommandCall<'_, '_>) -> CommandResult {
         None => port.saturating_add(Endpoint::BUS_PORT_OFFSET.into()),
     };
     if checks_ports && valid_port(bus_port).is_none() {
-        return Err(CommandError::fixed("ERR Cluster bus port number is out of range"));
+        return Err(CommandError::from_static("ERR Cluster bus port number is out of range"));
     }
 
     let Some(to) = endpoint(&text(call.arg(2)), port, bus_port) else {
@@ -93,19 +93,19 @@ pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let node = find_or_error(call, 2)?;
     let bus = &call.node.bus;
     if node == bus.myself {
-        return Err(CommandError::fixed("ERR I tried hard but I can't forget myself..."));
+        return Err(CommandError::from_static("ERR I tried hard but I can't forget myself..."));
     }
     if bus.my_master() == Some(node) {
-        return Err(CommandError::fixed("ERR Can't forget my master!"));
+        return Err(CommandError::from_static("ERR Can't forget my master!"));
     }
 
-    if bus.rules.version.has(Rule::OwnersAreNotForgotten) {
+    if bus.rules.version.has(Rule::RejectForgetOfSlotOwner) {
         if bus.owns_slots(node) {
-            return Err(CommandError::fixed("ERR Can't forget a node that owns slots"));
+            return Err(CommandError::from_static("ERR Can't forget a node that owns slots"));
         }
         // If this node cannot reach a majority of masters, its view of slot ownership may be stale.
         if !bus.reaches_majority(call.ctx.now.millis(), call.node.config.node_timeout) {
-            return Err(CommandError::fixed(
+            return Err(CommandError::from_static(
                 "ERR Can't forget a node while most masters are silent",
             ));
         }
@@ -120,7 +120,7 @@ pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// Returns true if the ID is blacklisted in a version that gossips FORGET. The gossip may arrive
 /// before a script that sends the command to every node, so those versions reply OK.
 fn is_already_forgotten(call: &mut CommandCall<'_, '_>) -> bool {
-    if !call.node.bus.rules.version.has(Rule::ForgetTravels) {
+    if !call.node.bus.rules.version.has(Rule::GossipForgottenNodes) {
         return false;
     }
     let Some(id) = NodeId::from_argument(call.arg(2)) else { return false };
@@ -138,15 +138,15 @@ pub(super) fn replicate(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let master = find_or_error(call, 2)?;
     let bus = &call.node.bus;
     if master == bus.myself {
-        return Err(CommandError::fixed("ERR Can't replicate myself"));
+        return Err(CommandError::from_static("ERR Can't replicate myself"));
     }
     if bus.table.flags(master).is_replica() {
-        return Err(CommandError::fixed("ERR I can only replicate a master, not a replica."));
+        return Err(CommandError::from_static("ERR I can only replicate a master, not a replica."));
     }
 
     let slots = bus.table.peer(bus.myself).slot_count;
     if bus.is_master() && (slots != 0 || call.node.has_own_keys()) {
-        return Err(CommandError::fixed(
+        return Err(CommandError::from_static(
             "ERR To set a master the node must be empty and without assigned slots.",
         ));
     }
@@ -224,13 +224,13 @@ pub(super) fn set_config_epoch(call: &mut CommandCall<'_, '_>) -> CommandResult 
 
     let bus = &call.node.bus;
     if bus.table.len() > 1 {
-        return Err(CommandError::fixed(
+        return Err(CommandError::from_static(
             "ERR The user can assign a config epoch only when the node does not know any other \
              node.",
         ));
     }
     if bus.table.peer(bus.myself).config_epoch != Epoch(0) {
-        return Err(CommandError::fixed("ERR Node config epoch is already non-zero"));
+        return Err(CommandError::from_static("ERR Node config epoch is already non-zero"));
     }
 
     call.node.with_bus(call.ctx, |bus, ctx| bus.assign_epoch(ctx, epoch));
@@ -245,7 +245,7 @@ pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> CommandResult {
         _ => false,
     };
     if call.node.bus.is_master() && call.node.has_own_keys() {
-        return Err(CommandError::fixed(
+        return Err(CommandError::from_static(
             "ERR CLUSTER RESET can't be called with master nodes containing keys",
         ));
     }

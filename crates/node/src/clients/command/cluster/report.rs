@@ -126,7 +126,7 @@ pub(super) fn replicas(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let master = find_or_error(call, 2)?;
     let bus = &call.node.bus;
     if bus.table.flags(master).is_replica() {
-        return Err(CommandError::fixed("ERR The specified node is not a master"));
+        return Err(CommandError::from_static("ERR The specified node is not a master"));
     }
     let replicas = listed_replicas(call, master).into_iter();
     let lines = replicas.map(|replica| Reply::bulk(bus.node_line(call.ctx.ids, replica)));

@@ -37,7 +37,7 @@ const BLOCKED_IN_EXEC: ByRelease<&str> = ByRelease(
 /// The default time to wait for replicas when SETSLOT has no TIMEOUT option.
 const DEFAULT_TIMEOUT: Millis = Millis(2_000);
 
-const INVALID_ACTION: CommandError = CommandError::fixed(
+const INVALID_ACTION: CommandError = CommandError::from_static(
     "ERR Invalid CLUSTER SETSLOT action or number of arguments. Try CLUSTER HELP",
 );
 
@@ -88,7 +88,7 @@ fn eligible_replicas(call: &CommandCall<'_, '_>) -> usize {
 fn must_wait_for_replicas(call: &CommandCall<'_, '_>) -> bool {
     let bus = &call.node.bus;
     let version = &bus.rules.version;
-    if !version.has(Rule::ReplicasKnowOpenSlots) || !version.has(Rule::SetslotWaitsForReplicas) {
+    if !version.has(Rule::ReplicateSetslot) || !version.has(Rule::SetslotWaitsForReplicas) {
         return false;
     }
     if call.args.len() < 4 || !call.is(1, "setslot") {
@@ -116,7 +116,7 @@ pub(super) fn set(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let has_keys = call.node.keys.total_in_slot(slot) > 0;
     call.node.with_bus(call.ctx, |bus, ctx| bus.set_slot(ctx, slot, action, has_keys));
     let version = call.node.bus.rules.version;
-    if version.has(Rule::ReplicasKnowOpenSlots)
+    if version.has(Rule::ReplicateSetslot)
         && !version.has(Rule::SetslotWaitsForReplicas)
         && !call.is_from_master()
     {
@@ -128,10 +128,10 @@ pub(super) fn set(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// Validates the command, running the checks in the same order as Redis.
 fn check(call: &CommandCall<'_, '_>) -> Result<SetSlot, CommandError> {
     let bus = &call.node.bus;
-    let is_replicated = bus.rules.version.has(Rule::ReplicasKnowOpenSlots)
+    let is_replicated = bus.rules.version.has(Rule::ReplicateSetslot)
         && call.node.replication.upstream.link() == Some(call.client);
     if !bus.is_master() && !is_replicated {
-        return Err(CommandError::fixed("ERR Please use SETSLOT only with masters."));
+        return Err(CommandError::from_static("ERR Please use SETSLOT only with masters."));
     }
     if let Some(obstacle) = call.node.setslot_job_conflict() {
         return Err(CommandError::err(obstacle));
@@ -188,7 +188,7 @@ fn time_limit(call: &CommandCall<'_, '_>, first: usize) -> Result<Option<Millis>
     let mut until = Some(call.now() + DEFAULT_TIMEOUT);
     for at in (first..call.args.len()).filter(|&at| call.is(at, "timeout")) {
         if at + 1 == call.args.len() {
-            return Err(CommandError::fixed("ERR Missing timeout value"));
+            return Err(CommandError::from_static("ERR Missing timeout value"));
         }
         until = deadline_in_millis(call.arg(at + 1), call.now())?;
     }
@@ -201,7 +201,7 @@ fn other_side(call: &CommandCall<'_, '_>) -> Result<PeerIx, CommandError> {
         CommandError::err(format_args!("I don't know about node {}", text(call.arg(4))))
     })?;
     if other == call.node.bus.myself && REFUSES_ITSELF_AS_PEER.is_in(call.release()) {
-        return Err(CommandError::fixed("ERR Target node is myself"));
+        return Err(CommandError::from_static("ERR Target node is myself"));
     }
     must_be_master(call, other)
 }
@@ -209,8 +209,8 @@ fn other_side(call: &CommandCall<'_, '_>) -> Result<PeerIx, CommandError> {
 /// Returns an error if the target is a replica and `reject-setslot-to-replica` is enabled.
 fn must_be_master(call: &CommandCall<'_, '_>, node: PeerIx) -> Result<PeerIx, CommandError> {
     let bus = &call.node.bus;
-    if bus.table.flags(node).is_replica() && bus.rules.version.has(Rule::SlotsGoToMasters) {
-        return Err(CommandError::fixed("ERR Target node is not a master"));
+    if bus.table.flags(node).is_replica() && bus.rules.version.has(Rule::RejectSetslotToReplica) {
+        return Err(CommandError::from_static("ERR Target node is not a master"));
     }
     Ok(node)
 }
@@ -219,11 +219,13 @@ fn must_be_master(call: &CommandCall<'_, '_>, node: PeerIx) -> Result<PeerIx, Co
 fn new_owner(call: &CommandCall<'_, '_>, slot: Slot) -> Result<PeerIx, CommandError> {
     let to = must_be_master(call, find_or_error(call, 4)?)?;
     let bus = &call.node.bus;
-    if bus.rules.version.has(Rule::MovesNeedAMajority)
+    if bus.rules.version.has(Rule::SetslotRequiresQuorum)
         && bus.is_master()
         && !bus.reaches_majority(call.now(), call.node.config.node_timeout)
     {
-        return Err(CommandError::fixed("ERR Can't move a slot while most masters are silent"));
+        return Err(CommandError::from_static(
+            "ERR Can't move a slot while most masters are silent",
+        ));
     }
 
     let gives_slot_away = to != bus.myself && bus.slots.owner(slot) == Some(bus.myself);

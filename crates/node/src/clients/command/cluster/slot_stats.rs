@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use crate::clients::command::cluster::slots;
-use crate::clients::command::error::{CommandResult, integer, keyword};
+use crate::clients::command::error::{CommandResult, keyword, parse_integer};
 use crate::clients::command::{CommandCall, CommandError, diagnostics};
 use sim_store::resp3::Reply;
 use sim_store::rules::Since;
@@ -35,7 +35,7 @@ fn in_range(call: &CommandCall<'_, '_>) -> CommandResult {
 
 fn in_order(call: &CommandCall<'_, '_>) -> CommandResult {
     let Some(metric) = metrics(call).into_iter().find(|metric| call.is(3, metric)) else {
-        return Err(CommandError::fixed("ERR Unrecognized sort metric for ORDERBY."));
+        return Err(CommandError::from_static("ERR Unrecognized sort metric for ORDERBY."));
     };
     let order = SlotOrder::parse(call)?;
 
@@ -59,7 +59,7 @@ impl SlotOrder {
     /// Parses the options after `ORDERBY metric`.
     fn parse(call: &CommandCall<'_, '_>) -> Result<SlotOrder, CommandError> {
         const DUPLICATE: CommandError =
-            CommandError::fixed("ERR Multiple filters of the same type are disallowed.");
+            CommandError::from_static("ERR Multiple filters of the same type are disallowed.");
 
         let mut limit = None;
         let mut ascending = None;
@@ -87,9 +87,9 @@ impl SlotOrder {
     }
 
     fn parse_limit(argument: &[u8]) -> Result<usize, CommandError> {
-        match integer(argument) {
+        match parse_integer(argument) {
             Ok(count) if (1..=i64::from(SLOTS)).contains(&count) => Ok(count as usize),
-            _ => Err(CommandError::fixed(
+            _ => Err(CommandError::from_static(
                 "ERR Limit has to lie in between 1 and 16384 (maximum number of slots).",
             )),
         }

@@ -18,13 +18,15 @@ fn slot(number: i64) -> Option<Slot> {
 /// Parses a slot number argument (§9.0.6).
 pub(super) fn parse(argument: &[u8]) -> Result<Slot, CommandError> {
     let number = number::parse(argument);
-    number.and_then(slot).ok_or(CommandError::fixed("ERR Invalid or out of range slot"))
+    number.and_then(slot).ok_or(CommandError::from_static("ERR Invalid or out of range slot"))
 }
 
 /// Implements `CLUSTER FLUSHSLOTS` (§9.7).
 pub(super) fn flush(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.node.has_own_keys() {
-        return Err(CommandError::fixed("ERR DB must be empty to perform CLUSTER FLUSHSLOTS."));
+        return Err(CommandError::from_static(
+            "ERR DB must be empty to perform CLUSTER FLUSHSLOTS.",
+        ));
     }
     call.node.bus.flush_slots();
     Ok(Reply::ok())
@@ -38,7 +40,9 @@ pub(super) fn delete_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Err(CommandError::SYNTAX);
     }
     if !call.node.bus.is_master() && call.node.config.replica_read_only {
-        return Err(CommandError::fixed("READONLY You can't write against a read only replica."));
+        return Err(CommandError::from_static(
+            "READONLY You can't write against a read only replica.",
+        ));
     }
 
     let selected = call.node.keys.selected();
@@ -119,8 +123,8 @@ fn take(
 /// releases allow such changes.
 fn may_change_slots(call: &CommandCall<'_, '_>) -> Result<(), CommandError> {
     let bus = &call.node.bus;
-    if !bus.is_master() && bus.rules.version.has(Rule::ReplicasChangeNoSlots) {
-        return Err(CommandError::fixed("ERR Please use this command only with masters."));
+    if !bus.is_master() && bus.rules.version.has(Rule::RejectAddslotsOnReplica) {
+        return Err(CommandError::from_static("ERR Please use this command only with masters."));
     }
     Ok(())
 }
@@ -151,7 +155,7 @@ pub(super) fn key_slot(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Implements `CLUSTER COUNTKEYSINSLOT slot` (§9.13).
 pub(super) fn count_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let slot = slot(call.integer(2)?).ok_or(CommandError::fixed("ERR Invalid slot"))?;
+    let slot = slot(call.integer(2)?).ok_or(CommandError::from_static("ERR Invalid slot"))?;
     let is_hidden = call.node.hides_unowned_slot(slot);
     Ok(Reply::Int(if is_hidden { 0 } else { call.node.keys.count_in_slot(slot) as i64 }))
 }
@@ -161,7 +165,7 @@ pub(super) fn get_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let number = call.integer(2)?;
     let count = call.integer(3)?;
     let (Some(slot), Ok(count)) = (slot(number), usize::try_from(count)) else {
-        return Err(CommandError::fixed("ERR Invalid slot or number of keys"));
+        return Err(CommandError::from_static("ERR Invalid slot or number of keys"));
     };
     let count = if call.node.hides_unowned_slot(slot) { 0 } else { count };
     let keys = call.node.keys.keys_in_slot(slot).take(count);

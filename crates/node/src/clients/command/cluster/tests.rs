@@ -67,7 +67,7 @@ fn isolated_node_refuses_forget_with_rule() {
     let silent = "ERR Can't forget a node while most masters are silent";
     for is_cut_off in [true, false] {
         let mut lab = formed();
-        lab.set_version(Version::default().with(Rule::OwnersAreNotForgotten));
+        lab.set_version(Version::default().with(Rule::RejectForgetOfSlotOwner));
         let owner = "ERR Can't forget a node that owns slots";
         assert_eq!(error(&mut lab, 0, &format!("CLUSTER FORGET {}", id(2))), owner);
         if is_cut_off {

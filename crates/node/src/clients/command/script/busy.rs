@@ -105,17 +105,17 @@ pub(in super::super) fn refusal(
     let text = format_args!(
         "BUSY {server} is busy running a script. You can only call {kind} KILL or SHUTDOWN NOSAVE."
     );
-    Some(CommandError::coded(text))
+    Some(CommandError::with_code(text))
 }
 
 /// Implements SCRIPT KILL and FUNCTION KILL.
 pub(in super::super) fn kill(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let Some(busy) = call.node.clients.scripts.busy.take() else {
-        return Err(CommandError::fixed("NOTBUSY No scripts in execution right now."));
+        return Err(CommandError::from_static("NOTBUSY No scripts in execution right now."));
     };
     if busy.has_written {
         call.node.clients.scripts.busy = Some(busy);
-        return Err(CommandError::fixed(
+        return Err(CommandError::from_static(
             "UNKILLABLE Sorry the script already executed write commands against the dataset. You can either \
              wait the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command.",
         ));

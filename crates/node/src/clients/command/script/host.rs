@@ -20,7 +20,7 @@ use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
 use sim_store::script::{
-    self as engine, ScriptCall, ScriptEnding, ScriptHost, ScriptMode, ScriptRandom,
+    self as engine, ScriptCall, ScriptHost, ScriptMode, ScriptRandom, ScriptTermination,
 };
 use sim_store::slot::Slot;
 use sim_store::text::log::Level;
@@ -86,8 +86,8 @@ pub(super) fn run(call: &mut CommandCall<'_, '_>, request: &ScriptRequest) -> Co
     let dirty_before = call.node.server.storage.dirty;
     call.node.clients.scripts.is_running = true;
     let mut host = NodeHost::new(call.node, call.ctx, call.client, request, keys);
-    let (reply, ending) = engine::run(script, &mut host, &random);
-    let memory_result = host.finish(ending);
+    let (reply, termination) = engine::run(script, &mut host, &random);
+    let memory_result = host.finish(termination);
 
     // Clean up even if the script has run out of memory.
     call.node.clients.scripts.is_running = false;
@@ -100,7 +100,7 @@ pub(super) fn run(call: &mut CommandCall<'_, '_>, request: &ScriptRequest) -> Co
 
     // EXEC must return all its replies at once, so inside a transaction the script is killed
     // instead of blocking.
-    if ending == ScriptEnding::Endless && !call.in_exec {
+    if termination == ScriptTermination::BudgetExceeded && !call.in_exec {
         let has_written = call.node.server.storage.dirty != dirty_before;
         return Ok(busy::begin(call, request, has_written, reply));
     }
@@ -115,9 +115,9 @@ pub(super) fn functions_of(
     let library = request.call(ScriptMode::Library, call.release());
     let mut host = NodeHost::new(call.node, call.ctx, call.client, request, &[]);
     let random = Cell::new(ScriptRandom::seeded(0));
-    let (functions, ending) = engine::functions_of(library, &mut host, &random);
-    host.finish(ending)?;
-    functions.map_err(CommandError::coded)
+    let (functions, termination) = engine::functions_of(library, &mut host, &random);
+    host.finish(termination)?;
+    functions.map_err(CommandError::with_code)
 }
 
 impl ScriptRequest {
@@ -130,7 +130,7 @@ impl ScriptRequest {
             keys: &[],
             arguments: &[],
             release,
-            work: engine::WORK_MAX,
+            instruction_budget: engine::WORK_MAX,
         }
     }
 }
@@ -144,7 +144,7 @@ fn check_flags(call: &CommandCall<'_, '_>, request: &ScriptRequest) -> Result<()
 
     let declares_writes = flags.are_declared && !flags.no_writes;
     if declares_writes && call.node.refuses_writes() {
-        return Err(CommandError::fixed(&READ_ONLY[1..]));
+        return Err(CommandError::from_static(&READ_ONLY[1..]));
     }
     if declares_writes && call.node.lacks_good_replicas() {
         return Err(CommandError::NO_REPLICAS);
@@ -294,11 +294,11 @@ impl<'a, 'c> NodeHost<'a, 'c> {
     }
 
     /// Releases the Lua heap. Fails if the script has exceeded the memory budget.
-    fn finish(self, ending: ScriptEnding) -> Result<(), CommandError> {
+    fn finish(self, termination: ScriptTermination) -> Result<(), CommandError> {
         self.ctx.out.memory.script_heap = 0;
-        match ending {
-            ScriptEnding::OutOfMemory => Err(self.ctx.out.memory.refuse().into()),
-            ScriptEnding::Finished | ScriptEnding::Endless => Ok(()),
+        match termination {
+            ScriptTermination::OutOfMemory => Err(self.ctx.out.memory.refuse().into()),
+            ScriptTermination::Finished | ScriptTermination::BudgetExceeded => Ok(()),
         }
     }
 

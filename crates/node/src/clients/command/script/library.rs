@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use super::{ScriptRequest, functions_of, is_name, run, shebang};
-use crate::clients::command::error::{integer, text};
+use super::{ScriptRequest, functions_of, is_valid_name, run, shebang};
+use crate::clients::command::error::{parse_integer, text};
 use crate::clients::command::{CommandCall, CommandError, ControlResult};
-use sim_store::keys::library::{Library, LibraryFunction};
+use sim_store::keys::library::{FunctionLibrary, LibraryFunction};
 use sim_store::text::split_args::split_args;
 
 const BAD_NAME: &str = "ERR Library names can only contain letters, numbers, or underscores(_) and must be at \
                         least one character long";
 
-const INVALID_METADATA: CommandError = CommandError::fixed("ERR Invalid library metadata");
+const INVALID_METADATA: CommandError = CommandError::from_static("ERR Invalid library metadata");
 
 /// Implements `FCALL function numkeys [key …] [argument …]`.
 pub(in super::super) fn fcall(call: &mut CommandCall<'_, '_>) -> ControlResult {
@@ -21,7 +21,7 @@ pub(in super::super) fn fcall(call: &mut CommandCall<'_, '_>) -> ControlResult {
         return Err(CommandError::err("Function not found"));
     };
     let keys =
-        integer(call.arg(2)).map_err(|_| CommandError::err("Bad number of keys provided"))?;
+        parse_integer(call.arg(2)).map_err(|_| CommandError::err("Bad number of keys provided"))?;
     let keys = super::key_count(call, keys)?;
 
     let flags = shebang::of_function(function);
@@ -45,7 +45,7 @@ pub(in super::super) fn fcall(call: &mut CommandCall<'_, '_>) -> ControlResult {
 pub(in super::super) fn load(
     call: &mut CommandCall<'_, '_>,
     code: &[u8],
-) -> Result<(String, Library), CommandError> {
+) -> Result<(String, FunctionLibrary), CommandError> {
     let name = name_of(code)?;
     let request = ScriptRequest {
         text: code.into(),
@@ -58,7 +58,7 @@ pub(in super::super) fn load(
     if functions.is_empty() {
         return Err(CommandError::err("No functions registered"));
     }
-    Ok((name, Library { code: request.text, functions }))
+    Ok((name, FunctionLibrary { code: request.text, functions }))
 }
 
 /// Parses the library name from a shebang line such as `#!lua name=mylib`.
@@ -85,8 +85,8 @@ fn name_of(code: &[u8]) -> Result<String, CommandError> {
     }
 
     let name = name.ok_or(CommandError::err("Library name was not given"))?;
-    if !is_name(&name) {
-        return Err(CommandError::fixed(BAD_NAME));
+    if !is_valid_name(&name) {
+        return Err(CommandError::from_static(BAD_NAME));
     }
     if !engine.eq_ignore_ascii_case("lua") {
         return Err(CommandError::err(format_args!("Engine '{engine}' not found")));

@@ -42,7 +42,7 @@ pub(super) fn read(script: &[u8], release: Release) -> Result<ScriptFlags, Comma
         return Ok(ScriptFlags::default());
     }
     let Some(newline) = script.iter().position(|byte| *byte == b'\n') else {
-        return Err(CommandError::fixed("ERR Invalid script shebang"));
+        return Err(CommandError::from_static("ERR Invalid script shebang"));
     };
 
     let line = text(&script[..newline]);

@@ -57,7 +57,7 @@ impl ProtocolMonitor {
 
     fn may_report(&self, node: NodeNo, master: NodeIx) -> bool {
         let view = self.view(node);
-        !view.settings().version.has(Rule::SlotOwnersReport) || view.owns_slots(master)
+        !view.settings().version.has(Rule::QuorumOfSlotOwners) || view.owns_slots(master)
     }
 
     pub(super) fn logged_quorum(&mut self, node: NodeNo, about: NodeIx) {

@@ -239,5 +239,5 @@ impl ProtocolMonitor {
 
 /// Returns a record for the checks, which use neither wall clocks nor causes.
 fn dated(at: Time, what: RecordPayload<'_>) -> Record<'_> {
-    Record { at, wall: Wall(at.0), event: EventId::OUTSIDE, cause: EventId::OUTSIDE, what }
+    Record { at, wall: Wall(at.0), event: EventId::EXTERNAL, cause: EventId::EXTERNAL, what }
 }

@@ -124,7 +124,7 @@ impl Lab {
         let node = self.name(2);
         packet.gossip.push(Gossip {
             node,
-            endpoint: Ids::NOWHERE,
+            endpoint: Ids::EMPTY_ENDPOINT,
             ping_sent: 0,
             pong_received: 0,
             flags,
