@@ -11,7 +11,7 @@ use sim_node::bus::FormedCluster;
 use sim_node::bus::nodes_conf::NodesConfEntry;
 use sim_node::config::Config;
 use sim_node::effect::{Ctx, Effect, Input, Outbox};
-use sim_node::process::{Boot, Disk, Host};
+use sim_node::process::{Boot, Disk, HostProperties};
 use sim_node::wire::link::{LinkEnd, LinkId};
 use sim_node::wire::names::PeerIx;
 use sim_node::wire::packet::{Epoch, Packet};
@@ -69,7 +69,13 @@ impl Cluster {
             let slots = usize::from(SLOTS);
             let range = (node * slots / count) as u16..((node + 1) * slots / count) as u16;
             let slots = Arc::new(range.filter_map(Slot::new).collect());
-            NodesConfEntry::member(id(node), endpoint(node), None, Epoch(node as u64 + 1), slots)
+            NodesConfEntry::for_member(
+                id(node),
+                endpoint(node),
+                None,
+                Epoch(node as u64 + 1),
+                slots,
+            )
         });
         let mut ids = Ids::new();
         let conf = Arc::new(FormedCluster::new(&mut ids, entries.collect()));
@@ -90,10 +96,10 @@ impl Cluster {
                 pid: 1,
                 id: Some(id(node)),
                 seed: Seed(1),
-                subject: node as u64,
+                node_index: node as u64,
                 incarnation: 0,
                 disk: Disk { formed: Some(Arc::clone(&conf)), ..Disk::default() },
-                host: Host::default(),
+                host: HostProperties::default(),
             };
             let mut ctx =
                 Ctx { now: Wall(cluster.now), ids: &mut cluster.ids, out: &mut cluster.out };
@@ -115,7 +121,7 @@ impl Cluster {
         let mut effects = std::mem::take(&mut self.out.effects);
         for effect in effects.drain(..) {
             match effect {
-                Effect::BootStepIn(_) => self.queue.push_back(Delivery::Boot(node)),
+                Effect::ScheduleBootStep(_) => self.queue.push_back(Delivery::Boot(node)),
                 Effect::Connect { link, peer, to } => {
                     let at = link.connection();
                     let acceptor = node_of(to.ip);
@@ -139,8 +145,8 @@ impl Cluster {
 
     fn end(&self, link: LinkId) -> (usize, LinkEnd) {
         let connection = self.connections[link.connection()];
-        let opened = link.is_opener();
-        let (own, other) = link.own_first(connection.opener, connection.acceptor);
+        let opened = link.is_initiator();
+        let (own, other) = link.local_and_remote(connection.opener, connection.acceptor);
         let end = LinkEnd {
             id: link,
             peer: opened.then_some(connection.peer),
@@ -162,7 +168,7 @@ impl Cluster {
                 Delivery::Packet(link, packet) => {
                     let (node, end) = self.end(link);
                     self.input(node, Input::Packet(end, &packet));
-                    self.out.packets.give(packet);
+                    self.out.packets.recycle(packet);
                 }
             }
         }

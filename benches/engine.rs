@@ -9,7 +9,7 @@ use sim_engine::world::World;
 use sim_engine::world::program::Program;
 use sim_engine::world::setup::{NodeSetup, Setup};
 use sim_node::config::Config;
-use sim_node::effect::end::Death;
+use sim_node::effect::end::Termination;
 use sim_node::effect::{Ctx, Effect, Input};
 use sim_node::process::Boot;
 use sim_node::wire::link::LinkId;
@@ -49,7 +49,7 @@ impl<const PEERS: u16> Pinger<PEERS> {
 
 impl<const PEERS: u16> Program for Pinger<PEERS> {
     fn start(boot: Boot, ctx: &mut Ctx<'_>) -> Self {
-        ctx.out.effects.push(Effect::BootStepIn(Span::millis(1)));
+        ctx.out.effects.push(Effect::ScheduleBootStep(Span::millis(1)));
         Pinger { port: boot.config.port, links: Vec::new(), ticks: 0 }
     }
 
@@ -77,7 +77,7 @@ impl<const PEERS: u16> Program for Pinger<PEERS> {
         Span::millis(100)
     }
 
-    fn surviving_keys(self, _: Death) -> Option<Keyspace> {
+    fn surviving_keys(self, _: Termination) -> Option<Keyspace> {
         None
     }
 }

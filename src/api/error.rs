@@ -166,7 +166,7 @@ impl ClusterError {
         value: impl ToString,
         reason: impl ToString,
     ) -> ClusterError {
-        let mismatch = Mismatch::Said(reason.to_string());
+        let mismatch = Mismatch::Reported(reason.to_string());
         ConfigError::Value { name, value: value.to_string(), mismatch }.into()
     }
 }

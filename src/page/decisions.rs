@@ -69,7 +69,7 @@ impl Decisions {
             }
             Notice::ManualFailoverExpired(_)
             | Notice::Promoted { .. }
-            | Notice::Obeyed(AdminCommand::Reset) => {
+            | Notice::AdminCommandSucceeded(AdminCommand::Reset) => {
                 self.manual_failovers.remove(&node);
             }
             Notice::MasterSwitched(cause) => {
@@ -77,10 +77,10 @@ impl Decisions {
                 self.pending_switches.insert(node, cause);
             }
             // The node has published its own new role, which completes the switch.
-            Notice::Role { of, .. } if story.node(of) == Some(node) => {
+            Notice::Role { node: of, .. } if story.node(of) == Some(node) => {
                 self.pending_switches.remove(&node);
             }
-            Notice::AddressLost { about, .. } => self.lost_address = Some((event.event, about)),
+            Notice::AddressLost { peer, .. } => self.lost_address = Some((event.event, peer)),
             _ => {}
         }
     }

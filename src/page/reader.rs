@@ -14,7 +14,7 @@ use crate::page::unanswered_pings;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{Coverage, FailEvidence, PromotionBasis, Suspicion};
+use sim_node::effect::notice::{Coverage, FailEvidence, PfailReason, PromotionBasis};
 use sim_node::wire::packet::MessageType;
 use sim_runner::story::narrator::Narrator;
 use sim_runner::story::playback::how_ended;
@@ -199,27 +199,27 @@ impl StoryReader<'_> {
         notice: Notice,
     ) -> Option<PageEventKind> {
         Some(match notice {
-            Notice::Pfail { about, why } => {
-                let silent_since = match why {
-                    Suspicion::Silent { unanswered, .. } => {
-                        let waited_us = u64::try_from(unanswered.0).unwrap_or(0) * 1_000;
+            Notice::Pfail { peer: suspect, reason } => {
+                let silent_since = match reason {
+                    PfailReason::PingTimeout { elapsed, .. } => {
+                        let waited_us = u64::try_from(elapsed.0).unwrap_or(0) * 1_000;
                         Some(event.at.0.saturating_sub(waited_us))
                     }
-                    Suspicion::Inherited => None,
+                    PfailReason::Inherited => None,
                 };
-                let blocked_direction = self.deliveries.blocked_direction(event, about);
+                let blocked_direction = self.deliveries.blocked_direction(event, suspect);
                 PageEventKind::Suspect {
                     node,
-                    about: self.index_of(about)?,
+                    about: self.index_of(suspect)?,
                     silent: silent_since,
                     broken: blocked_direction,
                 }
             }
-            Notice::PfailCleared(about) => {
-                PageEventKind::Relieved { node, about: self.index_of(about)? }
+            Notice::PfailCleared(suspect) => {
+                PageEventKind::Relieved { node, about: self.index_of(suspect)? }
             }
-            Notice::Fail { about, by: evidence } => {
-                let basis = self.fail_basis(event, about, evidence);
+            Notice::Fail { peer: suspect, evidence } => {
+                let basis = self.fail_basis(event, suspect, evidence);
                 let (sender, reporters, needed) = match evidence {
                     FailEvidence::Majority { reporters, needed } => {
                         (None, self.indices_of(reporters), needed)
@@ -234,7 +234,7 @@ impl StoryReader<'_> {
                 };
                 PageEventKind::Fail {
                     node,
-                    about: self.index_of(about)?,
+                    about: self.index_of(suspect)?,
                     basis,
                     by: sender,
                     reporters,
@@ -242,25 +242,25 @@ impl StoryReader<'_> {
                     missed,
                 }
             }
-            Notice::FailCleared(about) => {
-                PageEventKind::Cleared { node, about: self.index_of(about)? }
+            Notice::FailCleared(suspect) => {
+                PageEventKind::Cleared { node, about: self.index_of(suspect)? }
             }
-            Notice::Reported { about, by } => PageEventKind::Reported {
+            Notice::ReportAdded { suspect, reporter } => PageEventKind::Reported {
                 node,
-                about: self.index_of(about)?,
-                by: self.index_of(by)?,
+                about: self.index_of(suspect)?,
+                by: self.index_of(reporter)?,
             },
-            Notice::ReportOver { about, by } => PageEventKind::ReportOver {
+            Notice::ReportRemoved { suspect, reporter } => PageEventKind::ReportOver {
                 node,
-                about: self.index_of(about)?,
-                by: self.index_of(by)?,
+                about: self.index_of(suspect)?,
+                by: self.index_of(reporter)?,
             },
-            Notice::State { ok, why } => {
-                let reaches = match why {
+            Notice::State { ok, reason } => {
+                let reaches = match reason {
                     Coverage::Minority { reachable, masters } => Some((reachable, masters)),
                     _ => None,
                 };
-                let cause = match why {
+                let cause = match reason {
                     Coverage::Minority { .. } => Some("minority"),
                     Coverage::Unassigned(_) => Some("unassigned"),
                     Coverage::OwnerFailed(_) => Some("owner-failed"),
@@ -280,16 +280,16 @@ impl StoryReader<'_> {
         notice: Notice,
     ) -> Option<PageEventKind> {
         Some(match notice {
-            Notice::Candidate { delay, rank, .. } => {
+            Notice::ElectionScheduled { delay, rank, .. } => {
                 let manual = self.decisions.is_manual(self.story, NodeNo(node));
                 PageEventKind::Candidate { node, delay: delay.0, rank, manual }
             }
-            Notice::DataTooOld { age, allowed } => {
+            Notice::DataTooOld { age, max_age } => {
                 // Match the timeline, which measures the age from the replica's last contact with
                 // its master.
                 let node_timeout = self.deliveries.view().node(NodeNo(node)).node_timeout();
                 let age = (!was_never_linked(age)).then_some((age + node_timeout).0);
-                PageEventKind::TooOld { node, age, allowed: (allowed + node_timeout).0 }
+                PageEventKind::TooOld { node, age, allowed: (max_age + node_timeout).0 }
             }
             Notice::Election { epoch, .. } => {
                 let missed = self.deliveries.missed(event, MessageType::AuthRequest);
@@ -308,24 +308,24 @@ impl StoryReader<'_> {
                 missed.retain(|&peer| peer == to);
                 PageEventKind::Vote { node, to, epoch: epoch.0, missed }
             }
-            Notice::VoteRefused { to, epoch, why } => PageEventKind::Denied {
+            Notice::VoteRefused { to, epoch, reason } => PageEventKind::Denied {
                 node,
                 to: self.index_of(to)?,
                 epoch: epoch.0,
-                why: Narrator::new(&self.timeline.names, self.story).denial(why, None, 1),
+                why: Narrator::new(&self.timeline.names, self.story).denial(reason, None, 1),
             },
             Notice::VoteReceived { from, votes, needed, .. } => {
                 PageEventKind::Voted { node, by: self.index_of(from)?, votes, needed }
             }
-            Notice::Promoted { over, epoch, by } => {
-                let voters: Vec<u32> = match by {
+            Notice::Promoted { old_master, epoch, basis } => {
+                let voters: Vec<u32> = match basis {
                     PromotionBasis::Votes { from, .. } => self.indices_of(from),
-                    PromotionBasis::Nobody => Vec::new(),
+                    PromotionBasis::Takeover => Vec::new(),
                 };
                 // The log of a real server may show neither votes nor a takeover.
                 let unexplained =
-                    self.story.is_real() && voters.is_empty() && by != PromotionBasis::Nobody;
-                let over = self.index_of(over)?;
+                    self.story.is_real() && voters.is_empty() && basis != PromotionBasis::Takeover;
+                let over = self.index_of(old_master)?;
                 PageEventKind::Promoted { node, over, epoch: epoch.0, voters, unexplained }
             }
             _ => return None,
@@ -335,29 +335,29 @@ impl StoryReader<'_> {
     /// Converts a notice about membership, roles, config epochs or slots.
     fn topology_notice(&self, node: u32, notice: Notice) -> Option<PageEventKind> {
         Some(match notice {
-            Notice::Yields(to) => PageEventKind::Yields { node, to: self.index_of(to)? },
-            Notice::Migrated { from, to } => {
+            Notice::WritesPaused(to) => PageEventKind::Yields { node, to: self.index_of(to)? },
+            Notice::ReplicaMigrated { from, to } => {
                 PageEventKind::Migrated { node, from: self.index_of(from)?, to: self.index_of(to)? }
             }
-            Notice::SlotMigration { from, to, slots, begins } => PageEventKind::MovesAtOnce {
+            Notice::SlotMigration { from, to, slots, is_start } => PageEventKind::MovesAtOnce {
                 node,
                 from: self.index_of(from)?,
                 to: self.index_of(to)?,
                 slots,
-                begins,
+                begins: is_start,
             },
-            Notice::Known(about) => PageEventKind::Known { node, about: self.index_of(about)? },
+            Notice::NodeAdded(about) => PageEventKind::Known { node, about: self.index_of(about)? },
             Notice::Forgotten(about) => {
                 PageEventKind::Forgotten { node, about: self.index_of(about)? }
             }
-            Notice::Role { of, role } => {
+            Notice::Role { node: of, role } => {
                 let about = self.index_of(of)?;
                 // The cause is only known for a change of the node's own role.
                 let cause =
                     if about == node { self.decisions.switch_cause(NodeNo(node)) } else { None };
                 PageEventKind::Role { node, about, master: master(self.story, role), cause }
             }
-            Notice::ConfigEpoch { of, epoch } => {
+            Notice::ConfigEpoch { node: of, epoch } => {
                 PageEventKind::Epoch { node, about: self.index_of(of)?, epoch: epoch.0 }
             }
             Notice::Slots { first, last, from, to } => {

@@ -71,8 +71,8 @@ fn active_nodes(story: &Story<'_>, timeline: &Timeline) -> Vec<NodeNo> {
         match &event.act {
             Act::Fault(Fault::Partition(groups)) => affected.extend(interleave(groups)),
             Act::Fault(fault) => affected.extend(fault.nodes()),
-            Act::Notice(node, Notice::Fail { about, by: FailEvidence::Majority { .. } }) => {
-                affected.extend(story.node(*about));
+            Act::Notice(node, Notice::Fail { peer, evidence: FailEvidence::Majority { .. } }) => {
+                affected.extend(story.node(*peer));
                 detectors.push(*node);
             }
             _ => {}
@@ -86,11 +86,11 @@ fn acting_node(story: &Story<'_>, event: &StoryEvent) -> Option<NodeNo> {
     match event.act {
         Act::Started(node, _) | Act::Crashed(node) | Act::Ended(node, _) => Some(node),
         Act::Notice(node, notice) => match notice {
-            Notice::Candidate { .. }
+            Notice::ElectionScheduled { .. }
             | Notice::Promoted { .. }
-            | Notice::Yields(_)
+            | Notice::WritesPaused(_)
             | Notice::SlotMigration { .. }
-            | Notice::Migrated { .. } => Some(node),
+            | Notice::ReplicaMigrated { .. } => Some(node),
             Notice::Slots { to: Some(to), .. } => story.node(to).filter(|&to| to == node),
             _ => None,
         },

@@ -39,13 +39,13 @@ pub use unmodelled::UnmodelledRequests;
 /// An event that the engine delivers to a node.
 #[derive(Debug)]
 pub enum Input<'a> {
-    /// The next startup stage is due, as requested by [`Effect::BootStepIn`].
+    /// The next startup stage is due, as requested by [`Effect::ScheduleBootStep`].
     BootStep,
     /// `serverCron` is due (§0.1.4).
     Tick,
     /// The end of the event loop iteration. There is no more input, so any postponed `beforeSleep`
     /// work must run now.
-    PassEnds,
+    EndOfIteration,
     /// An outbound bus link has been established (§3.2).
     LinkUp(LinkEnd),
     /// A bus link failed to connect or was closed by the peer (§3.2, §3.6).
@@ -67,9 +67,9 @@ pub enum Input<'a> {
     /// A dataset transfer has finished ([`Effect::Transfer`]). The value is the transfer number.
     TransferDone(u32),
     /// The current loading interval is over and pending events have been served
-    /// ([`Effect::LoadFor`]).
+    /// ([`Effect::BlockOnLoad`]).
     LoadStep,
-    /// A blocking read timed out ([`Effect::ReadFrom`]).
+    /// A blocking read timed out ([`Effect::BlockOnRead`]).
     ReadTimeout,
     /// The source port of a client that is about to be accepted.
     ClientPort(LinkId, u16),
@@ -78,8 +78,8 @@ pub enum Input<'a> {
     /// A client sent a command. Clients are identified by the server's end of their connection.
     Command(LinkId, Arc<Args>),
     /// A client closed its connection.
-    ClientGone(LinkId),
-    /// The synchronous call started by [`Effect::Call`] has finished.
+    ClientClosed(LinkId),
+    /// The synchronous call started by [`Effect::BlockingCall`] has finished.
     CallDone(CallResult),
     /// The process received SIGTERM (Appendix B.1).
     Terminate,
@@ -103,14 +103,14 @@ pub enum CallError {
     Connect,
     /// A reply timed out.
     Timeout,
-    Lost,
+    ConnectionLost,
 }
 
 /// An action that a node asks the engine to perform.
 #[derive(Debug, Clone)]
 pub enum Effect {
     /// Schedule an [`Input::BootStep`] after this delay.
-    BootStepIn(Span),
+    ScheduleBootStep(Span),
     /// Start listening for connections and running `serverCron`.
     Listen,
     /// Open a bus link. The result is [`Input::LinkUp`] or [`Input::LinkLost`].
@@ -128,7 +128,7 @@ pub enum Effect {
     Broadcast(Box<[LinkId]>, Arc<Packet>),
     Close(LinkId),
     /// Close a bus link and discard any undelivered data.
-    Abandon(LinkId),
+    AbortLink(LinkId),
     /// Open a replication link. The result is [`Input::ReplUp`] or [`Input::ReplLost`].
     ReplConnect {
         /// The local end of the new link.
@@ -144,13 +144,13 @@ pub enum Effect {
     /// [`Input::ChildExit`].
     Fork {
         pid: u32,
-        runs: Span,
+        duration: Span,
     },
     /// Start sending part of a dataset. Completion is signalled by [`Input::TransferDone`].
     Transfer {
         /// A transfer number that is unique within the process.
         number: u32,
-        takes: Span,
+        duration: Span,
     },
     /// Send a reply or an out-of-band message to a client.
     Frame(LinkId, Frame),
@@ -171,13 +171,13 @@ pub enum Effect {
     },
     /// End this event loop iteration and start another immediately, so that later output goes out
     /// in a separate socket write.
-    PassEnds,
+    EndOfIteration,
     /// Fsync the append-only file before any output leaves the process (`appendfsync always`).
-    SyncKeys,
+    FsyncAof,
     /// Reports that a slow disk delays a background fsync. The process is not blocked.
     SlowBackgroundSync,
     /// Like `SaveConfig`, but takes no time unless it syncs a slow disk.
-    AmendConfig {
+    SaveConfigInstantly {
         text: FileText,
         fsync: bool,
     },
@@ -185,13 +185,13 @@ pub enum Effect {
     Sleep(Span),
     /// Block the process while it loads part of a dataset. Pending events are then served, without
     /// running the cron, and [`Input::LoadStep`] resumes the load.
-    LoadFor(Span),
+    BlockOnLoad(Span),
     /// Block the process until data arrives on this connection. No other connections are served in
     /// the meantime. If the timeout expires, the node receives [`Input::ReadTimeout`].
-    ReadFrom(LinkId, Span),
+    BlockOnRead(LinkId, Span),
     /// Connect to another server, send commands and block until all replies arrive or a timeout
     /// expires (`MIGRATE`, §11.16). The result is [`Input::CallDone`].
-    Call {
+    BlockingCall {
         /// The server to connect to. The connection goes to its client port.
         to: Endpoint,
         requests: Vec<Args>,
@@ -202,17 +202,17 @@ pub enum Effect {
     Notice(Notice),
     /// Report the new state of an atomic slot migration, so that a scenario can inject a crash at
     /// that point.
-    Milestone(Milestone),
+    MigrationMilestone(Milestone),
     /// Report to observers that the node treats commands differently from now on.
     Admission(Box<admission::Admission>),
     /// Report to observers that a client's current command has changed the dataset.
-    Wrote {
+    WriteApplied {
         client: LinkId,
         /// The replication offset after the change.
         offset: u64,
     },
     /// Report to observers the effect that a client's current command is about to have.
-    Rehearsed(LinkId, Box<rehearsal::Rehearsal>),
+    WritePredicted(LinkId, Box<rehearsal::PredictedWrite>),
     Exit(Exit),
 }
 
@@ -240,36 +240,36 @@ pub struct Outbox {
     pub next_connection: u32,
     /// The gossip scratch space, used to select entries. It holds no state between calls, so all
     /// nodes share it.
-    pub drawn: GossipScratch,
+    pub gossip_scratch: GossipScratch,
     /// The peers to check: scratch space for the cron.
-    pub silent: Vec<PeerIx>,
+    pub cron_scratch: Vec<PeerIx>,
     /// The lowest log level requested by any observer. Lines below this level are never formatted.
     pub log_level: Option<Level>,
     /// True if an observer wants event notices.
-    pub notices: bool,
+    pub wants_notices: bool,
     /// The view subscription: true if an observer wants view notices.
-    pub beliefs: bool,
-    /// True if an observer wants [`Effect::Wrote`].
-    pub writes: bool,
-    /// The commands for which an observer wants [`Effect::Rehearsed`].
-    pub rehearsals: rehearsal::RehearsalRequests,
+    pub wants_views: bool,
+    /// True if an observer wants [`Effect::WriteApplied`].
+    pub wants_writes: bool,
+    /// The commands for which an observer wants [`Effect::WritePredicted`].
+    pub predictions: rehearsal::PredictionRequests,
     /// The number of view observers attached so far. Every node republishes its full view when this
     /// changes.
-    pub audience: u32,
+    pub view_observers: u32,
     /// Notice emitted: true if the current node has emitted one since this was last cleared.
-    pub has_told: bool,
+    pub has_notice: bool,
     /// Input pending: true if this event loop iteration has more input, so that the `beforeSleep`
     /// work can be postponed (§0.1.1).
-    pub reads_on: bool,
+    pub has_pending_input: bool,
     /// Postponed work: true if the node still has to run `beforeSleep`.
-    pub owes_rest: bool,
+    pub before_sleep_pending: bool,
     /// The memory budget that all nodes share.
     pub memory: memory::MemoryLedger,
     /// The requests to any node for features that are not modelled.
     pub unmodelled: UnmodelledRequests,
-    pub differences: ReachedDifferences,
+    pub known_differences: ReachedDifferences,
     /// The keys that the current node has removed.
-    pub keys: key_log::KeyLog,
+    pub key_log: key_log::KeyLog,
 }
 
 /// A clone keeps the connection numbers and the ledgers, but has no pending effects and no
@@ -279,12 +279,12 @@ impl Clone for Outbox {
         Outbox {
             free_connections: self.free_connections.clone(),
             next_connection: self.next_connection,
-            reads_on: self.reads_on,
-            owes_rest: self.owes_rest,
-            audience: self.audience,
+            has_pending_input: self.has_pending_input,
+            before_sleep_pending: self.before_sleep_pending,
+            view_observers: self.view_observers,
             memory: self.memory.clone(),
             unmodelled: self.unmodelled.clone(),
-            differences: self.differences.clone(),
+            known_differences: self.known_differences.clone(),
             ..Outbox::default()
         }
     }
@@ -308,13 +308,13 @@ impl Outbox {
 
     /// Returns true if an observer wants log lines at this level.
     #[must_use]
-    pub fn logs(&self, level: Level) -> bool {
+    pub fn is_log_enabled(&self, level: Level) -> bool {
         self.log_level.is_some_and(|lowest| level >= lowest)
     }
 
     /// Emits an event notice if there is an observer.
     pub fn notice(&mut self, notice: Notice) {
-        if self.notices {
+        if self.wants_notices {
             self.push_notice(notice);
         }
     }
@@ -322,13 +322,13 @@ impl Outbox {
     /// Builds and emits a view notice if any observer has subscribed to them.
     #[inline]
     pub fn view_notice(&mut self, view_notice: impl FnOnce() -> Notice) {
-        if self.beliefs {
+        if self.wants_views {
             self.push_notice(view_notice());
         }
     }
 
     fn push_notice(&mut self, notice: Notice) {
-        self.has_told = true;
+        self.has_notice = true;
         self.effects.push(Effect::Notice(notice));
     }
 }

@@ -52,14 +52,14 @@ use std::mem::ManuallyDrop;
 pub use self::slot_migration::Milestone;
 use crate::bus::Bus;
 use crate::bus::view_notices::NoticeBatch;
-use crate::clients::client::Clients;
+use crate::clients::client::ClientRegistry;
 use crate::clients::command;
 use crate::clients::command::ShutdownState;
 use crate::config::{Config, Mode};
 use crate::effect::{Ctx, Input, Notice};
 use crate::persistence::loading::Loading;
-use crate::process::server::Server;
-use crate::process::{BootStage, Process};
+use crate::process::server::ServerState;
+use crate::process::{BootStage, ProcessInfo};
 use crate::replication::Replication;
 use crate::slot_migration::SlotMigrations;
 use crate::wire::packet::MessageType;
@@ -83,18 +83,18 @@ const REPORT_PERIOD: Span = Span::secs(5);
 /// A simulated `redis-server` process.
 #[derive(Debug, Clone)]
 pub struct Node {
-    pub(crate) process: Process,
+    pub(crate) process: ProcessInfo,
     pub config: Config,
     /// Cluster bus state. It has no `myself` until `nodes.conf` has been read, and never on a
     /// standalone server, so other crates reach it only through [`cluster`](Node::cluster).
     pub(crate) bus: Bus,
     pub keys: Keyspace,
-    pub(crate) clients: Clients,
+    pub(crate) clients: ClientRegistry,
     pub replication: Replication,
     /// Atomic slot migrations in which this node is the source or the target.
     pub(crate) slot_migration: SlotMigrations,
     /// Server-wide statistics, persistence state and the config file.
-    pub(crate) server: Server,
+    pub(crate) server: ServerState,
     /// The dataset load in progress, if any.
     pub(crate) loading: Option<Loading>,
     /// This node's share of the simulation's memory budget.
@@ -117,7 +117,7 @@ impl Node {
             Input::BootStep => return self.boot_step(ctx),
             Input::Packet(end, packet) => {
                 self.receive(ctx, &end, packet);
-                let has_more_input = ctx.out.reads_on;
+                let has_more_input = ctx.out.has_pending_input;
                 postpones_before_sleep =
                     has_more_input && self.can_postpone_before_sleep(packet.kind);
             }
@@ -137,14 +137,14 @@ impl Node {
             Node::discard_effects_after_exit(ctx);
         } else if postpones_before_sleep {
             // More input is pending in this iteration, so `beforeSleep` runs after that.
-            ctx.out.owes_rest = true;
+            ctx.out.before_sleep_pending = true;
         } else if !self.is_loading() {
             self.end_iteration(ctx);
         }
 
         self.count_output(ctx, first_new_effect);
 
-        let has_view_observer = ctx.out.beliefs;
+        let has_view_observer = ctx.out.wants_views;
         if has_view_observer {
             let batch =
                 if postpones_before_sleep { NoticeBatch::KeepOpen } else { NoticeBatch::End };
@@ -163,7 +163,7 @@ impl Node {
         // postponed only if handling this packet produced no outgoing messages.
         let save_can_wait =
             kind == MessageType::Fail && self.config.version.has(Rule::StartFailoverOnFail);
-        save_can_wait || !self.bus.must_save()
+        save_can_wait || !self.bus.needs_config_save()
     }
 
     /// Runs the `beforeSleep` work of every subsystem.
@@ -207,7 +207,7 @@ impl Node {
             | Input::Packet(..)
             | Input::Tick
             | Input::LinkLost(..)
-            | Input::PassEnds => {}
+            | Input::EndOfIteration => {}
             Input::LoadStep => self.load_step(ctx),
             Input::ReadTimeout => self.read_timeout(ctx),
             Input::LinkUp(end) => self.with_bus(ctx, |bus, ctx| bus.link_up(ctx, &end)),
@@ -226,7 +226,7 @@ impl Node {
             }
 
             Input::ClientPort(client, port) => {
-                self.clients.ports.insert(client, port);
+                self.clients.source_ports.insert(client, port);
             }
             Input::ClientAccepted(client) => self.client_accepted(ctx, client),
             Input::Command(client, args) => {
@@ -237,19 +237,20 @@ impl Node {
 
                 // If the command started a CLUSTER MEET, log it along with the requesting client.
                 if self.bus.pending_meets() > pending_before {
-                    let client = self.requester();
+                    let client = self.describe_current_client();
                     self.with_bus(ctx, |bus, ctx| bus.log_meet(ctx, pending_before, &client));
                 }
             }
-            Input::ClientGone(client) => command::client_disconnected(self, client, ctx),
-            Input::CallDone(result) => command::call_done(self, result, ctx),
+            Input::ClientClosed(client) => command::client_disconnected(self, client, ctx),
+            Input::CallDone(result) => command::handle_call_result(self, result, ctx),
             Input::Terminate => self.handle_sigterm(ctx),
         }
     }
 
     /// Returns true if clients can connect.
     pub(crate) fn is_listening(&self) -> bool {
-        self.process.stage == BootStage::Running || self.process.listens && self.is_loading()
+        self.process.stage == BootStage::Running
+            || self.process.is_listening_early && self.is_loading()
     }
 
     /// Returns true if cluster mode is enabled.
@@ -310,7 +311,7 @@ impl Node {
             }
         }
 
-        if self.logs(ctx, Level::Verbose) && self.run_with_period(REPORT_PERIOD) {
+        if self.is_log_enabled(ctx, Level::Verbose) && self.run_with_period(REPORT_PERIOD) {
             self.log_stats(ctx);
         }
         command::cron(self, ctx);
@@ -339,7 +340,7 @@ impl Node {
             self.log(ctx, Level::Verbose, text);
         }
 
-        if !self.logs(ctx, Level::Debug) {
+        if !self.is_log_enabled(ctx, Level::Debug) {
             return;
         }
         let clients = self.connected_clients();
@@ -364,7 +365,7 @@ impl Node {
 mod tests {
     use crate::effect::Input;
     use crate::lab::Lab;
-    use crate::replication::upstream::Upstream;
+    use crate::replication::upstream::MasterLinkState;
 
     #[test]
     fn cron_runs_save_then_replication_then_cluster_0_1_4() {
@@ -374,7 +375,7 @@ mod tests {
         let node = lab.node(3);
         node.server.storage.dirty = 1;
         node.server.storage.last_save = 0;
-        node.replication.upstream = Upstream::Waiting;
+        node.replication.upstream = MasterLinkState::Waiting;
         node.process.cron_loops = node.process.cron_loops.next_multiple_of(10);
         lab.clear_records();
         lab.input(3, Input::Tick);

@@ -12,15 +12,15 @@ use sim_store::text::log::{Level, Role};
 
 /// A word in each of the cases that log lines use.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Term {
+pub(crate) struct TermCasing {
     pub(crate) lower: &'static str,
     pub(crate) title: &'static str,
     pub(crate) upper: &'static str,
 }
 
-pub(crate) const MASTER_TERM: ByRelease<Term> = ByRelease(
-    Term { lower: "master", title: "Master", upper: "MASTER" },
-    &[(Since::valkey(8, 0), Term { lower: "primary", title: "Primary", upper: "PRIMARY" })],
+pub(crate) const MASTER_TERM: ByRelease<TermCasing> = ByRelease(
+    TermCasing { lower: "master", title: "Master", upper: "MASTER" },
+    &[(Since::valkey(8, 0), TermCasing { lower: "primary", title: "Primary", upper: "PRIMARY" })],
 );
 
 /// The level of the warnings that Redis 7.2 demoted to notices.
@@ -31,8 +31,8 @@ impl Node {
     /// Returns true if `loglevel` allows `level` and an observer wants it. Call this before
     /// building an expensive log line.
     #[inline]
-    pub(crate) fn logs(&self, ctx: &Ctx<'_>, level: Level) -> bool {
-        level >= self.config.loglevel && ctx.out.logs(level)
+    pub(crate) fn is_log_enabled(&self, ctx: &Ctx<'_>, level: Level) -> bool {
+        level >= self.config.loglevel && ctx.out.is_log_enabled(level)
     }
 
     /// Writes a log line if its level is enabled.
@@ -49,7 +49,7 @@ impl Node {
         level: Level,
         text: fmt::Arguments<'_>,
     ) {
-        if self.logs(ctx, level) {
+        if self.is_log_enabled(ctx, level) {
             ctx.out.effects.push(Effect::Log { level, role, text: text.to_string() });
         }
     }
@@ -61,7 +61,7 @@ impl Node {
     }
 
     /// Returns the word for a master in this release's log.
-    pub(crate) fn master_term(&self) -> Term {
+    pub(crate) fn master_term(&self) -> TermCasing {
         MASTER_TERM.get(self.config.version.release())
     }
 
@@ -95,7 +95,7 @@ mod tests {
         let mut lab = valkey_cluster();
         lab.kill(0);
         lab.run(100);
-        lab.act(4, |node, ctx| node.follow(ctx, endpoint(3)));
+        lab.act(4, |node, ctx| node.set_master(ctx, endpoint(3)));
         let text = "Primary is currently unable to PSYNC but should be in the future: -NOMASTERLINK \
                     Can't SYNC while not connected with my master";
         assert!(lab.logged(4, text));

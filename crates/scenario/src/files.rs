@@ -51,9 +51,9 @@ impl ConfiguredFile {
 impl FileNames {
     /// Records the file names in a node's configuration.
     pub fn add(&mut self, node: NodeNo, config: &Config) {
-        let directory = config.kept.get("dir").filter(|directory| directory.starts_with('/'));
+        let directory = config.untyped.get("dir").filter(|directory| directory.starts_with('/'));
         for (directive, kind) in DIRECTIVES {
-            let configured = config.kept.get(directive).filter(|name| !name.is_empty());
+            let configured = config.untyped.get(directive).filter(|name| !name.is_empty());
             let name = configured.map_or(kind.default_name(), String::as_str);
 
             if let Some(directory) = directory

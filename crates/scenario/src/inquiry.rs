@@ -410,7 +410,7 @@ fn check_command(cursor: &Cursor<'_>, words: &[Word]) -> Result<(), Diagnostic> 
 
     // Commands added after 6.2 are checked at run time, against the node's version.
     let texts: Vec<&str> = words.iter().map(|word| word.text.as_str()).collect();
-    if command::later(&texts).is_some() {
+    if command::find_newer(&texts).is_some() {
         return Ok(());
     }
 

@@ -30,6 +30,6 @@ fn find(query: &str) -> Option<(&'static str, Support)> {
     if let Some(directive) = original {
         return Some((directive.name, directive.support));
     }
-    let later = config::later_directives().find(|directive| words(directive.name) == wanted)?;
+    let later = config::all_newer_directives().find(|directive| words(directive.name) == wanted)?;
     Some((later.name, later.support))
 }

@@ -24,7 +24,7 @@ pub(super) fn shard_service(moment: &ServiceMoment<'_>, shard: &Shard) -> ShardS
     let Some(state) = shard_state(moment, shard) else { return ShardService::NoSlots };
     match state.service.access {
         Access::Served => ShardService::Served,
-        Access::WritesHeld(_) => ShardService::Held,
+        Access::WritesPostponed(_) => ShardService::Held,
         access if access.is_responsive() => ShardService::Refused,
         _ => ShardService::NoAnswer,
     }

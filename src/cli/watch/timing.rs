@@ -80,8 +80,8 @@ fn promotion_time(story: &Story<'_>, won: Time) -> Time {
             if later.act.ends() {
                 break;
             }
-            if let Act::Notice(_, Notice::Role { of, role: NodeRole::Master }) = later.act
-                && story.node(of) == Some(winner)
+            if let Act::Notice(_, Notice::Role { node, role: NodeRole::Master }) = later.act
+                && story.node(node) == Some(winner)
             {
                 return later.at;
             }

@@ -44,43 +44,45 @@ impl Reception<'_> {
         let is_own = |id| self.view.id() == Some(id);
         Some(match notice {
             // Failure detection.
-            Notice::Reported { about, .. } => return self.new_report(about),
-            Notice::ReportOver { about, by } => {
-                format!("drops the report of {} about {}", name(by), name(about))
+            Notice::ReportAdded { suspect: peer, .. } => return self.new_report(peer),
+            Notice::ReportRemoved { suspect: peer, reporter } => {
+                format!("drops the report of {} about {}", name(reporter), name(peer))
             }
-            Notice::Fail { about, by: FailEvidence::Majority { reporters, needed } } => {
+            Notice::Fail { peer, evidence: FailEvidence::Majority { reporters, needed } } => {
                 let reports = progress(self.names.ids.group(reporters).len(), needed, "report");
-                format!("now has {reports} about {}, and marks it as FAIL", name(about))
+                format!("now has {reports} about {}, and marks it as FAIL", name(peer))
             }
-            Notice::Fail { about, .. } => {
-                format!("marks {} as FAIL, without counting reports", name(about))
+            Notice::Fail { peer, .. } => {
+                format!("marks {} as FAIL, without counting reports", name(peer))
             }
-            Notice::Pfail { about, .. } => format!("flags {} as PFAIL", name(about)),
-            Notice::PfailCleared(about) => format!("clears PFAIL for {}", name(about)),
-            Notice::FailCleared(about) => format!("clears FAIL for {}", name(about)),
+            Notice::Pfail { peer, .. } => format!("flags {} as PFAIL", name(peer)),
+            Notice::PfailCleared(peer) => format!("clears PFAIL for {}", name(peer)),
+            Notice::FailCleared(peer) => format!("clears FAIL for {}", name(peer)),
             Notice::State { ok: true, .. } => "changes its cluster state to ok".to_owned(),
             Notice::State { ok: false, .. } => "changes its cluster state to fail".to_owned(),
 
             // Elections.
-            Notice::Candidate { delay, .. } => {
+            Notice::ElectionScheduled { delay, .. } => {
                 format!("schedules its election to start in {}", duration(delay.span()))
             }
             Notice::Election { epoch, .. } => format!("requests votes in epoch {epoch}"),
             Notice::Vote { to, epoch } => format!("votes for {} in epoch {epoch}", name(to)),
-            Notice::VoteRefused { why, .. } => {
-                format!("does not vote: {}", self.narrator.denial(why, None, 1))
+            Notice::VoteRefused { reason, .. } => {
+                format!("does not vote: {}", self.narrator.denial(reason, None, 1))
             }
             Notice::VoteReceived { votes, needed, .. } => {
                 format!("now has {}", progress(votes as usize, needed, "vote"))
             }
-            Notice::Promoted { over, .. } => format!("replaces {}", name(over)),
-            Notice::Yields(replica) => {
+            Notice::Promoted { old_master, .. } => format!("replaces {}", name(old_master)),
+            Notice::WritesPaused(replica) => {
                 format!("pauses writes for the manual failover of {}", name(replica))
             }
 
             // Roles, slots and epochs.
-            Notice::Role { of, role } if is_own(of) => format!("becomes {}", self.role(role)?),
-            Notice::Role { of, role } => format!("now sees {} as {}", name(of), self.role(role)?),
+            Notice::Role { node, role } if is_own(node) => format!("becomes {}", self.role(role)?),
+            Notice::Role { node, role } => {
+                format!("now sees {} as {}", name(node), self.role(role)?)
+            }
             Notice::Slots { first, last, to, .. } => {
                 let slots = the_slots(&SlotSet::from_iter(first.up_to(last)));
                 match to {
@@ -89,22 +91,22 @@ impl Reception<'_> {
                     None => format!("no longer has an owner for {slots}"),
                 }
             }
-            Notice::ConfigEpoch { of, epoch } if is_own(of) => {
+            Notice::ConfigEpoch { node, epoch } if is_own(node) => {
                 format!("takes config epoch {epoch}")
             }
-            Notice::ConfigEpoch { of, epoch } => {
-                format!("records config epoch {epoch} for {}", name(of))
+            Notice::ConfigEpoch { node, epoch } => {
+                format!("records config epoch {epoch} for {}", name(node))
             }
             Notice::CurrentEpoch(epoch) => format!("raises its current epoch to {epoch}"),
 
             // Membership. The temporary ID of a handshake means nothing to a reader.
-            Notice::Stranger(_) => "starts a handshake".to_owned(),
-            Notice::Known(id) => format!("adds {} to its table", name(id)),
+            Notice::HandshakeStarted(_) => "starts a handshake".to_owned(),
+            Notice::NodeAdded(id) => format!("adds {} to its table", name(id)),
             Notice::Forgotten(id) if self.names.owners.contains_key(&id) => {
                 format!("removes {} from its table", name(id))
             }
-            Notice::AddressLost { about, .. } => {
-                format!("flags {} as noaddr, because another ID has its address", name(about))
+            Notice::AddressLost { peer, .. } => {
+                format!("flags {} as noaddr, because another ID has its address", name(peer))
             }
             _ => return None,
         })
@@ -113,7 +115,7 @@ impl Reception<'_> {
     /// Describes a new failure report, unless it completes the quorum, which has its own sentence.
     fn new_report(&self, about: NodeIx) -> Option<String> {
         let is_marked =
-            |notice: &Notice| matches!(*notice, Notice::Fail { about: it, .. } if it == about);
+            |notice: &Notice| matches!(*notice, Notice::Fail { peer: it, .. } if it == about);
         if self.notices.iter().any(is_marked) {
             return None;
         }

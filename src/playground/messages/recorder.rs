@@ -245,11 +245,11 @@ impl Observer for MessageRecorder {
                 }
             }
             // The notices that follow state the node's whole view, and are no changes.
-            RecordPayload::Notice { node, notice: Notice::Myself(id) } => {
+            RecordPayload::Notice { node, notice: Notice::OwnId(id) } => {
                 self.owners.insert(id, node);
                 self.open.remove(&node);
             }
-            RecordPayload::Notice { node, notice: Notice::AllTold } => self.close(node, ids),
+            RecordPayload::Notice { node, notice: Notice::EndOfBatch } => self.close(node, ids),
             RecordPayload::Notice { node, notice } => {
                 if let Some(open) = self.open_message(node, record) {
                     open.notices.push(notice);

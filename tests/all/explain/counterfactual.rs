@@ -63,8 +63,10 @@ fn effects(faults: &[NodeFault], kept: &BTreeSet<u32>) -> Effects {
     for (at, event) in story.turns.iter().enumerate() {
         let Act::Notice(node, notice) = event.act else { continue };
         let effect = match notice {
-            Notice::Fail { about, .. } => Effect::MarkedFail(node, story.node(about).unwrap()),
-            Notice::Promoted { over, .. } => Effect::Promotion(node, story.node(over).unwrap()),
+            Notice::Fail { peer, .. } => Effect::MarkedFail(node, story.node(peer).unwrap()),
+            Notice::Promoted { old_master, .. } => {
+                Effect::Promotion(node, story.node(old_master).unwrap())
+            }
             Notice::State { ok: false, .. } => Effect::ClusterDown(node),
             _ => continue,
         };

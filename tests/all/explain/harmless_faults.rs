@@ -78,7 +78,7 @@ fn stated_cause(steps: &str) -> (String, String) {
     let story = Story::of(&plan, &options, &mut NoOutput);
 
     let failure = story.turns.iter().position(|event| match event.act {
-        Act::Notice(_, Notice::Fail { about, .. }) => story.node(about) == Some(NodeNo(0)),
+        Act::Notice(_, Notice::Fail { peer, .. }) => story.node(peer) == Some(NodeNo(0)),
         _ => false,
     });
     let mut roots = BTreeSet::new();

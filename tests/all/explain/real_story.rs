@@ -8,7 +8,7 @@ use std::sync::Arc;
 use redis_cluster_sim::internal::{PageRun, html};
 use serde_json::{Value, json};
 use sim_engine::network::NodeNo;
-use sim_engine::service::{Access, Obstacle, PauseReason};
+use sim_engine::service::{Access, PauseReason, UnavailableCause};
 use sim_engine::world::{Fault, Stats};
 use sim_runner::report::timeline::TimelineReport;
 use sim_runner::runner::record::{Ending, Job, Record, RecordEvent, Summary};
@@ -326,7 +326,7 @@ fn write_pause_takes_its_length_from_dry_runs_and_its_cause_from_the_log() {
     };
     let mut run = Run::new(&[]);
     run.command(3, "cluster failover").log(0, "Manual failover requested by replica @3 ().");
-    run.add(tested(Access::WritesHeld(Obstacle::Pause(PauseReason::Unknown)), true));
+    run.add(tested(Access::WritesPostponed(UnavailableCause::Pause(PauseReason::Unknown)), true));
     run.wait(5_000).log(0, "Manual failover timed out.");
     run.wait(5_000).add(tested(Access::Served, false)).wait(20_000);
 

@@ -66,7 +66,7 @@ fn outages_that_the_cluster_state_hides_have_their_cause() {
     for server in servers() {
         let record = probe(&scenario, &Servers::single(&server).unwrap(), &mut comparison);
         let outages = record.clients.outages();
-        let causes = outages.iter().map(|it| it.service.access.obstacle().unwrap().name());
+        let causes = outages.iter().map(|it| it.service.access.cause().unwrap().name());
         assert_eq!(
             Vec::from_iter(causes),
             ["blocked", "client-pause", "out-of-memory", "no-replicas", "redirect-loop"]

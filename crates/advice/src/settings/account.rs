@@ -38,12 +38,13 @@ impl SettingsAccount {
         }
 
         let Some(node) = plan.nodes.first() else { return account };
-        if node.config.evicts() {
+        if node.config.has_eviction_policy() {
             account.assumptions.push("keys are never evicted (despite maxmemory)".to_owned());
         }
         for directive in &plan.directives {
             let name = &directive.name.value;
-            let Some(behaviour) = node.config.ignores(name, &directive.value.value) else {
+            let Some(behaviour) = node.config.ignored_behaviour(name, &directive.value.value)
+            else {
                 continue;
             };
             let text = format!("{behaviour} (despite {name})");

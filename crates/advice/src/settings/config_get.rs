@@ -84,7 +84,7 @@ fn is_blank(line: &str) -> bool {
 
 /// Matches a directive of any version. A redis.conf never has a name on a line of its own.
 fn is_known(line: &str) -> bool {
-    config::find(line).is_some() || config::later(line).is_some()
+    config::find(line).is_some() || config::newer_directive(line).is_some()
 }
 
 fn is_directive_line(line: &str) -> bool {
@@ -224,7 +224,7 @@ fn to_conf(pairs: &Pairs) -> Converted {
 fn support(name: &str) -> Option<Support> {
     match config::find(name) {
         Some(directive) => Some(directive.support),
-        None => config::later(name).map(|directive| directive.support),
+        None => config::newer_directive(name).map(|directive| directive.support),
     }
 }
 

@@ -72,14 +72,14 @@ const PER_NODE: [&str; 5] = [
 #[must_use]
 pub fn non_default(config: &Config) -> Directives {
     // In later versions, the pattern `*` does not match the two delays.
-    let mut all = config.matching(b"*");
+    let mut all = config.matching_directives(b"*");
     for name in ["rdb-key-save-delay", "key-load-delay"] {
         if all.iter().all(|(listed, _)| *listed != name) {
-            all.extend(config.matching(name.as_bytes()));
+            all.extend(config.matching_directives(name.as_bytes()));
         }
     }
 
-    let defaults = Config::of(config.version);
+    let defaults = Config::for_version(config.version);
     let mut changed = Vec::new();
     for (name, value) in all {
         let is_relevant = is_modelled(name) && !PER_NODE.contains(&name);
@@ -94,6 +94,7 @@ fn is_modelled(name: &str) -> bool {
     match config::find(name) {
         // An alias would list the directive a second time.
         Some(directive) => directive.is_modelled() && directive.name == name,
-        None => config::later(name).is_some_and(|later| later.support == config::Support::Modelled),
+        None => config::newer_directive(name)
+            .is_some_and(|later| later.support == config::Support::Modelled),
     }
 }

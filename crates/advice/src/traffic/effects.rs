@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::traffic::TrafficAudit;
 use crate::traffic::command::{SentCommand, digest};
-use sim_node::effect::rehearsal::Rehearsal;
+use sim_node::effect::rehearsal::PredictedWrite;
 use sim_store::resp::Reply;
 use sim_store::time::{Span, Time};
 
@@ -33,7 +33,7 @@ pub(super) struct EffectLog {
     following: BTreeMap<u32, u32>,
     compared: usize,
     /// The measured effects, by command.
-    pub(super) rehearsals: BTreeMap<usize, Rehearsal>,
+    pub(super) rehearsals: BTreeMap<usize, PredictedWrite>,
     /// The rehearsed commands that are identical to an earlier one.
     pub(super) repeated: BTreeSet<usize>,
     /// The strings that a write has returned and no client has received since, with that write.
@@ -43,9 +43,9 @@ pub(super) struct EffectLog {
 }
 
 impl EffectLog {
-    pub(super) fn rehearsed(&mut self, command: usize, rehearsal: Rehearsal) {
-        self.compared += rehearsal.compared;
-        self.rehearsals.insert(command, rehearsal);
+    pub(super) fn rehearsed(&mut self, command: usize, write: PredictedWrite) {
+        self.compared += write.elements_compared;
+        self.rehearsals.insert(command, write);
     }
 
     pub(super) fn reply_abandoned(&mut self, operation: u32) {

@@ -10,7 +10,7 @@ use crate::traffic::command::{ReplyClass, SentCommand};
 use crate::traffic::effects::SHORTEST_TIMEOUT;
 use crate::traffic::kinds::key_pattern;
 use crate::traffic::{TrafficAudit, WriteFindings};
-use sim_node::effect::rehearsal::DataChange;
+use sim_node::effect::rehearsal::PredictedChange;
 use sim_store::time::{Span, Time};
 
 /// The number of distinct commands of one kind that show that a client's commands are unique.
@@ -230,7 +230,8 @@ impl TrafficAudit {
             return true;
         }
         let rehearsal = self.effects.rehearsals.get(&second.command);
-        let is_taking = rehearsal.is_some_and(|effect| effect.difference != 0 && !effect.adds_data);
+        let is_taking =
+            rehearsal.is_some_and(|effect| effect.change_checksum != 0 && !effect.adds_data);
         is_taking && self.effects.returning_data.contains(&first.command)
     }
 
@@ -245,13 +246,13 @@ impl TrafficAudit {
         let original = &self.commands[first.command];
         let repeated = &self.commands[second.command];
         let change = self.effects.rehearsals.get(&second.command).map(|effect| effect.change);
-        if matches!(change, Some(DataChange::Nothing | DataChange::Idempotent)) {
+        if matches!(change, Some(PredictedChange::None | PredictedChange::Idempotent)) {
             return Duplication::None;
         }
 
         // The weaker the reason to retry, the more evidence is needed that this is not new work.
         // `is_unique` means that the client never repeats such a write without a reason to retry.
-        let is_cumulative = change == Some(DataChange::Cumulative);
+        let is_cumulative = change == Some(PredictedChange::Cumulative);
         let may_be_retry = match suspicion {
             Suspicion::NoReply => true,
             Suspicion::LateReply => habits.is_unique || habits.is_off_pace,
@@ -423,7 +424,7 @@ impl TrafficAudit {
 
             let command = &self.commands[index];
             let writes = by_key.entry((command.connection, command.key)).or_default();
-            writes.apply(index, rehearsal.difference);
+            writes.apply(index, rehearsal.change_checksum);
 
             // A consumer that pops a duplicate restores the list, but the harm is done. Forget the
             // earlier states, so that this does not count as a cycle.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::traffic::TrafficAudit;
 use crate::traffic::command::digest;
 use crate::traffic::retries::{DISTINCT_MIN, SurvivingWrite};
-use sim_node::effect::rehearsal::DataChange;
+use sim_node::effect::rehearsal::PredictedChange;
 
 /// The number of words that are kept for each command.
 const WORDS_MAX: usize = 8;
@@ -44,7 +44,8 @@ impl TrafficAudit {
 
     fn accumulates_data(&self, command: usize) -> bool {
         let Some(effect) = self.effects.rehearsals.get(&command) else { return false };
-        effect.adds_data && matches!(effect.change, DataChange::Cumulative | DataChange::Guarded)
+        effect.adds_data
+            && matches!(effect.change, PredictedChange::Cumulative | PredictedChange::Guarded)
     }
 
     /// Returns the writes that reuse the word at `position` of an unanswered write. There are none

@@ -101,7 +101,8 @@ impl<'a> ShardRoles<'a> {
             let Some(bus) = world.node(node).and_then(Node::cluster) else { continue };
             let epoch = bus.table.peer(bus.myself).config_epoch;
 
-            for (first, last, _) in bus.slots.runs().filter(|&(_, _, owner)| owner == bus.myself) {
+            for (first, last, _) in bus.slots.ranges().filter(|&(_, _, owner)| owner == bus.myself)
+            {
                 if claimed.overlaps_range(first, last) {
                     for slot in first.up_to(last).filter(|&slot| claimed.contains(slot)) {
                         contested.insert(slot);
@@ -147,7 +148,7 @@ impl NodePresence {
         NodePresence {
             pid: world.pid(node),
             is_present,
-            claims: owner.map(|bus| bus.slots.changes()),
+            claims: owner.map(|bus| bus.slots.revision()),
         }
     }
 }

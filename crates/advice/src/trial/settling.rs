@@ -3,7 +3,7 @@
 use crate::trial::availability::since_fault;
 use crate::trial::running_nodes;
 use sim_engine::network::{NodeNo, Site};
-use sim_engine::service::{Downtime, Obstacle, ServiceLog};
+use sim_engine::service::{Downtime, ServiceLog, UnavailableCause};
 use sim_engine::stage::Stage;
 use sim_engine::world::{Fault, Observer, Record, RecordPayload, View, Wants, World};
 use sim_node::bus::Bus;
@@ -80,9 +80,11 @@ impl ActivityWatch {
             since_fault(&self.service.clients(stage.now()), fault_at).filter(|period| period.lasts)
         });
         // A pause or a stall will end by itself, however quiet the cluster is until then.
-        let mut obstacles =
-            ongoing_outages.periods().iter().filter_map(|period| period.service.access.obstacle());
-        if obstacles.any(|obstacle| matches!(obstacle, Obstacle::Pause(_) | Obstacle::Blocked)) {
+        let mut causes =
+            ongoing_outages.periods().iter().filter_map(|period| period.service.access.cause());
+        if causes
+            .any(|cause| matches!(cause, UnavailableCause::Pause(_) | UnavailableCause::Blocked))
+        {
             return false;
         }
 

@@ -271,7 +271,7 @@ impl FieldWriter {
         self.u32(length);
         self.u16(VERSION);
         self.u16(endpoint.port);
-        self.u16(packet.number() as u16);
+        self.u16(packet.type_number() as u16);
         self.u16(packet.gossip.len() as u16);
 
         self.u64(packet.current_epoch.0);

@@ -8,7 +8,7 @@ use crate::invariants::messages::ViolationKind;
 use crate::invariants::shard_log::ShardLog;
 use crate::invariants::{Exemption, Invariant, InvariantKind};
 use crate::network::NodeNo;
-use crate::service::{Downtime, Obstacle, OutagePeriod, ServiceLog, ServiceRecord};
+use crate::service::{Downtime, OutagePeriod, ServiceLog, ServiceRecord, UnavailableCause};
 use crate::world::data::DataRecord;
 use crate::world::observe::Record;
 use sim_store::slot::{Slot, SlotSet};
@@ -247,7 +247,7 @@ impl Report {
 
     /// Adds the downtime of a run that ends at `end`.
     pub(super) fn set_service(&mut self, log: ServiceLog, end: Time, downtime: &Downtime) {
-        use Obstacle::{ClusterDown, Frozen, Stopped, Unclaimed, Unreachable};
+        use UnavailableCause::{ClusterDown, Stopped, Suspended, Unclaimed, Unreachable};
 
         self.harm.downtime = downtime.total();
         self.harm.is_down = downtime.lasts();
@@ -257,9 +257,9 @@ impl Report {
         // The availability check judges failovers and cluster states. It is no evidence that slots
         // are served if their master turns clients away for another reason.
         let ongoing = downtime.periods().iter().filter(|period| period.lasts);
-        let mut obstacles = ongoing.filter_map(|period| period.service.access.obstacle());
-        let are_all_judged = obstacles.all(|obstacle| {
-            matches!(obstacle, ClusterDown(_) | Frozen | Stopped | Unclaimed | Unreachable)
+        let mut causes = ongoing.filter_map(|period| period.service.access.cause());
+        let are_all_judged = causes.all(|cause| {
+            matches!(cause, ClusterDown(_) | Suspended | Stopped | Unclaimed | Unreachable)
         });
         if !are_all_judged {
             // A count of zero marks the invariant as never checked.

@@ -221,7 +221,11 @@ impl TcpConnection {
     /// Returns the earliest time at which data written in this event loop iteration can be sent.
     #[inline]
     pub(crate) fn may_send_at(&self, from: LinkId, pass: Pass) -> Time {
-        if self.uses_nagle() && from.is_opener() { self.nagle.may_send_at(pass) } else { pass.at }
+        if self.uses_nagle() && from.is_initiator() {
+            self.nagle.may_send_at(pass)
+        } else {
+            pass.at
+        }
     }
 
     /// Records a message that leaves at `pass.at` and takes `delay`. Returns its arrival time,
@@ -240,7 +244,7 @@ impl TcpConnection {
         }
 
         // Nagle's algorithm only applies to the opener. The other end's data carries its ACKs.
-        if from.is_opener() {
+        if from.is_initiator() {
             // Assume that the ACK has the same latency as the message.
             self.nagle.sent(pass, arrival, delay, wheel);
         } else {

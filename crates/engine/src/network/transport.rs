@@ -146,7 +146,7 @@ impl Network {
         let opener_ip = self.addresses.ip(connection.opener_ip);
         let dialled = self.ports.get(connection.dialled);
 
-        if link.is_opener() {
+        if link.is_initiator() {
             let peer = match connection.kind {
                 Kind::Bus(peer) => Some(peer),
                 Kind::Replication | Kind::Client(_) | Kind::Call => None,

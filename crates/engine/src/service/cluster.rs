@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use crate::network::NodeNo;
 use crate::service::log::NodeChange;
 use crate::service::{FailoverVeto, SlotService};
-use sim_node::effect::admission::{Access, AskTarget, Obstacle, SlotRoute};
+use sim_node::effect::admission::{Access, AskTarget, SlotRoute, UnavailableCause};
 use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeIx;
 use sim_store::slot::Slot;
@@ -51,7 +51,7 @@ pub(super) struct SlotClient {
     /// The node that last served the client.
     pub(super) home: Option<NodeNo>,
     /// The pause in which `home` holds a write of the client.
-    pub(super) held_by: Option<Obstacle>,
+    pub(super) held_by: Option<UnavailableCause>,
     pub(super) service: SlotService,
 }
 
@@ -79,15 +79,16 @@ impl ServingNode {
 
     /// Returns true if the node replies CLUSTERDOWN instead of MOVED for the slots that it has lost.
     pub(super) fn withholds_redirects(&self) -> bool {
-        self.has_handed_over && matches!(self.access(), Access::Down(Obstacle::ClusterDown(_)))
+        self.has_handed_over
+            && matches!(self.access(), Access::Down(UnavailableCause::ClusterDown(_)))
     }
 
     pub(super) fn access(&self) -> Access {
         match self.admitted {
-            None => Access::Down(Obstacle::Stopped),
-            Some(_) if self.is_frozen => Access::Down(Obstacle::Frozen),
-            Some(loading @ Access::Down(Obstacle::Loading)) => loading,
-            Some(_) if self.is_blocked => Access::Down(Obstacle::Blocked),
+            None => Access::Down(UnavailableCause::Stopped),
+            Some(_) if self.is_frozen => Access::Down(UnavailableCause::Suspended),
+            Some(loading @ Access::Down(UnavailableCause::Loading)) => loading,
+            Some(_) if self.is_blocked => Access::Down(UnavailableCause::Blocked),
             Some(access) => access,
         }
     }
@@ -194,7 +195,7 @@ impl<'a> ServingNodes<'a> {
                 client.service.served_by = serving_node;
             }
             if let Some(home) = client.home
-                && let Access::WritesHeld(pause) = self.nodes[home.index()].access()
+                && let Access::WritesPostponed(pause) = self.nodes[home.index()].access()
             {
                 client.held_by = Some(pause);
             }
@@ -267,7 +268,7 @@ impl<'a> ServingNodes<'a> {
             state.access()
         } else if let Some(pause) = client.held_by {
             // A postponed write is not redirected until the pause ends (§8.5.4).
-            Access::WritesHeld(pause)
+            Access::WritesPostponed(pause)
         } else {
             return None;
         };
@@ -278,7 +279,7 @@ impl<'a> ServingNodes<'a> {
         if reach[node.index()] && !self.nodes[node.index()].is_avoided {
             self.nodes[node.index()].access()
         } else {
-            Access::Down(Obstacle::Unreachable)
+            Access::Down(UnavailableCause::Unreachable)
         }
     }
 
@@ -287,7 +288,7 @@ impl<'a> ServingNodes<'a> {
         let access = self.access(owner, reach);
         let mut at_owner = SlotService { access, node: Some(owner), ..SlotService::UNCLAIMED };
         // The veto is the reason why no replica replaces the stopped owner.
-        if access == Access::Down(Obstacle::Stopped) {
+        if access == Access::Down(UnavailableCause::Stopped) {
             at_owner.veto = self.nodes[owner.index()].veto;
         }
         if matches!(access, Access::Down(_)) {
@@ -296,7 +297,7 @@ impl<'a> ServingNodes<'a> {
 
         match self.routes.get(&(slot, owner)) {
             Some(SlotRoute::Trimming) => {
-                SlotService { access: Access::Down(Obstacle::Trimming), ..at_owner }
+                SlotService { access: Access::Down(UnavailableCause::Trimming), ..at_owner }
             }
             Some(&SlotRoute::Migrating(target)) => {
                 let (node, after_ask) = self.follow_ask(target, slot, reach);
@@ -322,7 +323,7 @@ impl<'a> ServingNodes<'a> {
         // A chain with more hops than there are nodes is a loop.
         for _ in 0..self.nodes.len() {
             let Some(&node) = self.names.get(&target.name) else {
-                return (None, Access::Down(Obstacle::Stopped));
+                return (None, Access::Down(UnavailableCause::Stopped));
             };
             let access = self.access(node, reach);
             if matches!(access, Access::Down(_)) {
@@ -332,19 +333,21 @@ impl<'a> ServingNodes<'a> {
             let state = &self.nodes[node.index()];
             let has_moved_away = state.moved_to.is_some() && state.moved_to != target.address;
             if target.address.is_none() || has_moved_away {
-                return (Some(node), Access::Down(Obstacle::StaleAddress));
+                return (Some(node), Access::Down(UnavailableCause::StaleAddress));
             }
 
             let is_owner = state.claims.owner(slot).is_some();
             match self.routes.get(&(slot, node)) {
                 Some(&SlotRoute::Migrating(next)) => target = next,
-                Some(SlotRoute::Trimming) => return (Some(node), Access::Down(Obstacle::Trimming)),
+                Some(SlotRoute::Trimming) => {
+                    return (Some(node), Access::Down(UnavailableCause::Trimming));
+                }
                 Some(SlotRoute::Importing) => return (Some(node), access),
                 None if is_owner => return (Some(node), access),
                 // The node replies MOVED, which sends the client back to the owner.
                 None => break,
             }
         }
-        (first_target, Access::Down(Obstacle::RedirectLoop))
+        (first_target, Access::Down(UnavailableCause::RedirectLoop))
     }
 }

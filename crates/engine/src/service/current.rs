@@ -64,9 +64,9 @@ pub fn first_unserved(
 
 impl NodeService {
     fn add_to(&self, cluster: &mut ServingNodes<'_>) {
-        let Admission { access, holds_writes, ref open_slots } = self.admission;
+        let Admission { access, has_postponed_writes, ref open_slots } = self.admission;
         let state = &mut cluster.nodes[self.node.index()];
-        state.apply(NodeChange::Admission { access, holds_writes });
+        state.apply(NodeChange::Admission { access, holds_writes: has_postponed_writes });
         state.apply(NodeChange::Epoch(self.epoch));
         state.apply(NodeChange::Blocked(self.is_blocked));
         if let Some(address) = self.moved_to {

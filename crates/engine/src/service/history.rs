@@ -1,7 +1,7 @@
 //! The state of every slot over time, for the clients at one place in the network.
 
 use crate::network::NodeNo;
-use sim_node::effect::admission::{Access, Obstacle};
+use sim_node::effect::admission::{Access, UnavailableCause};
 use sim_store::shared_sort::SharedSort;
 use sim_store::slot::owners::{OwnedRun, Owners};
 use sim_store::slot::{SLOTS, Slot, SlotSet};
@@ -31,7 +31,7 @@ pub enum FailoverVeto {
 
 impl SlotService {
     pub(super) const UNCLAIMED: SlotService = SlotService {
-        access: Access::Down(Obstacle::Unclaimed),
+        access: Access::Down(UnavailableCause::Unclaimed),
         node: None,
         served_by: None,
         asked_by: None,
@@ -49,7 +49,7 @@ impl SlotService {
         match self.veto {
             Some(FailoverVeto::DataTooOld) => Some("cluster-replica-validity-factor"),
             Some(FailoverVeto::NoFailover) => Some("cluster-replica-no-failover"),
-            None => self.access.obstacle()?.setting(),
+            None => self.access.cause()?.setting(),
         }
     }
 }

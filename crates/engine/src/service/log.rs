@@ -243,20 +243,20 @@ impl ServiceLog {
     fn record_notice(&mut self, at: Time, node: NodeNo, notice: Notice) {
         let own_id = self.node(node).name;
         match notice {
-            Notice::Myself(id) => self.record_identity(at, node, id),
+            Notice::OwnId(id) => self.record_identity(at, node, id),
             Notice::Slots { first, last, from, to } => {
                 self.record_owner_change(at, node, (first, last), from, to)
             }
-            Notice::ConfigEpoch { of, epoch } if Some(of) == own_id => {
+            Notice::ConfigEpoch { node: of, epoch } if Some(of) == own_id => {
                 self.push(at, node, NodeChange::Epoch(epoch));
             }
-            Notice::Promoted { over, .. } => self.record_promotion(at, node, over),
-            Notice::Ordered(AdminCommand::ForceFailOver | AdminCommand::TakeOver) => {
+            Notice::Promoted { old_master, .. } => self.record_promotion(at, node, old_master),
+            Notice::AdminCommandReceived(AdminCommand::ForceFailOver | AdminCommand::TakeOver) => {
                 self.note_disturbance(at);
             }
 
             // The remaining notices determine whether a replica may replace its master.
-            Notice::Role { of, role } if Some(of) == own_id => {
+            Notice::Role { node: of, role } if Some(of) == own_id => {
                 let master = if let NodeRole::Replica(master) = role { master } else { None };
                 self.set_master(at, node, master);
             }
@@ -265,7 +265,7 @@ impl ServiceLog {
                 self.update_veto(at, self.nodes[node.index()].master);
             }
             Notice::DataTooOld { .. } => self.set_has_old_data(at, node, true),
-            Notice::Candidate { .. } => self.set_has_old_data(at, node, false),
+            Notice::ElectionScheduled { .. } => self.set_has_old_data(at, node, false),
             Notice::MasterLink { up: true } => {
                 let state = self.node(node);
                 state.synced_at = at;
@@ -359,18 +359,22 @@ impl ServiceLog {
 
     /// Logs the differences from a node's previous admission state.
     fn record_admission(&mut self, at: Time, node: NodeNo, admission: &Admission) {
-        let Admission { access, holds_writes, ref open_slots } = *admission;
+        let Admission { access, has_postponed_writes, ref open_slots } = *admission;
         let previous = self.node(node).admission.replace(admission.clone());
         if previous.is_none() {
             // The replicas may have started before their master's ID was known.
             self.update_veto(at, self.nodes[node.index()].name);
         }
 
-        let has_changed = previous
-            .as_ref()
-            .is_none_or(|old| old.access != access || old.holds_writes != holds_writes);
+        let has_changed = previous.as_ref().is_none_or(|old| {
+            old.access != access || old.has_postponed_writes != has_postponed_writes
+        });
         if has_changed {
-            self.push(at, node, NodeChange::Admission { access, holds_writes });
+            self.push(
+                at,
+                node,
+                NodeChange::Admission { access, holds_writes: has_postponed_writes },
+            );
         }
 
         let previously_open = previous.map(|old| old.open_slots).unwrap_or_default();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::network::NodeNo;
-use crate::service::{DownReason, Obstacle, ServiceRecord};
+use crate::service::{DownReason, ServiceRecord, UnavailableCause};
 use sim_store::rules::majority;
 use sim_store::time::Time;
 
@@ -63,10 +63,12 @@ impl Exclusion {
 
             let has_outage =
                 outages.iter().filter(|period| overlaps(period.from, period.to)).any(|period| {
-                    match period.service.access.obstacle() {
-                        Some(Obstacle::ClusterDown(DownReason::Coverage)) => true,
+                    match period.service.access.cause() {
+                        Some(UnavailableCause::ClusterDown(DownReason::Coverage)) => true,
                         Some(
-                            Obstacle::ClusterDown(_) | Obstacle::NoReplicas | Obstacle::Unreachable,
+                            UnavailableCause::ClusterDown(_)
+                            | UnavailableCause::NoReplicas
+                            | UnavailableCause::Unreachable,
                         ) => period.service.node.as_ref().is_some_and(excludes),
                         _ => false,
                     }

@@ -24,7 +24,7 @@ pub use downtime::{Downtime, OutageCause, SlotsOutage};
 pub use history::{FailoverVeto, OutagePeriod, ServiceCursor, ServiceHistory, SlotService};
 pub use log::ServiceLog;
 pub use majority::SilentMaster;
-pub use sim_node::effect::admission::{Access, DownReason, Obstacle, PauseReason};
+pub use sim_node::effect::admission::{Access, DownReason, PauseReason, UnavailableCause};
 
 use crate::network::NodeNo;
 

@@ -217,5 +217,5 @@ fn has_accurate_view(bus: &Bus, alive: &FixedBitSet) -> bool {
 
 /// Returns the first slot, last slot and owner of each range in a node's view.
 fn slot_map(bus: &Bus) -> impl Iterator<Item = (Slot, Slot, NodeIx)> {
-    bus.slots.runs().map(|(first, last, owner)| (first, last, bus.table.node(owner)))
+    bus.slots.ranges().map(|(first, last, owner)| (first, last, bus.table.node(owner)))
 }

@@ -56,7 +56,7 @@ impl Observer for DataChangeLog {
         let change = match notice {
             Notice::Promoted { .. } => DataChange::Promoted,
             Notice::Loaded => DataChange::Loaded,
-            Notice::Imported { from, first, last } => {
+            Notice::SlotsImported { from, first, last } => {
                 DataChange::Imported(SlotImport { from, first, last })
             }
             Notice::Flushed => DataChange::Flushed,

@@ -131,5 +131,5 @@ fn is_running_at(world: &World, node: NodeNo, address: SocketAddr) -> bool {
 
 /// Returns true if a node can serve a non-empty `CLUSTER SLOTS` reply.
 pub(crate) fn knows_slots(node: &Node) -> bool {
-    !node.is_loading() && node.cluster().is_some_and(|bus| bus.slots.runs().next().is_some())
+    !node.is_loading() && node.cluster().is_some_and(|bus| bus.slots.ranges().next().is_some())
 }

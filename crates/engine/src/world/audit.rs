@@ -229,11 +229,11 @@ mod tests {
         let myself = bus.myself;
         bus.del_slot(Slot::LAST);
         bus.add_slot(Slot::LAST, myself);
-        world.handle(NodeNo(1), Input::PassEnds);
+        world.handle(NodeNo(1), Input::EndOfIteration);
         assert_eq!(world.slot_owners().owner(Slot::LAST), original);
 
         table(&mut world).set_config_epoch(myself, Epoch(9));
-        world.handle(NodeNo(1), Input::PassEnds);
+        world.handle(NodeNo(1), Input::EndOfIteration);
         assert_eq!(world.slot_owners().owner(Slot::LAST), Some(NodeNo(1)));
 
         world.end_process(NodeNo(1), None);

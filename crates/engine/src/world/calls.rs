@@ -68,7 +68,7 @@ impl<P: Program> World<P> {
         let Some(call) = self.calling(node) else { return };
         let Message::Reply(reply) = message else {
             self.forget_end(link);
-            self.end_call(node, Some(CallError::Lost));
+            self.end_call(node, Some(CallError::ConnectionLost));
             return;
         };
 

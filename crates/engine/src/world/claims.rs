@@ -57,7 +57,7 @@ pub fn slot_owners<'w>(masters: impl IntoIterator<Item = Claimant<'w>>) -> Owner
     let mut owners = Owners::new();
     for master in masters {
         let bus = master.bus;
-        for (first, last, _) in bus.slots.runs().filter(|&(_, _, owner)| owner == bus.myself) {
+        for (first, last, _) in bus.slots.ranges().filter(|&(_, _, owner)| owner == bus.myself) {
             owners.assign(first, last, Some(master.node));
         }
     }

@@ -215,7 +215,7 @@ impl<P: Program> World<P> {
         if self.observers.wants.commands {
             self.record(RecordPayload::ClientSends { client, args: &args });
             if self.observers.want_rehearsal() {
-                self.out.rehearsals.insert(&args);
+                self.out.predictions.insert(&args);
             }
         }
 

@@ -1,7 +1,7 @@
 //! A node's simulated disk, which persists across restarts.
 
-use sim_node::persistence::append_only::WRITE_BACK;
-use sim_node::process::{Death, Disk};
+use sim_node::persistence::append_only::WRITE_BACK_AGE;
+use sim_node::process::{Disk, Termination};
 use sim_store::keys::keyspace::Keyspace;
 use sim_store::rng::SmallRngStream;
 use sim_store::text::file::FileText;
@@ -127,7 +127,7 @@ impl VirtualDisk {
 
     /// Makes nodes.conf durable if its `fsync` has completed or the writeback delay has passed.
     fn write_back(&mut self, now: Time) {
-        let is_old = self.dirty_since.is_some_and(|since| now.since(since) >= WRITE_BACK);
+        let is_old = self.dirty_since.is_some_and(|since| now.since(since) >= WRITE_BACK_AGE);
         if is_old || self.sync_ends.is_some_and(|end| end <= now) {
             self.sync();
         }
@@ -137,13 +137,13 @@ impl VirtualDisk {
     pub(crate) fn has_same_contents(&self, other: &VirtualDisk) -> bool {
         self.files.nodes_conf == other.files.nodes_conf
             && self.files.keys == other.files.keys
-            && self.files.unselected_keys == other.files.unselected_keys
+            && self.files.unused_file_keys == other.files.unused_file_keys
             && self.files.formed.is_some() == other.files.formed.is_some()
     }
 
     /// Deletes all files. Returns false if there were none.
     pub(crate) fn lose_everything(&mut self) -> bool {
-        let had_keys = self.files.keys.is_some() || self.files.unselected_keys.is_some();
+        let had_keys = self.files.keys.is_some() || self.files.unused_file_keys.is_some();
         self.write_keys(None, None);
         let had_config = self.lose_config();
         had_keys || had_config
@@ -170,19 +170,19 @@ impl VirtualDisk {
 
     pub(crate) fn write_keys(&mut self, selected: Option<Keyspace>, unselected: Option<Keyspace>) {
         self.files.keys = selected;
-        self.files.unselected_keys = unselected;
+        self.files.unused_file_keys = unselected;
     }
 
     /// Selects the other data file, because `appendonly` has changed in the config file.
     pub(crate) fn select_other_file(&mut self) {
-        std::mem::swap(&mut self.files.keys, &mut self.files.unselected_keys);
+        std::mem::swap(&mut self.files.keys, &mut self.files.unused_file_keys);
     }
 
     /// Discards unsynced writes after a power failure. `clock` is the machine's local time. The
     /// return value indicates how much of the keyspace survives.
-    pub(crate) fn lose_power(&mut self, now: Time, clock: Wall) -> Death {
+    pub(crate) fn lose_power(&mut self, now: Time, clock: Wall) -> Termination {
         if !self.config.loses_unsynced {
-            return Death::Killed;
+            return Termination::Killed;
         }
 
         self.write_back(now);
@@ -196,7 +196,7 @@ impl VirtualDisk {
         }
 
         self.sync();
-        Death::PowerFailure(clock)
+        Termination::PowerFailure(clock)
     }
 }
 
@@ -245,8 +245,8 @@ mod tests {
     fn surviving_text(config: DiskConfig, fsync: bool, after: Span) -> String {
         let mut disk = disk(config);
         disk.write_config("the first one".into(), Some(Span::ZERO), Time::ZERO);
-        disk.write_back(LATER + WRITE_BACK);
-        let then = LATER + WRITE_BACK;
+        disk.write_back(LATER + WRITE_BACK_AGE);
+        let then = LATER + WRITE_BACK_AGE;
         disk.write_config("the second one".into(), fsync.then_some(SYNC), then);
         assert_eq!(text(&disk), Some("the second one"), "the write should be visible immediately");
         disk.lose_power(then + after, Wall::default());

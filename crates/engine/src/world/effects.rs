@@ -36,15 +36,15 @@ fn is_instant_record(effect: &Effect) -> bool {
         Effect::Notice(_)
             | Effect::Admission(_)
             | Effect::Log { .. }
-            | Effect::Wrote { .. }
-            | Effect::Rehearsed(..)
-            | Effect::AmendConfig { .. }
+            | Effect::WriteApplied { .. }
+            | Effect::WritePredicted(..)
+            | Effect::SaveConfigInstantly { .. }
     )
 }
 
 #[inline]
 fn writes_to_disk(effect: &Effect) -> bool {
-    matches!(effect, Effect::SaveConfig { .. } | Effect::SyncKeys)
+    matches!(effect, Effect::SaveConfig { .. } | Effect::FsyncAof)
 }
 
 impl<P: Program> World<P> {
@@ -136,7 +136,7 @@ impl<P: Program> World<P> {
             Effect::Broadcast(links, packet) => self.broadcast(node, &links, &packet),
             Effect::Connect { link, peer, to } => self.connect(node, link, peer, &to),
             Effect::Close(link) => self.close_bus_link(node, link),
-            Effect::Abandon(link) => {
+            Effect::AbortLink(link) => {
                 self.materialise(link);
                 self.drop_held(link);
                 self.close_bus_link(node, link);
@@ -150,7 +150,7 @@ impl<P: Program> World<P> {
                 self.transmit_unless_intercepted(node, link, MessageMatch::Replication, message);
             }
             Effect::ReplClose(link) => self.close(link),
-            Effect::Transfer { number, takes } => {
+            Effect::Transfer { number, duration: takes } => {
                 self.set_timer(node, takes, ProcessTimer::TransferDone(number));
             }
 
@@ -159,10 +159,10 @@ impl<P: Program> World<P> {
             Effect::CloseClient(link) => self.close(link),
 
             // The process and its event loop.
-            Effect::BootStepIn(span) => self.set_timer(node, span, ProcessTimer::BootStep),
+            Effect::ScheduleBootStep(span) => self.set_timer(node, span, ProcessTimer::BootStep),
             Effect::Listen => self.listen(node),
-            Effect::PassEnds => self.pass = self.pass.saturating_add(1),
-            Effect::Fork { pid, runs } => {
+            Effect::EndOfIteration => self.pass = self.pass.saturating_add(1),
+            Effect::Fork { pid, duration: runs } => {
                 self.set_timer(node, runs, ProcessTimer::ChildExit(pid));
                 self.recount_memory_if_significant();
             }
@@ -174,27 +174,27 @@ impl<P: Program> World<P> {
 
             // Operations that block the process.
             Effect::SaveConfig { text, fsync } => return self.save_config(node, text, fsync),
-            Effect::AmendConfig { text, fsync } => {
+            Effect::SaveConfigInstantly { text, fsync } => {
                 if fsync && self.slow_disks.contains_key(&node) {
                     return self.save_config(node, text, fsync);
                 }
                 let sync_duration = fsync.then_some(Span::ZERO);
                 self.machines[node.index()].disk.write_config(text, sync_duration, self.now);
             }
-            Effect::SyncKeys => {
+            Effect::FsyncAof => {
                 let (busy, duration) = self.begin_sync(node);
                 return self.wait(node, busy, duration);
             }
             Effect::Sleep(span) => return self.wait(node, Busy::Sleeping, span),
-            Effect::LoadFor(span) => {
+            Effect::BlockOnLoad(span) => {
                 self.load_for(node, span);
                 return EffectFlow::Defer;
             }
-            Effect::ReadFrom(link, timeout) => {
+            Effect::BlockOnRead(link, timeout) => {
                 self.read_from(node, link, timeout);
                 return EffectFlow::Defer;
             }
-            Effect::Call { to, requests, timeout } => {
+            Effect::BlockingCall { to, requests, timeout } => {
                 self.call(node, to, requests, timeout);
                 return EffectFlow::Defer;
             }
@@ -203,8 +203,8 @@ impl<P: Program> World<P> {
             Effect::Admission(admission) => {
                 self.record(RecordPayload::Service(node, ServiceUpdate::Admission(&admission)));
             }
-            Effect::Rehearsed(client, rehearsal) => self.record_rehearsal(client, &rehearsal),
-            Effect::Wrote { client, offset } => self.record_write(node, client, offset),
+            Effect::WritePredicted(client, rehearsal) => self.record_rehearsal(client, &rehearsal),
+            Effect::WriteApplied { client, offset } => self.record_write(node, client, offset),
             Effect::Log { level, role, text } => {
                 let pid = role.own_pid().or(self.pid(node)).unwrap_or_default();
                 let wall = self.clock(node);
@@ -213,7 +213,7 @@ impl<P: Program> World<P> {
             Effect::Notice(notice) => self.record_notice(node, notice),
 
             // A milestone only marks a position for crash points.
-            Effect::Milestone(_) => {}
+            Effect::MigrationMilestone(_) => {}
         }
         EffectFlow::Continue
     }

@@ -119,7 +119,7 @@ impl Formation {
         let default_epoch = Epoch(self.members().count() as u64);
         let announced_names = self.members().filter_map(|node| {
             let setup = &nodes[node.index()];
-            let names = AnnouncedNames::configured(&setup.config)?;
+            let names = AnnouncedNames::from_config(&setup.config)?;
             Some((setup.id?, Arc::new(names)))
         });
         let cluster = FormedCluster::new(ids, self.entries(nodes))
@@ -179,7 +179,7 @@ fn entry(
         cport: node.bus_port(),
         pport: 0,
     };
-    let mut entry = NodesConfEntry::member(node.id?, endpoint, master, epoch, slots);
+    let mut entry = NodesConfEntry::for_member(node.id?, endpoint, master, epoch, slots);
     if node.config.replica_no_failover {
         entry.flags.set(Flags::NOFAILOVER);
     }
@@ -228,9 +228,9 @@ mod tests {
     fn members_know_announced_hostnames() {
         let mut nodes = vec![NodeSetup::new([127, 0, 0, 1].into(), Config::default()); 3];
         let host = ("cluster-announce-hostname", "b.example".to_owned());
-        nodes[1].config.kept.extend([host]);
+        nodes[1].config.untyped.extend([host]);
         Formation::even(3, 0).write_disks(Seed(1), &mut Ids::new(), &mut nodes);
-        let named = nodes[2].disk.formed.as_ref().unwrap().given_names();
+        let named = nodes[2].disk.formed.as_ref().unwrap().announced_names();
         let named: Vec<_> = named.iter().map(|(id, names)| (Some(*id), &*names.host)).collect();
         assert_eq!(named, [(nodes[1].id, "b.example")]);
     }

@@ -109,7 +109,7 @@ impl<P: Program> World<P> {
                 self.deliver_queued(node, pending);
             } else if running.before_sleep_pending {
                 running.before_sleep_pending = false;
-                self.handle(node, Input::PassEnds);
+                self.handle(node, Input::EndOfIteration);
             } else if running.load_step_due {
                 running.load_step_due = false;
                 self.fingerprint.absorb_event(EventTag::LoadStep, node.0);
@@ -129,11 +129,11 @@ impl<P: Program> World<P> {
         // The replication stream is read in large chunks, so it has no per-message cost.
         let has_cost = !matches!(input, ProcessInput::Message(_, Message::Replication(_)));
 
-        // If more input is waiting (`reads_on`), the process may postpone its `beforeSleep` work,
-        // and then sets `owes_rest`.
+        // If more input is waiting (`has_pending_input`), the process may postpone its `beforeSleep` work,
+        // and then sets `before_sleep_pending`.
         let Some(running) = &self.machines[node.index()].running else { return };
-        self.out.reads_on = !running.inbox.is_empty();
-        self.out.owes_rest = false;
+        self.out.has_pending_input = !running.inbox.is_empty();
+        self.out.before_sleep_pending = false;
 
         self.dispatch_input(node, input);
         // The queued input held a reference to its connection.
@@ -141,9 +141,9 @@ impl<P: Program> World<P> {
             self.drop_reference(link);
         }
 
-        let has_more_input = std::mem::take(&mut self.out.reads_on);
+        let has_more_input = std::mem::take(&mut self.out.has_pending_input);
         let Some(running) = &mut self.machines[node.index()].running else { return };
-        running.before_sleep_pending = self.out.owes_rest;
+        running.before_sleep_pending = self.out.before_sleep_pending;
 
         // Processing time is only simulated if more input is waiting, because otherwise it is
         // indistinguishable from network latency.
@@ -225,7 +225,7 @@ impl<P: Program> World<P> {
             Kind::Replication => {
                 self.handle(node, Input::ReplLost(self.network.link_end(link), loss));
             }
-            Kind::Client(_) | Kind::Call => self.handle(node, Input::ClientGone(link)),
+            Kind::Client(_) | Kind::Call => self.handle(node, Input::ClientClosed(link)),
         }
     }
 
@@ -310,7 +310,7 @@ impl<P: Program> World<P> {
     fn read_packet(&mut self, node: NodeNo, link: LinkId, packet: Box<Packet>) {
         self.record_delivery(node, link, &packet);
         self.handle(node, Input::Packet(self.network.link_end(link), &packet));
-        self.out.packets.give(packet);
+        self.out.packets.recycle(packet);
     }
 
     /// Adds a delivered packet to the fingerprint and the statistics, and notifies the observers.

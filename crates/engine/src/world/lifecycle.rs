@@ -16,7 +16,7 @@ use crate::world::{Program, RecordPayload, World};
 use sim_node::config::{Config, Mode};
 use sim_node::effect::key_log::KeyName;
 use sim_node::effect::{Ctx, Exit, LinkId};
-use sim_node::process::{Boot, Death};
+use sim_node::process::{Boot, Termination};
 use sim_store::keys::keyspace::Keyspace;
 use sim_store::rng::{RngPurpose, Seed};
 use sim_store::time::{Span, Time};
@@ -61,7 +61,7 @@ impl<P: Program> Machine<P> {
 /// Returns the reason why the end of a process loses those keys in `at_risk` that it does lose.
 fn drop_cause(
     program: &impl Program,
-    death: Death,
+    termination: Termination,
     unselected: Option<&Keyspace>,
     at_risk: &[KeyName],
 ) -> DropCause {
@@ -72,9 +72,9 @@ fn drop_cause(
     {
         return DropCause::ConfigNotRewritten;
     }
-    match death {
-        Death::PowerFailure(_) => DropCause::PowerLoss,
-        Death::Killed | Death::Shutdown => DropCause::Exit,
+    match termination {
+        Termination::PowerFailure(_) => DropCause::PowerLoss,
+        Termination::Killed | Termination::Shutdown => DropCause::Exit,
     }
 }
 
@@ -98,16 +98,16 @@ impl<P: Program> World<P> {
         machine.incarnations += 1;
 
         // The node's number and its incarnation select the process's random streams.
-        let subject = u64::from(node.0);
+        let node_index = u64::from(node.0);
         let loop_rng =
-            self.seed.stream(RngPurpose::EventLoop, subject | TICKS, u64::from(incarnation));
+            self.seed.stream(RngPurpose::EventLoop, node_index | TICKS, u64::from(incarnation));
         let boot = Boot {
             config: machine.setup.config.clone(),
             ip: machine.setup.ip,
             pid,
             id: machine.setup.id,
             seed: self.seed,
-            subject,
+            node_index,
             incarnation: u64::from(incarnation),
             disk: machine.disk.files().clone(),
             host: machine.setup.host.clone(),
@@ -195,15 +195,15 @@ impl<P: Program> World<P> {
 
     /// Ends a process, closing its sockets and discarding unread input.
     pub(super) fn end_process(&mut self, node: NodeNo, exit: Option<Exit>) {
-        let death = match exit {
-            Some(Exit::Shutdown) => Death::Shutdown,
-            Some(Exit::Crash | Exit::Fatal) | None => Death::Killed,
+        let termination = match exit {
+            Some(Exit::Shutdown) => Termination::Shutdown,
+            Some(Exit::Crash | Exit::Fatal) | None => Termination::Killed,
         };
-        self.reap(node, exit, death);
+        self.reap(node, exit, termination);
     }
 
-    /// Removes a process and cleans up after it. `death` determines what survives on disk.
-    pub(super) fn reap(&mut self, node: NodeNo, exit: Option<Exit>, death: Death) {
+    /// Removes a process and cleans up after it. `termination` determines what survives on disk.
+    pub(super) fn reap(&mut self, node: NodeNo, exit: Option<Exit>, termination: Termination) {
         // Find the keys that have no other copy while the process still exists.
         let at_risk = self.keys_only_on(node);
         let machine = &mut self.machines[node.index()];
@@ -214,15 +214,15 @@ impl<P: Program> World<P> {
         if let Some(config) = running.program.config_file() {
             machine.keep_config_file(config);
         }
-        let unselected = running.program.unselected_keys(death);
-        let cause = drop_cause(&running.program, death, unselected.as_ref(), &at_risk);
-        machine.disk.write_keys(running.program.surviving_keys(death), unselected);
+        let unselected = running.program.unselected_keys(termination);
+        let cause = drop_cause(&running.program, termination, unselected.as_ref(), &at_risk);
+        machine.disk.write_keys(running.program.surviving_keys(termination), unselected);
         self.record_replaced_copy(node, at_risk, cause);
 
         // The kernel closes the sockets, and resets those with unread data.
         let unread = self.discard_inbox(running.inbox);
         let sockets = self.sockets_of(node);
-        if death == Death::Killed {
+        if termination == Termination::Killed {
             self.close_ports_later(node, running.incarnation, sockets.len());
         } else {
             self.network.ports_mut().stop_listening(node);

@@ -144,7 +144,7 @@ impl<P: Program> World<P> {
     #[inline]
     pub(super) fn arrival(&mut self, link: LinkId, message: Message) {
         // The message may carry the ACK that Nagle's algorithm is waiting for.
-        if link.is_opener() && self.network.connection(link).can_flush(self.pass()) {
+        if link.is_initiator() && self.network.connection(link).can_flush(self.pass()) {
             self.send_held(link);
         }
 
@@ -159,7 +159,7 @@ impl<P: Program> World<P> {
             self.client_message(link, message);
             return;
         };
-        let answers_blocking_call = connection.kind == Kind::Call && link.is_opener();
+        let answers_blocking_call = connection.kind == Kind::Call && link.is_initiator();
         if answers_blocking_call {
             self.call_message(node, link, message);
         } else {
@@ -318,7 +318,7 @@ impl<P: Program> World<P> {
             self.record(RecordPayload::Lost { link: from, packet });
         }
         if let Message::Packet(packet) = message {
-            self.out.packets.give(packet);
+            self.out.packets.recycle(packet);
         }
     }
 

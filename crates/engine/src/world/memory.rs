@@ -41,7 +41,7 @@ impl<P: Program> World<P> {
     #[inline(always)]
     pub fn memory_overrun(&self) -> Option<MemoryExceeded> {
         match self.overrun {
-            OverrunPolicy::Stopped { .. } => Some(self.out.memory.exceeded()),
+            OverrunPolicy::Stopped { .. } => Some(self.out.memory.exceeded_error()),
             OverrunPolicy::Continue | OverrunPolicy::Stop { .. } => None,
         }
     }
@@ -59,7 +59,7 @@ impl<P: Program> World<P> {
     /// if an allocation was refused.
     #[inline]
     pub(super) fn enforce_memory_budget(&mut self) {
-        if self.out.memory.is_census_due() {
+        if self.out.memory.needs_recount() {
             self.recount_memory();
         }
         self.stop_if_refused();
@@ -84,7 +84,7 @@ impl<P: Program> World<P> {
             && let Some(ClientOwner::Tool(_)) = self.owner_of(link)
             && bytes * PRINTED_FACTOR > self.out.memory.available()
         {
-            *reply = Reply::Error(self.out.memory.refuse().reply_text());
+            *reply = Reply::Error(self.out.memory.record_refusal().reply_text());
         } else {
             self.out.memory.charge(bytes);
         }
@@ -120,7 +120,7 @@ impl<P: Program> World<P> {
         }
         usage.add_all(self.network.held_messages());
 
-        self.out.memory.settle(usage);
+        self.out.memory.set_exact_count(usage);
         self.stop_if_refused();
     }
 }
@@ -133,7 +133,7 @@ impl<P: Program> Machine<P> {
             // Only count the disk if the node is stopped. The total for a running process already
             // includes its files.
             usage.add_all(&self.disk.files().keys);
-            usage.add_all(&self.disk.files().unselected_keys);
+            usage.add_all(&self.disk.files().unused_file_keys);
             return;
         };
 

@@ -377,7 +377,7 @@ impl<P: Program> World<P> {
     /// Returns the known differences from real servers that any node has reached, oldest first.
     #[must_use]
     pub fn known_differences(&self) -> &[sim_node::effect::KnownDifference] {
-        self.out.differences.as_slice()
+        self.out.known_differences.as_slice()
     }
 
     /// Returns the unmodelled features that clients have requested from any node.
@@ -389,7 +389,7 @@ impl<P: Program> World<P> {
     /// Registers an observer for all subsequent events.
     pub fn observe(&mut self, observer: Box<dyn Observer>) {
         self.materialise_all();
-        self.out.audience += u32::from(observer.wants().beliefs);
+        self.out.view_observers += u32::from(observer.wants().beliefs);
         self.reattach(observer);
     }
 
@@ -408,11 +408,11 @@ impl<P: Program> World<P> {
     /// views that the original has already seen.
     pub fn reattach(&mut self, observer: Box<dyn Observer>) {
         self.observers.add(observer);
-        self.out.keys.is_enabled = self.observers.ledger.is_some();
+        self.out.key_log.is_enabled = self.observers.ledger.is_some();
         self.out.log_level = self.observers.wants.log;
-        self.out.notices = self.observers.wants.notices;
-        self.out.beliefs = self.observers.wants.beliefs;
-        self.out.writes = self.observers.wants.commands;
+        self.out.wants_notices = self.observers.wants.notices;
+        self.out.wants_views = self.observers.wants.beliefs;
+        self.out.wants_writes = self.observers.wants.commands;
     }
 
     /// Asks the observers again for the log level that they want.

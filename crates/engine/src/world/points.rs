@@ -60,7 +60,7 @@ impl Point {
             (Point::AfterVote, Effect::Send(_, packet)) => packet.kind == MessageType::AuthAck,
             (Point::BeforeSave | Point::AfterSave, Effect::SaveConfig { .. }) => true,
             (Point::BeforeFsync, Effect::SaveConfig { fsync, .. }) => *fsync,
-            (Point::At(state), Effect::Milestone(reached)) => state == *reached,
+            (Point::At(state), Effect::MigrationMilestone(reached)) => state == *reached,
             (Point::BeforeSend(kind), Effect::Broadcast(_, packet)) => {
                 kind.is_none_or(|kind| packet.kind == kind)
             }
@@ -75,7 +75,7 @@ impl Point {
     /// clears the `fsync` flag of a `SaveConfig` effect.
     fn clip_effect(self, effect: &mut Effect) -> bool {
         match effect {
-            Effect::Log { .. } | Effect::Notice(_) | Effect::SyncKeys => true,
+            Effect::Log { .. } | Effect::Notice(_) | Effect::FsyncAof => true,
             Effect::SaveConfig { fsync, .. } => {
                 if self == Point::BeforeFsync {
                     *fsync = false;
@@ -108,7 +108,7 @@ fn truncate_in_emission_order(point: Point, effects: &mut Vec<Effect>) {
 /// off, only the AOF sync is moved.
 pub(super) fn write_before_sending(effects: &mut [Effect], save_first: bool) {
     let end = effects.iter().position(blocks_or_exits).unwrap_or(effects.len());
-    for pass in effects[..end].split_mut(|effect| matches!(effect, Effect::PassEnds)) {
+    for pass in effects[..end].split_mut(|effect| matches!(effect, Effect::EndOfIteration)) {
         if let Some(first_output) = pass.iter().position(Effect::is_output) {
             // The sort is stable, so both groups keep their order.
             pass[first_output..].sort_by_key(|effect| !precedes_sends(effect, save_first));
@@ -120,18 +120,18 @@ fn blocks_or_exits(effect: &Effect) -> bool {
     matches!(
         effect,
         Effect::Sleep(_)
-            | Effect::LoadFor(_)
-            | Effect::ReadFrom(..)
-            | Effect::Call { .. }
+            | Effect::BlockOnLoad(_)
+            | Effect::BlockOnRead(..)
+            | Effect::BlockingCall { .. }
             | Effect::Exit(_)
     )
 }
 
 fn precedes_sends(effect: &Effect, save_first: bool) -> bool {
     match effect {
-        Effect::SyncKeys => true,
+        Effect::FsyncAof => true,
         Effect::SaveConfig { .. }
-        | Effect::AmendConfig { .. }
+        | Effect::SaveConfigInstantly { .. }
         | Effect::Log { .. }
         | Effect::Notice(_)
         | Effect::Admission(_) => save_first,
@@ -232,7 +232,7 @@ mod tests {
             Effect::Send(..) => 's',
             Effect::SaveConfig { fsync: true, .. } => 'y',
             Effect::SaveConfig { .. } => 'w',
-            Effect::PassEnds => '|',
+            Effect::EndOfIteration => '|',
             other => panic!("{other:?}"),
         }
     }
@@ -265,7 +265,7 @@ mod tests {
         let mut effects = vec![
             send(MessageType::Ping),
             save(false),
-            Effect::PassEnds,
+            Effect::EndOfIteration,
             send(MessageType::Ping),
             save(true),
         ];
@@ -304,9 +304,9 @@ mod tests {
 
     #[test]
     fn aof_is_synced_before_sending_without_save_first() {
-        let mut effects = vec![send(MessageType::Ping), save(true), Effect::SyncKeys];
+        let mut effects = vec![send(MessageType::Ping), save(true), Effect::FsyncAof];
         write_before_sending(&mut effects, false);
-        assert!(matches!(effects[0], Effect::SyncKeys));
+        assert!(matches!(effects[0], Effect::FsyncAof));
         assert!(matches!(effects[2], Effect::SaveConfig { .. }));
     }
 }

@@ -8,7 +8,7 @@ use sim_node::Node;
 use sim_node::config::Config;
 use sim_node::effect::{Ctx, Input, LinkEnd, LinkId};
 use sim_node::process::dataset::DatasetState;
-use sim_node::process::{Boot, Death};
+use sim_node::process::{Boot, Termination};
 use sim_node::table::PeerIx;
 use sim_node::wire::capabilities::Capabilities;
 use sim_store::keys::dump::Dump;
@@ -39,7 +39,7 @@ pub trait Program: Sized {
     /// open link to each member, in the order of the member list.
     fn settle(&mut self, _links: &[Option<LinkId>], _ctx: &mut Ctx<'_>) {}
 
-    /// See [`Node::settle_inbound_link`].
+    /// See [`Node::init_inbound_link`].
     fn settle_inbound_link(&mut self, _peer: PeerIx, _link: LinkId) {}
 
     /// See [`Node::capabilities`].
@@ -47,7 +47,7 @@ pub trait Program: Sized {
         Capabilities::empty()
     }
 
-    /// See [`Node::settle_capabilities`].
+    /// See [`Node::init_peer_capabilities`].
     fn settle_capabilities(&mut self, _peer: PeerIx, _announced: Capabilities) {}
 
     /// See [`Node::fsyncs_per_config_save`].
@@ -96,8 +96,8 @@ pub trait Program: Sized {
         None
     }
 
-    /// See [`Node::unselected_keys`].
-    fn unselected_keys(&self, _death: Death) -> Option<Keyspace> {
+    /// See [`Node::unused_file_keys`].
+    fn unselected_keys(&self, _death: Termination) -> Option<Keyspace> {
         None
     }
 
@@ -115,7 +115,7 @@ pub trait Program: Sized {
     }
 
     /// Returns the keys that remain on disk after the process dies.
-    fn surviving_keys(self, death: Death) -> Option<Keyspace>;
+    fn surviving_keys(self, termination: Termination) -> Option<Keyspace>;
 
     /// Returns the program as a [`Node`] if it is one, so that the engine can audit it.
     fn as_node(&self) -> Option<&Node> {
@@ -144,11 +144,11 @@ impl Program for Node {
     }
 
     fn settle(&mut self, links: &[Option<LinkId>], ctx: &mut Ctx<'_>) {
-        Node::settle(self, ctx, links);
+        Node::init_steady_state(self, ctx, links);
     }
 
     fn settle_inbound_link(&mut self, peer: PeerIx, link: LinkId) {
-        Node::settle_inbound_link(self, peer, link);
+        Node::init_inbound_link(self, peer, link);
     }
 
     fn capabilities(&self) -> Capabilities {
@@ -156,7 +156,7 @@ impl Program for Node {
     }
 
     fn settle_capabilities(&mut self, peer: PeerIx, announced: Capabilities) {
-        Node::settle_capabilities(self, peer, announced);
+        Node::init_peer_capabilities(self, peer, announced);
     }
 
     fn fsyncs_per_config_save(&self) -> u64 {
@@ -169,15 +169,15 @@ impl Program for Node {
         replica_config: &Config,
         ctx: &mut Ctx<'_>,
     ) -> Option<Arc<Dump>> {
-        Node::settle_replica(self, ctx, end, replica_config)
+        Node::init_synced_replica(self, ctx, end, replica_config)
     }
 
     fn settle_upstream(&mut self, link: LinkId, sent: &Arc<Dump>, ctx: &mut Ctx<'_>) {
-        Node::settle_upstream(self, ctx, link, sent);
+        Node::init_master_link(self, ctx, link, sent);
     }
 
     fn settle_offsets(&mut self, offsets: &[(PeerIx, u64)]) {
-        Node::settle_offsets(self, offsets);
+        Node::init_peer_offsets(self, offsets);
     }
 
     fn publish_initial_admission(&mut self, ctx: &mut Ctx<'_>) {
@@ -204,8 +204,8 @@ impl Program for Node {
         Node::keys_on_disk(self)
     }
 
-    fn unselected_keys(&self, death: Death) -> Option<Keyspace> {
-        Node::unselected_keys(self, death)
+    fn unselected_keys(&self, termination: Termination) -> Option<Keyspace> {
+        Node::unused_file_keys(self, termination)
     }
 
     fn set_slow_fsync(&mut self, takes: Span) {
@@ -220,8 +220,8 @@ impl Program for Node {
         Node::count_memory(self)
     }
 
-    fn surviving_keys(self, death: Death) -> Option<Keyspace> {
-        Node::surviving_keys(self, death)
+    fn surviving_keys(self, termination: Termination) -> Option<Keyspace> {
+        Node::surviving_keys(self, termination)
     }
 
     fn as_node(&self) -> Option<&Node> {

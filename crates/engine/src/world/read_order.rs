@@ -86,8 +86,8 @@ impl<'a> InputRanker<'a> {
             return link_rank.max(ReadRank { phase: self.replica_eof_phase, position });
         }
 
-        let is_from_replica =
-            matches!(input, ProcessInput::Message(_, Message::Replication(_))) && !link.is_opener();
+        let is_from_replica = matches!(input, ProcessInput::Message(_, Message::Replication(_)))
+            && !link.is_initiator();
         if is_from_replica {
             self.replica_links.insert(link);
         }

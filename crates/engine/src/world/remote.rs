@@ -253,7 +253,7 @@ impl<P: Program> World<P> {
                 } else {
                     bus::encode(&packet, &self.ids)
                 };
-                self.out.packets.give(packet);
+                self.out.packets.recycle(packet);
                 self.notify_remote(link, RemoteEvent::Said(bytes));
             }
             ProcessInput::Message(link, Message::Request(command)) => {

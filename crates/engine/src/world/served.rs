@@ -77,7 +77,7 @@ pub fn may_change(payload: &RecordPayload<'_>) -> bool {
                 | Notice::Slots { .. }
                 | Notice::Role { .. }
                 | Notice::Promoted { .. }
-                | Notice::Yields(_)
+                | Notice::WritesPaused(_)
         ),
         _ => false,
     }

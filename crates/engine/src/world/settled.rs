@@ -78,7 +78,7 @@ impl<P: Program> World<P> {
         self.boot(node);
 
         // Run each boot step that the process requests, instead of setting a timer for it.
-        while self.remove_effects(|effect| matches!(effect, Effect::BootStepIn(_))) {
+        while self.remove_effects(|effect| matches!(effect, Effect::ScheduleBootStep(_))) {
             self.with_program(node, |program, ctx| program.handle(Input::BootStep, ctx));
             self.record_key_events(node);
         }

@@ -7,7 +7,7 @@ use crate::world::disk::DiskConfig;
 use crate::world::formation::Formation;
 use sim_node::config::Config;
 use sim_node::effect::memory::DEFAULT_MEMORY_BUDGET;
-use sim_node::process::{Disk, Host};
+use sim_node::process::{Disk, HostProperties};
 use sim_store::id::{Endpoint, NodeId};
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Wall};
@@ -50,7 +50,7 @@ pub struct NodeSetup {
     pub pids: Vec<u32>,
     /// The initial contents of the disk.
     pub disk: Disk,
-    pub host: Host,
+    pub host: HostProperties,
     /// The clock's offset from true time, in microseconds.
     pub clock_offset: i64,
 }
@@ -100,7 +100,7 @@ impl NodeSetup {
             id: None,
             pids: Vec::new(),
             disk: Disk::default(),
-            host: Host::default(),
+            host: HostProperties::default(),
             clock_offset: 0,
         }
     }

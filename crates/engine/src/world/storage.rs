@@ -6,7 +6,7 @@ use crate::world::disk::{DurationModel, VirtualDisk};
 use crate::world::machine::Busy;
 use crate::world::observe::Fault;
 use crate::world::{FaultError, Program, World};
-use sim_node::process::Death;
+use sim_node::process::Termination;
 use sim_store::id::NodeId;
 use sim_store::keys::keyspace::Keyspace;
 use sim_store::rng::{RngPurpose, SmallRngStream};
@@ -33,7 +33,7 @@ pub(crate) struct Snapshot {
 
 impl Snapshot {
     pub(super) fn keys(&self) -> impl Iterator<Item = &Keyspace> {
-        self.disk.files().keys.iter().chain(&self.disk.files().unselected_keys)
+        self.disk.files().keys.iter().chain(&self.disk.files().unused_file_keys)
     }
 }
 
@@ -146,7 +146,7 @@ impl<P: Program> World<P> {
         let mut config = &machine.setup.config;
         if let Some(running) = &machine.running {
             let program = &running.program;
-            disk.write_keys(program.keys_on_disk(), program.unselected_keys(Death::Killed));
+            disk.write_keys(program.keys_on_disk(), program.unselected_keys(Termination::Killed));
             config = program.config_file().unwrap_or(config);
         }
         disk.sync();

@@ -4,7 +4,7 @@ use crate::network::message::Kind;
 use crate::network::{ClientNo, NodeNo};
 use crate::world::{ClientOwner, Program, RecordPayload, World};
 use sim_node::effect::LinkId;
-use sim_node::effect::rehearsal::Rehearsal;
+use sim_node::effect::rehearsal::PredictedWrite;
 use sim_node::process::dataset::DatasetState;
 
 /// A detail of client traffic, for observers of [commands](crate::world::Wants::commands).
@@ -22,7 +22,7 @@ pub enum TrafficRecord<'a> {
     Wrote { node: NodeNo, client: ClientNo, offset: u64 },
     /// The effect of the client's oldest unanswered command, if an observer has
     /// [asked](crate::world::Observer::wants_rehearsal) for it.
-    Rehearsed(ClientNo, &'a Rehearsal),
+    Rehearsed(ClientNo, &'a PredictedWrite),
     /// The state of a node's dataset. This precedes the other records of each of the node's events.
     Dataset(NodeNo, &'a DatasetState),
 }
@@ -51,9 +51,9 @@ impl<P: Program> World<P> {
     }
 
     #[cold]
-    pub(super) fn record_rehearsal(&mut self, link: LinkId, rehearsal: &Rehearsal) {
+    pub(super) fn record_rehearsal(&mut self, link: LinkId, write: &PredictedWrite) {
         if let Some(client) = self.client_on(link) {
-            self.record(RecordPayload::Traffic(TrafficRecord::Rehearsed(client, rehearsal)));
+            self.record(RecordPayload::Traffic(TrafficRecord::Rehearsed(client, write)));
         }
     }
 

@@ -45,7 +45,7 @@ use crate::world::id_map::IdMap;
 use crate::world::observe::ServiceUpdate;
 use crate::world::observe::{Fault, Observer, Record, RecordPayload, Wants};
 use sim_node::config::Mode;
-use sim_node::effect::notice::{NodeRole, Notice, Settings};
+use sim_node::effect::notice::{ClusterSettings, NodeRole, Notice};
 use sim_node::wire::packet::Epoch;
 use sim_store::id::{Ids, NodeIx};
 use sim_store::rules::Timing;
@@ -82,7 +82,7 @@ pub struct NodeView {
     current_epoch: Epoch,
     slots: Owners<NodeIx>,
     master_link: bool,
-    settings: Option<Settings>,
+    settings: Option<ClusterSettings>,
 }
 
 /// The view returned for a node that has produced no records.
@@ -122,13 +122,13 @@ impl View {
             RecordPayload::Fault(&Fault::Resume(node)) => self.node_mut(node).unresponsive = false,
             RecordPayload::Ended { node, .. } => self.node_mut(node).is_running = false,
             RecordPayload::Service(node, ServiceUpdate::Admission(admission)) => {
-                self.node_mut(node).turns_clients_away = admission.access.obstacle().is_some();
+                self.node_mut(node).turns_clients_away = admission.access.cause().is_some();
             }
             RecordPayload::Service(node, update) => {
                 self.node_mut(node).is_stalled = matches!(update, ServiceUpdate::Blocked);
             }
             RecordPayload::Notice { node, notice } => {
-                if let Notice::Myself(id) = notice {
+                if let Notice::OwnId(id) = notice {
                     self.register_id(id, node);
                 }
                 self.node_mut(node).apply_notice(notice);
@@ -251,31 +251,31 @@ impl NodeView {
     fn apply_notice(&mut self, notice: Notice) {
         match notice {
             // Failure detection.
-            Notice::Pfail { about, .. } => {
-                self.suspected.insert(about);
+            Notice::Pfail { peer: suspect, .. } => {
+                self.suspected.insert(suspect);
             }
-            Notice::PfailCleared(about) => {
-                self.suspected.remove(&about);
+            Notice::PfailCleared(suspect) => {
+                self.suspected.remove(&suspect);
             }
-            Notice::Fail { about, .. } => {
-                self.suspected.remove(&about);
-                self.failed.insert(about);
+            Notice::Fail { peer: suspect, .. } => {
+                self.suspected.remove(&suspect);
+                self.failed.insert(suspect);
             }
-            Notice::FailCleared(about) => {
-                self.failed.remove(&about);
+            Notice::FailCleared(suspect) => {
+                self.failed.remove(&suspect);
             }
-            Notice::Reported { about, by } => {
-                self.reports.entry(about).grow_and_insert(by.0 as usize);
+            Notice::ReportAdded { suspect, reporter } => {
+                self.reports.entry(suspect).grow_and_insert(reporter.0 as usize);
             }
-            Notice::ReportOver { about, by } => {
-                let reporters = self.reports.entry(about);
-                if reporters.contains(by.0 as usize) {
-                    reporters.remove(by.0 as usize);
+            Notice::ReportRemoved { suspect, reporter } => {
+                let reporters = self.reports.entry(suspect);
+                if reporters.contains(reporter.0 as usize) {
+                    reporters.remove(reporter.0 as usize);
                 }
             }
 
             // Membership.
-            Notice::Myself(id) => {
+            Notice::OwnId(id) => {
                 // The node may have started before this view began receiving records.
                 self.is_running = true;
                 if let Some(old_id) = self.id
@@ -285,21 +285,21 @@ impl NodeView {
                 }
                 self.id = Some(id);
             }
-            Notice::Stranger(about) => {
-                self.handshakes.insert(about);
+            Notice::HandshakeStarted(suspect) => {
+                self.handshakes.insert(suspect);
             }
-            Notice::Known(about) => {
-                self.known.entry(about);
+            Notice::NodeAdded(suspect) => {
+                self.known.entry(suspect);
             }
-            Notice::Forgotten(about) => self.forget(about),
+            Notice::Forgotten(suspect) => self.forget(suspect),
 
             // Roles, slots and epochs.
-            Notice::Role { of, role } => {
-                *self.roles.entry(of) = role;
+            Notice::Role { node, role } => {
+                *self.roles.entry(node) = role;
             }
             Notice::Slots { first, last, to, .. } => self.slots.assign(first, last, to),
-            Notice::ConfigEpoch { of, epoch } => {
-                *self.config_epochs.entry(of) = epoch;
+            Notice::ConfigEpoch { node, epoch } => {
+                *self.config_epochs.entry(node) = epoch;
             }
             Notice::CurrentEpoch(epoch) => self.current_epoch = epoch,
 
@@ -309,7 +309,7 @@ impl NodeView {
             Notice::Settings(settings) => self.settings = Some(settings),
 
             // The effects of these events arrive as separate view change notices.
-            Notice::Candidate { .. }
+            Notice::ElectionScheduled { .. }
             | Notice::DataTooOld { .. }
             | Notice::Election { .. }
             | Notice::ElectionExpired { .. }
@@ -322,20 +322,20 @@ impl NodeView {
             | Notice::ManualFailoverExpired(_)
             | Notice::MasterSwitched(_)
             | Notice::AddressLost { .. }
-            | Notice::Yields(_)
-            | Notice::Migrated { .. }
+            | Notice::WritesPaused(_)
+            | Notice::ReplicaMigrated { .. }
             | Notice::SlotMigration { .. }
-            | Notice::Imported { .. }
+            | Notice::SlotsImported { .. }
             | Notice::Loaded
             | Notice::Serving
             | Notice::Flushed
             | Notice::ClaimChanged
             | Notice::SlotsDiscarded { .. }
             | Notice::Stalled(_)
-            | Notice::Asleep(_)
-            | Notice::Ordered(_)
-            | Notice::Obeyed(_)
-            | Notice::AllTold => {}
+            | Notice::DebugSleep(_)
+            | Notice::AdminCommandReceived(_)
+            | Notice::AdminCommandSucceeded(_)
+            | Notice::EndOfBatch => {}
         }
     }
 
@@ -470,7 +470,7 @@ impl NodeView {
 
     /// Returns the node's cluster settings.
     #[must_use]
-    pub fn settings(&self) -> Settings {
+    pub fn settings(&self) -> ClusterSettings {
         self.settings.unwrap_or_default()
     }
 

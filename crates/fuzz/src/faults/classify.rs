@@ -97,8 +97,8 @@ fn of_command(cli: &RedisCli) -> Option<FaultKind> {
             AdminCommand::TakeOver => FaultKind::Takeover,
             AdminCommand::Import(_)
             | AdminCommand::Migrate(_)
-            | AdminCommand::Close(_)
-            | AdminCommand::GiveSlot(..) => FaultKind::SetSlot,
+            | AdminCommand::SetSlotStable(_)
+            | AdminCommand::SetSlotNode(..) => FaultKind::SetSlot,
             AdminCommand::ChangeEpoch => FaultKind::BumpEpoch,
             AdminCommand::Replicate => FaultKind::Replicate,
             AdminCommand::Forget(_) => FaultKind::Forget,

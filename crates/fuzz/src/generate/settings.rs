@@ -17,7 +17,8 @@ pub(crate) fn generate(
     version: Option<&str>,
 ) -> Vec<Directive> {
     let mut rng = Stream::Settings.of(seed);
-    let mut config = Config::of(Version::named(version.unwrap_or(OLDEST)).unwrap_or_default());
+    let mut config =
+        Config::for_version(Version::named(version.unwrap_or(OLDEST)).unwrap_or_default());
 
     let mut directives = Vec::new();
     for VariedSetting { name, values } in settings {

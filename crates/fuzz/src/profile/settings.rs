@@ -64,7 +64,7 @@ pub(super) fn read(
         for Located { value, span } in &list.value {
             let value = Located { value: value.to_string(), span: span.clone() };
             let directive = Directive { name: name.clone(), value };
-            match Config::of(version).set(&name.value, &directive.value.value) {
+            match Config::for_version(version).set(&name.value, &directive.value.value) {
                 Ok(()) => values.push(directive.value.value),
                 Err(error) => errors.push(bad_directive(&directive, &error, version)),
             }

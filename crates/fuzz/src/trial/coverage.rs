@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use sim_engine::invariants::{Invariant, Report};
 use sim_engine::world::observe::{Observer, Record, RecordPayload, Wants};
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{Coverage, Denial, FailEvidence, PromotionBasis, Suspicion};
+use sim_node::effect::notice::{Coverage, FailEvidence, PfailReason, PromotionBasis, VoteDenial};
 use sim_store::id::Ids;
 
 /// Declares [`RuleHit`], the list of its variants and their descriptions.
@@ -86,31 +86,31 @@ impl RuleHit {
     /// Returns the protocol rule that a notice shows to have been exercised, if it is tracked.
     fn of(notice: &Notice) -> Option<RuleHit> {
         Some(match notice {
-            Notice::Pfail { why: Suspicion::Silent { .. }, .. } => RuleHit::Suspicion,
+            Notice::Pfail { reason: PfailReason::PingTimeout { .. }, .. } => RuleHit::Suspicion,
             Notice::PfailCleared(_) => RuleHit::SuspicionOver,
-            Notice::Fail { by: FailEvidence::Majority { .. }, .. } => RuleHit::Failure,
-            Notice::Fail { by: FailEvidence::Message(_), .. } => RuleHit::FailureTold,
+            Notice::Fail { evidence: FailEvidence::Majority { .. }, .. } => RuleHit::Failure,
+            Notice::Fail { evidence: FailEvidence::Message(_), .. } => RuleHit::FailureTold,
             Notice::FailCleared(_) => RuleHit::FailureOver,
-            Notice::State { why: Coverage::Minority { .. }, .. } => RuleHit::Minority,
+            Notice::State { reason: Coverage::Minority { .. }, .. } => RuleHit::Minority,
             Notice::State { ok: false, .. } => RuleHit::MissingSlots,
             Notice::DataTooOld { .. } => RuleHit::DataTooOld,
-            Notice::Candidate { rank: 1.., .. } => RuleHit::Rank,
+            Notice::ElectionScheduled { rank: 1.., .. } => RuleHit::Rank,
             Notice::Election { .. } => RuleHit::Election,
             Notice::ElectionExpired { .. } => RuleHit::ElectionLost,
-            Notice::Promoted { by: PromotionBasis::Votes { .. }, .. } => RuleHit::Elected,
-            Notice::Promoted { by: PromotionBasis::Nobody, .. } => RuleHit::Takeover,
-            Notice::VoteRefused { why, .. } => match why {
-                Denial::OldRequest(_) => RuleHit::OldRequest,
-                Denial::AlreadyVoted => RuleHit::AlreadyVoted,
-                Denial::IsMaster => RuleHit::MasterAsks,
-                Denial::MasterUnknown => RuleHit::MasterUnknown,
-                Denial::MasterUp => RuleHit::MasterUp,
-                Denial::TooSoon(_) => RuleHit::TooSoon,
-                Denial::OldSlot(..) => RuleHit::OldSlot,
+            Notice::Promoted { basis: PromotionBasis::Votes { .. }, .. } => RuleHit::Elected,
+            Notice::Promoted { basis: PromotionBasis::Takeover, .. } => RuleHit::Takeover,
+            Notice::VoteRefused { reason, .. } => match reason {
+                VoteDenial::StaleEpoch(_) => RuleHit::OldRequest,
+                VoteDenial::AlreadyVoted => RuleHit::AlreadyVoted,
+                VoteDenial::IsMaster => RuleHit::MasterAsks,
+                VoteDenial::MasterUnknown => RuleHit::MasterUnknown,
+                VoteDenial::MasterUp => RuleHit::MasterUp,
+                VoteDenial::VotedRecently(_) => RuleHit::TooSoon,
+                VoteDenial::StaleSlotEpoch(..) => RuleHit::OldSlot,
                 // Not tracked, because only some versions have this rule.
-                Denial::JustStarted => return None,
+                VoteDenial::JustStarted => return None,
             },
-            Notice::Migrated { .. } => RuleHit::Migration,
+            Notice::ReplicaMigrated { .. } => RuleHit::Migration,
             Notice::Loaded => RuleHit::FullSync,
             _ => return None,
         })

@@ -7,7 +7,7 @@ use crate::trigger::history::{ClusterState, Unsynced};
 use sim_engine::network::NodeNo;
 use sim_engine::world::observe::{Fault, RecordPayload};
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{AdminCommand, Denial, FailEvidence, NodeRole, PromotionBasis};
+use sim_node::effect::notice::{AdminCommand, FailEvidence, NodeRole, PromotionBasis, VoteDenial};
 use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeIx;
 use sim_store::time::{Span, Time};
@@ -110,7 +110,7 @@ impl ElectionHistory {
         let myself = cluster.view.node(node).id();
         match *notice {
             // The node as a candidate.
-            Notice::Candidate { .. } => self.on_election_scheduled(cluster, node),
+            Notice::ElectionScheduled { .. } => self.on_election_scheduled(cluster, node),
             Notice::Election { epoch, rank, delay, .. } => {
                 state.rank = rank;
                 let skipped_delay = delay.0 == 0;
@@ -122,10 +122,10 @@ impl ElectionHistory {
             Notice::VoteReceived { .. } if cluster.is_replica(node) && !state.is_requesting => {
                 cluster.fire(Trigger::UnrequestedVote, node);
             }
-            Notice::Promoted { over, epoch, by } => {
-                let is_takeover = by == PromotionBasis::Nobody;
+            Notice::Promoted { old_master, epoch, basis: evidence } => {
+                let is_takeover = evidence == PromotionBasis::Takeover;
                 self.check_epoch(cluster, node, epoch, is_takeover);
-                self.on_promotion(cluster, node, over, is_takeover);
+                self.on_promotion(cluster, node, old_master, is_takeover);
                 self.successors.retain(|&replaced, _| Some(replaced) != myself);
             }
             Notice::DataTooOld { .. } => {
@@ -138,28 +138,30 @@ impl ElectionHistory {
                     self.nodes[sibling.index()].heard_siblings.remove(&node);
                 }
             }
-            Notice::Obeyed(command @ (AdminCommand::FailOver | AdminCommand::ForceFailOver)) => {
+            Notice::AdminCommandSucceeded(
+                command @ (AdminCommand::FailOver | AdminCommand::ForceFailOver),
+            ) => {
                 self.on_failover_command(cluster, node, command);
             }
 
             // The node as a voter or an observer.
             Notice::Vote { epoch, to } => self.on_vote(cluster, node, to, epoch),
-            Notice::VoteRefused { to, why, .. } => self.on_denial(cluster, node, to, why),
-            Notice::Fail { about, by } => self.on_fail(cluster, node, about, by),
+            Notice::VoteRefused { to, reason, .. } => self.on_denial(cluster, node, to, reason),
+            Notice::Fail { peer, evidence } => self.on_fail(cluster, node, peer, evidence),
 
             // The node as a master that may be replaced.
             Notice::State { ok: true, .. } if has_restarted_with_lost_slots(cluster, node) => {
                 cluster.fire(Trigger::ReplacedMasterRestarts, node);
             }
-            Notice::Yields(_) => state.has_yielded = true,
-            Notice::Role { of, role: NodeRole::Replica(_) } if myself == Some(of) => {
+            Notice::WritesPaused(_) => state.has_yielded = true,
+            Notice::Role { node: of, role: NodeRole::Replica(_) } if myself == Some(of) => {
                 if state.has_yielded {
                     cluster.fire(Trigger::PausedMasterDemoted, node);
                 }
                 state.has_yielded = false;
                 state.heard_siblings.clear();
             }
-            Notice::ConfigEpoch { of, epoch } if myself == Some(of) => {
+            Notice::ConfigEpoch { node: of, epoch } if myself == Some(of) => {
                 self.on_config_epoch(cluster, node, epoch);
             }
             _ => {}
@@ -331,7 +333,7 @@ impl ElectionHistory {
         cluster: &mut ClusterState,
         voter: NodeNo,
         candidate_id: NodeIx,
-        reason: Denial,
+        reason: VoteDenial,
     ) {
         let Some(replica) = cluster.view.named(candidate_id) else { return };
         self.nodes[replica.index()].unreached_voters.remove(&voter);
@@ -343,12 +345,12 @@ impl ElectionHistory {
         }
 
         let trigger = match reason {
-            Denial::OldRequest(_) | Denial::AlreadyVoted => Trigger::EpochTaken,
-            Denial::TooSoon(_) => Trigger::DeniedTooSoon,
-            Denial::OldSlot(..) => Trigger::DeniedForStaleEpoch,
-            Denial::IsMaster | Denial::MasterUnknown => Trigger::DeniedForStaleRole,
-            Denial::JustStarted => Trigger::RequestMistimed,
-            Denial::MasterUp => {
+            VoteDenial::StaleEpoch(_) | VoteDenial::AlreadyVoted => Trigger::EpochTaken,
+            VoteDenial::VotedRecently(_) => Trigger::DeniedTooSoon,
+            VoteDenial::StaleSlotEpoch(..) => Trigger::DeniedForStaleEpoch,
+            VoteDenial::IsMaster | VoteDenial::MasterUnknown => Trigger::DeniedForStaleRole,
+            VoteDenial::JustStarted => Trigger::RequestMistimed,
+            VoteDenial::MasterUp => {
                 // This becomes a trigger only if a FAIL message arrives later.
                 if let Some(master) = cluster.master_of(replica) {
                     self.nodes[voter.index()].denied_for.insert(master);

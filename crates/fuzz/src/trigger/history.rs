@@ -274,9 +274,9 @@ impl ClusterState {
     fn absorb_notice(&mut self, node: NodeNo, notice: &Notice) {
         let history = &mut self.nodes[node.index()];
         match *notice {
-            Notice::AllTold => history.has_initial_view = true,
+            Notice::EndOfBatch => history.has_initial_view = true,
             // A replica can start before its master, whose ID is unknown until now.
-            Notice::Myself(name) if self.view.named(name).is_none() => {
+            Notice::OwnId(name) if self.view.named(name).is_none() => {
                 let shard = self.shard(node);
                 for replica in self.all() {
                     if self.master_of(replica) == Some(name) {
@@ -285,18 +285,18 @@ impl ClusterState {
                 }
             }
             Notice::MasterLink { up: true } => history.unsynced = None,
-            Notice::Migrated { .. } => history.next_unsynced = Some(Unsynced::Migrated),
-            Notice::Obeyed(AdminCommand::Replicate) => {
+            Notice::ReplicaMigrated { .. } => history.next_unsynced = Some(Unsynced::Migrated),
+            Notice::AdminCommandSucceeded(AdminCommand::Replicate) => {
                 history.next_unsynced = Some(Unsynced::Repointed);
             }
-            Notice::Promoted { over, .. } => {
-                if let Some(old) = self.view.named(over)
+            Notice::Promoted { old_master, .. } => {
+                if let Some(old) = self.view.named(old_master)
                     && !self.is_replica(old)
                 {
                     self.nodes[old.index()].successor = Some(node);
                 }
             }
-            Notice::Role { of, role: NodeRole::Replica(master) }
+            Notice::Role { node: of, role: NodeRole::Replica(master) }
                 if self.view.node(node).id() == Some(of) =>
             {
                 self.follow(node, master.and_then(|master| self.view.named(master)));

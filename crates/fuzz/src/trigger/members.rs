@@ -104,7 +104,7 @@ impl MemberHistory {
     }
 
     /// Updates the membership history of `node` from a notice, and records the known weaknesses
-    /// that it triggers. A process's first batch of notices, up to `AllTold`, is its initial view.
+    /// that it triggers. A process's first batch of notices, up to `EndOfBatch`, is its initial view.
     pub(super) fn notice(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: &Notice) {
         let state = &mut self.nodes[node.index()];
         let view = cluster.view.node(node);
@@ -114,23 +114,23 @@ impl MemberHistory {
         }
 
         match *notice {
-            Notice::Myself(id) if view.id().is_some_and(|old| old != id) => {
+            Notice::OwnId(id) if view.id().is_some_and(|old| old != id) => {
                 state.former_ids.extend(view.id());
                 state.before_restart = None;
                 state.forgotten.clear();
                 cluster.fire_everywhere(Trigger::IdChanges);
             }
-            Notice::AllTold if !has_initial_view => self.on_initial_view(cluster, node),
-            Notice::State { ok: true, why: Coverage::Served { masters, .. } } => {
+            Notice::EndOfBatch if !has_initial_view => self.on_initial_view(cluster, node),
+            Notice::State { ok: true, reason: Coverage::Served { masters, .. } } => {
                 let knows_all_masters = masters as usize >= cluster.owners().len();
                 if knows_all_masters {
                     state.has_been_ok = true;
                 }
             }
-            Notice::State { why: Coverage::Minority { .. }, .. } | Notice::Stalled(_) => {
+            Notice::State { reason: Coverage::Minority { .. }, .. } | Notice::Stalled(_) => {
                 self.was_disrupted = true;
             }
-            Notice::Obeyed(AdminCommand::Reset) => state.has_been_ok = false,
+            Notice::AdminCommandSucceeded(AdminCommand::Reset) => state.has_been_ok = false,
             Notice::Slots { to: Some(owner), .. } if view.id() == Some(owner) => {
                 let has_restarted_alone =
                     cluster.node(node).is_restarted && view.known().len() == 0;
@@ -138,7 +138,7 @@ impl MemberHistory {
                     cluster.fire_everywhere(Trigger::LoneNodeClaimsSlots);
                 }
             }
-            Notice::Known(peer) => self.on_peer_added(cluster, node, peer),
+            Notice::NodeAdded(peer) => self.on_peer_added(cluster, node, peer),
             Notice::MasterLink { up: true } => {
                 state.synced = Some(cluster.now);
                 if has_initial_view && self.has_master_left_address(cluster, node) {
@@ -162,7 +162,7 @@ impl MemberHistory {
             Notice::Loaded if self.has_master_restarted_since_sync(cluster, node) => {
                 cluster.fire(Trigger::RestartLosesData, node);
             }
-            Notice::Ordered(AdminCommand::Forget(peer)) => {
+            Notice::AdminCommandReceived(AdminCommand::Forget(peer)) => {
                 self.forget_targets.insert(peer);
                 let is_actual_owner =
                     cluster.view.named(peer).is_some_and(|peer| cluster.owners().contains(&peer));
@@ -177,7 +177,7 @@ impl MemberHistory {
                 }
             }
             Notice::Promoted { .. } => self.on_promotion(cluster, node),
-            Notice::Migrated { from, .. } => {
+            Notice::ReplicaMigrated { from, .. } => {
                 let reaches_old_master = view.master_link()
                     && cluster.view.named(from).is_some_and(|old| cluster.are_connected(node, old));
                 if !reaches_old_master {
@@ -187,14 +187,14 @@ impl MemberHistory {
             Notice::Pfail { .. } if cluster.owners().len() == 1 => {
                 cluster.fire_everywhere(Trigger::SoleMasterSuspects);
             }
-            Notice::Fail { about, by } => self.on_fail(cluster, node, about, by),
+            Notice::Fail { peer: about, evidence } => self.on_fail(cluster, node, about, evidence),
             Notice::FailCleared(peer)
                 if cluster.master_of(node) == Some(peer) && is_in_minority(cluster, peer) =>
             {
                 cluster.fire(Trigger::ReplicaClearsFail, node);
             }
-            Notice::Role { of, role } => self.on_role_change(cluster, node, of, role),
-            Notice::ConfigEpoch { of, epoch } if epoch < view.config_epoch_of(of) => {
+            Notice::Role { node: of, role } => self.on_role_change(cluster, node, of, role),
+            Notice::ConfigEpoch { node: of, epoch } if epoch < view.config_epoch_of(of) => {
                 cluster.fire_everywhere(Trigger::StaleMessage);
             }
             _ => {}

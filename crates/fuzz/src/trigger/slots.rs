@@ -66,7 +66,7 @@ impl MigrationHistory {
                     cluster.fire_everywhere(Trigger::SlotRegained);
                 }
             }
-            Notice::Role { of, role: NodeRole::Replica(_) }
+            Notice::Role { node: of, role: NodeRole::Replica(_) }
                 if cluster.view.node(node).id() == Some(of) =>
             {
                 self.lost.remove(&node);
@@ -83,15 +83,15 @@ impl MigrationHistory {
         self.track_stale_imports(cluster, node, notice);
 
         match *notice {
-            Notice::Obeyed(command) => self.on_command(cluster, node, command),
-            Notice::SlotMigration { from, begins: true, .. } => {
+            Notice::AdminCommandSucceeded(command) => self.on_command(cluster, node, command),
+            Notice::SlotMigration { from, is_start: true, .. } => {
                 self.started.insert(from, cluster.now);
             }
-            Notice::Imported { from, first, .. } => {
+            Notice::SlotsImported { from, first, .. } => {
                 self.on_atomic_import(cluster, node, from, first)
             }
-            Notice::Promoted { over, .. } => self.on_promotion(cluster, node, over),
-            Notice::ConfigEpoch { of, epoch } if cluster.view.node(node).id() == Some(of) => {
+            Notice::Promoted { old_master, .. } => self.on_promotion(cluster, node, old_master),
+            Notice::ConfigEpoch { node: of, epoch } if cluster.view.node(node).id() == Some(of) => {
                 self.bumped.insert(node);
                 // The new epoch may outrank a node to which this one has migrated slots.
                 for &route in self.routes.keys().filter(|route| route.source == node) {
@@ -110,10 +110,12 @@ impl MigrationHistory {
     /// Detects a node that completes an import without SETSLOT while another master owns the slot.
     fn track_stale_imports(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: &Notice) {
         match *notice {
-            Notice::Ordered(_) | Notice::Imported { .. } | Notice::Promoted { .. } => {
+            Notice::AdminCommandReceived(_)
+            | Notice::SlotsImported { .. }
+            | Notice::Promoted { .. } => {
                 self.commanded.insert(node);
             }
-            Notice::AllTold => {
+            Notice::EndOfBatch => {
                 self.commanded.remove(&node);
             }
             Notice::Slots { first, last, to, .. } if to == cluster.view.node(node).id() => {
@@ -136,7 +138,7 @@ impl MigrationHistory {
     fn track_demotions(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: &Notice) {
         let view = cluster.view.node(node);
         match *notice {
-            Notice::Role { of: old_master, role: NodeRole::Replica(Some(successor)) } => {
+            Notice::Role { node: old_master, role: NodeRole::Replica(Some(successor)) } => {
                 let needs_handover = view.role_of(successor) == NodeRole::Master
                     && view.owns_slots(old_master)
                     && cluster.is_replica_id(old_master);
@@ -145,7 +147,7 @@ impl MigrationHistory {
                 }
             }
             // The batch of notices is complete, so any handover has happened by now.
-            Notice::AllTold => {
+            Notice::EndOfBatch => {
                 let is_skipped = self
                     .demoted
                     .iter()
@@ -179,7 +181,7 @@ impl MigrationHistory {
                     self.record_step(cluster, slot, SlotTransfer { route, is_assigned: false });
                 }
             }
-            AdminCommand::GiveSlot(slot, target) if !is_replica => {
+            AdminCommand::SetSlotNode(slot, target) if !is_replica => {
                 self.on_set_slot_node(cluster, node, slot, target);
             }
             _ => {}

@@ -14,7 +14,7 @@ use sim_store::id::{Endpoint, EndpointIx, Ids};
 /// The announced endpoint and its interned index, cached to avoid a lookup for every header
 /// (§1.2.2).
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Announced(Option<(Endpoint, EndpointIx)>);
+pub struct AnnouncedEndpoint(Option<(Endpoint, EndpointIx)>);
 
 /// Derives the announced address and ports from the configuration (§1.2.1).
 pub(super) fn announced_endpoint(config: &Config) -> Endpoint {
@@ -31,13 +31,13 @@ pub(super) fn announced_endpoint(config: &Config) -> Endpoint {
 
 impl Bus {
     /// Returns the endpoint to put in outgoing headers (§1.2.2).
-    pub(super) fn announced(&mut self, ids: &mut Ids, config: &Config) -> EndpointIx {
+    pub(super) fn header_endpoint(&mut self, ids: &mut Ids, config: &Config) -> EndpointIx {
         let wanted = announced_endpoint(config);
-        match self.announced.0 {
+        match self.announced_endpoint.0 {
             Some((endpoint, ix)) if endpoint == wanted => ix,
             _ => {
                 let ix = ids.intern_endpoint(wanted);
-                self.announced = Announced(Some((wanted, ix)));
+                self.announced_endpoint = AnnouncedEndpoint(Some((wanted, ix)));
                 ix
             }
         }
@@ -81,9 +81,9 @@ impl Bus {
 
     /// Applies a change to `cluster-announce-ip` (§7.1).
     pub(super) fn sync_announced_ip(&mut self, ctx: &mut BusCtx<'_>) {
-        if self.announced_ip_seen != ctx.config.announce_ip {
-            self.announced_ip_seen = ctx.config.announce_ip;
-            self.set_my_ip(ctx.ids, self.announced_ip_seen);
+        if self.last_announce_ip != ctx.config.announce_ip {
+            self.last_announce_ip = ctx.config.announce_ip;
+            self.set_my_ip(ctx.ids, self.last_announce_ip);
         }
     }
 
@@ -92,7 +92,7 @@ impl Bus {
         self.sync_announced_ip(ctx);
         later::sync_announced_names(self, ctx.config);
         if announced_endpoint(old) != announced_endpoint(ctx.config) {
-            self.take_configured_ports(ctx);
+            self.apply_configured_ports(ctx);
         }
     }
 
@@ -124,7 +124,7 @@ impl Bus {
 
         // Replication must move too if the peer is this node's master.
         if !self.is_master() && self.my_master() == Some(peer) {
-            ctx.decide(Decision::Follow(endpoint));
+            ctx.push_decision(Decision::UpdateMasterAddress(endpoint));
         }
     }
 }

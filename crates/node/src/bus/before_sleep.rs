@@ -1,7 +1,7 @@
 //! Deferred work that runs at the end of an event loop iteration, as in `clusterBeforeSleep`
 //! (§0.4).
 
-use crate::bus::{Bus, BusCtx, PongTo, Todo, later};
+use crate::bus::{BroadcastTarget, Bus, BusCtx, Todo, later};
 
 impl Bus {
     #[inline]
@@ -16,14 +16,14 @@ impl Bus {
 
     /// Returns true if nodes.conf has to be written before the process sleeps.
     #[inline]
-    pub(crate) fn must_save(&self) -> bool {
+    pub(crate) fn needs_config_save(&self) -> bool {
         self.todo.any(Todo::SAVE)
     }
 
     /// Returns true if messages were queued since the last call.
     #[inline]
-    pub(crate) fn take_queued(&mut self) -> bool {
-        std::mem::take(&mut self.queued) > 0
+    pub(crate) fn take_queued_flag(&mut self) -> bool {
+        std::mem::take(&mut self.messages_queued) > 0
     }
 
     /// Runs the work that handlers have deferred to the end of this event loop iteration.
@@ -45,7 +45,7 @@ impl Bus {
         }
 
         // The failover step may have promoted this node, which must take effect first.
-        self.then(ctx, move |bus, ctx| {
+        self.after_decisions(ctx, move |bus, ctx| {
             if todo.any(Todo::UPDATE) && !updates_state_first {
                 bus.update_state(ctx);
             }
@@ -57,7 +57,7 @@ impl Bus {
                 }
             }
             if todo.any(Todo::TELL_ALL) {
-                bus.broadcast_pong(ctx, PongTo::All);
+                bus.broadcast_pong(ctx, BroadcastTarget::All);
             }
         });
     }
@@ -103,7 +103,7 @@ mod tests {
             lab.clear_records();
             lab.act(3, |node, ctx| {
                 node.bus.table.set_flags(master, Flags::FAIL);
-                node.bus.election.time = now;
+                node.bus.election.auth_time = now;
                 if !linked {
                     for &ix in &peers {
                         node.bus.close_link(ctx, ix);

@@ -9,25 +9,25 @@ pub(super) const COUNTS_BYTES: Since = Since::valkey(9, 1);
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct BusBytes {
-    pub(crate) sent: BytesOneWay,
-    pub(crate) received: BytesOneWay,
+    pub(crate) sent: ByteCounts,
+    pub(crate) received: ByteCounts,
 }
 
 /// Byte counts for one direction of traffic.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct BytesOneWay {
-    all: u64,
+pub(crate) struct ByteCounts {
+    total: u64,
     /// Bytes in pub/sub messages.
-    published: u64,
+    pubsub: u64,
 }
 
-impl BytesOneWay {
+impl ByteCounts {
     #[inline]
     pub(super) fn add(&mut self, packet: &Packet) {
         let bytes = u64::from(packet.wire_bytes());
-        self.all += bytes;
+        self.total += bytes;
         if matches!(packet.kind, MessageType::Publish | MessageType::Module) {
-            self.published += bytes;
+            self.pubsub += bytes;
         }
     }
 }
@@ -37,8 +37,8 @@ impl BusBytes {
     pub(super) fn write_to(&self, out: &mut String) -> fmt::Result {
         let BusBytes { sent, received } = self;
         for (kind, sent, received) in [
-            ("", sent.all, received.all),
-            ("pubsub_", sent.published, received.published),
+            ("", sent.total, received.total),
+            ("pubsub_", sent.pubsub, received.pubsub),
             ("module_", 0, 0),
         ] {
             write!(out, "cluster_stats_{kind}bytes_sent:{sent}\r\n")?;

@@ -71,12 +71,12 @@ impl Bus {
     }
 
     /// Returns true if the reply to a PING or MEET from an unknown node carries extensions.
-    pub(super) fn sends_extensions_to_stranger(&self, link: LinkId, ping: &Packet) -> bool {
+    pub(super) fn sends_extensions_to_unknown(&self, link: LinkId, ping: &Packet) -> bool {
         if NEGOTIATES_PER_LINK.is_in(self.rules.version.release()) {
             return ping.gossip.sender_capabilities.contains(Capabilities::EXTENSIONS);
         }
         let handshake =
-            if later::repeats_meet(self) { self.introductions.peer_of(link) } else { None };
+            if later::repeats_meet(self) { self.inbound_links.peer_of(link) } else { None };
         self.sends_extensions(handshake)
     }
 

@@ -17,7 +17,7 @@
 use std::sync::Arc;
 
 use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo, defect, later, proposed};
-use crate::effect::end::Bug;
+use crate::effect::end::CrashCause;
 use crate::effect::notice::SwitchCause;
 use crate::table::PeerIx;
 use crate::wire::packet::{Body, Epoch, Packet};
@@ -38,26 +38,26 @@ pub(crate) struct Claim<'a> {
 
 /// The slots that change owner as the result of a claim.
 #[derive(Debug, Default)]
-struct SlotTransfer {
+struct ClaimedSlots {
     /// The number of slots taken from this node's shard. If this node is a replica whose master is
     /// unknown, previously unassigned slots are counted instead, as in Redis.
     lost_by_my_shard: u16,
     /// The slots that this node lost, if any.
-    lost: Option<Box<SlotSet>>,
+    lost_by_myself: Option<Box<SlotSet>>,
     /// All slots that were assigned to the claimer.
-    taken: SlotSet,
+    reassigned: SlotSet,
     /// The slot ranges that moved between shards, each with its previous owner. They are collected
     /// only if the simulated release logs them.
-    moved: Vec<later::MovedRange>,
+    moved_ranges: Vec<later::MovedRange>,
 }
 
 /// The effect of a slot claim on this node's role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ClaimOutcome {
     /// The role is unchanged.
-    Stay,
+    KeepRole,
     /// This master has lost its last slot to another shard, and remains a master.
-    StayEmpty,
+    RemainEmptyMaster,
     /// This node becomes a replica of the claimer.
     FollowClaimer,
     /// This node is a sub-replica, and switches to the given top-level master.
@@ -92,12 +92,12 @@ impl Bus {
             if sender_is_master || defect::accepts_claims_from_replicas(self) {
                 self.update_slots(ctx, Claim { claimer: sender, epoch, slots: &packet.slots });
             }
-            self.then_with(ctx, packet, move |bus, ctx, packet| {
-                bus.correct_claim(ctx, sender, packet);
+            self.after_decisions_with(ctx, packet, move |bus, ctx, packet| {
+                bus.send_update_if_stale(ctx, sender, packet);
             });
         }
 
-        self.then(ctx, move |bus, ctx| {
+        self.after_decisions(ctx, move |bus, ctx| {
             if sender_is_master && bus.has_epoch_collision(sender, epoch) {
                 bus.resolve_epoch_collision(ctx, sender);
             }
@@ -132,7 +132,7 @@ impl Bus {
     }
 
     /// Sends an UPDATE if the sender claims a slot whose owner has a higher config epoch (§5.6.7).
-    fn correct_claim(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx, packet: &Packet) {
+    fn send_update_if_stale(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx, packet: &Packet) {
         // Usually the whole claim has been accepted.
         if self.table.flags(sender).is_master() {
             let is_disputed = self.claim_differs(sender, &packet.slots);
@@ -157,7 +157,7 @@ impl Bus {
     /// that owner (§5.6.7, §8.4.6).
     pub(super) fn newer_owner(&self, slots: &SlotSet, epoch: Epoch) -> Option<(Slot, PeerIx)> {
         for run in slots.runs() {
-            for ((first, last), owner) in self.slots.parts(run) {
+            for ((first, last), owner) in self.slots.split_by_owner(run) {
                 let Some(owner) = owner else { continue };
                 if self.table.peer(owner).config_epoch <= epoch {
                     continue;
@@ -181,68 +181,73 @@ impl Bus {
         }
 
         let transfer = self.slots_won(claim);
-        if !transfer.taken.is_empty() {
-            self.take_slots(&transfer.taken, claimer);
+        if !transfer.reassigned.is_empty() {
+            self.take_slots(&transfer.reassigned, claimer);
             self.todo.add(Todo::SAVE | Todo::UPDATE | Todo::FSYNC);
         }
         later::note_unclaimed_slots(self, claim);
-        later::update_open_slots(self, ctx, claim, &transfer.taken);
-        later::log_moved_slots(self, ctx, claimer, &transfer.moved);
+        later::update_open_slots(self, ctx, claim, &transfer.reassigned);
+        later::log_moved_slots(self, ctx, claimer, &transfer.moved_ranges);
 
-        let outcome = self.outcome(ctx, claim, transfer.lost_by_my_shard);
-        if outcome == ClaimOutcome::StayEmpty {
+        let outcome = self.claim_outcome(ctx, claim, transfer.lost_by_my_shard);
+        if outcome == ClaimOutcome::RemainEmptyMaster {
             let (to, shard) = self.id_and_shard(ctx.ids, claimer);
             self.log(ctx, BusLine::NowEmptyMaster { to, shard });
         }
 
         // A node that keeps its role deletes the keys of its lost slots (§5.8.6). A node that
         // becomes a replica keeps them until it resyncs.
-        if let Some(slots) = transfer.lost {
-            let keeps_role = matches!(outcome, ClaimOutcome::Stay | ClaimOutcome::StayEmpty);
-            ctx.decide(Decision::ReleaseSlots { slots, keeps_keys: !keeps_role });
+        if let Some(slots) = transfer.lost_by_myself {
+            let keeps_role =
+                matches!(outcome, ClaimOutcome::KeepRole | ClaimOutcome::RemainEmptyMaster);
+            ctx.push_decision(Decision::ReleaseSlots { slots, keeps_keys: !keeps_role });
         }
 
-        self.then(ctx, move |bus, ctx| match outcome {
-            ClaimOutcome::Stay | ClaimOutcome::StayEmpty => {}
+        self.after_decisions(ctx, move |bus, ctx| match outcome {
+            ClaimOutcome::KeepRole | ClaimOutcome::RemainEmptyMaster => {}
             ClaimOutcome::FollowClaimer => bus.follow_claimer(ctx, claimer),
             ClaimOutcome::FollowGrandmaster(master) => bus.follow_grandmaster(ctx, master),
-            ClaimOutcome::Crash => ctx.decide(Decision::Crash(Bug::Segfault(OFFSET_OF_NUMSLOTS))),
+            ClaimOutcome::Crash => {
+                ctx.push_decision(Decision::Crash(CrashCause::Segfault(OFFSET_OF_NUMSLOTS)))
+            }
         });
     }
 
     /// Returns the claimed slots that are unassigned or whose owner has a lower config epoch
     /// (§5.8.3).
-    fn slots_won(&self, claim: Claim<'_>) -> SlotTransfer {
-        let mut transfer = SlotTransfer::default();
+    fn slots_won(&self, claim: Claim<'_>) -> ClaimedSlots {
+        let mut slots = ClaimedSlots::default();
         let newly_claimed = claim.slots.without(&self.table.peer(claim.claimer).slots);
 
         // Visit the slots in ranges that each have a single owner.
-        for ((first, last), owner) in newly_claimed.runs().flat_map(|run| self.slots.parts(run)) {
+        for ((first, last), owner) in
+            newly_claimed.runs().flat_map(|run| self.slots.split_by_owner(run))
+        {
             // A slot that its owner has released goes to any claimer, whatever the epochs.
-            let beats_owner = owner.is_none_or(|owner| self.claim_beats(claim, owner));
+            let beats_owner = owner.is_none_or(|owner| self.claim_supersedes(claim, owner));
             if !beats_owner && !later::has_released_slots(self) {
                 continue;
             }
-            transfer.moved.extend(later::moved_range(self, claim, first, last));
+            slots.moved_ranges.extend(later::moved_range(self, claim, first, last));
 
             // Usually the whole range changes owner.
             if beats_owner && self.slots.importing.is_empty() {
-                self.add_won_range(&mut transfer, first, last, owner);
+                self.add_won_range(&mut slots, first, last, owner);
                 continue;
             }
 
             for slot in first.up_to(last) {
                 let is_won = beats_owner || later::is_released(self, slot);
                 if is_won && !self.is_reserved_for_import(slot) {
-                    self.add_won_slot(&mut transfer, slot, owner);
+                    self.add_won_slot(&mut slots, slot, owner);
                 }
             }
         }
-        transfer
+        slots
     }
 
     /// Returns true if a claim has a strictly higher config epoch than `owner` (§5.8.3).
-    pub(super) fn claim_beats(&self, claim: Claim<'_>, owner: PeerIx) -> bool {
+    pub(super) fn claim_supersedes(&self, claim: Claim<'_>, owner: PeerIx) -> bool {
         claim.epoch > self.table.peer(owner).config_epoch || defect::accepts_stale_claims(self)
     }
 
@@ -254,35 +259,40 @@ impl Bus {
     /// Records that a range of slots is taken from `owner`.
     fn add_won_range(
         &self,
-        transfer: &mut SlotTransfer,
+        slots: &mut ClaimedSlots,
         first: Slot,
         last: Slot,
         owner: Option<PeerIx>,
     ) {
-        transfer.taken.insert_run(first, last);
+        slots.reassigned.insert_run(first, last);
         if owner == self.master_of(self.myself) {
-            transfer.lost_by_my_shard += first.up_to(last).len() as u16;
+            slots.lost_by_my_shard += first.up_to(last).len() as u16;
         }
         if owner == Some(self.myself) {
-            transfer.lost.get_or_insert_default().insert_run(first, last);
+            slots.lost_by_myself.get_or_insert_default().insert_run(first, last);
         }
     }
 
     /// Records that a single slot is taken from `owner`.
     #[inline]
-    fn add_won_slot(&self, transfer: &mut SlotTransfer, slot: Slot, owner: Option<PeerIx>) {
-        transfer.taken.insert(slot);
+    fn add_won_slot(&self, slots: &mut ClaimedSlots, slot: Slot, owner: Option<PeerIx>) {
+        slots.reassigned.insert(slot);
         if owner == self.master_of(self.myself) {
-            transfer.lost_by_my_shard += 1;
+            slots.lost_by_my_shard += 1;
         }
         if owner == Some(self.myself) {
-            transfer.lost.get_or_insert_default().insert(slot);
+            slots.lost_by_myself.get_or_insert_default().insert(slot);
         }
     }
 
     /// Decides this node's role after a claim has taken `lost_by_my_shard` slots from its shard
     /// (§5.8.5).
-    fn outcome(&self, ctx: &BusCtx<'_>, claim: Claim<'_>, lost_by_my_shard: u16) -> ClaimOutcome {
+    fn claim_outcome(
+        &self,
+        ctx: &BusCtx<'_>,
+        claim: Claim<'_>,
+        lost_by_my_shard: u16,
+    ) -> ClaimOutcome {
         if lost_by_my_shard > 0 || later::is_empty_shard_failover(self, claim) {
             // The real server dereferences a null pointer if a replica does not know its master.
             let Some(master) = self.master_of(self.myself) else { return ClaimOutcome::Crash };
@@ -295,7 +305,7 @@ impl Bus {
                     return ClaimOutcome::FollowClaimer;
                 }
                 if later::reports_empty_master(self) {
-                    return ClaimOutcome::StayEmpty;
+                    return ClaimOutcome::RemainEmptyMaster;
                 }
             }
         }
@@ -303,7 +313,7 @@ impl Bus {
         // A replica of a replica may switch to the master at the top of the chain.
         match later::grandmaster_after_claim(self) {
             Some(master) => ClaimOutcome::FollowGrandmaster(master),
-            None => ClaimOutcome::Stay,
+            None => ClaimOutcome::KeepRole,
         }
     }
 
@@ -323,7 +333,7 @@ impl Bus {
         self.switch_master(ctx, claimer, SwitchCause::Claim);
         self.todo.add(Todo::SAVE | Todo::UPDATE | Todo::FSYNC);
         if was_master {
-            ctx.decide(Decision::KeepData);
+            ctx.push_decision(Decision::MarkDataSynced);
         }
     }
 
@@ -348,9 +358,9 @@ impl Bus {
         self.set_config_epoch(ctx, owner, known_epoch.max(epoch));
         self.todo.add(Todo::SAVE | Todo::FSYNC);
         self.update_slots(ctx, Claim { claimer: owner, epoch, slots });
-        self.then(ctx, Bus::stop_replicating_if_master);
+        self.after_decisions(ctx, Bus::stop_replicating_if_master);
 
-        self.then(ctx, move |bus, ctx| {
+        self.after_decisions(ctx, move |bus, ctx| {
             if reveals_collision && bus.is_master() {
                 bus.bump_colliding_epoch(ctx, owner);
             }

@@ -4,7 +4,7 @@
 //! The node applies decisions after the bus has returned, whereas Redis applies them mid-function.
 //! The order is observable: once a node becomes a replica, its log lines show a different role and
 //! its packets carry a different offset. After any call that may make a decision, the remaining
-//! code must therefore be wrapped in [`Bus::then`], which defers it until the decision has been
+//! code must therefore be wrapped in [`Bus::after_decisions`], which defers it until the decision has been
 //! applied.
 
 use std::borrow::Borrow;
@@ -13,7 +13,7 @@ use std::ops::{Deref, DerefMut};
 use crate::bus::Bus;
 use crate::config::Config;
 use crate::effect::Ctx;
-use crate::effect::end::Bug;
+use crate::effect::end::CrashCause;
 use sim_store::id::Endpoint;
 use sim_store::slot::SlotSet;
 use sim_store::text::log::Level;
@@ -23,7 +23,7 @@ use sim_store::time::Millis;
 #[derive(Debug)]
 pub(crate) enum Decision {
     /// Keep the same master, but connect to it at this address.
-    Follow(Endpoint),
+    UpdateMasterAddress(Endpoint),
     /// Replicate a different master. The cached replication state is discarded unless
     /// `keeps_history` is true.
     SwitchMaster { master: Endpoint, keeps_history: bool },
@@ -32,11 +32,11 @@ pub(crate) enum Decision {
     /// Stop treating the dataset as synced, because it belongs to another shard.
     InvalidateData,
     /// Treat the dataset of this demoted master as synced.
-    KeepData,
+    MarkDataSynced,
     /// Delete all keys.
     FlushKeys,
     /// Overwrite the RDB file after a flush, as FLUSHALL does.
-    FlushFile,
+    FlushRdbFile,
     /// Release slots that another node has taken over. If this node is becoming a replica, it keeps
     /// the keys in those slots until it resyncs.
     ReleaseSlots { slots: Box<SlotSet>, keeps_keys: bool },
@@ -53,7 +53,7 @@ pub(crate) enum Decision {
     /// Lift the pause now.
     EndPause,
     /// Crash in the same way as the real server.
-    Crash(Bug),
+    Crash(CrashCause),
 }
 
 /// The parts of the replication state that the bus depends on.
@@ -75,12 +75,12 @@ pub(crate) struct ReplicationStatus {
 }
 
 /// The remainder of a bus function, postponed until a decision has been applied.
-pub(crate) type Continuation = Box<dyn FnOnce(&mut Bus, &mut BusCtx<'_>)>;
+pub(crate) type BusContinuation = Box<dyn FnOnce(&mut Bus, &mut BusCtx<'_>)>;
 
 /// A step that the bus returns for the node to execute. Steps are executed in order.
 pub(crate) enum BusStep {
     Apply(Decision),
-    Resume(Continuation),
+    Resume(BusContinuation),
 }
 
 /// The context for one call into the bus. It allocates only when a decision is made.
@@ -111,7 +111,7 @@ impl<'a> BusCtx<'a> {
     #[inline]
     pub(crate) fn finish(self) -> Vec<BusStep> {
         debug_assert!(
-            !self.is_waiting() || self.out.effects.len() == self.effects_at_decision,
+            !self.has_pending_decision() || self.out.effects.len() == self.effects_at_decision,
             "an effect overtook a decision: use `Bus::then`"
         );
         self.steps
@@ -119,20 +119,23 @@ impl<'a> BusCtx<'a> {
 
     #[inline]
     pub(super) fn replication(&self) -> &ReplicationStatus {
-        debug_assert!(!self.is_waiting(), "a pending decision may change this: use `Bus::then`");
+        debug_assert!(
+            !self.has_pending_decision(),
+            "a pending decision may change this: use `Bus::then`"
+        );
         &self.replication
     }
 
     /// Returns true if `loglevel` allows messages at `level` and an observer has subscribed to
     /// them.
     #[inline]
-    pub(super) fn logs(&self, level: Level) -> bool {
-        level >= self.config.loglevel && self.out.logs(level)
+    pub(super) fn is_log_enabled(&self, level: Level) -> bool {
+        level >= self.config.loglevel && self.out.is_log_enabled(level)
     }
 
     #[cold]
-    pub(super) fn decide(&mut self, decision: Decision) {
-        if !self.is_waiting() {
+    pub(super) fn push_decision(&mut self, decision: Decision) {
+        if !self.has_pending_decision() {
             self.effects_at_decision = self.out.effects.len();
         }
         self.steps.push(BusStep::Apply(decision));
@@ -140,7 +143,7 @@ impl<'a> BusCtx<'a> {
 
     /// Returns true if a decision is pending.
     #[inline(always)]
-    pub(super) fn is_waiting(&self) -> bool {
+    pub(super) fn has_pending_decision(&self) -> bool {
         !self.steps.is_empty()
     }
 }
@@ -165,32 +168,32 @@ impl Bus {
     /// Runs `rest` after the node has applied all pending decisions. If no decision is pending,
     /// which is the usual case, `rest` is called immediately.
     #[inline(always)]
-    pub(super) fn then(
+    pub(super) fn after_decisions(
         &mut self,
         ctx: &mut BusCtx<'_>,
         rest: impl FnOnce(&mut Bus, &mut BusCtx<'_>) + 'static,
     ) {
-        if ctx.is_waiting() {
+        if ctx.has_pending_decision() {
             ctx.steps.push(BusStep::Resume(Box::new(rest)))
         } else {
             rest(self, ctx)
         }
     }
 
-    /// Like [`then`](Bus::then), but also passes `input` to `rest`. The input is cloned only if the
+    /// Like [`after_decisions`](Bus::after_decisions), but also passes `input` to `rest`. The input is cloned only if the
     /// call has to be postponed.
     #[inline(always)]
-    pub(super) fn then_with<T: ToOwned<Owned: 'static> + ?Sized + 'static>(
+    pub(super) fn after_decisions_with<T: ToOwned<Owned: 'static> + ?Sized + 'static>(
         &mut self,
         ctx: &mut BusCtx<'_>,
         input: &T,
         rest: impl FnOnce(&mut Bus, &mut BusCtx<'_>, &T) + 'static,
     ) {
-        if !ctx.is_waiting() {
+        if !ctx.has_pending_decision() {
             return rest(self, ctx, input);
         }
         let input = input.to_owned();
-        self.then(ctx, move |bus, ctx| rest(bus, ctx, input.borrow()));
+        self.after_decisions(ctx, move |bus, ctx| rest(bus, ctx, input.borrow()));
     }
 }
 
@@ -205,13 +208,13 @@ mod tests {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.clear_records();
         lab.on_bus(0, |bus, ctx| {
-            ctx.decide(Decision::Follow(endpoint(1)));
-            bus.then(ctx, |bus, ctx| {
+            ctx.push_decision(Decision::UpdateMasterAddress(endpoint(1)));
+            bus.after_decisions(ctx, |bus, ctx| {
                 assert!(ctx.replication().has_master);
                 bus.log(ctx, BusLine::ClusterDown);
-                ctx.decide(Decision::BecomeMaster);
+                ctx.push_decision(Decision::BecomeMaster);
             });
-            bus.then(ctx, |bus, ctx| {
+            bus.after_decisions(ctx, |bus, ctx| {
                 assert!(!ctx.replication().has_master);
                 bus.log(ctx, BusLine::ClusterUp);
             });
@@ -231,7 +234,7 @@ mod tests {
     #[should_panic(expected = "an effect overtook a decision")]
     fn an_effect_may_not_overtake_a_decision() {
         Lab::formed(3, 0, 3_000).on_bus(0, |bus, ctx| {
-            ctx.decide(Decision::BecomeMaster);
+            ctx.push_decision(Decision::BecomeMaster);
             bus.save_config(ctx);
         });
     }

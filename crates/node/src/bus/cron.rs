@@ -29,7 +29,7 @@ use crate::wire::packet::MessageType;
 use sim_store::time::Millis;
 
 /// The number of cron runs between pings to a random peer (§1.1).
-const RANDOM_PING_CRONS: u64 = 10;
+const RANDOM_PING_INTERVAL_TICKS: u64 = 10;
 /// The number of peers sampled for a random ping. The one with the oldest pong is chosen (§1.1).
 const RANDOM_PING_SAMPLES: u32 = 5;
 
@@ -58,8 +58,8 @@ impl Bus {
         }
         self.connect_missing(ctx);
 
-        if self.cron_iteration.is_multiple_of(RANDOM_PING_CRONS) {
-            self.ping_at_random(ctx);
+        if self.cron_iteration.is_multiple_of(RANDOM_PING_INTERVAL_TICKS) {
+            self.ping_random_peer(ctx);
         }
         self.check_peers(ctx)
     }
@@ -68,15 +68,15 @@ impl Bus {
     /// (§7.5-§7.8).
     fn end_cluster_cron(&mut self, ctx: &mut BusCtx<'_>, new_pfail: bool) {
         self.follow_known_master(ctx);
-        self.then(ctx, Bus::time_out_manual_failover);
-        self.then(ctx, |bus, ctx| {
+        self.after_decisions(ctx, Bus::time_out_manual_failover);
+        self.after_decisions(ctx, |bus, ctx| {
             if !bus.is_master() {
                 bus.manual_failover_step(ctx);
                 bus.failover_step(ctx);
-                bus.then(ctx, Bus::consider_migration);
+                bus.after_decisions(ctx, Bus::consider_migration);
             }
         });
-        self.then(ctx, move |bus, ctx| {
+        self.after_decisions(ctx, move |bus, ctx| {
             if new_pfail || !bus.state_ok {
                 bus.update_state(ctx);
             }
@@ -92,7 +92,7 @@ impl Bus {
     }
 
     /// Samples a few peers and pings the one with the oldest pong (§7.3).
-    fn ping_at_random(&mut self, ctx: &mut BusCtx<'_>) {
+    fn ping_random_peer(&mut self, ctx: &mut BusCtx<'_>) {
         let Some(ix) = self.pick_ping_target() else { return };
         let Some(link) = self.table.link(ix) else { return };
         let node = self.id_of(ctx.ids, ix);
@@ -132,8 +132,8 @@ impl Bus {
         let silence = ping_age.min(now - self.table.peer(peer).data_received);
 
         // Only the link may be broken, so close it and let the next run reconnect (§7.4.2).
-        let is_stuck =
-            silence > timeout.half() || proposed::gives_up_on_ping(self, ping_age, timeout);
+        let is_stuck = silence > timeout.half()
+            || proposed::reconnects_on_ping_timeout(self, ping_age, timeout);
         if is_stuck && is_link_old {
             self.close_link(ctx, peer);
         }
@@ -166,14 +166,16 @@ impl Bus {
         if let Some(master) = self.my_master()
             && !self.table.flags(master).any(Flags::NOADDR)
         {
-            ctx.decide(Decision::Follow(ctx.ids.endpoint(self.table.endpoint(master))));
+            ctx.push_decision(Decision::UpdateMasterAddress(
+                ctx.ids.endpoint(self.table.endpoint(master)),
+            ));
         }
     }
 
     /// Samples a few nodes and returns the one with the oldest pong. Skips nodes that have no link
     /// or already have a ping pending (§7.3).
     fn pick_ping_target(&mut self) -> Option<PeerIx> {
-        let mut sampler = self.table.sampler(&mut self.gossip_draws);
+        let mut sampler = self.table.sampler(&mut self.gossip_rng);
         let mut oldest: Option<(Millis, PeerIx)> = None;
         for _ in 0..RANDOM_PING_SAMPLES {
             let peer = sampler.draw();

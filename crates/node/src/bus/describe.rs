@@ -52,7 +52,7 @@ impl Bus {
     }
 
     /// Returns the config epoch to display. For a replica, this is its master's epoch (§10.2).
-    fn shown_epoch(&self, ix: PeerIx) -> Epoch {
+    fn displayed_epoch(&self, ix: PeerIx) -> Epoch {
         self.table.peer(self.master_of(ix).unwrap_or(ix)).config_epoch
     }
 
@@ -81,10 +81,10 @@ impl Bus {
         write!(out, "cluster_known_nodes:{}\r\n", self.table.len())?;
         write!(out, "cluster_size:{}\r\n", self.size)?;
         write!(out, "cluster_current_epoch:{}\r\n", self.current_epoch)?;
-        write!(out, "cluster_my_epoch:{}\r\n", self.shown_epoch(self.myself))?;
+        write!(out, "cluster_my_epoch:{}\r\n", self.displayed_epoch(self.myself))?;
 
-        write_counters(out, "sent", &self.sent)?;
-        write_counters(out, "received", &self.received)?;
+        write_counters(out, "sent", &self.messages_sent)?;
+        write_counters(out, "received", &self.messages_received)?;
         if COUNTS_BYTES.is_in(release) {
             self.bytes.write_to(out)?;
         }
@@ -225,9 +225,9 @@ mod tests {
         bus.table.set_flags(failing, Flags::FAIL);
         bus.table.set_flags(suspected, Flags::PFAIL);
         bus.del_slot(slot(0));
-        (bus.sent, bus.received) = ([0; COUNTERS.len()], [0; COUNTERS.len()]);
-        bus.sent[0] = 7;
-        bus.sent[3] = 1;
+        (bus.messages_sent, bus.messages_received) = ([0; COUNTERS.len()], [0; COUNTERS.len()]);
+        bus.messages_sent[0] = 7;
+        bus.messages_sent[3] = 1;
         assert_eq!(
             bus.info_text(),
             "cluster_state:ok\r\n\

@@ -26,7 +26,7 @@ impl Bus {
     }
 
     /// Returns the new `currentEpoch` after a node's config epoch is set to `assigned` (§9.16).
-    pub(super) fn epoch_after(&self, assigned: Epoch) -> Epoch {
+    pub(super) fn current_epoch_after(&self, assigned: Epoch) -> Epoch {
         if defect::ignores_assigned_epoch(self) {
             return self.current_epoch;
         }
@@ -36,7 +36,7 @@ impl Bus {
     /// Sets a node's config epoch and notifies observers.
     pub(super) fn set_config_epoch(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx, epoch: Epoch) {
         self.table.set_config_epoch(ix, epoch);
-        ctx.out.view_notice(|| Notice::ConfigEpoch { of: self.table.node(ix), epoch });
+        ctx.out.view_notice(|| Notice::ConfigEpoch { node: self.table.node(ix), epoch });
     }
 
     /// Sets `currentEpoch` and notifies observers.
@@ -93,7 +93,7 @@ impl Bus {
     /// Applies an already validated `CLUSTER SET-CONFIG-EPOCH` (§9.16).
     pub(crate) fn assign_epoch(&mut self, ctx: &mut BusCtx<'_>, epoch: Epoch) {
         self.set_config_epoch(ctx, self.myself, epoch);
-        self.set_current_epoch(ctx, self.epoch_after(epoch));
+        self.set_current_epoch(ctx, self.current_epoch_after(epoch));
         self.todo.add(Todo::UPDATE | Todo::SAVE);
         self.log(ctx, BusLine::EpochAssigned { epoch });
     }

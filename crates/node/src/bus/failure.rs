@@ -125,7 +125,7 @@ impl Bus {
         if !flags.any(Flags::PFAIL) || flags.any(Flags::FAIL) {
             return;
         }
-        if proposed::distrusts_own_view(self, ctx) {
+        if proposed::suppresses_fail_marking(self, ctx) {
             return;
         }
 
@@ -186,7 +186,8 @@ impl Bus {
 
         self.log(ctx, BusLine::FailReceived { by, node });
         self.set_fail(ctx, peer);
-        ctx.out.notice(Notice::Fail { about, by: FailEvidence::Message(packet.sender) });
+        ctx.out
+            .notice(Notice::Fail { peer: about, evidence: FailEvidence::Message(packet.sender) });
     }
 
     /// Replaces PFAIL with FAIL and records the time (§6.3, §5.10).

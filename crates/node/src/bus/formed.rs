@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crate::bus::nodes_conf::{NodesConfEntry, NodesConfError};
 use crate::bus::{Bus, BusCtx, SlotMap, later};
 use crate::effect::LinkId;
-use crate::table::{Names, PeerIx};
+use crate::table::{PeerIx, PeerNameTable};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
 use crate::wire::section::AnnouncedNames;
@@ -21,10 +21,10 @@ use sim_store::time::{Millis, Span};
 #[derive(Debug)]
 pub struct FormedCluster {
     members: Vec<FormedMember>,
-    names: Arc<Names>,
+    names: Arc<PeerNameTable>,
     slots: SlotMap,
     current_epoch: Epoch,
-    given_names: Vec<(NodeId, Arc<AnnouncedNames>)>,
+    announced_names: Vec<(NodeId, Arc<AnnouncedNames>)>,
 }
 
 #[derive(Debug)]
@@ -47,15 +47,16 @@ impl FormedCluster {
             .map(|member| member.master.map(|id| master_index(&members, id)))
             .collect();
 
-        let names = Names::of(members.iter().enumerate().map(|(index, member)| {
-            let mut flags = member.flags;
-            let has_replicas = masters.contains(&Some(PeerIx::nth(index)));
-            if has_replicas {
-                flags.set(Flags::MIGRATE_TO);
-            }
-            let endpoint = ids.intern_endpoint(member.endpoint);
-            (ids.intern(member.id), endpoint, flags)
-        }));
+        let names =
+            PeerNameTable::for_members(members.iter().enumerate().map(|(index, member)| {
+                let mut flags = member.flags;
+                let has_replicas = masters.contains(&Some(PeerIx::nth(index)));
+                if has_replicas {
+                    flags.set(Flags::MIGRATE_TO);
+                }
+                let endpoint = ids.intern_endpoint(member.endpoint);
+                (ids.intern(member.id), endpoint, flags)
+            }));
 
         let slots = initial_slot_map(&members);
         let current_epoch =
@@ -65,16 +66,16 @@ impl FormedCluster {
             .zip(masters)
             .map(|(entry, master)| FormedMember { slot_count: entry.slots.len(), entry, master })
             .collect();
-        FormedCluster { members, names, slots, current_epoch, given_names: Vec::new() }
+        FormedCluster { members, names, slots, current_epoch, announced_names: Vec::new() }
     }
 
     /// Sets the hostnames and human-readable names of members.
-    pub fn with_names(self, given_names: Vec<(NodeId, Arc<AnnouncedNames>)>) -> FormedCluster {
-        FormedCluster { given_names, ..self }
+    pub fn with_names(self, announced_names: Vec<(NodeId, Arc<AnnouncedNames>)>) -> FormedCluster {
+        FormedCluster { announced_names, ..self }
     }
 
-    pub fn given_names(&self) -> &[(NodeId, Arc<AnnouncedNames>)] {
-        &self.given_names
+    pub fn announced_names(&self) -> &[(NodeId, Arc<AnnouncedNames>)] {
+        &self.announced_names
     }
 
     /// Raises `currentEpoch` to at least `epoch`.
@@ -125,9 +126,9 @@ fn initial_slot_map(members: &[NodesConfEntry]) -> SlotMap {
     let mut slots = SlotMap::default();
     for (index, member) in members.iter().enumerate() {
         for run in member.slots.runs() {
-            let taken = slots.parts(run).find(|(_, owner)| owner.is_some());
+            let taken = slots.split_by_owner(run).find(|(_, owner)| owner.is_some());
             assert!(taken.is_none(), "two members claim slots {taken:?}");
-            slots.assign_run(run, Some(PeerIx::nth(index)));
+            slots.assign_range(run, Some(PeerIx::nth(index)));
         }
     }
     slots
@@ -147,7 +148,7 @@ impl Bus {
     ) -> Result<(), NodesConfError> {
         self.table.fill(ids, &cluster.names, now);
         self.slots = cluster.slots.clone();
-        self.current_epoch = self.epoch_after(cluster.current_epoch);
+        self.current_epoch = self.current_epoch_after(cluster.current_epoch);
         for (at, member) in cluster.members.iter().enumerate() {
             self.load_member(PeerIx::nth(at), member, now);
         }
@@ -160,7 +161,7 @@ impl Bus {
 
     fn load_member(&mut self, ix: PeerIx, member: &FormedMember, now: Millis) {
         self.table.set_flags(ix, member.entry.flags);
-        if member.entry.answered {
+        if member.entry.has_pong {
             self.table.set_pong_received(ix, now);
         }
         self.table.peer_mut(ix).config_epoch = self.loaded_epoch(&member.entry);
@@ -178,15 +179,15 @@ impl Bus {
 
     /// Puts the node in a steady state, as if the cron had already run `cron_runs` times. The node
     /// is connected to the other members through `links`, and every member has replied recently.
-    pub(crate) fn settle(
+    pub(crate) fn init_steady_state(
         &mut self,
         ctx: &mut BusCtx<'_>,
         links: &[Option<LinkId>],
         cron_runs: u64,
     ) {
         let now = ctx.now.millis();
-        let mut rng = self.gossip_draws.derive_fast_rng();
-        let longest = longest_silence(ctx.config.node_timeout, links.len());
+        let mut rng = self.gossip_rng.derive_fast_rng();
+        let longest = max_pong_age(ctx.config.node_timeout, links.len());
         for (index, &link) in links.iter().enumerate() {
             // The mean of two draws makes pong ages cluster around half of the maximum.
             let sum = rng.span(Span::ZERO, longest) + rng.span(Span::ZERO, longest);
@@ -221,7 +222,7 @@ impl Bus {
 ///
 /// A peer is pinged after half the node timeout, and one random peer is pinged every second (§7.3,
 /// §7.4). Gossip also advances pong times, so ages cluster around half of this maximum.
-fn longest_silence(node_timeout: Millis, nodes: usize) -> Span {
+fn max_pong_age(node_timeout: Millis, nodes: usize) -> Span {
     let due = u64::try_from(node_timeout.half().0).unwrap_or(0);
     Span::millis(due).min(Span::secs(nodes.saturating_sub(1) as u64))
 }
@@ -269,8 +270,9 @@ mod tests {
     #[test]
     #[should_panic(expected = "two members claim slots")]
     fn no_slot_is_claimed_twice() {
-        let member =
-            |node| NodesConfEntry::member(id(node), endpoint(node), None, Epoch(1), share(0, 2));
+        let member = |node| {
+            NodesConfEntry::for_member(id(node), endpoint(node), None, Epoch(1), share(0, 2))
+        };
         let _ = FormedCluster::new(&mut Ids::new(), vec![member(0), member(1)]);
     }
 }

@@ -33,7 +33,7 @@ mod bulk;
 mod sampling;
 
 use crate::bus::{Bus, BusCtx, BusLine, later, proposed};
-use crate::table::{GossipScratch, PeerIx, Quota};
+use crate::table::{GossipScratch, PeerIx, SampleBudget};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Packet;
 use crate::wire::section::{Gossip, GossipSection};
@@ -54,7 +54,7 @@ enum Suitability {
     /// The node is left out.
     Skipped,
     /// The node is left out, and the limit from `fresh_nodes` drops by one.
-    Useless,
+    Unusable,
 }
 
 impl Bus {
@@ -70,9 +70,10 @@ impl Bus {
         if later::gossips_about_neighbours(self) {
             later::sample_neighbours(self, skipped, section);
         } else {
-            let wanted = self.gossip_sample_size();
-            let quota = Quota { wanted, draws: DRAWS_PER_ENTRY * wanted };
-            self.draw_sample(scratch, quota, skipped, section);
+            let nodes_needed = self.gossip_sample_size();
+            let budget =
+                SampleBudget { nodes_needed, attempts_left: DRAWS_PER_ENTRY * nodes_needed };
+            self.draw_sample(scratch, budget, skipped, section);
         }
 
         // The number of PFAIL entries is limited to the count of the last cron run. Nodes in
@@ -103,10 +104,10 @@ impl Bus {
         }
 
         if flags.any(Flags::HANDSHAKE | Flags::NOADDR) {
-            return Suitability::Useless;
+            return Suitability::Unusable;
         }
         if !self.table.has_slots(peer) && self.table.link(peer).is_none() {
-            return Suitability::Useless;
+            return Suitability::Unusable;
         }
         Suitability::Usable
     }
@@ -138,7 +139,7 @@ impl Bus {
         // Only a known sender can introduce a node.
         let Some(peer) = self.table.find(gossip.node) else {
             if sender.is_some() {
-                self.add_gossiped(ctx, gossip, packet);
+                self.add_gossiped_node(ctx, gossip, packet);
             }
             return;
         };
@@ -161,12 +162,12 @@ impl Bus {
 
         // A peer that is failing here but not at the sender may have moved.
         if self.table.flags(peer).is_failing() && !gossip.flags.any(Flags::NOADDR) {
-            self.try_other_address(ctx, peer, gossip);
+            self.adopt_gossiped_address(ctx, peer, gossip);
         }
     }
 
     /// Switches a failing node to its gossiped address, if that differs (§5.9.2).
-    fn try_other_address(&mut self, ctx: &mut BusCtx<'_>, peer: PeerIx, gossip: &Gossip) {
+    fn adopt_gossiped_address(&mut self, ctx: &mut BusCtx<'_>, peer: PeerIx, gossip: &Gossip) {
         let stored = ctx.ids.endpoint(self.table.endpoint(peer));
         let gossiped = ctx.ids.endpoint(gossip.endpoint);
         if (stored.ip, stored.port, stored.cport) == (gossiped.ip, gossiped.port, gossiped.cport) {
@@ -181,7 +182,7 @@ impl Bus {
 
     /// Adds a node discovered through gossip, with the flags and address in its entry (§5.9.3).
     #[cold]
-    fn add_gossiped(&mut self, ctx: &mut BusCtx<'_>, gossip: &Gossip, packet: &Packet) {
+    fn add_gossiped_node(&mut self, ctx: &mut BusCtx<'_>, gossip: &Gossip, packet: &Packet) {
         let cached_seconds = ctx.cached_time.0 / 1_000;
         if gossip.flags.any(Flags::NOADDR) || self.blacklisted(gossip.node, cached_seconds) {
             return;
@@ -194,7 +195,7 @@ impl Bus {
     }
 
     fn log_gossip(&self, ctx: &mut BusCtx<'_>, packet: &Packet) {
-        if !ctx.logs(Level::Debug) {
+        if !ctx.is_log_enabled(Level::Debug) {
             return;
         }
         for gossip in packet.gossip.iter() {

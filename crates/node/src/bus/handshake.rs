@@ -49,21 +49,21 @@ impl Bus {
 
     /// Starts the reverse handshake after a MEET from an unknown node (§5.3.2). Valkey binds the
     /// inbound link to the new entry, so another MEET on that link starts no second handshake.
-    pub(super) fn meet_back(
+    pub(super) fn start_reverse_handshake(
         &mut self,
         ctx: &mut Ctx<'_>,
         link: LinkId,
         at: Endpoint,
         meet: &Packet,
     ) -> PeerIx {
-        let binds_link = later::repeats_meet(self) && !link.is_opener();
-        if binds_link && let Some(peer) = self.introductions.peer_of(link) {
+        let binds_link = later::repeats_meet(self) && !link.is_initiator();
+        if binds_link && let Some(peer) = self.inbound_links.peer_of(link) {
             return peer;
         }
         self.todo.add(Todo::SAVE);
         let peer = self.add_handshake_node(ctx, Flags::HANDSHAKE, at);
         if binds_link {
-            self.introductions.bind(peer, link);
+            self.inbound_links.bind(peer, link);
             self.learn_capabilities(peer, meet.gossip.sender_capabilities);
         }
         peer
@@ -71,7 +71,7 @@ impl Bus {
 
     /// Adds a node under a random temporary ID, which is replaced when the handshake completes.
     fn add_handshake_node(&mut self, ctx: &mut Ctx<'_>, flags: Flags, at: Endpoint) -> PeerIx {
-        let temporary = NodeId::random(&mut self.identity_draws);
+        let temporary = NodeId::random(&mut self.id_rng);
         let node = ctx.ids.intern(temporary);
         let endpoint = ctx.ids.intern_endpoint(at);
         let ix = self.table.insert(ctx.ids, node, flags, endpoint, ctx.now.millis());
@@ -141,8 +141,8 @@ impl Bus {
             if packet.sender == expected {
                 return true;
             }
-            ctx.out.notice(Notice::AddressLost { about: expected, occupant: packet.sender });
-            self.lose_address(ctx, peer);
+            ctx.out.notice(Notice::AddressLost { peer: expected, responder: packet.sender });
+            self.mark_noaddr(ctx, peer);
             return false;
         }
 
@@ -150,7 +150,7 @@ impl Bus {
         if let Some(known) = sender {
             self.log(ctx, BusLine::KnownAlready { node: ctx.ids.id(packet.sender) });
             self.update_address(ctx, known, end, packet);
-            self.then(ctx, move |bus, ctx| bus.remove_node(ctx, peer));
+            self.after_decisions(ctx, move |bus, ctx| bus.remove_node(ctx, peer));
             return false;
         }
 
@@ -175,7 +175,7 @@ impl Bus {
     }
 
     /// Flags a node as NOADDR because a different node replied at its address (§5.5.4).
-    fn lose_address(&mut self, ctx: &mut BusCtx<'_>, peer: PeerIx) {
+    fn mark_noaddr(&mut self, ctx: &mut BusCtx<'_>, peer: PeerIx) {
         let node = self.id_of(ctx.ids, peer);
         let age = ctx.now.millis() - self.table.history(peer).ctime;
         let flags = self.table.flags(peer).0;
@@ -337,7 +337,7 @@ mod tests {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.run(2_000);
         let peer = lab.peer(0, 1);
-        lab.on_bus(0, |bus, ctx| bus.lose_address(ctx, peer));
+        lab.on_bus(0, |bus, ctx| bus.mark_noaddr(ctx, peer));
         lab.run(3_000);
         let node = lab.nodes[0].as_ref().unwrap();
         assert!(node.bus.node_line(&lab.ids, peer).contains(" 10.0.0.2:7000@17000 master - "));

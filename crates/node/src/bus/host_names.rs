@@ -61,15 +61,17 @@ impl Bus {
 
     /// Updates this node's names from the configuration.
     pub(super) fn sync_names(&mut self, config: &Config) {
-        let (host, human, zone) = configured(config);
+        let (host, human, zone) = configured_names(config);
         let is_same = match self.names_of(self.myself) {
-            Some(names) => names.host == host && names.human == human && names.zone == zone,
+            Some(names) => {
+                names.host == host && names.human_nodename == human && names.zone == zone
+            }
             // Avoid `==` here. This code runs on every cron tick, and comparing empty strings takes
             // about 100 ns when `memcmp` uses AVX-512.
             None => host.is_empty() && human.is_empty() && zone.is_empty(),
         };
         if !is_same {
-            let names = AnnouncedNames::configured(config).map(Arc::new);
+            let names = AnnouncedNames::from_config(config).map(Arc::new);
             self.set_names(self.myself, names.as_ref());
         }
     }
@@ -110,8 +112,8 @@ impl Bus {
 }
 
 /// Returns the configured hostname, human-readable name and zone. Each may be empty.
-fn configured(config: &Config) -> (&str, &str, &str) {
-    let given = |name| config.kept.get(name).map_or("", String::as_str);
+fn configured_names(config: &Config) -> (&str, &str, &str) {
+    let given = |name| config.untyped.get(name).map_or("", String::as_str);
     let has_zone = ANNOUNCES_ZONES.is_in(config.version.release());
     let zone = if has_zone { given("availability-zone") } else { "" };
     (given("cluster-announce-hostname"), given("cluster-announce-human-nodename"), zone)
@@ -119,30 +121,33 @@ fn configured(config: &Config) -> (&str, &str, &str) {
 
 impl AnnouncedNames {
     /// Returns the configured names, or `None` if none is set.
-    pub fn configured(config: &Config) -> Option<AnnouncedNames> {
-        AnnouncedNames::some(configured(config))
+    pub fn from_config(config: &Config) -> Option<AnnouncedNames> {
+        AnnouncedNames::if_any_set(configured_names(config))
     }
 
-    fn some((host, human, zone): (&str, &str, &str)) -> Option<AnnouncedNames> {
+    fn if_any_set((host, human, zone): (&str, &str, &str)) -> Option<AnnouncedNames> {
         let is_named = !(host.is_empty() && human.is_empty() && zone.is_empty());
         is_named.then(|| AnnouncedNames {
             host: host.to_owned(),
-            human: human.to_owned(),
+            human_nodename: human.to_owned(),
             zone: zone.to_owned(),
-            misread_secret: None,
+            secret_as_client_ip: None,
         })
     }
 
     /// Parses the names that follow each node's address in a `nodes.conf`.
-    pub(crate) fn in_nodes_conf(text: &str) -> Vec<(NodeId, Arc<AnnouncedNames>)> {
+    pub(crate) fn parse_nodes_conf(text: &str) -> Vec<(NodeId, Arc<AnnouncedNames>)> {
         let names = text.lines().filter_map(|line| {
             let (id, rest) = line.split_once(' ')?;
             let mut fields = rest.split(' ').next()?.split(',').skip(1);
             let host = fields.next()?;
             let human = fields.clone().find_map(|field| field.strip_prefix("nodename="));
             let zone = fields.find_map(|field| field.strip_prefix("availability-zone="));
-            let names =
-                AnnouncedNames::some((host, human.unwrap_or_default(), zone.unwrap_or_default()))?;
+            let names = AnnouncedNames::if_any_set((
+                host,
+                human.unwrap_or_default(),
+                zone.unwrap_or_default(),
+            ))?;
             Some((id.parse().ok()?, Arc::new(names)))
         });
         names.collect()
@@ -158,9 +163,9 @@ impl Bus {
         let has_secret = packet.gossip.sender_capabilities.contains(Capabilities::INTERNAL_SECRET)
             && !packet.gossip.extensions.is_empty();
         if has_secret && ANNOUNCES_CLIENT_IPS.is_in(release) {
-            ctx.out.differences.note(KnownDifference::SecretAsAddress);
+            ctx.out.known_differences.note(KnownDifference::SecretParsedAsClientIp);
             let mut names = names.map(|names| AnnouncedNames::clone(names)).unwrap_or_default();
-            names.misread_secret = Some(self.id_of(ctx.ids, sender).variant(0));
+            names.secret_as_client_ip = Some(self.id_of(ctx.ids, sender).variant(0));
             self.set_names(sender, Some(&Arc::new(names)));
             return;
         }
@@ -174,7 +179,8 @@ impl Bus {
             && !names.zone.is_empty()
             && !ANNOUNCES_ZONES.is_in(release)
         {
-            let known = AnnouncedNames::some((&names.host, &names.human, "")).map(Arc::new);
+            let known =
+                AnnouncedNames::if_any_set((&names.host, &names.human_nodename, "")).map(Arc::new);
             self.set_names(sender, known.as_ref());
         } else {
             self.set_names(sender, names);
@@ -219,7 +225,7 @@ mod tests {
         for version in ["redis-7.0", "redis-8.2", "valkey-9.1"] {
             let mut lab = named(version);
             lab.act(0, |node, ctx| node.bus.save_config(ctx));
-            let names = AnnouncedNames::in_nodes_conf(lab.saved[0].as_ref().unwrap());
+            let names = AnnouncedNames::parse_nodes_conf(lab.saved[0].as_ref().unwrap());
             let names: Vec<&str> = names.iter().map(|(_, names)| names.host.as_str()).collect();
             assert_eq!(names, ["b.example"], "{version}");
         }

@@ -37,7 +37,7 @@ pub struct InboundLinks {
 }
 
 impl InboundLinks {
-    fn make_room(&mut self, ix: PeerIx) {
+    fn ensure_capacity(&mut self, ix: PeerIx) {
         if self.links.len() <= ix.index() {
             self.links.resize(ix.index() + 1, NO_LINK);
             self.missing_since.resize(ix.index() + 1, Millis::NEVER);
@@ -56,13 +56,13 @@ impl InboundLinks {
 
     /// Records a MEET, which gives the peer another handshake timeout to connect back.
     pub(super) fn note_meet(&mut self, ix: PeerIx, now: Millis) {
-        self.make_room(ix);
+        self.ensure_capacity(ix);
         self.missing_since[ix.index()] = now;
     }
 
     /// Binds a link to a peer, and returns the peer's previous link.
     pub(super) fn bind(&mut self, ix: PeerIx, link: LinkId) -> Option<LinkId> {
-        self.make_room(ix);
+        self.ensure_capacity(ix);
         let previous = self.link(ix);
         self.links[ix.index()] = link.0;
         previous
@@ -81,7 +81,7 @@ impl InboundLinks {
     }
 
     /// Records the loss of an inbound link.
-    pub(super) fn lost(&mut self, link: LinkId, now: Millis) {
+    pub(super) fn record_loss(&mut self, link: LinkId, now: Millis) {
         for (bound, since) in self.links.iter_mut().zip(&mut self.missing_since) {
             if *bound == link.0 {
                 *bound = NO_LINK;
@@ -98,9 +98,9 @@ impl InboundLinks {
 
 impl Bus {
     /// Binds an inbound link of a settled cluster, which has already carried packets.
-    pub(crate) fn settle_inbound_link(&mut self, peer: PeerIx, link: LinkId) {
+    pub(crate) fn init_inbound_link(&mut self, peer: PeerIx, link: LinkId) {
         if later::tracks_inbound_links(self) {
-            self.introductions.bind(peer, link);
+            self.inbound_links.bind(peer, link);
         }
     }
 
@@ -113,7 +113,7 @@ impl Bus {
             return;
         }
 
-        let previous = self.introductions.bind(sender, end.id);
+        let previous = self.inbound_links.bind(sender, end.id);
         if let Some(previous) = previous
             && previous != end.id
             && later::closes_old_inbound_links(self)
@@ -125,7 +125,7 @@ impl Bus {
     /// Resets the entry of a removed node, because its index may be reused. Since Redis 7.0, the
     /// node's inbound link is closed as well.
     pub(super) fn forget_inbound_link(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx) {
-        let removed = self.introductions.remove(ix);
+        let removed = self.inbound_links.remove(ix);
         if let Some(link) = removed
             && later::closes_old_inbound_links(self)
         {
@@ -135,7 +135,7 @@ impl Bus {
 
     fn close_inbound_link(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         // During a handshake, a link can be bound to both the temporary and the real ID.
-        self.introductions.lost(link, ctx.now.millis());
+        self.inbound_links.record_loss(link, ctx.now.millis());
         ctx.out.effects.push(Effect::Close(link));
     }
 
@@ -154,7 +154,7 @@ impl Bus {
     #[inline]
     pub(super) fn resend_meets(&mut self, ctx: &mut BusCtx<'_>) {
         // The wait is longer than the interval only after the clock has been set back.
-        let wait = self.introductions.next_scan - ctx.now.millis();
+        let wait = self.inbound_links.next_scan - ctx.now.millis();
         if wait <= Millis(0) || wait > SCAN_INTERVAL {
             self.scan_inbound_links(ctx);
         }
@@ -166,34 +166,34 @@ impl Bus {
         let now = ctx.now.millis();
         let timeout = handshake_timeout(ctx.config);
         let ignored_flags = Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE | Flags::MEET;
-        self.introductions.next_scan = now + SCAN_INTERVAL;
+        self.inbound_links.next_scan = now + SCAN_INTERVAL;
 
-        let mut peers = std::mem::take(&mut ctx.out.silent);
+        let mut peers = std::mem::take(&mut ctx.out.cron_scratch);
         self.table.collect(&mut peers, |peer| {
             !self.table.flags(peer).any(ignored_flags | Flags::PFAIL | Flags::FAIL)
-                & !self.introductions.has_link(peer)
+                & !self.inbound_links.has_link(peer)
         });
 
         for &peer in &peers {
             // Scan again no later than when the missing link times out.
             let missing_since = self
-                .introductions
+                .inbound_links
                 .missing_since(peer)
                 .unwrap_or_else(|| self.table.history(peer).ctime);
-            self.introductions.next_scan =
-                self.introductions.next_scan.min(missing_since + timeout);
+            self.inbound_links.next_scan =
+                self.inbound_links.next_scan.min(missing_since + timeout);
 
             if now - missing_since > timeout
                 && self.may_repeat_meet(peer)
                 && let Some(outbound) = self.table.link(peer)
             {
-                self.introductions.note_meet(peer, now);
+                self.inbound_links.note_meet(peer, now);
                 self.table.set_flags(peer, Flags::MEET);
                 self.log(ctx, BusLine::MeetingRepeated { node: self.id_of(ctx.ids, peer) });
                 self.send_heartbeat(ctx, outbound, Some(peer), MessageType::Meet);
             }
         }
-        ctx.out.silent = peers;
+        ctx.out.cron_scratch = peers;
     }
 }
 

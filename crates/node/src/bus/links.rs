@@ -25,7 +25,7 @@ impl Bus {
         }
 
         // The list is borrowed from the outbox, so that the cron does not allocate.
-        let mut unlinked = std::mem::take(&mut ctx.out.silent);
+        let mut unlinked = std::mem::take(&mut ctx.out.cron_scratch);
         self.table.collect_unlinked(&mut unlinked);
 
         let mut budget = later::connection_budget(self, ctx.config.node_timeout);
@@ -37,7 +37,7 @@ impl Bus {
             self.connect(ctx, peer);
             budget -= 1;
         }
-        ctx.out.silent = unlinked;
+        ctx.out.cron_scratch = unlinked;
     }
 
     /// Starts a non-blocking connect. As in Redis, the link exists before the connection is
@@ -82,7 +82,7 @@ impl Bus {
         if !later::keeps_meet_flag(self) {
             self.table.clear_flags(peer, Flags::MEET);
         } else if meet {
-            self.introductions.note_meet(peer, ctx.now.millis());
+            self.inbound_links.note_meet(peer, ctx.now.millis());
         }
         let (node, to) = self.name_and_address(ctx, peer);
         self.log(ctx, BusLine::Connecting { node, to });
@@ -92,7 +92,7 @@ impl Bus {
     pub(crate) fn link_lost(&mut self, ctx: &mut BusCtx<'_>, end: &LinkEnd, loss: LinkLoss) {
         match (loss, end.peer) {
             // Each dead peer refuses a connection in every cron run, so avoid looking up its name.
-            (LinkLoss::Refused, Some(_)) if !ctx.logs(Level::Verbose) => {}
+            (LinkLoss::Refused, Some(_)) if !ctx.is_log_enabled(Level::Verbose) => {}
             (LinkLoss::Refused, Some(peer)) => {
                 let (node, to) = self.name_and_address(ctx, peer);
                 self.log(ctx, BusLine::Refused { node, to });

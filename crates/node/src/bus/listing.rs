@@ -12,7 +12,7 @@ use std::sync::Arc;
 use crate::bus::Bus;
 use crate::bus::shards::ShardOrigin;
 use crate::bus::slots::SlotMap;
-use crate::table::{Listed, PeerIx, TableSnapshot};
+use crate::table::{NodeEntry, PeerIx, TableSnapshot};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
 use crate::wire::section::AnnouncedNames;
@@ -27,7 +27,7 @@ const LINE_BYTES: usize = 160;
 #[derive(Debug)]
 pub(crate) struct Listing {
     /// The nodes, in table order.
-    nodes: Arc<[Listed]>,
+    nodes: Arc<[NodeEntry]>,
     table: TableSnapshot,
     slots: SlotMap,
     myself: PeerIx,
@@ -38,21 +38,21 @@ pub(crate) struct Listing {
 }
 
 /// Lookup tables built for formatting a listing.
-struct Index {
+struct ListingIndex {
     /// Indexed by `PeerIx`.
     ids: Vec<Option<NodeId>>,
     /// Slot ranges, sorted by owner.
-    runs: Vec<(PeerIx, Slot, Slot)>,
+    slot_ranges: Vec<(PeerIx, Slot, Slot)>,
 }
 
-impl Index {
+impl ListingIndex {
     fn write_id(&self, out: &mut String, ix: PeerIx) -> fmt::Result {
         self.ids[ix.index()].map_or(Ok(()), |id| id.write_to(out))
     }
 
-    fn runs_of(&self, ix: PeerIx) -> impl Iterator<Item = (Slot, Slot)> {
-        let first = self.runs.partition_point(|&(owner, ..)| owner < ix);
-        let owned = self.runs[first..].iter().take_while(move |&&(owner, ..)| owner == ix);
+    fn slot_ranges_of(&self, ix: PeerIx) -> impl Iterator<Item = (Slot, Slot)> {
+        let first = self.slot_ranges.partition_point(|&(owner, ..)| owner < ix);
+        let owned = self.slot_ranges[first..].iter().take_while(move |&&(owner, ..)| owner == ix);
         owned.map(|&(_, first, last)| (first, last))
     }
 }
@@ -73,7 +73,7 @@ impl Bus {
         };
 
         Listing {
-            nodes: self.table.listed(ids),
+            nodes: self.table.node_entries(ids),
             table,
             slots: self.slots.clone(),
             myself: self.myself,
@@ -109,19 +109,19 @@ impl Listing {
         node.map_or(Ok(()), |node| self.write_line(out, node, &self.index()))
     }
 
-    fn index(&self) -> Index {
+    fn index(&self) -> ListingIndex {
         let mut ids = vec![None; self.table.capacity()];
         for node in &*self.nodes {
             ids[node.ix.index()] = Some(node.id);
         }
-        let runs = self.slots.runs().map(|(first, last, owner)| (owner, first, last));
-        let mut runs: Vec<_> = runs.collect();
-        runs.sort_unstable();
-        Index { ids, runs }
+        let runs = self.slots.ranges().map(|(first, last, owner)| (owner, first, last));
+        let mut slot_ranges: Vec<_> = runs.collect();
+        slot_ranges.sort_unstable();
+        ListingIndex { ids, slot_ranges }
     }
 
     /// Writes `<id> <address> <flags> <master> <ping> <pong> <epoch> <link state> <slots>`.
-    fn write_line(&self, out: &mut String, node: &Listed, index: &Index) -> fmt::Result {
+    fn write_line(&self, out: &mut String, node: &NodeEntry, index: &ListingIndex) -> fmt::Result {
         node.id.write_to(out)?;
         out.push(' ');
         self.write_address(out, node)?;
@@ -140,11 +140,11 @@ impl Listing {
             push_number(out, time.0);
         }
         out.push(' ');
-        push_number(out, self.shown_epoch(node.ix).0);
+        push_number(out, self.displayed_epoch(node.ix).0);
         let is_connected = state.has_link || node.ix == self.myself;
         out.push_str(if is_connected { " connected" } else { " disconnected" });
 
-        for (first, last) in index.runs_of(node.ix) {
+        for (first, last) in index.slot_ranges_of(node.ix) {
             out.push(' ');
             push_number(out, first.number());
             if last != first {
@@ -159,7 +159,7 @@ impl Listing {
     }
 
     /// Writes `<ip>:<port>@<bus port>`, followed by any hostname and auxiliary fields.
-    fn write_address(&self, out: &mut String, node: &Listed) -> fmt::Result {
+    fn write_address(&self, out: &mut String, node: &NodeEntry) -> fmt::Result {
         if let Some(ip) = node.at.ip {
             write_ip(out, ip)?;
         }
@@ -170,7 +170,7 @@ impl Listing {
 
         let names = self.names.get(node.ix.index()).and_then(Option::as_ref);
         let hostname = names.map_or("", |names| &names.host);
-        let nodename = names.map_or("", |names| &names.human);
+        let nodename = names.map_or("", |names| &names.human_nodename);
 
         // If auxiliary fields follow, the hostname keeps its position even when it is empty.
         if let Some(shards) = &self.shards {
@@ -180,7 +180,7 @@ impl Listing {
             {
                 write!(out, ",availability-zone={}", names.zone)?;
             }
-            if let Some(secret) = names.and_then(|names| names.misread_secret) {
+            if let Some(secret) = names.and_then(|names| names.secret_as_client_ip) {
                 write!(out, ",client-ipv4={secret}")?;
             }
             out.push_str(",tls-port=0");
@@ -196,7 +196,7 @@ impl Listing {
     }
 
     /// Returns the config epoch to display. For a replica, this is its master's epoch (§10.2).
-    fn shown_epoch(&self, ix: PeerIx) -> Epoch {
+    fn displayed_epoch(&self, ix: PeerIx) -> Epoch {
         let state = self.table.state(ix);
         match state.master {
             Some(master) if !self.table.flags(ix).is_master() => self.table.state(master).epoch,
@@ -204,7 +204,7 @@ impl Listing {
         }
     }
 
-    fn write_open_slots(&self, out: &mut String, index: &Index) -> fmt::Result {
+    fn write_open_slots(&self, out: &mut String, index: &ListingIndex) -> fmt::Result {
         let SlotMap { migrating, importing, .. } = &self.slots;
         let open: BTreeSet<Slot> = migrating.keys().chain(importing.keys()).copied().collect();
         for slot in open {

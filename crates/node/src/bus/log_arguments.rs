@@ -18,41 +18,41 @@ const NAME_DEFAULTS_TO_ADDRESS: Since = Since::valkey(9, 1);
 
 /// The source of the node names in a log line.
 #[derive(Clone, Copy)]
-pub(super) struct NodeNames<'a> {
+pub(super) struct LogNameSource<'a> {
     pub(super) bus: &'a Bus,
     pub(super) ids: &'a Ids,
     pub(super) release: Release,
 }
 
 /// A field of a log line.
-pub(super) trait Argument {
+pub(super) trait LogArgument {
     type Shown<'a>;
 
     /// Returns the value to format. `names` is `None` if the line shows no names.
-    fn shown(self, names: Option<NodeNames<'_>>) -> Self::Shown<'_>;
+    fn display(self, names: Option<LogNameSource<'_>>) -> Self::Shown<'_>;
 }
 
-macro_rules! shown_unchanged {
+macro_rules! impl_plain_argument {
     ($($kind:ty),+) => {$(
-        impl Argument for $kind {
+        impl LogArgument for $kind {
             type Shown<'a> = Self;
 
-            fn shown(self, _: Option<NodeNames<'_>>) -> Self {
+            fn display(self, _: Option<LogNameSource<'_>>) -> Self {
                 self
             }
         }
     )+};
 }
 
-shown_unchanged! {
+impl_plain_argument! {
     u16, u32, u64, &str, &Packet, CantFailoverReason, Endpoint, Epoch, Flags, IpAddr, Millis,
     Option<PeerIx>, ShardId, Slot
 }
 
-impl Argument for NodeId {
+impl LogArgument for NodeId {
     type Shown<'a> = NamedNode<'a>;
 
-    fn shown(self, names: Option<NodeNames<'_>>) -> NamedNode<'_> {
+    fn display(self, names: Option<LogNameSource<'_>>) -> NamedNode<'_> {
         NamedNode { id: self, names }
     }
 }
@@ -61,16 +61,16 @@ impl Argument for NodeId {
 /// parentheses or, since Valkey 9.1, its address.
 pub(super) struct NamedNode<'a> {
     id: NodeId,
-    names: Option<NodeNames<'a>>,
+    names: Option<LogNameSource<'a>>,
 }
 
 impl fmt::Display for NamedNode<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.id.fmt(f)?;
-        let Some(NodeNames { bus, ids, release }) = self.names else { return Ok(()) };
+        let Some(LogNameSource { bus, ids, release }) = self.names else { return Ok(()) };
         let Some(peer) = bus.table.find_id(ids, self.id) else { return Ok(()) };
 
-        let name = bus.names_of(peer).map_or("", |names| names.human.as_str());
+        let name = bus.names_of(peer).map_or("", |names| names.human_nodename.as_str());
         if name.is_empty() && NAME_DEFAULTS_TO_ADDRESS.is_in(release) {
             let endpoint = ids.endpoint(bus.table.endpoint(peer));
             return write!(f, " ({}:{})", endpoint.ip_text(), endpoint.port);

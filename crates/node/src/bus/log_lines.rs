@@ -9,7 +9,7 @@ use std::fmt::{self, Write};
 use std::net::IpAddr;
 
 use crate::bus::election::CantFailoverReason;
-use crate::bus::log_arguments::{Argument, NodeNames};
+use crate::bus::log_arguments::{LogArgument, LogNameSource};
 use crate::bus::{Bus, BusCtx};
 use crate::effect::Effect;
 use crate::logging::{DEMOTED_LEVEL, MASTER_TERM};
@@ -65,11 +65,11 @@ macro_rules! lines {
                 }
             }
 
-            fn write(&self, release: Release, names: Option<NodeNames<'_>>, out: &mut String) -> fmt::Result {
+            fn write(&self, release: Release, names: Option<LogNameSource<'_>>, out: &mut String) -> fmt::Result {
                 let $master = MASTER_TERM.get(release).lower;
                 match *self {
                     $(BusLine::$line $({ $($field),+ })? => {
-                        $($(let $field = Argument::shown($field, names);)+)?
+                        $($(let $field = LogArgument::display($field, names);)+)?
                         match release {
                             $(_ if $releases.is_in(release) => write!(out, $($its_text)+),)*
                             _ => write!(out, $($text)+),
@@ -109,9 +109,9 @@ lines! {
     Pinging { node: NodeId } = Debug("Pinging node {node}");
     Processing { packet: &'a Packet }
         = Debug("--- Processing packet of type {}, {} bytes", packet.kind as u8, packet.wire_bytes());
-    PingBegins { by: Option<PeerIx> } = Debug("Ping packet received: {}", Pointer(by));
-    PingReceived { by: Option<PeerIx> } = Debug("ping packet received: {}", Pointer(by));
-    PongReceived { by: Option<PeerIx> } = Debug("pong packet received: {}", Pointer(by));
+    PingBegins { by: Option<PeerIx> } = Debug("Ping packet received: {}", FakePointer(by));
+    PingReceived { by: Option<PeerIx> } = Debug("ping packet received: {}", FakePointer(by));
+    PongReceived { by: Option<PeerIx> } = Debug("pong packet received: {}", FakePointer(by));
     Gossip { about: NodeId, at: Endpoint, flags: Flags }
         = Debug("GOSSIP {about} {}:{}@{} {flags}", at.ip_text(), at.port, at.cport);
 
@@ -320,7 +320,9 @@ impl Bus {
     /// Writes a cluster log line in the wording of the simulated release, if its level is enabled.
     #[inline(always)]
     pub(crate) fn log(&self, ctx: &mut BusCtx<'_>, line: BusLine<'_>) {
-        if ctx.out.log_level.is_some() && ctx.logs(line.level(ctx.config.version.release())) {
+        if ctx.out.log_level.is_some()
+            && ctx.is_log_enabled(line.level(ctx.config.version.release()))
+        {
             self.log_by_level(ctx, line);
         }
     }
@@ -329,12 +331,12 @@ impl Bus {
     fn log_by_level(&self, ctx: &mut BusCtx<'_>, line: BusLine<'_>) {
         let release = ctx.config.version.release();
         let level = match line.level(release) {
-            Level::Warning if !line.stays_warning() => DEMOTED_LEVEL.get(release),
+            Level::Warning if !line.is_always_warning() => DEMOTED_LEVEL.get(release),
             level => level,
         };
-        if ctx.logs(level) && line.is_in(release) {
-            let names = NodeNames { bus: self, ids: ctx.ids, release };
-            let names = line.names_nodes(release).then_some(names);
+        if ctx.is_log_enabled(level) && line.is_in(release) {
+            let names = LogNameSource { bus: self, ids: ctx.ids, release };
+            let names = line.includes_node_names(release).then_some(names);
             let text = format_with(|out| line.write(release, names, out));
             let role = if ctx.replication().has_master { Role::Replica } else { Role::Master };
             ctx.out.effects.push(Effect::Log { level, role, text });
@@ -345,7 +347,7 @@ impl Bus {
 impl BusLine<'_> {
     /// Returns true if later versions still log this line as a warning. Most warnings in Redis
     /// 6.2.3 were later demoted to notices.
-    fn stays_warning(&self) -> bool {
+    fn is_always_warning(&self) -> bool {
         matches!(
             self,
             BusLine::UnknownVariable { .. }
@@ -367,7 +369,7 @@ impl BusLine<'_> {
     }
 
     /// Returns true if `release` adds node names to the IDs in this line.
-    fn names_nodes(&self, release: Release) -> bool {
+    fn includes_node_names(&self, release: Release) -> bool {
         match self {
             BusLine::ConfigLoaded { .. }
             | BusLine::NoConfig { .. }
@@ -427,9 +429,9 @@ impl fmt::Display for CantFailoverReason {
 }
 
 /// A fake `clusterNode` pointer for debug log lines, distinct for each node.
-struct Pointer(Option<PeerIx>);
+struct FakePointer(Option<PeerIx>);
 
-impl fmt::Display for Pointer {
+impl fmt::Display for FakePointer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             None => f.write_str("(nil)"),

@@ -1,7 +1,7 @@
 //! Node removal and the blacklist, which prevents forgotten nodes from being re-added (§2.5, §2.9).
 
 use crate::bus::{Bus, BusCtx, BusLine, Todo, defect, later, proposed};
-use crate::effect::notice::{FailEvidence, Suspicion};
+use crate::effect::notice::{FailEvidence, PfailReason};
 use crate::effect::{Ctx, Notice};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
@@ -44,13 +44,13 @@ impl Bus {
 
     /// Emits notices for this node's ID, every known peer and the cluster state.
     pub(crate) fn announce_all(&self, ctx: &mut Ctx<'_>) {
-        if ctx.out.notices {
-            ctx.out.notice(Notice::Myself(self.table.node(self.myself)));
+        if ctx.out.wants_notices {
+            ctx.out.notice(Notice::OwnId(self.table.node(self.myself)));
             for &ix in self.table.order().iter().filter(|&&ix| ix != self.myself) {
                 self.announce(ctx, ix);
             }
             if self.state_ok {
-                ctx.out.notice(Notice::State { ok: true, why: self.coverage() });
+                ctx.out.notice(Notice::State { ok: true, reason: self.coverage() });
             }
         }
     }
@@ -60,15 +60,15 @@ impl Bus {
         let node = self.table.node(ix);
         let flags = self.table.flags(ix);
         if flags.any(Flags::HANDSHAKE) {
-            ctx.out.notice(Notice::Stranger(node));
+            ctx.out.notice(Notice::HandshakeStarted(node));
         } else {
-            ctx.out.notice(Notice::Known(node));
+            ctx.out.notice(Notice::NodeAdded(node));
         }
         if flags.any(Flags::PFAIL) {
-            ctx.out.notice(Notice::Pfail { about: node, why: Suspicion::Inherited });
+            ctx.out.notice(Notice::Pfail { peer: node, reason: PfailReason::Inherited });
         }
         if flags.any(Flags::FAIL) {
-            ctx.out.notice(Notice::Fail { about: node, by: FailEvidence::Inherited });
+            ctx.out.notice(Notice::Fail { peer: node, evidence: FailEvidence::Inherited });
         }
     }
 
@@ -98,7 +98,7 @@ impl Bus {
         for &(node, ttl) in &packet.gossip.extensions.forgotten {
             let Some(ix) = self.table.find(node) else { continue };
             let is_protected = ix == self.myself || self.my_master() == Some(ix);
-            if is_protected || proposed::refuses_to_forget(self, ctx, ix) {
+            if is_protected || proposed::ignores_gossiped_forget(self, ctx, ix) {
                 continue;
             }
             self.blacklist_add(node, ctx.now.secs() + ttl, ctx.cached_time.secs());

@@ -33,18 +33,18 @@ impl Bus {
 
     /// Returns the replica counts, recomputing them only after a topology change.
     fn replica_counts(&mut self) -> ReplicaCounts {
-        let of = Some((self.table.topology(), self.my_master()));
-        if self.survey.key != of {
-            self.survey = ReplicaCountCache { key: of, counts: self.count_replicas() };
+        let of = Some((self.table.topology_revision(), self.my_master()));
+        if self.replica_counts.key != of {
+            self.replica_counts = ReplicaCountCache { key: of, counts: self.count_replicas() };
         }
         #[cfg(test)]
         self.audit_replica_counts();
-        self.survey.counts
+        self.replica_counts.counts
     }
 
     pub(super) fn audit_replica_counts(&self) {
-        if self.survey.key == Some((self.table.topology(), self.my_master())) {
-            assert_eq!(self.survey.counts, self.count_replicas(), "stale replica counts");
+        if self.replica_counts.key == Some((self.table.topology_revision(), self.my_master())) {
+            assert_eq!(self.replica_counts.counts, self.count_replicas(), "stale replica counts");
         }
     }
 
@@ -113,7 +113,7 @@ impl Bus {
             return;
         }
 
-        let (target, rank) = self.survey_masters(ctx, max_replicas);
+        let (target, rank) = self.scan_orphaned_masters(ctx, max_replicas);
         let Some(target) = target else { return };
         if !self.is_migration_due(ctx, master, target, rank) {
             return;
@@ -121,9 +121,9 @@ impl Bus {
 
         self.log(ctx, BusLine::Migrating { to: self.id_of(ctx.ids, target) });
         let from = self.table.node(master);
-        ctx.out.notice(Notice::Migrated { from, to: self.table.node(target) });
+        ctx.out.notice(Notice::ReplicaMigrated { from, to: self.table.node(target) });
         self.set_my_master(ctx, target);
-        ctx.decide(Decision::InvalidateData);
+        ctx.push_decision(Decision::InvalidateData);
     }
 
     /// Returns true if `target` has been orphaned for long enough for this replica to leave
@@ -156,7 +156,11 @@ impl Bus {
 
     /// Records when each master became orphaned. Returns the first orphaned master
     /// with slots, and this replica's rank among the migration candidates.
-    fn survey_masters(&mut self, ctx: &BusCtx<'_>, max_replicas: usize) -> (Option<PeerIx>, i64) {
+    fn scan_orphaned_masters(
+        &mut self,
+        ctx: &BusCtx<'_>,
+        max_replicas: usize,
+    ) -> (Option<PeerIx>, i64) {
         let mut target = None;
         let mut rank = 0;
         for position in 0..self.table.len() {
@@ -175,7 +179,7 @@ impl Bus {
 
             // The candidates are the replicas of the masters that have the most.
             if replicas == max_replicas {
-                rank += self.earlier_candidates(ctx, peer);
+                rank += self.count_lower_id_replicas(ctx, peer);
             }
         }
         (target, rank)
@@ -190,7 +194,7 @@ impl Bus {
     }
 
     /// Counts the replicas of `master` with a smaller ID than this node, even failed ones (§15.24).
-    fn earlier_candidates(&self, ctx: &BusCtx<'_>, master: PeerIx) -> i64 {
+    fn count_lower_id_replicas(&self, ctx: &BusCtx<'_>, master: PeerIx) -> i64 {
         let my_id = self.id_of(ctx.ids, self.myself);
         let mut count = 0;
         for &replica in self.table.replicas(master) {
@@ -338,7 +342,7 @@ mod tests {
         let mut lab = Lab::converged();
         lab.assert_audit_detects(0, "stale replica counts", |node| {
             node.bus.replica_counts();
-            node.bus.survey.counts.orphaned += 1;
+            node.bus.replica_counts.counts.orphaned += 1;
         });
     }
 }

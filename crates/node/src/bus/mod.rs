@@ -114,14 +114,14 @@ use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
 
 pub use crate::table::GossipScratch;
-pub use address::Announced;
+pub use address::AnnouncedEndpoint;
 pub(crate) use context::{BusCtx, BusStep, Decision, ReplicationStatus};
 pub use formed::FormedCluster;
 pub use inbound_links::InboundLinks;
 use log_lines::{BusLine, ShardId};
 pub use migration::ReplicaCountCache;
 pub(crate) use receive::Publication;
-pub use send::PongTo;
+pub use send::BroadcastTarget;
 pub use shards::Shards;
 pub use siblings::Siblings;
 pub(crate) use slot_commands::SlotAction;
@@ -149,11 +149,11 @@ pub struct Bus {
     /// Targets of `CLUSTER MEET` that have not yet sent a packet under their real ID.
     meet_targets: Vec<PeerIx>,
     /// The random stream for generating IDs (§0.5).
-    pub identity_draws: RngStream,
+    pub id_rng: RngStream,
     /// The cached address for outgoing packet headers.
-    pub announced: Announced,
+    pub announced_endpoint: AnnouncedEndpoint,
     /// The value of `cluster-announce-ip` at the last cron run (§7.1).
-    pub announced_ip_seen: Option<IpAddr>,
+    pub last_announce_ip: Option<IpAddr>,
 
     //
     // Slots and epochs
@@ -179,7 +179,7 @@ pub struct Bus {
     /// The time of the first cluster state update (§6.6).
     pub first_state_check: Millis,
     /// The last time this node was in a minority partition (§6.6).
-    pub among_minority: Millis,
+    pub among_minority_time: Millis,
 
     //
     // Cron and gossip
@@ -189,7 +189,7 @@ pub struct Bus {
     /// The number of PFAIL nodes counted by the last cron run (§4.4).
     pub pfail_nodes: u32,
     /// The random stream for choosing ping targets and gossip entries (§0.6.4).
-    pub gossip_draws: RngStream,
+    pub gossip_rng: RngStream,
     /// Work deferred until `clusterBeforeSleep` (§0.4).
     pub todo: Todo,
 
@@ -202,17 +202,17 @@ pub struct Bus {
     /// The number of manual failovers that timed out on this replica. Only observers read it.
     pub expired_failovers: u32,
     /// The cached replica counts of all masters, used for replica migration (§7.4.1).
-    pub survey: ReplicaCountCache,
+    pub replica_counts: ReplicaCountCache,
 
     //
     // Message counters
     //
     /// The number of messages queued on links since startup, by type (§4.3).
-    pub sent: [u64; COUNTERS.len()],
+    pub messages_sent: [u64; COUNTERS.len()],
     /// The number of messages received since startup, by type (§4.3).
-    pub received: [u64; COUNTERS.len()],
+    pub messages_received: [u64; COUNTERS.len()],
     /// The number of messages queued since the last event loop iteration (§0.4).
-    pub queued: u32,
+    pub messages_queued: u32,
 
     //
     // Later releases and proposed fixes
@@ -221,24 +221,24 @@ pub struct Bus {
     /// Tracks which sibling replicas have marked their master as FAIL.
     pub siblings: Siblings,
     /// Inbound links: each peer's link to this node, used to detect an incomplete handshake.
-    pub introductions: InboundLinks,
+    pub inbound_links: InboundLinks,
     /// Slots that their owner no longer claims (`owner_not_claiming_slot` in Redis).
-    unclaimed: Option<Box<SlotSet>>,
+    unclaimed_slots: Option<Box<SlotSet>>,
     /// Slots that this node has granted to the target of an atomic migration, if there are any.
-    granted: Option<Box<SlotSet>>,
+    granted_slots: Option<Box<SlotSet>>,
     /// Announced hostnames and human-readable node names.
     host_names: HostNames,
     peer_capabilities: PeerCapabilities,
     /// Byte counters for `CLUSTER INFO`.
     bytes: BusBytes,
     /// The state that only unreleased fixes use.
-    proposed: ProposedState,
+    proposed_fixes: ProposedState,
 
     //
     // Observers and tests
     //
     /// The published view, as observers last received it. `None` if there are no observers.
-    pub told: Option<Box<PublishedView>>,
+    pub published_view: Option<Box<PublishedView>>,
     /// Disables the cron's optimisations, so that tests can compare the optimised cron with a full
     /// scan of all peers.
     #[cfg(test)]
@@ -262,9 +262,9 @@ impl Bus {
             myself: PeerIx(0),
             blacklist: BTreeMap::new(),
             meet_targets: Vec::new(),
-            identity_draws: id_rng,
-            announced: Announced::default(),
-            announced_ip_seen: None,
+            id_rng,
+            announced_endpoint: AnnouncedEndpoint::default(),
+            last_announce_ip: None,
             slots: SlotMap::default(),
             current_epoch: Epoch(0),
             last_vote_epoch: Epoch(0),
@@ -274,28 +274,28 @@ impl Bus {
             size: if later::starts_with_size_zero(rules.version) { 0 } else { 1 },
             masters: MasterCountCache::default(),
             first_state_check: Millis::NEVER,
-            among_minority: Millis::NEVER,
+            among_minority_time: Millis::NEVER,
             cron_iteration: 0,
             pfail_nodes: 0,
-            gossip_draws: gossip_rng,
+            gossip_rng,
             todo: Todo::NOTHING,
             election: Election::new(election_rng),
             manual_failover: ManualFailover::default(),
             expired_failovers: 0,
-            survey: ReplicaCountCache::default(),
-            sent: [0; COUNTERS.len()],
-            received: [0; COUNTERS.len()],
-            queued: 0,
+            replica_counts: ReplicaCountCache::default(),
+            messages_sent: [0; COUNTERS.len()],
+            messages_received: [0; COUNTERS.len()],
+            messages_queued: 0,
             shards: Shards::new(order_seed),
             siblings: Siblings::default(),
-            introductions: InboundLinks::default(),
-            unclaimed: None,
-            granted: None,
+            inbound_links: InboundLinks::default(),
+            unclaimed_slots: None,
+            granted_slots: None,
             host_names: HostNames::default(),
             peer_capabilities: PeerCapabilities::default(),
             bytes: BusBytes::default(),
-            proposed: ProposedState::default(),
-            told: None,
+            proposed_fixes: ProposedState::default(),
+            published_view: None,
             #[cfg(test)]
             naive: false,
         }
@@ -303,8 +303,8 @@ impl Bus {
 
     /// Replaces the random streams that affect protocol timing.
     pub(crate) fn reseed(&mut self, gossip: RngStream, election: RngStream) {
-        self.gossip_draws = gossip;
-        self.election.draws = election;
+        self.gossip_rng = gossip;
+        self.election.rng = election;
     }
 
     /// Records that the process has just resumed after a stall.

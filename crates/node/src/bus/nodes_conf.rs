@@ -6,13 +6,13 @@ use std::fmt::Write as _;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use crate::effect::end::Bug;
+use crate::effect::end::CrashCause;
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
 use sim_store::id::{Endpoint, NodeId};
 use sim_store::slot::{SLOTS, Slot, SlotSet};
 pub use sim_store::text::file::FileText;
-use sim_store::text::format_with as text_of;
+use sim_store::text::format_with;
 use sim_store::time::Millis;
 
 /// A parsed `nodes.conf`.
@@ -38,7 +38,7 @@ pub struct NodesConfEntry {
     /// True if a ping was pending when the file was saved.
     pub ping_pending: bool,
     /// True if a PONG had been received from the node when the file was saved.
-    pub answered: bool,
+    pub has_pong: bool,
     pub config_epoch: Epoch,
     pub slots: Arc<SlotSet>,
     /// Migrating slots and their target nodes.
@@ -55,14 +55,14 @@ pub enum NodesConfError {
     Corrupted,
     /// The real server crashes while loading this file.
     #[error("{0}")]
-    Crash(Bug),
+    Crash(CrashCause),
 }
 
 impl NodesConfEntry {
     /// Creates an entry for a member of a pre-formed cluster. For a replica, `config_epoch` is its
     /// master's epoch.
     #[must_use]
-    pub fn member(
+    pub fn for_member(
         id: NodeId,
         endpoint: Endpoint,
         master: Option<NodeId>,
@@ -76,7 +76,7 @@ impl NodesConfEntry {
             master,
             shard_id: None,
             ping_pending: false,
-            answered: true,
+            has_pong: true,
             config_epoch,
             slots,
             migrating: Vec::new(),
@@ -89,7 +89,7 @@ impl NodesConfEntry {
     #[must_use]
     pub fn line(&self, is_myself: bool, written: Millis) -> String {
         let flags = if is_myself { self.flags | Flags::MYSELF } else { self.flags };
-        text_of(|out| {
+        format_with(|out| {
             write!(out, "{} ", self.id)?;
             if let Some(ip) = self.endpoint.ip {
                 write!(out, "{ip}")?;
@@ -139,7 +139,7 @@ impl NodesConfEntry {
             flags: parse_flags(flags, seen_myself)?,
             master: if master.starts_with('-') { None } else { Some(parse_word(master)?) },
             ping_pending: leading_number(ping) != 0,
-            answered: leading_number(pong) != 0,
+            has_pong: leading_number(pong) != 0,
             config_epoch: Epoch(leading_number(epoch)),
             slots: Arc::default(),
             migrating: Vec::new(),
@@ -162,7 +162,7 @@ impl NodesConfEntry {
     /// Parses `<slot>->-<target>]` or `<slot>-<-<source>]`, which follows an opening bracket.
     fn parse_open_slot(&mut self, word: &str) -> Result<(), NodesConfError> {
         let Some((number, arrow_and_id)) = word.split_once('-') else {
-            return Err(NodesConfError::Crash(Bug::Assertion("p != NULL", "cluster.c:258")));
+            return Err(NodesConfError::Crash(CrashCause::Assertion("p != NULL", "cluster.c:258")));
         };
         let slot = parse_slot(number)?;
 
@@ -239,13 +239,19 @@ fn parse_flags(word: &str, seen_myself: bool) -> Result<Flags, NodesConfError> {
         match known {
             Some((Flags::MYSELF, _)) if seen_myself || flags.any(Flags::MYSELF) => {
                 let condition = "server.cluster->myself == NULL";
-                return Err(NodesConfError::Crash(Bug::Assertion(condition, "cluster.c:202")));
+                return Err(NodesConfError::Crash(CrashCause::Assertion(
+                    condition,
+                    "cluster.c:202",
+                )));
             }
             Some((flag, _)) => flags.set(*flag),
             None if name.eq_ignore_ascii_case("noflags") => {}
             None => {
                 let message = "Unknown flag in redis cluster config file";
-                return Err(NodesConfError::Crash(Bug::Panic(message.into(), "cluster.c:223")));
+                return Err(NodesConfError::Crash(CrashCause::Panic(
+                    message.into(),
+                    "cluster.c:223",
+                )));
             }
         }
     }
@@ -288,7 +294,7 @@ mod tests {
         let me = &conf.entries[1];
         assert_eq!(me.flags, Flags::MYSELF | Flags::MASTER);
         assert_eq!((me.endpoint.port, me.endpoint.cport), (22_000, 32_000));
-        assert_eq!((me.config_epoch, me.ping_pending, me.answered), (Epoch(5), false, true));
+        assert_eq!((me.config_epoch, me.ping_pending, me.has_pong), (Epoch(5), false, true));
     }
 
     #[test]
@@ -352,7 +358,10 @@ mod tests {
         }
         let own_line = format!("{ID} :0@0 myself,master - 0 0 0 connected\n");
         let twice = NodesConf::parse(&own_line.repeat(2)).err();
-        assert!(matches!(twice, Some(NodesConfError::Crash(Bug::Assertion(..)))), "{twice:?}");
+        assert!(
+            matches!(twice, Some(NodesConfError::Crash(CrashCause::Assertion(..)))),
+            "{twice:?}"
+        );
     }
 
     proptest! {

@@ -6,36 +6,36 @@ use crate::bus::election::{CantFailoverReason, Election};
 use crate::bus::manual_failover::FailoverMode;
 use crate::bus::{Bus, BusCtx};
 use crate::effect::notice::{
-    FailEvidence, ManualFailoverKind, ManualFailoverStage, PromotionBasis, Suspicion,
+    FailEvidence, ManualFailoverKind, ManualFailoverStage, PfailReason, PromotionBasis,
 };
 use crate::effect::{Ctx, Notice};
 use crate::table::PeerIx;
 use crate::wire::packet::Epoch;
 use sim_store::time::Millis;
 
-/// Reports that a peer was flagged as PFAIL after being silent for `unanswered`.
-pub(super) fn pfail(bus: &Bus, ctx: &mut BusCtx<'_>, peer: PeerIx, unanswered: Millis) {
-    let why = Suspicion::Silent { unanswered, allowed: ctx.config.node_timeout };
-    ctx.out.notice(Notice::Pfail { about: bus.table.node(peer), why });
+/// Reports that a peer was flagged as PFAIL after being silent for `elapsed`.
+pub(super) fn pfail(bus: &Bus, ctx: &mut BusCtx<'_>, peer: PeerIx, elapsed: Millis) {
+    let reason = PfailReason::PingTimeout { elapsed, timeout: ctx.config.node_timeout };
+    ctx.out.notice(Notice::Pfail { peer: bus.table.node(peer), reason });
 }
 
 pub(super) fn report_added(bus: &Bus, ctx: &mut Ctx<'_>, suspect: PeerIx, reporter: PeerIx) {
     let about = bus.table.node(suspect);
     let by = bus.table.node(reporter);
-    ctx.out.view_notice(|| Notice::Reported { about, by });
+    ctx.out.view_notice(|| Notice::ReportAdded { suspect: about, reporter: by });
 }
 
 #[inline]
 pub(super) fn report_dropped(bus: &Bus, ctx: &mut Ctx<'_>, suspect: PeerIx, reporter: PeerIx) {
-    ctx.out.view_notice(|| Notice::ReportOver {
-        about: bus.table.node(suspect),
-        by: bus.table.node(reporter),
+    ctx.out.view_notice(|| Notice::ReportRemoved {
+        suspect: bus.table.node(suspect),
+        reporter: bus.table.node(reporter),
     });
 }
 
 /// Reports that a peer was marked as FAIL, and lists the masters that formed the quorum.
 pub(super) fn fail_by_quorum(bus: &Bus, ctx: &mut Ctx<'_>, peer: PeerIx) {
-    if !ctx.out.notices {
+    if !ctx.out.wants_notices {
         return;
     }
 
@@ -48,16 +48,16 @@ pub(super) fn fail_by_quorum(bus: &Bus, ctx: &mut Ctx<'_>, peer: PeerIx) {
     }
 
     let reporters = ctx.ids.intern_group(&reporters);
-    let by = FailEvidence::Majority { reporters, needed: bus.quorum() };
-    ctx.out.notice(Notice::Fail { about: table.node(peer), by });
+    let evidence = FailEvidence::Majority { reporters, needed: bus.quorum() };
+    ctx.out.notice(Notice::Fail { peer: table.node(peer), evidence });
 }
 
 /// Reports that this replica has scheduled or rescheduled its election.
 pub(super) fn election_scheduled(bus: &Bus, ctx: &mut BusCtx<'_>) {
     let now = ctx.now.millis();
-    let delay = bus.election.time.max(now) - now;
+    let delay = bus.election.auth_time.max(now) - now;
     let offset = ctx.replication().rank_offset;
-    ctx.out.notice(Notice::Candidate { delay, rank: bus.election.rank, offset });
+    ctx.out.notice(Notice::ElectionScheduled { delay, rank: bus.election.rank, offset });
 }
 
 pub(super) fn election_started(bus: &Bus, ctx: &mut BusCtx<'_>) {
@@ -80,10 +80,10 @@ pub(super) fn failover_blocked(bus: &Bus, ctx: &mut BusCtx<'_>, reason: CantFail
     match reason {
         CantFailoverReason::DataAge => {
             let age = Bus::data_age(ctx);
-            let allowed = Bus::max_data_age(ctx.config);
-            ctx.out.notice(Notice::DataTooOld { age, allowed });
+            let max_age = Bus::max_data_age(ctx.config);
+            ctx.out.notice(Notice::DataTooOld { age, max_age });
         }
-        CantFailoverReason::Expired if bus.election.asked => {
+        CantFailoverReason::Expired if bus.election.auth_sent => {
             let epoch = bus.election.epoch;
             let votes = bus.election.vote_count();
             ctx.out.notice(Notice::ElectionExpired { epoch, votes, needed: bus.quorum() });
@@ -96,24 +96,24 @@ pub(super) fn failover_blocked(bus: &Bus, ctx: &mut BusCtx<'_>, reason: CantFail
 
 /// Reports that this node has replaced `old_master`. `elected` is false for a takeover.
 pub(super) fn promotion(bus: &Bus, ctx: &mut Ctx<'_>, old_master: PeerIx, elected: bool) {
-    if !ctx.out.notices {
+    if !ctx.out.wants_notices {
         return;
     }
 
-    let by = if elected {
+    let basis = if elected {
         let from = ctx.ids.intern_group(&bus.election.votes);
         PromotionBasis::Votes { from, needed: bus.quorum() }
     } else {
-        PromotionBasis::Nobody
+        PromotionBasis::Takeover
     };
     let epoch = bus.table.peer(bus.myself).config_epoch;
-    ctx.out.notice(Notice::Promoted { over: bus.table.node(old_master), epoch, by });
+    ctx.out.notice(Notice::Promoted { old_master: bus.table.node(old_master), epoch, basis });
 }
 
 /// Reports the start of a manual failover. A takeover is only reported as a promotion.
 pub(super) fn manual_failover_started(ctx: &mut Ctx<'_>, mode: FailoverMode) {
     let kind = match mode {
-        FailoverMode::Agreed => ManualFailoverKind::Coordinated,
+        FailoverMode::Coordinated => ManualFailoverKind::Coordinated,
         FailoverMode::Force => ManualFailoverKind::Forced,
         FailoverMode::ForcedByMaster => ManualFailoverKind::MasterShutdown,
         FailoverMode::Takeover => return,
@@ -140,7 +140,7 @@ pub(super) fn manual_failover_expired(bus: &Bus, ctx: &mut Ctx<'_>) {
 
 /// Reports the cluster state and its cause.
 pub(super) fn cluster_state(bus: &Bus, ctx: &mut Ctx<'_>) {
-    if ctx.out.notices {
-        ctx.out.notice(Notice::State { ok: bus.state_ok, why: bus.coverage() });
+    if ctx.out.wants_notices {
+        ctx.out.notice(Notice::State { ok: bus.state_ok, reason: bus.coverage() });
     }
 }

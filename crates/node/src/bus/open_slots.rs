@@ -53,7 +53,7 @@ impl Bus {
     /// Records the slots that this node has granted to the targets of its atomic migrations.
     pub(crate) fn set_granted_slots(&mut self, slots: SlotSet) {
         let is_released = later::releases_granted_slots(self) && !slots.is_empty();
-        self.granted = if is_released { Some(Box::new(slots)) } else { None };
+        self.granted_slots = if is_released { Some(Box::new(slots)) } else { None };
     }
 
     /// Ends the migration of slots that another shard has taken, and redirects migrations whose

@@ -43,8 +43,8 @@ impl Bus {
 
     /// Starts this node as a lone master when no `nodes.conf` exists, and creates the file
     /// (§12.3.1, §12.1).
-    pub(crate) fn begin_alone(&mut self, ctx: &mut BusCtx<'_>, given_id: Option<NodeId>) {
-        let me = given_id.unwrap_or_else(|| NodeId::random(&mut self.identity_draws));
+    pub(crate) fn init_new_node(&mut self, ctx: &mut BusCtx<'_>, preassigned_id: Option<NodeId>) {
+        let me = preassigned_id.unwrap_or_else(|| NodeId::random(&mut self.id_rng));
         let node = ctx.ids.intern(me);
         let flags = Flags::MYSELF | Flags::MASTER;
         self.myself =
@@ -52,7 +52,7 @@ impl Bus {
         self.init_shards();
         self.log(ctx, BusLine::NoConfig { me });
         if later::saves_ports_at_first_start(self) {
-            self.take_configured_ports(ctx);
+            self.apply_configured_ports(ctx);
         }
         self.save_and_sync_config(ctx);
     }
@@ -96,7 +96,7 @@ impl Bus {
 
     /// Adds the node on one line of `nodes.conf` to the table, and returns its index.
     fn load_entry(&mut self, ids: &mut Ids, entry: &NodesConfEntry, now: Millis) -> PeerIx {
-        let peer = self.known_or_new(ids, entry.id, now);
+        let peer = self.find_or_add_node(ids, entry.id, now);
         self.table.set_flags(peer, entry.flags);
         if entry.flags.any(Flags::NOADDR) && later::treats_noaddr_as_fail(self) {
             self.table.set_flags(peer, Flags::FAIL);
@@ -111,13 +111,13 @@ impl Bus {
         if entry.ping_pending {
             self.table.set_ping_sent(peer, now);
         }
-        if entry.answered {
+        if entry.has_pong {
             self.table.set_pong_received(peer, now);
         }
 
         self.table.peer_mut(peer).config_epoch = self.loaded_epoch(entry);
         if let Some(master) = entry.master {
-            let master = self.known_or_new(ids, master, now);
+            let master = self.find_or_add_node(ids, master, now);
             self.table.peer_mut(peer).set_replica_of(Some(master));
             self.add_replica(master, peer);
         }
@@ -129,11 +129,11 @@ impl Bus {
 
     fn load_open_slots(&mut self, ids: &mut Ids, entry: &NodesConfEntry, now: Millis) {
         for &(slot, target) in &entry.migrating {
-            let target = self.known_or_new(ids, target, now);
+            let target = self.find_or_add_node(ids, target, now);
             self.slots.migrating.insert(slot, target);
         }
         for &(slot, source) in &entry.importing {
-            let source = self.known_or_new(ids, source, now);
+            let source = self.find_or_add_node(ids, source, now);
             self.slots.importing.insert(slot, source);
         }
     }
@@ -149,7 +149,7 @@ impl Bus {
 
     /// Looks up a node by ID. If `nodes.conf` refers to the node before defining it, the node is
     /// added with no flags (§12.3.3).
-    fn known_or_new(&mut self, ids: &mut Ids, id: NodeId, now: Millis) -> PeerIx {
+    fn find_or_add_node(&mut self, ids: &mut Ids, id: NodeId, now: Millis) -> PeerIx {
         let node = ids.intern(id);
         match self.table.find(node) {
             Some(ix) => ix,
@@ -173,7 +173,7 @@ impl Bus {
 
     /// Overrides this node's ports from `nodes.conf` with the configured ports. The IP is left
     /// unchanged (§12.3.11).
-    pub(crate) fn take_configured_ports(&mut self, ctx: &mut BusCtx<'_>) {
+    pub(crate) fn apply_configured_ports(&mut self, ctx: &mut BusCtx<'_>) {
         let me = self.myself;
         let ip = ctx.ids.endpoint(self.table.endpoint(me)).ip;
         let endpoint = Endpoint { ip, ..announced_endpoint(ctx.config) };
@@ -199,7 +199,7 @@ impl Bus {
             }
 
             match owner {
-                None if proposed::claims_no_slots_alone(self) => continue,
+                None if proposed::skips_claims_without_peers(self) => continue,
                 None => {
                     self.log(ctx, BusLine::KeysOfNoNode { slot });
                     self.add_slot(slot, self.myself);
@@ -240,7 +240,7 @@ mod tests {
     #[test]
     fn older_version_ignores_shard_ids_12_3_3() {
         let version = Version::named("redis-8.2").unwrap();
-        let lab = Lab::start(1, |_| Disk::default(), Config::of(version));
+        let lab = Lab::start(1, |_| Disk::default(), Config::for_version(version));
         let text = lab.saved[0].as_deref().unwrap();
         let (begin, rest) = text.split_once(",,tls-port=0,shard-id=").unwrap();
         assert!(rest.get(40..).is_some_and(|rest| rest.starts_with(" myself,master - ")), "{text}");

@@ -38,7 +38,7 @@ impl Bus {
         end: &LinkEnd,
         packet: &'p Packet,
     ) -> Option<Publication<'p>> {
-        self.received[packet.number()] += 1;
+        self.messages_received[packet.type_number()] += 1;
         later::count_received_bytes(self, packet);
         self.log(ctx, BusLine::Processing { packet });
         // Redis 6.2 discards a heartbeat with extensions, because its length is unexpected.
@@ -136,14 +136,14 @@ impl Bus {
             }
         } else if self.starts_handshake(packet.kind) {
             let endpoint = Bus::sender_endpoint(ctx.ids, &end, packet);
-            let newcomer = self.meet_back(ctx, end.id, endpoint, packet);
+            let newcomer = self.start_reverse_handshake(ctx, end.id, endpoint, packet);
             let trusted_sender =
                 if later::trusts_gossip_in_meet(self) { Some(newcomer) } else { None };
             self.merge_gossip(ctx, trusted_sender, packet);
         }
 
         // The PONG is built before the sender's role, slots and gossip are applied (§5.2).
-        self.then_with(ctx, packet, move |bus, ctx, packet| {
+        self.after_decisions_with(ctx, packet, move |bus, ctx, packet| {
             bus.send_pong(ctx, end.id, sender, packet);
             bus.receive_heartbeat(ctx, &end, sender, packet);
         });
@@ -195,7 +195,7 @@ impl Bus {
         if let Some(sender) = sender
             && !proposed::ignores_own_heartbeat(self, sender)
         {
-            self.then_with(ctx, packet, move |bus, ctx, packet| {
+            self.after_decisions_with(ctx, packet, move |bus, ctx, packet| {
                 bus.merge_view(ctx, sender, packet)
             });
         }
@@ -210,13 +210,13 @@ impl Bus {
         }
 
         // Each step may make a decision, which the node applies before the next step runs.
-        self.then_with(ctx, packet, move |bus, ctx, packet| {
+        self.after_decisions_with(ctx, packet, move |bus, ctx, packet| {
             bus.compare_claim(ctx, sender, was_replica, packet)
         });
-        self.then_with(ctx, packet, move |bus, ctx, packet| {
+        self.after_decisions_with(ctx, packet, move |bus, ctx, packet| {
             bus.merge_gossip(ctx, Some(sender), packet)
         });
-        self.then_with(ctx, packet, move |bus, ctx, packet| {
+        self.after_decisions_with(ctx, packet, move |bus, ctx, packet| {
             later::apply_extensions(bus, ctx, sender, packet)
         });
     }
@@ -329,7 +329,7 @@ mod tests {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(300);
         lab.clear_records();
-        let before = lab.node(0).bus.received;
+        let before = lab.node(0).bus.messages_received;
         let mut ping = lab.message(1, MessageType::Ping);
         ping.sender = lab.ids.intern(id(77));
         ping.current_epoch = Epoch(40);
@@ -337,7 +337,7 @@ mod tests {
         assert_eq!(lab.node(0).bus.current_epoch, Epoch(3));
         assert_eq!(lab.count(0, 1, MessageType::Pong), 1);
         assert_eq!(
-            lab.node(0).bus.received[0],
+            lab.node(0).bus.messages_received[0],
             before[0] + 1,
             "the packet should be counted (§5.1.1)"
         );

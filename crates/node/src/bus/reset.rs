@@ -17,10 +17,10 @@ impl Bus {
         if !self.is_master() {
             self.become_empty_master(ctx);
         }
-        ctx.decide(Decision::CancelMigration("CLUSTER RESET"));
+        ctx.push_decision(Decision::CancelMigration("CLUSTER RESET"));
         self.reset_manual_failover(ctx);
 
-        self.then(ctx, move |bus, ctx| {
+        self.after_decisions(ctx, move |bus, ctx| {
             bus.forget_slots_and_peers(ctx);
             if hard {
                 bus.take_new_identity(ctx);
@@ -42,7 +42,7 @@ impl Bus {
             }
         }
         if later::tracks_shards(self) {
-            self.list_in_shard(self.myself);
+            self.add_to_shard_list(self.myself);
         }
         if later::gossips_forgotten_nodes(self) {
             self.blacklist.clear();
@@ -51,16 +51,16 @@ impl Bus {
 
     fn become_empty_master(&mut self, ctx: &mut BusCtx<'_>) {
         self.make_master(ctx, self.myself);
-        ctx.decide(Decision::BecomeMaster);
-        ctx.decide(Decision::FlushKeys);
+        ctx.push_decision(Decision::BecomeMaster);
+        ctx.push_decision(Decision::FlushKeys);
         if later::flushes_file_on_reset(self) {
-            ctx.decide(Decision::FlushFile);
+            ctx.push_decision(Decision::FlushRdbFile);
         }
     }
 
     /// Moves this node to a new shard with a random ID.
     fn move_to_new_shard(&mut self, ctx: &mut BusCtx<'_>) {
-        let founder = NodeId::random(&mut self.identity_draws);
+        let founder = NodeId::random(&mut self.id_rng);
         self.shards.join(self.myself, Some(ctx.ids.intern(founder)));
         self.log(ctx, BusLine::NewShard { shard: ShardId(founder) });
     }
@@ -71,17 +71,17 @@ impl Bus {
         self.become_empty_master(ctx);
         self.slots.close_all();
         self.reset_manual_failover(ctx);
-        self.then(ctx, Bus::move_to_new_shard);
+        self.after_decisions(ctx, Bus::move_to_new_shard);
         self.todo.add(Todo::SAVE | Todo::UPDATE | Todo::FSYNC | Todo::TELL_ALL);
     }
 
     /// Generates a new node ID and zeroes the epochs, for a hard reset (§9.21.5).
     fn take_new_identity(&mut self, ctx: &mut BusCtx<'_>) {
         self.last_vote_epoch = Epoch(0);
-        let id = NodeId::random(&mut self.identity_draws);
+        let id = NodeId::random(&mut self.id_rng);
         let node = ctx.ids.intern(id);
         self.table.rename(ctx.ids, self.myself, node);
-        ctx.out.notice(Notice::Myself(node));
+        ctx.out.notice(Notice::OwnId(node));
         self.set_current_epoch(ctx, Epoch(0));
         self.set_config_epoch(ctx, self.myself, Epoch(0));
         self.log(ctx, BusLine::EpochReset);

@@ -38,7 +38,7 @@ impl Bus {
             if let Some(successor) = master
                 && later::is_demoted_within_shard(self, sender, successor)
             {
-                let is_accepted = self.step_down(ctx, sender, successor, packet);
+                let is_accepted = self.handle_master_demotion(ctx, sender, successor, packet);
                 if !is_accepted {
                     return false;
                 }
@@ -52,7 +52,7 @@ impl Bus {
             && self.table.peer(sender).replica_of() != Some(master)
         {
             self.attach_replica(ctx, sender, master);
-            self.then(ctx, Bus::stop_replicating_if_master);
+            self.after_decisions(ctx, Bus::stop_replicating_if_master);
         }
         true
     }
@@ -73,7 +73,7 @@ impl Bus {
         }
         // This must come after `follow_grandmaster`, which compares the old and new shards.
         if later::tracks_shards(self) {
-            self.then(ctx, move |bus, ctx| bus.adopt_shard(ctx, replica, master));
+            self.after_decisions(ctx, move |bus, ctx| bus.adopt_shard(ctx, replica, master));
         }
     }
 
@@ -92,7 +92,7 @@ impl Bus {
 
     /// Handles a master that has become a replica within its shard. Returns false if the packet is
     /// stale and must not be processed further.
-    fn step_down(
+    fn handle_master_demotion(
         &mut self,
         ctx: &mut BusCtx<'_>,
         sender: PeerIx,
@@ -121,7 +121,7 @@ impl Bus {
         let promotes = !is_stale && self.may_promote(successor, sender, epoch);
         if later::transfers_slots_on_demotion(self) {
             if promotes {
-                self.hand_over(ctx, sender, successor, packet);
+                self.transfer_slots_to_successor(ctx, sender, successor, packet);
             }
         } else if later::keeps_slots_on_demotion(self) {
             if promotes {
@@ -162,7 +162,7 @@ impl Bus {
     }
 
     /// Transfers the slots of a demoted master to its successor in the same shard.
-    fn hand_over(
+    fn transfer_slots_to_successor(
         &mut self,
         ctx: &mut BusCtx<'_>,
         sender: PeerIx,

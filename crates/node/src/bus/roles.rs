@@ -2,7 +2,7 @@
 //! §5.12).
 
 use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo, later, proposed};
-use crate::effect::end::Bug;
+use crate::effect::end::CrashCause;
 use crate::effect::notice::{Notice, SwitchCause};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
@@ -73,7 +73,7 @@ impl Bus {
             && self.is_master()
             && ctx.replication().has_master
         {
-            ctx.decide(Decision::BecomeMaster);
+            ctx.push_decision(Decision::BecomeMaster);
         }
     }
 
@@ -93,11 +93,14 @@ impl Bus {
         cause: SwitchCause,
     ) {
         if master == self.myself {
-            return ctx.decide(Decision::Crash(Bug::Assertion("n != myself", "cluster.c:4113")));
+            return ctx.push_decision(Decision::Crash(CrashCause::Assertion(
+                "n != myself",
+                "cluster.c:4113",
+            )));
         }
         if self.table.peer(self.myself).slot_count > 0 {
-            let bug = Bug::Assertion("myself->numslots == 0", "cluster.c:4114");
-            return ctx.decide(Decision::Crash(bug));
+            let bug = CrashCause::Assertion("myself->numslots == 0", "cluster.c:4114");
+            return ctx.push_decision(Decision::Crash(bug));
         }
 
         ctx.out.notice(Notice::MasterSwitched(cause));
@@ -110,7 +113,7 @@ impl Bus {
         let changes_shard = later::tracks_shards(self) && !self.same_shard(master, self.myself);
         if changes_shard {
             self.adopt_shard(ctx, self.myself, master);
-            ctx.decide(Decision::InvalidateData);
+            ctx.push_decision(Decision::InvalidateData);
         }
 
         // End slot migrations. Replicated open slots survive only a failover within the shard.
@@ -123,14 +126,17 @@ impl Bus {
             self.slots.close_all();
         }
         if was_master {
-            ctx.decide(Decision::CancelMigration("switching to replica"));
+            ctx.push_decision(Decision::CancelMigration("switching to replica"));
         }
 
         // Start replicating.
         let endpoint = ctx.ids.endpoint(self.table.endpoint(master));
         let is_unrelated = changes_shard || cause == SwitchCause::Reassigned;
         let discards_history = is_unrelated && later::discards_unrelated_history(self);
-        ctx.decide(Decision::SwitchMaster { master: endpoint, keeps_history: !discards_history });
+        ctx.push_decision(Decision::SwitchMaster {
+            master: endpoint,
+            keeps_history: !discards_history,
+        });
 
         self.reset_manual_failover(ctx);
         proposed::reset_master_failed_flags(self);
@@ -153,7 +159,7 @@ impl Bus {
     /// Applies an already validated `CLUSTER REPLICATE` (§9.18).
     pub(crate) fn replicate(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
         self.set_my_master(ctx, master);
-        ctx.decide(Decision::InvalidateData);
+        ctx.push_decision(Decision::InvalidateData);
         self.todo.add(Todo::UPDATE | Todo::SAVE);
         if later::broadcasts_role_changes(self) {
             self.todo.add(Todo::TELL_ALL);

@@ -14,7 +14,7 @@ use crate::wire::packet::{Body, MessageType, Packet};
 
 /// The recipients of a PONG broadcast (§4.5).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PongTo {
+pub enum BroadcastTarget {
     All,
     /// The replicas of this node or of its master.
     LocalReplicas,
@@ -47,11 +47,12 @@ impl Bus {
         // In a manual failover, the master sets PAUSED and the replica sets FORCEACK.
         let is_manual = self.manual_failover.in_progress();
         packet.paused = flags.is_master() && is_manual;
-        packet.force_ack = kind == MessageType::AuthRequest && (is_manual || self.election.forces);
+        packet.force_ack =
+            kind == MessageType::AuthRequest && (is_manual || self.election.force_ack);
 
         later::extend_header(self, &mut packet);
         let config = ctx.config;
-        packet.endpoint = self.announced(ctx.ids, config);
+        packet.endpoint = self.header_endpoint(ctx.ids, config);
         packet
     }
 
@@ -64,9 +65,9 @@ impl Bus {
 
     #[inline]
     fn count_sent(&mut self, packet: &Packet) {
-        self.sent[packet.number()] += 1;
+        self.messages_sent[packet.type_number()] += 1;
         later::count_sent_bytes(self, packet);
-        self.queued += 1;
+        self.messages_queued += 1;
     }
 
     /// Sends a PING, PONG or MEET with a gossip section (`clusterSendPing`, §4.4). `to` is the peer
@@ -101,7 +102,7 @@ impl Bus {
         let mut packet = self.heartbeat(ctx, sender, MessageType::Pong);
         match sender {
             Some(_) => later::extend_heartbeat(self, ctx, sender, &mut packet),
-            None => later::extend_pong_to_stranger(self, ctx, link, ping, &mut packet),
+            None => later::extend_pong_to_unknown(self, ctx, link, ping, &mut packet),
         }
         self.queue(ctx, link, packet);
     }
@@ -114,18 +115,18 @@ impl Bus {
         kind: MessageType,
     ) -> Box<Packet> {
         let mut packet = self.message(ctx, kind);
-        self.select_gossip(&mut ctx.out.drawn, receiver, &mut packet.gossip);
-        proposed::withhold_doubtful_reports(self, ctx, &mut packet.gossip);
+        self.select_gossip(&mut ctx.out.gossip_scratch, receiver, &mut packet.gossip);
+        proposed::omit_pfail_after_isolation(self, ctx, &mut packet.gossip);
         later::announce_capabilities(self, &mut packet);
         packet
     }
 
     /// Broadcasts a PONG, with a separate gossip sample for each recipient (§4.5).
-    pub(super) fn broadcast_pong(&mut self, ctx: &mut BusCtx<'_>, to: PongTo) {
+    pub(super) fn broadcast_pong(&mut self, ctx: &mut BusCtx<'_>, target: BroadcastTarget) {
         for index in 0..self.table.len() {
             let ix = self.table.at(index);
             let Some(link) = self.broadcast_link(ix) else { continue };
-            if to == PongTo::LocalReplicas && !self.is_local_replica(ix) {
+            if target == BroadcastTarget::LocalReplicas && !self.is_local_replica(ix) {
                 continue;
             }
             self.send_heartbeat(ctx, link, Some(ix), MessageType::Pong);
@@ -169,7 +170,7 @@ impl Bus {
             self.count_sent(&packet);
         }
         ctx.out.effects.push(Effect::Broadcast(links, Arc::new(Packet::clone(&packet))));
-        ctx.out.packets.give(packet);
+        ctx.out.packets.recycle(packet);
     }
 
     /// Sends the same message to every node that matches `is_receiver`.
@@ -259,11 +260,11 @@ mod tests {
         let unlinked = lab.peer(0, 3);
         lab.act(0, |node, ctx| {
             node.bus.close_link(ctx, unlinked);
-            let before = node.bus.sent;
+            let before = node.bus.messages_sent;
             node.with_bus(ctx, |bus, ctx| bus.broadcast_publish(ctx, b"channel", b"message"));
-            node.with_bus(ctx, |bus, ctx| bus.broadcast_pong(ctx, PongTo::All));
-            assert_eq!(node.bus.sent[MessageType::Publish as usize] - before[4], 2);
-            assert_eq!(node.bus.sent[MessageType::Pong as usize] - before[1], 2);
+            node.with_bus(ctx, |bus, ctx| bus.broadcast_pong(ctx, BroadcastTarget::All));
+            assert_eq!(node.bus.messages_sent[MessageType::Publish as usize] - before[4], 2);
+            assert_eq!(node.bus.messages_sent[MessageType::Pong as usize] - before[1], 2);
         });
     }
 
@@ -274,9 +275,9 @@ mod tests {
         lab.isolate(2);
         let peer = lab.peer(0, 2);
         let link = lab.node(0).bus.table.link(peer).unwrap();
-        let before = lab.node(0).bus.sent[0];
+        let before = lab.node(0).bus.messages_sent[0];
         lab.on_bus(0, |bus, ctx| bus.send_heartbeat(ctx, link, Some(peer), MessageType::Ping));
-        assert_eq!(lab.node(0).bus.sent[0], before + 1);
+        assert_eq!(lab.node(0).bus.messages_sent[0], before + 1);
     }
 
     #[test]
@@ -285,7 +286,7 @@ mod tests {
         lab.run(500);
         for (from, to) in [(0, vec![2, 4]), (2, vec![4]), (1, vec![3, 5])] {
             lab.clear_records();
-            lab.on_bus(from, |bus, ctx| bus.broadcast_pong(ctx, PongTo::LocalReplicas));
+            lab.on_bus(from, |bus, ctx| bus.broadcast_pong(ctx, BroadcastTarget::LocalReplicas));
             let pongs = lab.sent.iter().filter(|sent| sent.from == from);
             let mut reached: Vec<usize> = pongs.map(|sent| sent.to).collect();
             reached.sort_unstable();
@@ -321,7 +322,7 @@ mod tests {
         lab.act(0, |node, ctx| {
             node.bus.close_link(ctx, to);
             node.with_bus(ctx, |bus, ctx| bus.send_update(ctx, to, about));
-            assert_eq!(node.bus.sent[MessageType::Update as usize], 0);
+            assert_eq!(node.bus.messages_sent[MessageType::Update as usize], 0);
         });
     }
 
@@ -361,11 +362,11 @@ mod tests {
         let mut ctx = Ctx { now: *now, ids, out };
         node.handle(Input::Packet(inbound, &ping), &mut ctx);
         assert_eq!(links(ctx.out, MessageType::Pong), [inbound.id]);
-        node.with_bus(&mut ctx, |bus, ctx| bus.broadcast_pong(ctx, PongTo::All));
+        node.with_bus(&mut ctx, |bus, ctx| bus.broadcast_pong(ctx, BroadcastTarget::All));
         node.with_bus(&mut ctx, |bus, ctx| bus.broadcast_publish(ctx, b"channel", b"message"));
         for kind in [MessageType::Pong, MessageType::Publish] {
             let all = links(ctx.out, kind);
-            let own = all.iter().filter(|link| link.is_opener()).count();
+            let own = all.iter().filter(|link| link.is_initiator()).count();
             assert!(all.contains(&outbound), "{kind:?}");
             assert_eq!(own, 2, "{kind:?} should go to both peers");
         }

@@ -12,23 +12,23 @@ use crate::table::PeerIx;
 pub struct Siblings {
     /// True if this node has marked its master as FAIL.
     pub(crate) my_master_failed: bool,
-    others: Vec<PeerIx>,
+    reporters: Vec<PeerIx>,
 }
 
 impl Siblings {
     /// Records whether `peer` has marked its master as FAIL.
     #[inline]
     pub(super) fn set_master_failed(&mut self, peer: PeerIx, has_failed: bool) {
-        let is_recorded = self.others.contains(&peer);
+        let is_recorded = self.reporters.contains(&peer);
         if has_failed && !is_recorded {
-            self.others.push(peer);
+            self.reporters.push(peer);
         } else if !has_failed && is_recorded {
             self.forget(peer);
         }
     }
 
     pub(super) fn forget(&mut self, peer: PeerIx) {
-        self.others.retain(|&other| other != peer);
+        self.reporters.retain(|&other| other != peer);
     }
 }
 
@@ -47,7 +47,7 @@ impl Bus {
         if replica == self.myself {
             self.siblings.my_master_failed
         } else {
-            self.siblings.others.contains(&replica)
+            self.siblings.reporters.contains(&replica)
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Applies already validated slot changes from `CLUSTER` commands and atomic migrations
 //! (§9.7-§9.9).
 
-use crate::bus::{Bus, BusCtx, BusLine, PongTo, Todo, defect, later, proposed};
+use crate::bus::{BroadcastTarget, Bus, BusCtx, BusLine, Todo, defect, later, proposed};
 use crate::table::PeerIx;
 use sim_store::slot::{Slot, SlotSet};
 
@@ -10,7 +10,7 @@ use sim_store::slot::{Slot, SlotSet};
 pub(crate) enum SlotAction {
     MigrateTo(PeerIx),
     ImportFrom(PeerIx),
-    Close,
+    Stable,
     AssignTo(PeerIx),
 }
 
@@ -52,7 +52,7 @@ impl Bus {
                 self.log(ctx, BusLine::SlotImporting { slot, from: self.id_of(ctx.ids, from) });
                 self.slots.importing.insert(slot, from);
             }
-            SlotAction::Close => {
+            SlotAction::Stable => {
                 self.log(ctx, BusLine::SlotStable { slot });
                 self.slots.importing.remove(&slot);
                 self.slots.migrating.remove(&slot);
@@ -87,12 +87,12 @@ impl Bus {
                 self.close_import(ctx, slot);
             }
         } else if was_in_my_shard && self.table.peer(shard_master).slot_count == 0 {
-            self.handle_last_slot_given(ctx, owner);
+            self.handle_last_slot_lost(ctx, owner);
         }
     }
 
     /// Updates this node's role after SETSLOT has given the last slot of its shard to `owner`.
-    fn handle_last_slot_given(&mut self, ctx: &mut BusCtx<'_>, owner: PeerIx) {
+    fn handle_last_slot_lost(&mut self, ctx: &mut BusCtx<'_>, owner: PeerIx) {
         let (id, shard) = self.id_and_shard(ctx.ids, owner);
         let may_follow = ctx.config.allow_replica_migration;
         if may_follow && later::demotes_on_last_setslot(self) {
@@ -117,7 +117,7 @@ impl Bus {
         if later::saves_before_announcing_import(self) {
             self.todo.add(Todo::TELL_ALL);
         } else {
-            self.broadcast_pong(ctx, PongTo::All);
+            self.broadcast_pong(ctx, BroadcastTarget::All);
         }
     }
 

@@ -20,7 +20,7 @@ pub struct SlotMap {
     owners: Arc<Owners<PeerIx>>,
     assigned: u16,
     /// Incremented on every ownership change.
-    changes: u64,
+    revision: u64,
     /// Migrating slots and their target nodes (§9.9).
     pub migrating: BTreeMap<Slot, PeerIx>,
     /// Importing slots and their source nodes (§9.9).
@@ -35,7 +35,7 @@ impl SlotMap {
     }
 
     /// Iterates over the maximal ranges of slots with the same owner, in ascending order.
-    pub fn runs(&self) -> impl Iterator<Item = (Slot, Slot, PeerIx)> {
+    pub fn ranges(&self) -> impl Iterator<Item = (Slot, Slot, PeerIx)> {
         self.owners.runs().iter().map(|run| (run.first, run.last, run.owner))
     }
 
@@ -46,8 +46,8 @@ impl SlotMap {
 
     /// Returns a counter that is incremented on every ownership change.
     #[must_use]
-    pub fn changes(&self) -> u64 {
-        self.changes
+    pub fn revision(&self) -> u64 {
+        self.revision
     }
 
     /// Clears all migrating and importing states.
@@ -57,11 +57,11 @@ impl SlotMap {
     }
 
     pub(super) fn assign(&mut self, slot: Slot, owner: Option<PeerIx>) {
-        self.assign_run((slot, slot), owner);
+        self.assign_range((slot, slot), owner);
     }
 
     /// Splits a slot range into subranges that each have a single owner, or none.
-    pub(crate) fn parts(
+    pub(crate) fn split_by_owner(
         &self,
         (first, last): (Slot, Slot),
     ) -> impl Iterator<Item = ((Slot, Slot), Option<PeerIx>)> {
@@ -81,12 +81,12 @@ impl SlotMap {
     }
 
     /// Assigns a range of slots to a node, or unassigns it if `to` is `None`.
-    pub(super) fn assign_run(&mut self, (first, last): (Slot, Slot), to: Option<PeerIx>) {
+    pub(super) fn assign_range(&mut self, (first, last): (Slot, Slot), to: Option<PeerIx>) {
         if Arc::strong_count(&self.owners) > 1 {
             self.owners = Arc::new(self.owners.copy_for_update());
         }
 
-        self.changes += 1;
+        self.revision += 1;
         self.assigned -= self.assigned_in(first, last);
         if to.is_some() {
             self.assigned += first.up_to(last).len() as u16;
@@ -138,7 +138,7 @@ impl Bus {
         // In a reshard, most nodes already know the new owner. A node with a single slot takes the
         // slow path, because adding its first slot can set MIGRATE_TO.
         if self.slots.owner(slot) == Some(to) && self.table.peer(to).slot_count > 1 {
-            self.slots.changes += 1;
+            self.slots.revision += 1;
             later::remove_from_unclaimed(self, |unclaimed| unclaimed.remove(slot));
             return;
         }
@@ -155,7 +155,7 @@ impl Bus {
         let mut losses: SmallVec<[(PeerIx, u16); 4]> = SmallVec::new();
         let mut taken_count = 0;
         for run in taken.runs() {
-            for ((first, last), owner) in self.slots.parts(run) {
+            for ((first, last), owner) in self.slots.split_by_owner(run) {
                 let count = first.up_to(last).len() as u16;
                 taken_count += count;
                 let Some(owner) = owner else { continue };
@@ -164,14 +164,14 @@ impl Bus {
                     None => losses.push((owner, count)),
                 }
             }
-            self.slots.assign_run(run, Some(to));
+            self.slots.assign_range(run, Some(to));
         }
 
         // Move the slots from their bitmaps to the new owner's.
         for (owner, lost) in losses {
             let remaining = self.table.peer(owner).slot_count - lost;
             if remaining == 0 {
-                self.table.set_slots(owner, self.table.no_slots(), 0);
+                self.table.set_slots(owner, self.table.empty_slot_set(), 0);
             } else {
                 Arc::make_mut(&mut self.table.peer_mut(owner).slots).subtract(taken);
                 self.table.set_slot_count(owner, remaining);
@@ -193,7 +193,7 @@ impl Bus {
     /// slot (§2.7).
     pub(super) fn take_free_slots(&mut self, wanted: &SlotSet, to: PeerIx) {
         let mut free = SlotSet::default();
-        for ((first, last), owner) in wanted.runs().flat_map(|run| self.slots.parts(run)) {
+        for ((first, last), owner) in wanted.runs().flat_map(|run| self.slots.split_by_owner(run)) {
             if owner.is_none() {
                 free.insert_run(first, last);
             }
@@ -209,9 +209,9 @@ impl Bus {
         let count = peer.slot_count;
         if count > 0 {
             let slots = Arc::clone(&peer.slots);
-            self.table.set_slots(of, self.table.no_slots(), 0);
+            self.table.set_slots(of, self.table.empty_slot_set(), 0);
             for run in slots.runs() {
-                self.slots.assign_run(run, None);
+                self.slots.assign_range(run, None);
             }
             later::remove_from_unclaimed(self, |unclaimed| unclaimed.subtract(&slots));
         }
@@ -223,7 +223,7 @@ impl Bus {
         let assigned = self.slots.assigned_in(Slot::FIRST, Slot::LAST);
         assert_eq!(self.slots.assigned, assigned, "wrong number of assigned slots");
 
-        let no_slots = self.table.no_slots();
+        let no_slots = self.table.empty_slot_set();
         let mut owned = 0;
         for &ix in self.table.order() {
             let peer = self.table.peer(ix);
@@ -232,7 +232,7 @@ impl Bus {
             }
             let mut count = 0;
             for run @ (first, last) in peer.slots.runs() {
-                let mapped = self.slots.parts(run).next();
+                let mapped = self.slots.split_by_owner(run).next();
                 assert_eq!(mapped, Some((run, Some(ix))), "a bitmap differs from the owner map");
                 count += last.number() - first.number() + 1;
             }
@@ -303,11 +303,11 @@ mod tests {
             bus.del_node_slots(owner);
             bus.take_slots(&slots, owner);
             bus.table.clear_flags(owner, Flags::MIGRATE_TO);
-            bus.unclaimed.get_or_insert_default().insert(slot(0));
+            bus.unclaimed_slots.get_or_insert_default().insert(slot(0));
 
             bus.reassign_slot(slot(0), owner);
             assert_eq!(*bus.table.peer(owner).slots, slots);
-            assert!(bus.unclaimed.is_none());
+            assert!(bus.unclaimed_slots.is_none());
             assert_eq!(bus.table.flags(owner).any(Flags::MIGRATE_TO), count == 1);
         }
     }
@@ -382,10 +382,10 @@ mod tests {
     #[test]
     fn parts_include_the_gaps() {
         let mut map = SlotMap::default();
-        map.assign_run((slot(5), slot(9)), Some(PeerIx(1)));
-        map.assign_run((slot(10), slot(12)), Some(PeerIx(2)));
+        map.assign_range((slot(5), slot(9)), Some(PeerIx(1)));
+        map.assign_range((slot(10), slot(12)), Some(PeerIx(2)));
         let parts = |first, last| -> Vec<_> {
-            map.parts((slot(first), slot(last)))
+            map.split_by_owner((slot(first), slot(last)))
                 .map(|((first, last), owner)| (first.number(), last.number(), owner.map(|ix| ix.0)))
                 .collect()
         };

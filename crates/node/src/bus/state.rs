@@ -65,14 +65,14 @@ impl Bus {
     }
 
     /// Returns true if the cluster state should be `ok` (§6.6). Also updates `size`, `down_reason`
-    /// and, if this node is in a minority partition, `among_minority`.
+    /// and, if this node is in a minority partition, `among_minority_time`.
     fn evaluate_state(&mut self, config: &Config, now: Millis) -> bool {
         let owners = self.table.owners();
         self.masters = MasterCountCache(Some(owners));
         self.size = owners.masters;
 
         if owners.reachable < self.quorum() {
-            self.among_minority = now;
+            self.among_minority_time = now;
             if !defect::serves_in_minority(self) {
                 self.down_reason = DownReason::Minority;
                 return false;
@@ -123,7 +123,7 @@ impl Bus {
     /// Returns true if this node is a master that has only just left a minority (§6.6.6).
     fn is_in_rejoin_delay(&self, config: &Config, now: Millis) -> bool {
         self.is_master()
-            && now - self.among_minority < config.timing().rejoin_delay()
+            && now - self.among_minority_time < config.timing().rejoin_delay()
             && !defect::skips_rejoin_delay(self)
     }
 
@@ -160,8 +160,8 @@ mod tests {
         let waited = lab.run_until(3_000, |lab| lab.node(0).bus.state_ok);
         assert!((2_000..2_210).contains(&waited), "{waited} ms");
         assert!(lab.logged(0, "Cluster state changed: ok"));
-        let why = Coverage::Served { reachable: 3, masters: 3 };
-        assert!(lab.notices.contains(&(0, Notice::State { ok: true, why })));
+        let reason = Coverage::Served { reachable: 3, masters: 3 };
+        assert!(lab.notices.contains(&(0, Notice::State { ok: true, reason })));
     }
 
     #[test]
@@ -217,7 +217,7 @@ mod tests {
         }
         lab.on_bus(0, |bus, ctx| bus.update_state(ctx));
         assert!(!lab.node(0).bus.state_ok);
-        assert_ne!(lab.node(0).bus.among_minority, Millis::NEVER);
+        assert_ne!(lab.node(0).bus.among_minority_time, Millis::NEVER);
     }
 
     #[test]
@@ -237,7 +237,7 @@ mod tests {
                 lab.node(0).bus.table.clear_flags(ix, Flags::FAIL);
             }
             lab.node(0).config.node_timeout = Millis(timeout);
-            let minority = lab.node(0).bus.among_minority;
+            let minority = lab.node(0).bus.among_minority_time;
             let check = |lab: &mut Lab| lab.on_bus(0, |bus, ctx| bus.update_state(ctx));
             lab.now = sim_store::time::Wall((minority.0 as u64 + delay - 1) * 1_000);
             check(&mut lab);
@@ -308,7 +308,7 @@ mod tests {
         let node = lab.node(0);
         assert!(!node.bus.state_ok);
         assert_eq!(node.bus.size, 0);
-        assert!(node.process.cached_time - node.bus.among_minority < Millis(200));
+        assert!(node.process.cached_time - node.bus.among_minority_time < Millis(200));
     }
 
     #[test]

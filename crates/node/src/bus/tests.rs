@@ -28,7 +28,7 @@ fn initial_state_is_down_with_size_one_2_6() {
     assert_eq!((bus.state_ok, bus.size, bus.pfail_nodes), (false, 1, 0));
     assert_eq!(bus.slots.assigned(), 0);
     assert!(bus.slots.migrating.is_empty() && bus.slots.importing.is_empty());
-    assert_eq!((bus.sent, bus.received), ([0; 11], [0; 11]));
+    assert_eq!((bus.messages_sent, bus.messages_received), ([0; 11], [0; 11]));
     assert!(!bus.manual_failover.in_progress());
     assert!(bus.info_text().contains("cluster_size:1\r\ncluster_current_epoch:0\r\n"));
 }
@@ -75,7 +75,7 @@ fn only_masters_delay_the_ok_state_15_10() {
     assert!(!lab.node(0).bus.state_ok);
     lab.cut.clear();
     lab.run_until(4_000, |lab| lab.node(0).bus.state_ok);
-    let waited = (lab.now.millis() - lab.node(0).bus.among_minority).0;
+    let waited = (lab.now.millis() - lab.node(0).bus.among_minority_time).0;
     assert!((1_000..1_110).contains(&waited), "{waited}");
 }
 
@@ -111,7 +111,7 @@ fn cron_election_is_saved_before_request_0_4() {
     let mut lab = Lab::formed(3, 3, 1_000);
     lab.run(4_000);
     lab.kill(0);
-    lab.run_until(5_000, |lab| lab.node(3).bus.election.asked);
+    lab.run_until(5_000, |lab| lab.node(3).bus.election.auth_sent);
     assert!(lab.saved[3].as_ref().unwrap().contains("vars currentEpoch 4 lastVoteEpoch 0"));
 }
 

@@ -4,11 +4,11 @@
 //! instrumenting each place, the node diffs its view against the last published one after every
 //! input. No copy is kept unless an observer is attached.
 //!
-//! Every event loop iteration that emits a notice ends with [`Notice::AllTold`].
+//! Every event loop iteration that emits a notice ends with [`Notice::EndOfBatch`].
 
 use crate::bus::Bus;
 use crate::config::Config;
-use crate::effect::notice::{NodeRole, Settings};
+use crate::effect::notice::{ClusterSettings, NodeRole};
 use crate::effect::{Ctx, Notice};
 use crate::table::PeerIx;
 use sim_store::id::{EndpointIx, NodeIx};
@@ -26,19 +26,19 @@ pub(crate) enum NoticeBatch {
 pub struct PublishedView {
     /// The observer generation when this view was published. The generation changes whenever an
     /// observer is attached.
-    audience: u32,
+    observer_generation: u32,
     /// The change counters of the node table and the slot map when the view was last published.
-    topology: Option<u64>,
-    changes: Option<u64>,
+    topology_revision: Option<u64>,
+    slot_revision: Option<u64>,
     role_revision: Option<u64>,
     /// Indexed by `PeerIx`.
     roles: Vec<Option<(NodeIx, NodeRole)>>,
     slots: Owners<NodeIx>,
     master_link: bool,
-    settings: Option<Settings>,
+    settings: Option<ClusterSettings>,
     /// True if the configuration has been replaced since the view was last published.
     is_reconfigured: bool,
-    /// True if notices have been emitted since the last [`Notice::AllTold`].
+    /// True if notices have been emitted since the last [`Notice::EndOfBatch`].
     batch_open: bool,
 }
 
@@ -46,8 +46,8 @@ impl Bus {
     /// Changes a peer's address, which observers see in this node's redirects.
     pub(super) fn set_peer_endpoint(&mut self, peer: PeerIx, endpoint: EndpointIx) {
         self.table.set_endpoint(peer, endpoint);
-        if let Some(published) = &mut self.told {
-            published.topology = None;
+        if let Some(published) = &mut self.published_view {
+            published.topology_revision = None;
         }
     }
 
@@ -55,19 +55,19 @@ impl Bus {
     /// view unchanged.
     #[inline]
     pub(crate) fn is_view_published(&self, ctx: &Ctx<'_>, master_link: bool) -> bool {
-        let Some(published) = &self.told else { return false };
-        !ctx.out.has_told
+        let Some(published) = &self.published_view else { return false };
+        !ctx.out.has_notice
             && !published.batch_open
-            && published.audience == ctx.out.audience
-            && published.topology == Some(self.table.topology())
-            && published.changes == Some(self.slots.changes())
+            && published.observer_generation == ctx.out.view_observers
+            && published.topology_revision == Some(self.table.topology_revision())
+            && published.slot_revision == Some(self.slots.revision())
             && published.master_link == master_link
             && !published.is_reconfigured
     }
 
     /// Notes that the published settings may be out of date.
     pub(crate) fn note_reconfigured(&mut self) {
-        if let Some(published) = &mut self.told {
+        if let Some(published) = &mut self.published_view {
             published.is_reconfigured = true;
         }
     }
@@ -81,30 +81,30 @@ impl Bus {
         }
 
         // A new observer has seen nothing, so start again from an empty view.
-        let audience = ctx.out.audience;
-        let mut published = match self.told.take() {
-            Some(previous) if previous.audience == audience => previous,
+        let observer_generation = ctx.out.view_observers;
+        let mut published = match self.published_view.take() {
+            Some(previous) if previous.observer_generation == observer_generation => previous,
             _ => {
                 self.announce_all(ctx);
                 self.publish_epochs_and_reports(ctx);
-                Box::new(PublishedView { audience, ..PublishedView::default() })
+                Box::new(PublishedView { observer_generation, ..PublishedView::default() })
             }
         };
 
         // Publish each part of the view that has changed.
-        let settings = Settings::from(config);
+        let settings = ClusterSettings::from(config);
         published.is_reconfigured = false;
         if published.settings != Some(settings) {
             published.settings = Some(settings);
             ctx.out.view_notice(|| Notice::Settings(settings));
         }
-        published.topology = Some(self.table.topology());
+        published.topology_revision = Some(self.table.topology_revision());
         if published.role_revision != Some(self.table.role_revision()) {
             published.role_revision = Some(self.table.role_revision());
             self.publish_roles(ctx, &mut published.roles);
         }
-        if published.changes != Some(self.slots.changes()) {
-            published.changes = Some(self.slots.changes());
+        if published.slot_revision != Some(self.slots.revision()) {
+            published.slot_revision = Some(self.slots.revision());
             self.publish_slots(ctx, &mut published.slots);
         }
         if published.master_link != master_link {
@@ -113,22 +113,22 @@ impl Bus {
         }
 
         // Any notice opens a batch, which `end_notice_batch` closes.
-        let emitted_notice = ctx.out.has_told;
+        let emitted_notice = ctx.out.has_notice;
         if emitted_notice {
             published.batch_open = true;
         }
-        ctx.out.has_told = false;
-        self.told = Some(published);
+        ctx.out.has_notice = false;
+        self.published_view = Some(published);
     }
 
-    /// Emits [`Notice::AllTold`] if the current batch contains any notices.
+    /// Emits [`Notice::EndOfBatch`] if the current batch contains any notices.
     pub(crate) fn end_notice_batch(&mut self, ctx: &mut Ctx<'_>) {
-        if let Some(published) = &mut self.told
+        if let Some(published) = &mut self.published_view
             && published.batch_open
         {
             published.batch_open = false;
-            ctx.out.view_notice(|| Notice::AllTold);
-            ctx.out.has_told = false;
+            ctx.out.view_notice(|| Notice::EndOfBatch);
+            ctx.out.has_notice = false;
         }
     }
 
@@ -136,12 +136,12 @@ impl Bus {
         let table = &self.table;
         ctx.out.view_notice(|| Notice::CurrentEpoch(self.current_epoch));
         for &ix in table.order() {
-            let of = table.node(ix);
+            let node = table.node(ix);
             let epoch = table.peer(ix).config_epoch;
-            ctx.out.view_notice(|| Notice::ConfigEpoch { of, epoch });
+            ctx.out.view_notice(|| Notice::ConfigEpoch { node, epoch });
             for report in table.fail_reports(ix) {
-                let by = table.node(report.reporter);
-                ctx.out.view_notice(|| Notice::Reported { about: of, by });
+                let reporter = table.node(report.reporter);
+                ctx.out.view_notice(|| Notice::ReportAdded { suspect: node, reporter });
             }
         }
     }
@@ -158,15 +158,15 @@ impl Bus {
             }
         }
 
-        changes.sort_unstable_by_key(|&(of, _)| of);
-        for (of, role) in changes {
-            ctx.out.view_notice(|| Notice::Role { of, role });
+        changes.sort_unstable_by_key(|&(node, _)| node);
+        for (node, role) in changes {
+            ctx.out.view_notice(|| Notice::Role { node, role });
         }
     }
 
     fn publish_slots(&self, ctx: &mut Ctx<'_>, published: &mut Owners<NodeIx>) {
         let mut now = Owners::default();
-        for (first, last, owner) in self.slots.runs() {
+        for (first, last, owner) in self.slots.ranges() {
             now.assign(first, last, Some(self.table.node(owner)));
         }
         for OwnedRun { first, last, owner: (from, to) } in published.changes(&now) {
@@ -190,17 +190,17 @@ impl Bus {
 
     /// Asserts that no change of the settings has gone unnoticed.
     pub(crate) fn audit_published_settings(&self, config: &Config) {
-        if let Some(published) = &self.told
+        if let Some(published) = &self.published_view
             && !published.is_reconfigured
         {
-            assert_eq!(published.settings, Some(Settings::from(config)), "stale settings");
+            assert_eq!(published.settings, Some(ClusterSettings::from(config)), "stale settings");
         }
     }
 
     /// Asserts that no role or slot has changed without incrementing its change counter.
     pub(super) fn audit_published_view(&self) {
-        let Some(published) = &self.told else { return };
-        if published.topology == Some(self.table.topology()) {
+        let Some(published) = &self.published_view else { return };
+        if published.topology_revision == Some(self.table.topology_revision()) {
             for &ix in self.table.order() {
                 let current = (self.table.node(ix), self.role(ix));
                 assert_eq!(
@@ -210,8 +210,8 @@ impl Bus {
                 );
             }
         }
-        if published.changes == Some(self.slots.changes()) {
-            let runs = self.slots.runs().map(|(first, last, ix)| OwnedRun {
+        if published.slot_revision == Some(self.slots.revision()) {
+            let runs = self.slots.ranges().map(|(first, last, ix)| OwnedRun {
                 first,
                 last,
                 owner: self.table.node(ix),
@@ -229,12 +229,14 @@ mod tests {
     fn audit_detects_unpublished_changes() {
         let mut lab = crate::lab::Lab::converged();
         lab.assert_audit_detects(0, "stale role", |node| {
-            let topology = Some(node.bus.table.topology());
-            node.bus.told = Some(Box::new(PublishedView { topology, ..PublishedView::default() }));
+            let topology_revision = Some(node.bus.table.topology_revision());
+            node.bus.published_view =
+                Some(Box::new(PublishedView { topology_revision, ..PublishedView::default() }));
         });
         lab.assert_audit_detects(0, "stale slots", |node| {
-            let changes = Some(node.bus.slots.changes());
-            node.bus.told = Some(Box::new(PublishedView { changes, ..PublishedView::default() }));
+            let slot_revision = Some(node.bus.slots.revision());
+            node.bus.published_view =
+                Some(Box::new(PublishedView { slot_revision, ..PublishedView::default() }));
         });
     }
 }

@@ -24,7 +24,7 @@
 
 use crate::bus::{Bus, BusCtx, BusLine, Todo, defect, later, observe, proposed};
 use crate::effect::Notice;
-use crate::effect::notice::Denial;
+use crate::effect::notice::VoteDenial;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{MessageType, Packet};
@@ -43,7 +43,7 @@ impl Bus {
 
         match self.may_vote(ctx, candidate, request) {
             Ok(master) => self.grant_vote(ctx, candidate, master),
-            Err(why) => self.deny_vote(ctx, candidate, request, why),
+            Err(reason) => self.deny_vote(ctx, candidate, request, reason),
         }
     }
 
@@ -54,37 +54,37 @@ impl Bus {
         ctx: &BusCtx<'_>,
         candidate: PeerIx,
         request: &Packet,
-    ) -> Result<PeerIx, Denial> {
+    ) -> Result<PeerIx, VoteDenial> {
         if later::abstains_during_startup(self, ctx) {
-            return Err(Denial::JustStarted);
+            return Err(VoteDenial::JustStarted);
         }
 
         // Vote only in the current epoch, and only once (§8.4.2, §8.4.3). If the request's epoch
         // was higher, this node has already adopted it from the header.
         if request.current_epoch < self.current_epoch {
-            return Err(Denial::OldRequest(request.current_epoch));
+            return Err(VoteDenial::StaleEpoch(request.current_epoch));
         }
         if self.last_vote_epoch == self.current_epoch && !defect::votes_repeatedly(self) {
-            return Err(Denial::AlreadyVoted);
+            return Err(VoteDenial::AlreadyVoted);
         }
 
         // The candidate must replicate a failed master, unless the failover is manual (§8.4.4).
         if self.table.flags(candidate).is_master() {
-            return Err(Denial::IsMaster);
+            return Err(VoteDenial::IsMaster);
         }
-        let master = self.table.peer(candidate).replica_of().ok_or(Denial::MasterUnknown)?;
+        let master = self.table.peer(candidate).replica_of().ok_or(VoteDenial::MasterUnknown)?;
         if !self.table.flags(master).any(Flags::FAIL) && !request.force_ack {
-            return Err(Denial::MasterUp);
+            return Err(VoteDenial::MasterUp);
         }
 
         // The previous candidate for this master may still be taking over (§8.4.5).
         if let Some(remaining) = self.time_until_next_vote(ctx, master, request) {
-            return Err(Denial::TooSoon(remaining));
+            return Err(VoteDenial::VotedRecently(remaining));
         }
 
         // The candidate must not claim a slot that has a newer owner (§8.4.6).
         if let Some((slot, owner)) = self.newer_owner(&request.slots, request.config_epoch) {
-            return Err(Denial::OldSlot(slot, self.table.peer(owner).config_epoch));
+            return Err(VoteDenial::StaleSlotEpoch(slot, self.table.peer(owner).config_epoch));
         }
         Ok(master)
     }
@@ -97,7 +97,7 @@ impl Bus {
         master: PeerIx,
         request: &Packet,
     ) -> Option<Millis> {
-        if defect::votes_repeatedly(self) || proposed::waives_vote_spacing(self, request) {
+        if defect::votes_repeatedly(self) || proposed::skips_vote_rate_limit(self, request) {
             return None;
         }
 
@@ -143,22 +143,24 @@ impl Bus {
         ctx: &mut BusCtx<'_>,
         candidate: PeerIx,
         request: &Packet,
-        why: Denial,
+        reason: VoteDenial,
     ) {
         let epoch = request.current_epoch;
-        ctx.out.notice(Notice::VoteRefused { to: self.table.node(candidate), epoch, why });
-        later::update_stale_candidate(self, ctx, candidate, why);
+        ctx.out.notice(Notice::VoteRefused { to: self.table.node(candidate), epoch, reason });
+        later::update_stale_candidate(self, ctx, candidate, reason);
 
         let to = self.id_of(ctx.ids, candidate);
-        let line = match why {
-            Denial::OldRequest(_) => BusLine::OldRequest { to, epoch, current: self.current_epoch },
-            Denial::AlreadyVoted => BusLine::AlreadyVoted { to, epoch: self.current_epoch },
-            Denial::JustStarted => BusLine::NotSafeToVote { to },
-            Denial::IsMaster => BusLine::RequesterIsMaster { to, epoch },
-            Denial::MasterUnknown => BusLine::MasterUnknown { to, epoch },
-            Denial::MasterUp => BusLine::MasterUp { to, epoch },
-            Denial::TooSoon(remaining) => BusLine::VotedRecently { to, rest: remaining },
-            Denial::OldSlot(slot, newer) => {
+        let line = match reason {
+            VoteDenial::StaleEpoch(_) => {
+                BusLine::OldRequest { to, epoch, current: self.current_epoch }
+            }
+            VoteDenial::AlreadyVoted => BusLine::AlreadyVoted { to, epoch: self.current_epoch },
+            VoteDenial::JustStarted => BusLine::NotSafeToVote { to },
+            VoteDenial::IsMaster => BusLine::RequesterIsMaster { to, epoch },
+            VoteDenial::MasterUnknown => BusLine::MasterUnknown { to, epoch },
+            VoteDenial::MasterUp => BusLine::MasterUp { to, epoch },
+            VoteDenial::VotedRecently(remaining) => BusLine::VotedRecently { to, rest: remaining },
+            VoteDenial::StaleSlotEpoch(slot, newer) => {
                 BusLine::OldSlot { to, slot, newer, epoch: request.config_epoch }
             }
         };
@@ -216,8 +218,8 @@ mod tests {
             .collect()
     }
 
-    fn denied(why: &str) -> String {
-        format!("Failover auth denied to {}: {why}", id(3))
+    fn denied(reason: &str) -> String {
+        format!("Failover auth denied to {}: {reason}", id(3))
     }
 
     #[test]
@@ -444,10 +446,10 @@ mod tests {
             lab.node(3).bus.rules.version = version;
             lab.act(3, |node, ctx| {
                 let given_up = &mut node.bus.election;
-                (given_up.epoch, given_up.asked) = (ack.current_epoch, false);
+                (given_up.epoch, given_up.auth_sent) = (ack.current_epoch, false);
                 node.with_bus(ctx, |bus, ctx| bus.vote_received(ctx, voter, &ack));
                 assert_eq!(node.bus.election.vote_count(), expected);
-                node.bus.election.asked = true;
+                node.bus.election.auth_sent = true;
                 node.with_bus(ctx, |bus, ctx| bus.vote_received(ctx, voter, &ack));
                 assert_eq!(node.bus.election.vote_count(), expected + 1);
             });

@@ -13,9 +13,9 @@ use sim_store::resp3::Reply;
 use sim_store::text::log::Level;
 
 /// The error sent to a client that exceeds `maxclients` in cluster mode.
-const FULL: &str = "ERR max number of clients + cluster connections reached";
+const MAXCLIENTS_CLUSTER_ERROR: &str = "ERR max number of clients + cluster connections reached";
 /// The `maxclients` error in standalone mode.
-const FULL_OF_CLIENTS: &str = "ERR max number of clients reached";
+const MAXCLIENTS_ERROR: &str = "ERR max number of clients reached";
 
 impl Node {
     /// Returns the number of client connections, including replicas and the link to the master.
@@ -23,7 +23,7 @@ impl Node {
         let replication = &self.replication;
         let replicas = replication.replicas.iter().filter(|replica| !replica.is_client).count();
         let master = usize::from(replication.upstream.is_connected());
-        self.clients.len() + replication.callers.len() + replicas + master
+        self.clients.len() + replication.pending_replicas.len() + replicas + master
     }
 
     /// Returns the number of client connections, excluding replicas.
@@ -38,7 +38,7 @@ impl Node {
 
     /// Returns true if `maxclients` allows another connection. Also updates the connection
     /// statistics.
-    fn admits_another(&mut self) -> bool {
+    fn admit_connection(&mut self) -> bool {
         let taken = self.client_connections() + self.cluster_connections();
         if taken >= self.config.maxclients as usize {
             self.server.stats.refused_connections += 1;
@@ -48,23 +48,23 @@ impl Node {
         true
     }
 
-    fn refusal(&self) -> &'static str {
-        if self.in_cluster_mode() { FULL } else { FULL_OF_CLIENTS }
+    fn maxclients_error(&self) -> &'static str {
+        if self.in_cluster_mode() { MAXCLIENTS_CLUSTER_ERROR } else { MAXCLIENTS_ERROR }
     }
 
     pub(crate) fn client_accepted(&mut self, ctx: &mut Ctx<'_>, client: LinkId) {
-        if self.logs(ctx, Level::Verbose) {
+        if self.is_log_enabled(ctx, Level::Verbose) {
             let address = command::client_address(self, client);
             self.log(ctx, Level::Verbose, format_args!("Accepted {address}"));
         }
-        if self.admits_another() {
+        if self.admit_connection() {
             self.clients.get_or_insert(client, ctx.now.secs());
         } else {
             self.clients.send(
                 ctx,
                 client,
-                Reply::Error(self.refusal().to_owned()),
-                ReplyKind::Completing,
+                Reply::Error(self.maxclients_error().to_owned()),
+                ReplyKind::Final,
             );
             ctx.out.effects.push(Effect::CloseClient(client));
         }
@@ -92,11 +92,13 @@ impl Node {
     pub(crate) fn replica_accepted(&mut self, ctx: &mut Ctx<'_>, end: LinkEnd) {
         let text = format_args!("Accepted {}:{}", end.remote_ip, command::ephemeral_port(end.id));
         self.log(ctx, Level::Verbose, text);
-        if self.admits_another() {
+        if self.admit_connection() {
             let registration = self.clients.register(ctx.now.secs());
             self.replication.add_pending_replica(end, registration);
         } else {
-            ctx.out.effects.push(Effect::ReplSend(end.id, ReplMessage::Refused(self.refusal())));
+            ctx.out
+                .effects
+                .push(Effect::ReplSend(end.id, ReplMessage::Error(self.maxclients_error())));
             ctx.out.effects.push(Effect::ReplClose(end.id));
         }
     }
@@ -104,7 +106,7 @@ impl Node {
 
 #[cfg(test)]
 mod tests {
-    use super::FULL;
+    use super::MAXCLIENTS_CLUSTER_ERROR;
     use crate::effect::{Input, LinkId};
     use crate::lab::{CLIENT, Lab};
     use sim_store::resp::Reply;
@@ -123,9 +125,9 @@ mod tests {
         let mut lab = Lab::alone(1);
         assert_eq!(lab.ask(0, "CONFIG SET maxclients 2"), Reply::ok());
         assert_eq!(accept(&mut lab, OTHER), []);
-        let refused = [Some(Reply::Error(FULL.to_owned())), None];
+        let refused = [Some(Reply::Error(MAXCLIENTS_CLUSTER_ERROR.to_owned())), None];
         assert_eq!(accept(&mut lab, LinkId(1_000_021)), refused);
-        lab.input(0, Input::ClientGone(OTHER));
+        lab.input(0, Input::ClientClosed(OTHER));
         assert_eq!(accept(&mut lab, LinkId(1_000_031)), []);
         let info = lab.ask(0, "INFO");
         for line in ["maxclients:2", "rejected_connections:1", "total_connections_received:3"] {
@@ -159,7 +161,7 @@ mod tests {
         lab.node(0).keys.insert_string(b"{b}1", b"v");
         lab.clear_records();
         accept(&mut lab, OTHER);
-        lab.input(0, Input::ClientGone(OTHER));
+        lab.input(0, Input::ClientClosed(OTHER));
         lab.run(5_000);
         let logged = |level| {
             let own = lab.lines.iter().filter(|line| line.level == level);
@@ -185,7 +187,12 @@ mod tests {
         lab.ask(0, "CONFIG SET maxclients 3");
         lab.node(0).replication.replicas.clear();
         lab.act(1, |node, ctx| node.drop_master(ctx));
-        assert!(lab.logged(1, &format!("Error reply to PING from master: '-{FULL}'")));
+        assert!(
+            lab.logged(
+                1,
+                &format!("Error reply to PING from master: '-{MAXCLIENTS_CLUSTER_ERROR}'")
+            )
+        );
         assert!(!lab.node(1).replication.upstream.is_connected());
         lab.ask(0, "CONFIG SET maxclients 10");
         lab.run_until(10_000, |lab| lab.node(1).replication.upstream.is_connected());

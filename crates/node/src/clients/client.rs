@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::clients::command::migrate::PendingMigrate;
 use crate::clients::command::{AclUsers, DEFAULT_USER, MemoryLimit, ScriptCache};
 use crate::clients::pubsub::{self, Subscriptions};
-use crate::clients::slot_traffic::SlotTraffics;
+use crate::clients::slot_traffic::TrafficBySlot;
 use crate::clients::tracking::{ClientTracking, TrackedKeys};
 use crate::effect::LinkId;
 use crate::effect::admission::PauseReason;
@@ -24,11 +24,11 @@ const INTERNAL_CLIENTS: ByRelease<u64> =
 
 /// All clients of a node, plus the state they share.
 #[derive(Debug, Clone, Default)]
-pub struct Clients {
+pub struct ClientRegistry {
     by_link: ConnectionMap<LinkId, Client>,
     /// The client whose command was executed most recently.
     pub(crate) current: Option<LinkId>,
-    /// The database that [`Clients::touch`] and [`Clients::watch`] refer to.
+    /// The database that [`ClientRegistry::touch`] and [`ClientRegistry::watch`] refer to.
     pub(crate) selected_database: u32,
     /// The number of client IDs allocated, including those of replicas, masters and internal
     /// clients.
@@ -50,23 +50,23 @@ pub struct Clients {
     /// The start of the pause in effect. Only observers read it.
     paused_since: Millis,
     pub(crate) admission: crate::clients::command::PublishedAdmission,
-    pub(crate) slot_traffic: SlotTraffics,
+    pub(crate) slot_traffic: TrafficBySlot,
     pub(crate) acl: AclUsers,
     /// The source ports of real clients connected from outside the simulation.
-    pub(crate) ports: BTreeMap<LinkId, u16>,
+    pub(crate) source_ports: BTreeMap<LinkId, u16>,
     /// The clients in MONITOR mode.
     pub(crate) monitors: Vec<LinkId>,
     /// The invalidation table for client-side caching.
-    pub(crate) tracked: TrackedKeys,
+    pub(crate) tracked_keys: TrackedKeys,
     pub(crate) scripts: ScriptCache,
     /// The sizes of the keys, while `maxmemory` is enforced.
     pub(crate) memory_limit: Option<Box<MemoryLimit>>,
     /// Blocked clients, in the order they blocked.
-    pub(crate) waiting: Vec<LinkId>,
+    pub(crate) blocked_order: Vec<LinkId>,
     /// The clients blocked on each key, in the order they blocked.
-    blocked: BTreeMap<Vec<u8>, Vec<LinkId>>,
+    blocked_by_key: BTreeMap<Vec<u8>, Vec<LinkId>>,
     /// Keys that the current command has modified and that clients are blocked on.
-    pub(crate) ready: Vec<Vec<u8>>,
+    pub(crate) ready_keys: Vec<Vec<u8>>,
     /// The ID of the last client that the cron visited.
     pub(crate) cron_cursor: u64,
     /// The MIGRATE command that is waiting for a reply from its target.
@@ -87,20 +87,20 @@ pub struct Registration {
     /// The client ID, assigned in connection order.
     pub id: u64,
     /// The connection time, in Unix seconds.
-    pub since: i64,
+    pub connected_at: i64,
     pub last_command: &'static str,
 }
 
 impl Registration {
     fn next(given: &mut u64, now: i64) -> Registration {
         *given += 1;
-        Registration { id: *given, since: now, ..Registration::default() }
+        Registration { id: *given, connected_at: now, ..Registration::default() }
     }
 }
 
 impl Default for Registration {
     fn default() -> Registration {
-        Registration { id: 0, since: 0, last_command: "NULL" }
+        Registration { id: 0, connected_at: 0, last_command: "NULL" }
     }
 }
 
@@ -115,7 +115,7 @@ pub struct Client {
     pub library_name: Option<Vec<u8>>,
     pub library_version: Option<Vec<u8>>,
     /// True after `HELLO 3`. Pub/sub messages are then sent as push replies.
-    pub speaks_resp3: bool,
+    pub uses_resp3: bool,
     /// Set by CLIENT NO-EVICT.
     pub no_evict: bool,
     /// Set by CLIENT NO-TOUCH.
@@ -126,7 +126,7 @@ pub struct Client {
     /// The time of the last command, in Unix seconds.
     pub last_seen: i64,
     /// The replication offset after the client's last command.
-    pub written: u64,
+    pub write_offset: u64,
     /// Set by SELECT.
     pub(crate) database: u32,
     /// Set by ASKING, and valid for the next command only (§11.11).
@@ -142,9 +142,9 @@ pub struct Client {
     /// The watched keys that had already expired when they were watched.
     pub(crate) watched_expired: Vec<Vec<u8>>,
     /// The database of each watched key.
-    pub(crate) watched_in: Vec<u32>,
+    pub(crate) watched_databases: Vec<u32>,
     /// True if a watched key has been modified, which makes EXEC fail.
-    pub touched: bool,
+    pub dirty_cas: bool,
     /// The reason the client is blocked, if it is.
     pub block: Option<Block>,
     /// True if the current command or transaction has disconnected its own client.
@@ -154,7 +154,7 @@ pub struct Client {
     /// True once replicas have acknowledged the command that the client was blocked on.
     pub(crate) is_acknowledged: bool,
     /// The size of the blocked command in bytes, for per-slot statistics.
-    pub(crate) waiting_bytes: u64,
+    pub(crate) blocked_command_bytes: u64,
     /// Commands received while the client was blocked.
     pub pending: VecDeque<Arc<Args>>,
     pub channels: BTreeSet<Vec<u8>>,
@@ -203,16 +203,16 @@ pub enum Block {
     /// WAIT is waiting for replica acknowledgements.
     Wait {
         /// The deadline, or `None` to wait forever.
-        until: Option<Millis>,
+        deadline: Option<Millis>,
         /// The replication offset that replicas must acknowledge.
         offset: u64,
         /// The number of acknowledgements required.
         replicas: i64,
     },
     /// WAITAOF is waiting for fsyncs on replicas and, if the flag is true, on this node.
-    WaitAof(Acknowledgements, bool),
+    WaitAof(AwaitedAcks, bool),
     /// CLUSTER SETSLOT is waiting for replica acknowledgements before it executes.
-    SetSlot(Acknowledgements, Arc<Args>),
+    SetSlot(AwaitedAcks, Arc<Args>),
     /// SHUTDOWN is waiting for replicas.
     Shutdown,
     /// The client's script is still running.
@@ -227,9 +227,9 @@ pub enum Block {
 
 /// The replica acknowledgements that a blocked client is waiting for.
 #[derive(Debug, Clone, Copy)]
-pub struct Acknowledgements {
+pub struct AwaitedAcks {
     /// The deadline, or `None` to wait forever.
-    pub until: Option<Millis>,
+    pub deadline: Option<Millis>,
     /// The replication offset that replicas must acknowledge.
     pub offset: u64,
     /// The number of acknowledgements required.
@@ -265,8 +265,8 @@ impl Block {
     /// Returns the time at which the command times out, if it has a timeout.
     pub(crate) fn deadline(&self) -> Option<Millis> {
         match self {
-            Block::Wait { until, .. } => *until,
-            Block::WaitAof(awaited, _) | Block::SetSlot(awaited, _) => awaited.until,
+            Block::Wait { deadline, .. } => *deadline,
+            Block::WaitAof(awaited, _) | Block::SetSlot(awaited, _) => awaited.deadline,
             Block::List(popping) => popping.deadline,
             Block::SortedSet(popping) => popping.deadline,
             Block::Stream(reading) => reading.deadline,
@@ -287,10 +287,10 @@ pub(crate) enum KeyChange {
     Expiry,
 }
 
-impl Clients {
+impl ClientRegistry {
     #[must_use]
-    pub fn new() -> Clients {
-        Clients::default()
+    pub fn new() -> ClientRegistry {
+        ClientRegistry::default()
     }
 
     #[must_use]
@@ -299,9 +299,13 @@ impl Clients {
     }
 
     /// Creates an empty registry. The first IDs are reserved for the release's internal clients.
-    pub(crate) fn of(release: Release, password: &str) -> Clients {
+    pub(crate) fn for_release(release: Release, password: &str) -> ClientRegistry {
         let last_id = INTERNAL_CLIENTS.get(release);
-        Clients { last_id, acl: AclUsers::new(release, password), ..Clients::default() }
+        ClientRegistry {
+            last_id,
+            acl: AclUsers::new(release, password),
+            ..ClientRegistry::default()
+        }
     }
 
     #[must_use]
@@ -318,14 +322,14 @@ impl Clients {
     pub(crate) fn get_or_insert(&mut self, link: LinkId, now: i64) -> &mut Client {
         self.by_link.get_or_insert_with(link, || {
             let registration = Registration::next(&mut self.last_id, now);
-            let user = self.acl.is_open().then(|| DEFAULT_USER.to_vec());
+            let user = self.acl.allows_anonymous().then(|| DEFAULT_USER.to_vec());
             Client { registration, user, last_seen: now, ..Client::default() }
         })
     }
 
     /// Returns the user that a new connection starts as, or `None` if it must authenticate first.
     pub(crate) fn initial_user(&self) -> Option<Vec<u8>> {
-        self.acl.is_open().then(|| DEFAULT_USER.to_vec())
+        self.acl.allows_anonymous().then(|| DEFAULT_USER.to_vec())
     }
 
     #[must_use]
@@ -343,7 +347,7 @@ impl Clients {
     }
 
     pub(crate) fn remove(&mut self, link: LinkId) {
-        self.ports.remove(&link);
+        self.source_ports.remove(&link);
         self.stop_tracking_and_monitoring(link);
         self.unwatch(link);
         self.unblock(link);
@@ -356,7 +360,7 @@ impl Clients {
     pub(crate) fn stop_tracking_and_monitoring(&mut self, link: LinkId) {
         let Some(client) = self.by_link.get_mut(&link) else { return };
         if client.tracking.take().is_some() {
-            self.tracked.clients -= 1;
+            self.tracked_keys.clients -= 1;
         }
         if std::mem::take(&mut client.monitors) {
             self.monitors.retain(|&other| other != link);
@@ -372,16 +376,16 @@ impl Clients {
         if is_expired {
             client.watched_expired.push(key.to_vec());
         }
-        client.watched_in.push(self.selected_database);
+        client.watched_databases.push(self.selected_database);
         self.watchers.entry(key.to_vec()).or_default().push(link);
     }
 
     /// Unwatches all of a client's keys.
     pub(crate) fn unwatch(&mut self, link: LinkId) {
         let Some(client) = self.by_link.get_mut(&link) else { return };
-        client.touched = false;
+        client.dirty_cas = false;
         client.watched_expired.clear();
-        client.watched_in.clear();
+        client.watched_databases.clear();
         for key in std::mem::take(&mut client.watched) {
             pubsub::remove(&mut self.watchers, &key, link);
         }
@@ -394,16 +398,16 @@ impl Clients {
         self.signal_change(key, KeyChange::Write);
     }
 
-    /// Like [`Clients::touch`], for any kind of change.
+    /// Like [`ClientRegistry::touch`], for any kind of change.
     #[inline]
     pub(crate) fn signal_change(&mut self, key: &[u8], change: KeyChange) {
-        if self.tracked.is_used() {
+        if self.tracked_keys.is_used() {
             self.invalidate_key(key, change);
         }
         if let Some(limit) = &mut self.memory_limit {
-            limit.note(self.selected_database, key);
+            limit.mark_modified(self.selected_database, key);
         }
-        if !self.blocked.is_empty() || !self.watchers.is_empty() {
+        if !self.blocked_by_key.is_empty() || !self.watchers.is_empty() {
             self.signal_ready(key);
             self.touch_watchers(key, change);
         }
@@ -411,13 +415,15 @@ impl Clients {
 
     /// Schedules the clients that are blocked on the key to be served.
     pub(crate) fn signal_ready(&mut self, key: &[u8]) {
-        if self.blocked.contains_key(key) && !self.ready.iter().any(|ready| ready == key) {
-            self.ready.push(key.to_vec());
+        if self.blocked_by_key.contains_key(key)
+            && !self.ready_keys.iter().any(|ready| ready == key)
+        {
+            self.ready_keys.push(key.to_vec());
         }
     }
 
     /// Reports a flushed key to its watchers. Tracking clients get one message for the whole flush.
-    pub(crate) fn touch_flushed(&mut self, key: &[u8]) {
+    pub(crate) fn touch_flushed_key(&mut self, key: &[u8]) {
         self.touch_watchers(key, KeyChange::Deletion);
     }
 
@@ -435,40 +441,40 @@ impl Clients {
             {
                 client.watched_expired.swap_remove(index);
             } else {
-                client.touched = true;
+                client.dirty_cas = true;
             }
         }
     }
 
     /// Schedules all clients that are blocked on keys to be served.
     pub(crate) fn signal_all_ready(&mut self) {
-        self.ready = self.blocked.keys().cloned().collect();
+        self.ready_keys = self.blocked_by_key.keys().cloned().collect();
     }
 
     pub(crate) fn block(&mut self, link: LinkId, block: Block) {
         let Some(client) = self.by_link.get_mut(&link) else { return };
         for key in block.keys() {
-            let blocked = self.blocked.entry(key.clone()).or_default();
+            let blocked = self.blocked_by_key.entry(key.clone()).or_default();
             if !blocked.contains(&link) {
                 blocked.push(link);
             }
         }
         client.block = Some(block);
-        self.waiting.push(link);
+        self.blocked_order.push(link);
     }
 
     /// Unblocks a client and returns the reason it was blocked.
     pub(crate) fn unblock(&mut self, link: LinkId) -> Option<Block> {
         let block = self.by_link.get_mut(&link)?.block.take()?;
         for key in block.keys() {
-            pubsub::remove(&mut self.blocked, key, link);
+            pubsub::remove(&mut self.blocked_by_key, key, link);
         }
         Some(block)
     }
 
     /// Returns the clients whose command is postponed by a pause.
     pub(crate) fn paused_links(&self) -> impl Iterator<Item = LinkId> {
-        self.waiting.iter().copied().filter(|link| {
+        self.blocked_order.iter().copied().filter(|link| {
             let block = self.by_link.get(link).and_then(|client| client.block.as_ref());
             block.is_some_and(Block::is_pause)
         })
@@ -476,16 +482,16 @@ impl Clients {
 
     /// Returns the clients blocked on `key`, in the order they blocked.
     pub(crate) fn blocked_on(&self, key: &[u8]) -> Vec<LinkId> {
-        self.blocked.get(key).cloned().unwrap_or_default()
+        self.blocked_by_key.get(key).cloned().unwrap_or_default()
     }
 
     /// Returns true if any client is blocked on a key.
     pub(crate) fn any_blocked_on_keys(&self) -> bool {
-        !self.blocked.is_empty()
+        !self.blocked_by_key.is_empty()
     }
 
     pub(crate) fn blocking_key_count(&self) -> usize {
-        self.blocked.len()
+        self.blocked_by_key.len()
     }
 
     pub(crate) fn watched_keys(&self) -> Vec<Vec<u8>> {
@@ -517,7 +523,9 @@ impl Clients {
 
     /// Returns true if no client is blocked and no pause is active.
     pub(crate) fn is_idle(&self) -> bool {
-        self.effective_pause().is_none() && self.waiting.is_empty() && !self.any_blocked_on_keys()
+        self.effective_pause().is_none()
+            && self.blocked_order.is_empty()
+            && !self.any_blocked_on_keys()
     }
 
     /// Returns the pause in effect, including one caused by a slot migration or a shutdown.
@@ -562,7 +570,7 @@ impl Clients {
             assert!(is_in(&self.watchers, key), "a watched key is not indexed");
         }
         for key in client.block.iter().flat_map(Block::keys) {
-            assert!(is_in(&self.blocked, key), "a blocking key is not indexed");
+            assert!(is_in(&self.blocked_by_key, key), "a blocking key is not indexed");
         }
         for channel in &client.channels {
             assert!(is_in(&self.subscriptions.channels, channel), "a channel is not indexed");
@@ -578,11 +586,11 @@ impl Clients {
             monitors += usize::from(client.monitors);
             self.assert_indexed(link, client);
         }
-        assert_eq!(self.tracked.clients, tracking, "wrong number of tracking clients");
+        assert_eq!(self.tracked_keys.clients, tracking, "wrong number of tracking clients");
         assert_eq!(self.monitors.len(), monitors, "wrong number of monitors");
 
         let Subscriptions { channels, patterns, shard_channels, .. } = &self.subscriptions;
-        for index in [&self.watchers, &self.blocked, channels, patterns, shard_channels] {
+        for index in [&self.watchers, &self.blocked_by_key, channels, patterns, shard_channels] {
             for link in index.values().flatten() {
                 assert!(self.by_link.contains_key(link), "an index refers to a closed client");
             }
@@ -595,13 +603,13 @@ impl Client {
         ClientFlags {
             asking: self.asking,
             readonly: self.readonly,
-            is_subscriber: self.is_subscribed() && !self.speaks_resp3,
+            is_subscriber: self.is_subscribed() && !self.uses_resp3,
             in_transaction: self.transaction.is_some(),
         }
     }
 
     fn watches(&self, database: u32, key: &[u8]) -> bool {
-        let mut watched = self.watched.iter().zip(&self.watched_in);
+        let mut watched = self.watched.iter().zip(&self.watched_databases);
         watched.any(|(watched_key, &watched_in)| watched_key == key && watched_in == database)
     }
 
@@ -618,10 +626,10 @@ impl Client {
     }
 }
 
-impl Footprint for Clients {
+impl Footprint for ClientRegistry {
     fn add_usage_to(&self, usage: &mut MemoryUsage) {
         self.scripts.add_usage_to(usage);
-        self.tracked.add_usage_to(usage);
+        self.tracked_keys.add_usage_to(usage);
         for client in self.by_link.values() {
             usage.add_object(0);
             usage.add_all(client.transaction.iter().flat_map(|transaction| &transaction.queue));
@@ -640,13 +648,13 @@ mod tests {
     fn audit_detects_corrupted_indexes() {
         let mut lab = crate::lab::Lab::converged();
         lab.assert_audit_detects(0, "tracking clients", |node| {
-            node.clients.tracked.clients += 1;
+            node.clients.tracked_keys.clients += 1;
         });
         lab.assert_audit_detects(0, "monitors", |node| {
             node.clients.monitors.push(LinkId(99));
         });
         lab.assert_audit_detects(0, "closed client", |node| {
-            pubsub::add(&mut node.clients.blocked, b"key", LinkId(99));
+            pubsub::add(&mut node.clients.blocked_by_key, b"key", LinkId(99));
         });
         lab.assert_audit_detects(0, "not indexed", |node| {
             node.clients.get_or_insert(LinkId(99), 0).watched.push(b"key".to_vec());

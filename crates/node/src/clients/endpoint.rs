@@ -18,7 +18,7 @@ pub(crate) enum EndpointKind {
 
 impl EndpointKind {
     pub(crate) fn preferred(config: &Config) -> EndpointKind {
-        match config.kept.get("cluster-preferred-endpoint-type").map(String::as_str) {
+        match config.untyped.get("cluster-preferred-endpoint-type").map(String::as_str) {
             Some("hostname") => EndpointKind::HostName,
             Some("unknown-endpoint") => EndpointKind::Unknown,
             _ => EndpointKind::Ip,

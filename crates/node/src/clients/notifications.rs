@@ -49,7 +49,7 @@ impl Node {
     /// Publishes the enabled kinds of notifications that name the affected hash fields.
     fn notify_subkeys(&mut self, ctx: &mut Ctx<'_>, event: &[u8], key: &[u8], fields: &[&[u8]]) {
         let enabled = self.config.keyspace_events;
-        let encoded_fields: Vec<_> = fields.iter().map(|field| with_length(field)).collect();
+        let encoded_fields: Vec<_> = fields.iter().map(|field| length_prefixed(field)).collect();
         let field_list = encoded_fields.join(&b',');
 
         if enabled.intersects(EventClass::SUBKEYSPACE) {
@@ -57,7 +57,7 @@ impl Node {
             self.publish_notification(ctx, "subkeyspace", key, &message);
         }
         if enabled.intersects(EventClass::SUBKEYEVENT) {
-            let message = [with_length(key).as_slice(), b"|", &field_list].concat();
+            let message = [length_prefixed(key).as_slice(), b"|", &field_list].concat();
             self.publish_notification(ctx, "subkeyevent", event, &message);
         }
         // A newline in the key would make the channel name ambiguous.
@@ -88,6 +88,6 @@ impl Node {
 }
 
 /// Formats a name as `length:name`.
-fn with_length(name: &[u8]) -> Vec<u8> {
+fn length_prefixed(name: &[u8]) -> Vec<u8> {
     [format!("{}:", name.len()).as_bytes(), name].concat()
 }

@@ -1,7 +1,7 @@
 //! Sends replies and out-of-band messages to clients, each in its client's protocol.
 
 use crate::Node;
-use crate::clients::client::Clients;
+use crate::clients::client::ClientRegistry;
 use crate::effect::{Ctx, Effect, LinkId};
 use sim_store::resp3::{Frame, Reply};
 use sim_store::rules::Since;
@@ -13,11 +13,11 @@ const REPLY_PRECEDES_OWN_MESSAGES: Since = Since::redis(7, 2);
 /// Whether a reply ends its command. See [`Frame::ends_command`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ReplyKind {
-    Completing,
+    Final,
     Additional,
 }
 
-impl Clients {
+impl ClientRegistry {
     /// Sends an out-of-band message.
     pub(crate) fn push(&self, ctx: &mut Ctx<'_>, link: LinkId, message: Reply) {
         self.send(ctx, link, message, ReplyKind::Additional);
@@ -25,8 +25,8 @@ impl Clients {
 
     /// Sends a reply.
     pub(crate) fn send(&self, ctx: &mut Ctx<'_>, link: LinkId, reply: Reply, kind: ReplyKind) {
-        let ends_command = kind == ReplyKind::Completing;
-        let is_resp3 = self.get(link).is_some_and(|client| client.speaks_resp3);
+        let ends_command = kind == ReplyKind::Final;
+        let is_resp3 = self.get(link).is_some_and(|client| client.uses_resp3);
         ctx.out.effects.push(Effect::Frame(link, Frame { reply, is_resp3, ends_command }));
     }
 }

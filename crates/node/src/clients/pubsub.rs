@@ -62,7 +62,7 @@ impl Node {
         let mut receivers = 0;
         for &link in subscriptions.channels.get(channel).into_iter().flatten() {
             let parts = [b"message".as_slice(), channel, message];
-            self.clients.push(ctx, link, bulks(&parts));
+            self.clients.push(ctx, link, push_message(&parts));
             receivers += 1;
         }
 
@@ -72,7 +72,7 @@ impl Node {
             }
             for &link in links {
                 let parts = [b"pmessage".as_slice(), pattern, channel, message];
-                self.clients.push(ctx, link, bulks(&parts));
+                self.clients.push(ctx, link, push_message(&parts));
                 receivers += 1;
             }
         }
@@ -91,20 +91,20 @@ impl Node {
         let listeners = listeners.map_or(&[][..], Vec::as_slice);
         for &link in listeners {
             let parts = [b"smessage".as_slice(), channel, message];
-            self.clients.push(ctx, link, bulks(&parts));
+            self.clients.push(ctx, link, push_message(&parts));
         }
         listeners.len()
     }
 }
 
-fn bulks(parts: &[&[u8]]) -> Reply {
+fn push_message(parts: &[&[u8]]) -> Reply {
     Reply::Push(parts.iter().map(Reply::bulk).collect())
 }
 
 impl Subscriptions {
     /// Returns an upper bound on how many times a message published to `channel` would be
     /// delivered.
-    pub(crate) fn audience(&self, channel: &[u8]) -> usize {
+    pub(crate) fn max_receivers(&self, channel: &[u8]) -> usize {
         let direct = [&self.channels, &self.shard_channels].map(|channels| channels.get(channel));
         let patterns = self.patterns.values();
         direct.into_iter().flatten().chain(patterns).map(Vec::len).sum()

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crate::Node;
 use crate::clients::client::ClientFlags;
 use crate::clients::command::{
-    CommandFlags, Spec, is_about_shard_channels, script_declares_writes, transaction,
+    CommandFlags, Spec, is_shard_channel_command, script_declares_writes, transaction,
 };
 use crate::clients::endpoint::EndpointKind;
 use crate::effect::{Ctx, LinkId};
@@ -22,14 +22,14 @@ use sim_store::slot::Slot;
 
 /// Before Redis 7.0, checking whether a key of an open slot is present counts as a read: it expires
 /// the key, and reports a hit or a miss.
-const CHECK_HAS_NO_EFFECTS: Since = Since::redis(7, 0);
+const CHECK_HAS_NO_SIDE_EFFECTS: Since = Since::redis(7, 0);
 
 /// The releases that queue a command in a transaction even if its keys have left a migrating slot.
 const CHECKS_KEYS_ONLY_AT_EXEC: Since = Since::valkey(9, 0);
 /// The releases that drop the queue of an aborted transaction, so its EXEC is never redirected.
 const ABORT_PRECEDES_ROUTING: Since = Since::valkey(8, 0);
 /// The releases that route an EXEC like a shard channel command if its transaction contains one.
-const EXEC_KNOWS_CHANNELS: Since = Since::redis(7, 2);
+const EXEC_ROUTES_SHARD_CHANNELS: Since = Since::redis(7, 2);
 /// The releases that route SUNSUBSCRIBE like a read of keys, so that a replica redirects it.
 const UNSUBSCRIBE_READS_KEYS: Since = Since::redis_only(8, 0);
 /// The releases that accept SUNSUBSCRIBE for any channel on any node.
@@ -78,10 +78,10 @@ struct KeySummary<'a> {
     target: Option<(Slot, PeerIx)>,
     migrating: Option<PeerIx>,
     importing: bool,
-    multiple: bool,
-    missing: bool,
+    has_multiple_keys: bool,
+    has_missing_key: bool,
     /// True if at least one key exists locally. Only computed for a migrating or importing slot.
-    present: bool,
+    has_present_key: bool,
 }
 
 impl KeySummary<'_> {
@@ -156,7 +156,7 @@ pub(crate) fn check(
         {
             return Ok(None);
         }
-        queue = transaction::queue(node, client);
+        queue = transaction::clone_queue(node, client);
 
         // The transaction may select other databases. Restore the selection even after an error.
         let previous_database = node.keys.selected();
@@ -165,8 +165,8 @@ pub(crate) fn check(
         result?;
     } else {
         collect_keys(node, spec, args, &mut keys, ctx)?;
-        if keys.missing && defers_missing_keys_to_exec(node, client) {
-            keys.missing = false;
+        if keys.has_missing_key && defers_missing_keys_to_exec(node, client) {
+            keys.has_missing_key = false;
         }
     }
 
@@ -194,7 +194,7 @@ fn collect_queued_keys<'a>(
         collect_keys(node, spec, args, keys, ctx)?;
     }
 
-    if !EXEC_KNOWS_CHANNELS.is_in(node.config.version.release()) {
+    if !EXEC_ROUTES_SHARD_CHANNELS.is_in(node.config.version.release()) {
         keys.has_channels = false;
     }
     Ok(())
@@ -208,7 +208,11 @@ fn defers_missing_keys_to_exec(node: &Node, client: LinkId) -> bool {
 
 /// Returns the redirect for a blocked client if this node no longer serves its key (§11.13). If
 /// `reads` is set, a READONLY client may stay blocked on a replica.
-pub(crate) fn for_blocked_client(node: &Node, key: &[u8], reads: bool) -> Option<Redirect> {
+pub(crate) fn redirect_for_blocked_client(
+    node: &Node,
+    key: &[u8],
+    reads: bool,
+) -> Option<Redirect> {
     if !node.in_cluster_mode() {
         return None;
     }
@@ -234,7 +238,7 @@ fn collect_keys<'a>(
     ctx: &mut Ctx<'_>,
 ) -> Result<(), Redirect> {
     // Shard channels are routed like keys, but the releases differ on SUNSUBSCRIBE.
-    let mut is_channel = is_about_shard_channels(spec);
+    let mut is_channel = is_shard_channel_command(spec);
     if is_channel && spec.name == "sunsubscribe" {
         let release = node.config.version.release();
         if UNSUBSCRIBE_IS_LOCAL.is_in(release) {
@@ -254,7 +258,7 @@ fn collect_keys<'a>(
             }
             Some((first_slot, _)) if first_slot != slot => return Err(Redirect::CrossSlot),
             // Repeating the first key does not count as a multi-key request.
-            Some(_) => keys.multiple |= keys.first != key.bytes,
+            Some(_) => keys.has_multiple_keys |= keys.first != key.bytes,
         }
 
         // While the slot is being moved, the route depends on which keys are on this node.
@@ -263,9 +267,9 @@ fn collect_keys<'a>(
                 return Err(Redirect::TryAgain);
             }
             if has_key(node, key, ctx) {
-                keys.present = true;
+                keys.has_present_key = true;
             } else {
-                keys.missing = true;
+                keys.has_missing_key = true;
             }
         }
     }
@@ -274,7 +278,7 @@ fn collect_keys<'a>(
 
 /// Returns true if a key exists on this node and has not expired.
 fn has_key(node: &mut Node, key: Key<'_>, ctx: &mut Ctx<'_>) -> bool {
-    if CHECK_HAS_NO_EFFECTS.is_in(node.config.version.release()) {
+    if CHECK_HAS_NO_SIDE_EFFECTS.is_in(node.config.version.release()) {
         node.keys.get(key).is_some_and(|entry| !entry.has_expired(ctx.now.millis()))
     } else {
         node.look_up(ctx, key).is_some()
@@ -296,13 +300,13 @@ fn crosses_databases(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> bool {
 }
 
 /// Routes a read of a key that this node does not have.
-pub(crate) fn for_missing_key(
+pub(crate) fn redirect_for_missing_key(
     node: &Node,
     spec: &Spec,
     slot: Slot,
     asking: bool,
 ) -> Result<(), Redirect> {
-    let mut keys = KeySummary { missing: true, ..KeySummary::default() };
+    let mut keys = KeySummary { has_missing_key: true, ..KeySummary::default() };
     let owner = keys.set_slot(node, slot)?;
     let flags = ClientFlags { asking, ..ClientFlags::default() };
     let request = RoutedCommand { spec, args: &[], queue: &[] };
@@ -355,9 +359,9 @@ fn decide(
 
     // A key that is missing from a migrating slot may already be on the target.
     if let Some(target) = keys.migrating
-        && keys.missing
+        && keys.has_missing_key
     {
-        if keys.present && node.bus.rules.version.has(Rule::TryagainOnPartialMigration) {
+        if keys.has_present_key && node.bus.rules.version.has(Rule::TryagainOnPartialMigration) {
             return Err(Redirect::TryAgain);
         }
         // Most releases let a slot migrate to its own owner, which then serves the command.
@@ -366,7 +370,11 @@ fn decide(
 
     // The target serves a client that follows an ASK, but a multi-key command needs all its keys.
     if keys.importing && (flags.asking || spec.flags.any(CommandFlags::ASKING)) {
-        return if keys.multiple && keys.missing { Err(Redirect::TryAgain) } else { Ok(()) };
+        return if keys.has_multiple_keys && keys.has_missing_key {
+            Err(Redirect::TryAgain)
+        } else {
+            Ok(())
+        };
     }
 
     if owner == node.bus.myself {

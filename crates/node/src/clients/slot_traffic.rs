@@ -16,15 +16,15 @@ use sim_store::time::Span;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SlotTraffic {
     /// Total command duration in microseconds.
-    pub micros: u64,
+    pub cpu_usec: u64,
     /// Bytes received in commands.
-    pub input: u64,
+    pub bytes_in: u64,
     /// Bytes sent in replies and to replicas.
-    pub output: u64,
+    pub bytes_out: u64,
 }
 
 /// Counters for each slot with traffic. Empty unless `cluster-slot-stats-enabled` is set.
-pub type SlotTraffics = BTreeMap<Slot, SlotTraffic>;
+pub type TrafficBySlot = BTreeMap<Slot, SlotTraffic>;
 
 /// The resources that a command has used, apart from its replies.
 pub(super) struct CommandCost {
@@ -36,34 +36,34 @@ pub(super) struct CommandCost {
 impl Node {
     /// Adds the size of an executed or queued command to its slot's input counter.
     pub(super) fn count_slot_input(&mut self, spec: &Spec, command: &Args, slot: Slot) {
-        if !self.config.counts_slots() {
+        if !self.config.slot_stats_enabled() {
             return;
         }
         let bytes = |command: &Args| command_bytes(command.iter().map(Vec::len));
         // MULTI has no slot of its own, so it is counted together with EXEC.
         let multi = if spec.name == "exec" { bytes(&args(["MULTI"])) } else { 0 };
-        self.clients.slot_traffic.entry(slot).or_default().input += bytes(command) + multi;
+        self.clients.slot_traffic.entry(slot).or_default().bytes_in += bytes(command) + multi;
     }
 
     /// Remembers the size of a blocked command. The size is only added to the slot's counters if
     /// the command is eventually served.
-    pub(super) fn note_waiting(&mut self, client: LinkId, command: &Args) {
-        if self.config.counts_slots()
+    pub(super) fn note_blocked_command(&mut self, client: LinkId, command: &Args) {
+        if self.config.slot_stats_enabled()
             && let Some(client) = self.clients.get_mut(client)
         {
-            client.waiting_bytes = command_bytes(command.iter().map(Vec::len));
+            client.blocked_command_bytes = command_bytes(command.iter().map(Vec::len));
         }
     }
 
     /// Updates the slot's byte counters once a blocked command has been served.
     pub(super) fn count_slot_wait(&mut self, client: LinkId, key: &[u8], reply: &Reply) {
-        if !self.config.counts_slots() {
+        if !self.config.slot_stats_enabled() {
             return;
         }
-        let input = self.clients.get(client).map_or(0, |client| client.waiting_bytes);
+        let input = self.clients.get(client).map_or(0, |client| client.blocked_command_bytes);
         let traffic = self.clients.slot_traffic.entry(Slot::of_key(key)).or_default();
-        traffic.input += input;
-        traffic.output += reply_bytes(reply);
+        traffic.bytes_in += input;
+        traffic.bytes_out += reply_bytes(reply);
     }
 
     /// Adds a command's duration, replies, published messages and replicated bytes to its slot's
@@ -76,7 +76,7 @@ impl Node {
         effects: &[Effect],
         cost: CommandCost,
     ) {
-        if !self.config.counts_slots() {
+        if !self.config.slot_stats_enabled() {
             return;
         }
 
@@ -100,8 +100,8 @@ impl Node {
 
         let replicas = self.replication.replicas.len() as u64;
         let traffic = self.clients.slot_traffic.entry(slot).or_default();
-        traffic.output += output + cost.replicated_bytes * replicas;
-        traffic.micros += cost.duration.as_micros();
+        traffic.bytes_out += output + cost.replicated_bytes * replicas;
+        traffic.cpu_usec += cost.duration.as_micros();
     }
 
     /// Drops the counters of slots that this shard no longer owns.

@@ -27,7 +27,7 @@ pub struct ServerCounters {
     /// Partial resync requests denied.
     pub sync_refused: u64,
     /// A moving average of the fraction of sampled keys that had expired, in parts per million.
-    pub(crate) stale: u64,
+    pub(crate) expired_stale_ratio: u64,
     pub traffic: Traffic,
     /// Error counts by error code.
     pub errors: BTreeMap<String, u64>,
@@ -52,41 +52,41 @@ pub struct CommandStats {
 impl ServerCounters {
     /// Creates zeroed counters that start at `now`.
     #[must_use]
-    pub fn since(now: Millis) -> ServerCounters {
-        ServerCounters { traffic: Traffic::since(now), ..ServerCounters::default() }
+    pub fn starting_at(now: Millis) -> ServerCounters {
+        ServerCounters { traffic: Traffic::starting_at(now), ..ServerCounters::default() }
     }
 
     /// Updates `expired_stale_perc` with the result of an active expiry cycle.
-    pub(crate) fn note_stale(&mut self, expired: usize, sampled: usize) {
+    pub(crate) fn update_stale_ratio(&mut self, expired: usize, sampled: usize) {
         let present = (expired as u64 * 1_000_000).checked_div(sampled as u64).unwrap_or_default();
-        self.stale = (present * 5 + self.stale * 95) / 100;
+        self.expired_stale_ratio = (present * 5 + self.expired_stale_ratio * 95) / 100;
     }
 
-    pub(crate) fn of_command(&mut self, spec: &Spec) -> &mut CommandStats {
-        if spec.number >= self.by_command.len() {
-            self.by_command.resize_with(spec.number + 1, CommandStats::default);
+    pub(crate) fn command_stats_mut(&mut self, spec: &Spec) -> &mut CommandStats {
+        if spec.index >= self.by_command.len() {
+            self.by_command.resize_with(spec.index + 1, CommandStats::default);
         }
-        &mut self.by_command[spec.number]
+        &mut self.by_command[spec.index]
     }
 
     /// Returns the statistics of the command or subcommand that `args` invokes.
     #[inline]
-    pub(crate) fn of_call(
+    pub(crate) fn call_stats_mut(
         &mut self,
         spec: &Spec,
         args: &[Vec<u8>],
         release: Release,
     ) -> &mut CommandStats {
         match spec.full_name(args, release) {
-            name if name.len() == spec.name.len() => self.of_command(spec),
+            name if name.len() == spec.name.len() => self.command_stats_mut(spec),
             name => self.by_subcommand.entry(name).or_default(),
         }
     }
 
     /// Returns the statistics for each command and subcommand that was called or rejected.
-    pub(crate) fn of_commands(&self) -> impl Iterator<Item = (&'static str, CommandStats)> {
-        let commands = command::sorted()
-            .filter_map(|spec| Some((spec.name, *self.by_command.get(spec.number)?)));
+    pub(crate) fn all_command_stats(&self) -> impl Iterator<Item = (&'static str, CommandStats)> {
+        let commands = command::sorted_commands()
+            .filter_map(|spec| Some((spec.name, *self.by_command.get(spec.index)?)));
         let subcommands = self.by_subcommand.iter().map(|(name, stats)| (*name, *stats));
         commands.chain(subcommands).filter(|(_, stats)| *stats != CommandStats::default())
     }
@@ -99,7 +99,7 @@ impl ServerCounters {
         failed: bool,
     ) {
         self.commands += 1;
-        let stats = self.of_call(spec, args, release);
+        let stats = self.call_stats_mut(spec, args, release);
         stats.calls += 1;
         stats.failed += u64::from(failed);
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::Node;
-use crate::clients::client::{Client, Clients, KeyChange};
+use crate::clients::client::{Client, ClientRegistry, KeyChange};
 use crate::clients::command::may_read_key;
 use crate::effect::{Ctx, LinkId};
 use sim_store::keys::footprint::{Footprint, MemoryUsage};
@@ -36,14 +36,14 @@ pub(crate) struct ClientTracking {
     pub(crate) redirect: Option<u64>,
     /// True if an invalidation message could not be sent because the redirect target had
     /// disconnected.
-    pub(crate) is_broken: bool,
+    pub(crate) has_broken_redirect: bool,
     /// Set by CLIENT CACHING, and valid for the next command only.
     pub(crate) caching: bool,
 }
 
 impl ClientTracking {
     /// Returns true if the client on `link` should be notified of a change made by `writer`.
-    fn wants(&self, link: LinkId, writer: Option<LinkId>) -> bool {
+    fn should_notify(&self, link: LinkId, writer: Option<LinkId>) -> bool {
         !(self.no_loop && writer == Some(link))
     }
 }
@@ -73,33 +73,33 @@ impl TrackedKeys {
     }
 }
 
-impl Clients {
+impl ClientRegistry {
     /// Queues the invalidations for a modified key. Its readers are removed at once, so that a later
     /// read in the same command, transaction or script is tracked again.
     pub(crate) fn invalidate_key(&mut self, key: &[u8], change: KeyChange) {
-        let writer = self.tracked.writer;
-        for link in self.tracked.readers.remove(key).unwrap_or_default() {
+        let writer = self.tracked_keys.writer;
+        for link in self.tracked_keys.readers.remove(key).unwrap_or_default() {
             let tracking = self.get(link).and_then(|client| client.tracking.as_ref());
             if let Some(tracking) = tracking
                 && tracking.prefixes.is_none()
-                && tracking.wants(link, writer)
+                && tracking.should_notify(link, writer)
             {
-                self.tracked.pending.push((link, Reply::Array(vec![Reply::bulk(key)])));
+                self.tracked_keys.pending.push((link, Reply::Array(vec![Reply::bulk(key)])));
             }
         }
 
-        if self.tracked.clients > 0 {
+        if self.tracked_keys.clients > 0 {
             // For BCAST clients, an expiry has no writer, so NOLOOP does not suppress it.
             let writer = if change == KeyChange::Expiry { None } else { writer };
-            self.tracked.changed.push((key.to_vec(), writer));
+            self.tracked_keys.changed.push((key.to_vec(), writer));
         }
     }
 
     /// Queues an invalidation of all keys after a flush.
     pub(crate) fn invalidate_all(&mut self) {
-        self.tracked.readers.clear();
+        self.tracked_keys.readers.clear();
         let messages: Vec<_> = self.tracking().map(|(link, _)| (link, Reply::Nil)).collect();
-        self.tracked.pending.extend(messages);
+        self.tracked_keys.pending.extend(messages);
     }
 
     /// Returns the number of distinct BCAST prefixes.
@@ -125,7 +125,7 @@ impl Clients {
         };
         if is_remembered {
             for key in keys {
-                self.tracked.readers.entry(key.clone()).or_default().insert(link);
+                self.tracked_keys.readers.entry(key.clone()).or_default().insert(link);
             }
         }
     }
@@ -139,14 +139,14 @@ impl Node {
     /// Sends the queued invalidation messages.
     #[inline]
     pub(crate) fn send_invalidations(&mut self, ctx: &mut Ctx<'_>) {
-        if !self.clients.tracked.pending.is_empty() {
+        if !self.clients.tracked_keys.pending.is_empty() {
             self.drain_invalidations(ctx);
         }
     }
 
     #[cold]
     fn drain_invalidations(&mut self, ctx: &mut Ctx<'_>) {
-        for (link, keys) in std::mem::take(&mut self.clients.tracked.pending) {
+        for (link, keys) in std::mem::take(&mut self.clients.tracked_keys.pending) {
             self.send_invalidation(ctx, link, keys);
         }
     }
@@ -154,7 +154,7 @@ impl Node {
     /// Like [`Node::send_invalidations`], but includes the messages for BCAST clients.
     #[inline]
     pub(crate) fn broadcast_invalidations(&mut self, ctx: &mut Ctx<'_>) {
-        if !self.clients.tracked.changed.is_empty() {
+        if !self.clients.tracked_keys.changed.is_empty() {
             self.queue_broadcasts();
         }
         self.send_invalidations(ctx);
@@ -163,7 +163,7 @@ impl Node {
     /// Queues one message per prefix of each BCAST client, with the changed keys that match it.
     #[cold]
     fn queue_broadcasts(&mut self) {
-        let changed = std::mem::take(&mut self.clients.tracked.changed);
+        let changed = std::mem::take(&mut self.clients.tracked_keys.changed);
         let checks_acl = BCAST_CHECKS_ACL.is_in(self.config.version.release());
 
         let mut messages = Vec::new();
@@ -171,7 +171,8 @@ impl Node {
             for prefix in tracking.prefixes.iter().flatten() {
                 let mut keys = BTreeSet::new();
                 for (key, writer) in &changed {
-                    let is_wanted = key.starts_with(prefix) && tracking.wants(link, *writer);
+                    let is_wanted =
+                        key.starts_with(prefix) && tracking.should_notify(link, *writer);
                     if is_wanted && (!checks_acl || may_read_key(self, link, key)) {
                         keys.insert(key);
                     }
@@ -183,7 +184,7 @@ impl Node {
                 }
             }
         }
-        self.clients.tracked.pending.extend(messages);
+        self.clients.tracked_keys.pending.extend(messages);
     }
 
     /// Sends an invalidation message to a client or to its redirect target.
@@ -204,7 +205,7 @@ impl Node {
         };
 
         // RESP2 has no push replies, so it needs a redirect to a connection in subscriber mode.
-        let message = if receiver.speaks_resp3 {
+        let message = if receiver.uses_resp3 {
             vec![Reply::bulk("invalidate"), keys]
         } else if redirect.is_some() && receiver.is_subscribed() {
             vec![Reply::bulk("message"), Reply::bulk(CHANNEL), keys]
@@ -223,9 +224,9 @@ impl Node {
     fn report_broken_redirect(&mut self, ctx: &mut Ctx<'_>, link: LinkId, target_id: u64) {
         let Some(client) = self.clients.get_mut(link) else { return };
         if let Some(tracking) = &mut client.tracking {
-            tracking.is_broken = true;
+            tracking.has_broken_redirect = true;
         }
-        if client.speaks_resp3 {
+        if client.uses_resp3 {
             let parts = vec![Reply::bulk("tracking-redir-broken"), Reply::Int(target_id as i64)];
             self.clients.push(ctx, link, Reply::Push(parts));
         }

@@ -21,7 +21,7 @@ pub struct Traffic {
     pub input: u64,
     pub output: u64,
     /// The totals at the start of the current sample.
-    sampled: Totals,
+    sample_start_totals: Totals,
     sampled_at: Millis,
     samples: [Totals; SAMPLES],
     next: usize,
@@ -32,14 +32,14 @@ type Totals = [u64; 3];
 
 impl Traffic {
     #[must_use]
-    pub fn since(now: Millis) -> Traffic {
+    pub fn starting_at(now: Millis) -> Traffic {
         Traffic { sampled_at: now, ..Traffic::default() }
     }
 
     /// Records a sample for each sampling period that has ended. `commands` is the total number of
     /// commands processed.
     #[inline]
-    fn catch_up(&mut self, now: Millis, commands: u64) {
+    fn record_elapsed_samples(&mut self, now: Millis, commands: u64) {
         if !(0..PERIOD_MS).contains(&(now - self.sampled_at).0) {
             self.end_samples(now, commands);
         }
@@ -50,7 +50,7 @@ impl Traffic {
         let totals = [commands, self.input, self.output];
         let periods_per_second = 1_000 / PERIOD_MS as u64;
         let rates = std::array::from_fn(|kind| {
-            totals[kind].saturating_sub(self.sampled[kind]) * periods_per_second
+            totals[kind].saturating_sub(self.sample_start_totals[kind]) * periods_per_second
         });
         self.end_sample(rates);
 
@@ -60,7 +60,7 @@ impl Traffic {
             self.end_sample(Totals::default());
         }
 
-        self.sampled = totals;
+        self.sample_start_totals = totals;
         self.sampled_at = Millis(now.0 - elapsed.max(0) % PERIOD_MS);
     }
 
@@ -85,11 +85,13 @@ impl Node {
     pub(crate) fn count_input(&mut self, ctx: &Ctx<'_>, input: &Input<'_>) {
         let bytes = match input {
             Input::Command(_, args) => command_bytes(args.iter().map(Vec::len)),
-            Input::ReplMessage(end, message) if counts(end.id, message) => message.wire_bytes(),
+            Input::ReplMessage(end, message) if counts_as_traffic(end.id, message) => {
+                message.wire_bytes()
+            }
             _ => return,
         };
         let stats = &mut self.server.stats;
-        stats.traffic.catch_up(ctx.now.millis(), stats.commands);
+        stats.traffic.record_elapsed_samples(ctx.now.millis(), stats.commands);
         stats.traffic.input += bytes;
     }
 
@@ -99,11 +101,13 @@ impl Node {
         for effect in ctx.out.effects.get(from..).unwrap_or_default() {
             let bytes = match effect {
                 Effect::Frame(_, frame) => reply_bytes(&frame.reply),
-                Effect::ReplSend(link, message) if counts(*link, message) => message.wire_bytes(),
+                Effect::ReplSend(link, message) if counts_as_traffic(*link, message) => {
+                    message.wire_bytes()
+                }
                 _ => continue,
             };
             let stats = &mut self.server.stats;
-            stats.traffic.catch_up(ctx.now.millis(), stats.commands);
+            stats.traffic.record_elapsed_samples(ctx.now.millis(), stats.commands);
             stats.traffic.output += bytes;
         }
     }
@@ -111,9 +115,9 @@ impl Node {
 
 /// Returns true if a replication message counts towards the traffic statistics. A replica does not
 /// count handshake messages.
-fn counts(link: LinkId, message: &ReplMessage) -> bool {
-    use ReplMessage::{Ack, AckAndFsync, Command, DumpPart};
-    !link.is_opener() || matches!(message, Ack(_) | AckAndFsync(..) | Command(_) | DumpPart(..))
+fn counts_as_traffic(link: LinkId, message: &ReplMessage) -> bool {
+    use ReplMessage::{Ack, AckAndFsync, Command, RdbChunk};
+    !link.is_initiator() || matches!(message, Ack(_) | AckAndFsync(..) | Command(_) | RdbChunk(..))
 }
 
 /// Returns the exact size of a reply in RESP2.

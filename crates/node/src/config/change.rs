@@ -34,13 +34,13 @@ struct ResolvedDirective {
     /// The values that a real server accepts, or `None` for a TLS directive.
     kind: Option<SettingKind>,
     /// True if Redis 6.2 cannot change the directive at runtime.
-    is_fixed: bool,
+    is_immutable: bool,
 }
 
 impl Config {
     /// Returns the configuration that results from CONFIG SET with these names and values. As in
     /// Redis, all names are checked before the first value.
-    pub(crate) fn changed<'a>(
+    pub(crate) fn with_changes<'a>(
         &self,
         settings: &[(&'a str, &'a str)],
     ) -> Result<Config, ChangeError<'a>> {
@@ -82,7 +82,7 @@ impl Config {
                 settings[..index].iter().any(|(earlier, _)| earlier.eq_ignore_ascii_case(name));
             let repeats_directive = directives.iter().any(|earlier| earlier.name == directive.name);
             if repeats_name || (aliases_are_duplicates && repeats_directive) {
-                return Err(rejected(name, value, "duplicate parameter"));
+                return Err(rejection_error(name, value, "duplicate parameter"));
             }
             directives.push(directive);
         }
@@ -98,7 +98,7 @@ impl Config {
             }
         }
         for name in ["maxmemory", "maxmemory-policy"] {
-            if changed.get(name) != self.get(name) && changed.evicts() {
+            if changed.get(name) != self.get(name) && changed.has_eviction_policy() {
                 return Some("maxmemory with eviction");
             }
         }
@@ -117,22 +117,22 @@ impl Config {
             return Err(ChangeError::Unknown(name));
         }
 
-        match releases::mutability(release, directive.name, directive.is_fixed) {
+        match releases::mutability(release, directive.name, directive.is_immutable) {
             Mutability::Mutable => {}
             Mutability::Protected => {
                 if self.get("enable-protected-configs").is_none_or(|enabled| enabled == "no") {
-                    return Err(rejected(name, value, "can't set protected config"));
+                    return Err(rejection_error(name, value, "can't set protected config"));
                 }
             }
             Mutability::Immutable if HAS_UNIFORM_DIRECTIVES.is_in(release) => {
-                return Err(rejected(name, value, "can't set immutable config"));
+                return Err(rejection_error(name, value, "can't set immutable config"));
             }
             // Redis 6.2 does not distinguish immutable directives from unknown ones.
             Mutability::Immutable => return Err(ChangeError::Unknown(name)),
         }
 
         // A real server may accept different values than the simulator does.
-        if let Some(kind) = releases::real_kind(release, directive.name) {
+        if let Some(kind) = releases::real_server_kind(release, directive.name) {
             directive.kind = Some(kind);
         }
         Ok(directive)
@@ -140,21 +140,21 @@ impl Config {
 
     /// Looks up a name among the newer directives, those of Redis 6.2 and the TLS directives.
     fn resolve(&self, name: &str) -> Option<ResolvedDirective> {
-        let name = self.later(name).and_then(|later| later.old_name()).unwrap_or(name);
+        let name = self.find_newer(name).and_then(|later| later.old_name()).unwrap_or(name);
 
-        if let Some(later) = self.later(name) {
+        if let Some(later) = self.find_newer(name) {
             let kind = Some(later.kind(self.version.release()));
-            return Some(ResolvedDirective { name: later.name, kind, is_fixed: false });
+            return Some(ResolvedDirective { name: later.name, kind, is_immutable: false });
         }
         if let Some(old) = find(name)
             && self.is_visible(old)
         {
             let kind = Some(old.kind);
-            return Some(ResolvedDirective { name: old.name, kind, is_fixed: old.fixed });
+            return Some(ResolvedDirective { name: old.name, kind, is_immutable: old.immutable });
         }
 
         let (name, _) = self.tls_directives().find(|(tls, _)| tls.eq_ignore_ascii_case(name))?;
-        Some(ResolvedDirective { name, kind: None, is_fixed: false })
+        Some(ResolvedDirective { name, kind: None, is_immutable: false })
     }
 
     /// Checks that a real server accepts the value.
@@ -173,7 +173,7 @@ impl Config {
             _ => kind.parse(value).map(drop),
         };
         if let Err(mismatch) = syntax_check {
-            let reason = self.mismatch_reason(directive, value, mismatch);
+            let reason = self.invalid_value_reason(directive, value, mismatch);
             return Err(self.invalid_value(name, value, reason));
         }
 
@@ -194,16 +194,16 @@ impl Config {
     }
 
     /// Returns the reason that a real server gives for a malformed value, if it gives one.
-    fn mismatch_reason(
+    fn invalid_value_reason(
         &self,
         directive: &ResolvedDirective,
         value: &str,
         mismatch: Mismatch,
     ) -> Option<String> {
         let server_reason = match mismatch {
-            Mismatch::Said(reason) => Some(reason),
+            Mismatch::Reported(reason) => Some(reason),
             // This explanation is the simulator's own.
-            Mismatch::Unsaid(_) => None,
+            Mismatch::Unreported(_) => None,
         };
 
         // Redis 6.2 gives no reason for a directive with its own parser, such as `watchdog-period`.
@@ -229,7 +229,7 @@ impl Config {
     ) -> ChangeError<'a> {
         // Since Redis 7.0, the error names the directive in lowercase.
         if HAS_UNIFORM_DIRECTIVES.is_in(self.version.release())
-            && let Some(&(lowercase, _)) = self.matching(name.as_bytes()).first()
+            && let Some(&(lowercase, _)) = self.matching_directives(name.as_bytes()).first()
         {
             name = lowercase;
         }
@@ -238,8 +238,8 @@ impl Config {
 
     /// Stores a valid value. Returns false if the simulation does not model it.
     fn apply(&mut self, name: &str, value: &str) -> bool {
-        let is_ignored = self.ignores(name, value).is_some();
-        let has_warned = self.warned_about.iter().any(|warned| warned == name);
+        let is_ignored = self.ignored_behaviour(name, value).is_some();
+        let has_warned = self.ignored_directives.iter().any(|warned| warned == name);
 
         match self.set(name, value) {
             Ok(()) => !is_ignored || has_warned,
@@ -254,12 +254,12 @@ impl Config {
     /// Allows CONFIG SET to store a directive that the simulation ignores. A scenario does this for
     /// the directives in its steps, because it reports them with a warning instead.
     pub fn allow_ignored(&mut self, name: &str) {
-        let old = self.later(name).and_then(|later| later.old_name());
-        self.warned_about.push(old.unwrap_or(name).to_ascii_lowercase());
+        let old = self.find_newer(name).and_then(|later| later.old_name());
+        self.ignored_directives.push(old.unwrap_or(name).to_ascii_lowercase());
     }
 }
 
-fn rejected<'a>(name: &'a str, value: &'a str, reason: &str) -> ChangeError<'a> {
+fn rejection_error<'a>(name: &'a str, value: &'a str, reason: &str) -> ChangeError<'a> {
     ChangeError::Rejected { name, value, reason: Some(reason.to_owned()) }
 }
 
@@ -327,28 +327,28 @@ mod tests {
     use sim_store::rules::Version;
 
     fn config_of(version: &str) -> Config {
-        Config::of(Version::named(version).unwrap())
+        Config::for_version(Version::named(version).unwrap())
     }
 
     #[test]
     fn names_are_checked_before_values_and_unmodelled_settings_last() {
         let config = config_of("redis-7.0");
         let settings = [("port", "7001"), ("SAVE", "60"), ("nonsense", "1")];
-        assert_eq!(config.changed(&settings), Err(ChangeError::Unknown("nonsense")));
+        assert_eq!(config.with_changes(&settings), Err(ChangeError::Unknown("nonsense")));
         assert_eq!(
-            config.changed(&settings[..2]),
-            Err(rejected("save", "60", "Invalid save parameters"))
+            config.with_changes(&settings[..2]),
+            Err(rejection_error("save", "60", "Invalid save parameters"))
         );
-        assert_eq!(config.changed(&settings[..1]), Err(ChangeError::NotModelled("port")));
+        assert_eq!(config.with_changes(&settings[..1]), Err(ChangeError::NotModelled("port")));
     }
 
     #[test]
     fn an_alias_is_a_duplicate_only_in_newer_releases() {
         let settings = [("replica-priority", "1"), ("slave-priority", "2")];
-        assert_eq!(config_of("redis-7.0").changed(&settings).unwrap().replica_priority, 2);
+        assert_eq!(config_of("redis-7.0").with_changes(&settings).unwrap().replica_priority, 2);
         assert_eq!(
-            config_of("redis-8.10").changed(&settings),
-            Err(rejected("slave-priority", "2", "duplicate parameter"))
+            config_of("redis-8.10").with_changes(&settings),
+            Err(rejection_error("slave-priority", "2", "duplicate parameter"))
         );
     }
 }

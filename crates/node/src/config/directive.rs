@@ -1,38 +1,38 @@
 //! Directive metadata: names, valid values and storage.
 
-use crate::config::setting::{Setting, SettingKind};
+use crate::config::setting::{DirectiveValue, SettingKind};
 use crate::config::{Config, Support};
 
 /// A `redis.conf` directive.
 #[derive(Debug)]
-pub struct Directive {
+pub struct ConfigDirective {
     pub name: &'static str,
     /// The legacy name, such as the `slave` spelling.
     pub alias: Option<&'static str>,
     pub kind: SettingKind,
     /// True if `CONFIG SET` cannot change the directive.
-    pub fixed: bool,
+    pub immutable: bool,
     /// True if `CONFIG GET` omits the directive.
     pub hidden: bool,
     pub support: Support,
-    pub(super) storage: ValuePlace,
+    pub(super) storage: ValueStorage,
 }
 
 /// Where a directive's value is stored.
 #[derive(Debug)]
-pub(super) enum ValuePlace {
-    /// Stored as text in [`Config::kept`], with this default.
-    Kept(&'static str),
+pub(super) enum ValueStorage {
+    /// Stored as text in [`Config::untyped`], with this default.
+    Untyped(&'static str),
     /// Stored in a typed field of [`Config`].
     Field {
         /// Formats the value for `CONFIG GET`.
         get: fn(&Config) -> String,
         /// Stores a value parsed by the directive's [`SettingKind`].
-        set: fn(&mut Config, Setting<'_>),
+        set: fn(&mut Config, DirectiveValue<'_>),
     },
 }
 
-impl Directive {
+impl ConfigDirective {
     /// Returns true if `name` is the directive's name or alias, ignoring case.
     #[must_use]
     pub fn has_name(&self, name: &str) -> bool {
@@ -52,17 +52,17 @@ impl Directive {
 
     pub(super) fn get(&self, config: &Config) -> String {
         match self.storage {
-            ValuePlace::Kept(default) => config.kept_text(self.name, default).to_owned(),
-            ValuePlace::Field { get, .. } => get(config),
+            ValueStorage::Untyped(default) => config.untyped_text(self.name, default).to_owned(),
+            ValueStorage::Field { get, .. } => get(config),
         }
     }
 
-    pub(super) fn set(&self, config: &mut Config, setting: Setting<'_>) {
+    pub(super) fn set(&self, config: &mut Config, setting: DirectiveValue<'_>) {
         match self.storage {
-            ValuePlace::Kept(_) => {
-                config.kept.insert(self.name, setting.to_string());
+            ValueStorage::Untyped(_) => {
+                config.untyped.insert(self.name, setting.to_string());
             }
-            ValuePlace::Field { set, .. } => set(config, setting),
+            ValueStorage::Field { set, .. } => set(config, setting),
         }
     }
 }

@@ -1,25 +1,25 @@
 //! Accessors for the slot migration and slot statistics directives added after Redis 6.2.
 
-use crate::config::{Config, later};
+use crate::config::{Config, newer_directive};
 use sim_store::time::Millis;
 
 impl Config {
     /// Returns the numeric value of a post-6.2 directive. A version that lacks the directive gets
     /// its default, which matters if a version rule was added.
-    pub(super) fn later_number(&self, name: &str) -> i64 {
-        let text = later(name).map(|later| self.text_of(later));
+    pub(super) fn newer_directive_number(&self, name: &str) -> i64 {
+        let text = newer_directive(name).map(|later| self.newer_directive_text(later));
         text.and_then(|text| text.parse().ok()).unwrap_or_default()
     }
 
     /// Returns true if per-slot statistics are enabled.
-    pub(crate) fn counts_slots(&self) -> bool {
-        self.kept.get("cluster-slot-stats-enabled").is_some_and(|value| value != "no")
+    pub(crate) fn slot_stats_enabled(&self) -> bool {
+        self.untyped.get("cluster-slot-stats-enabled").is_some_and(|value| value != "no")
     }
 
     /// Returns the maximum replication lag, in bytes, at which the source of a slot migration may
     /// pause writes.
     pub(crate) fn slot_handoff_max_lag(&self) -> u64 {
-        let bytes = self.later_number("cluster-slot-migration-handoff-max-lag-bytes");
+        let bytes = self.newer_directive_number("cluster-slot-migration-handoff-max-lag-bytes");
         u64::try_from(bytes).unwrap_or_default()
     }
 
@@ -32,6 +32,6 @@ impl Config {
     /// Returns how long a Redis source pauses writes while it waits for the destination to take
     /// over the slots.
     pub(crate) fn slot_write_pause_timeout(&self) -> Millis {
-        Millis(self.later_number("cluster-slot-migration-write-pause-timeout"))
+        Millis(self.newer_directive_number("cluster-slot-migration-write-pause-timeout"))
     }
 }

@@ -4,7 +4,7 @@
 //! knows nothing about their effects.
 //!
 //! Most directives that affect the simulation are typed fields of [`Config`]. All others are stored
-//! as text in [`Config::kept`], and unknown ones are an error. Each directive has a [`Support`],
+//! as text in [`Config::untyped`], and unknown ones are an error. Each directive has a [`Support`],
 //! from which the warnings about ignored directives are derived. Scenario files and `CONFIG SET`
 //! both go through [`Config::set`].
 
@@ -25,8 +25,8 @@ use std::net::IpAddr;
 use std::sync::LazyLock;
 
 pub(crate) use crate::config::change::ChangeError;
-pub use crate::config::directive::Directive;
-pub use crate::config::newer_directives::{LaterDirective, later, later_directives};
+pub use crate::config::directive::ConfigDirective;
+pub use crate::config::newer_directives::{NewerDirective, all_newer_directives, newer_directive};
 pub(crate) use crate::config::persistence::ShutdownFlags;
 use crate::config::setting::{AppendFsync, Mismatch, SavePoint};
 pub use crate::config::support::Support;
@@ -105,9 +105,9 @@ pub struct Config {
     /// `notify-keyspace-events`.
     pub keyspace_events: EventClass,
     /// The untyped directives, which have no field of their own. Their values are stored as text.
-    pub kept: BTreeMap<&'static str, String>,
+    pub untyped: BTreeMap<&'static str, String>,
     /// The ignored directives that CONFIG SET accepts (see [`Config::allow_ignored`]).
-    pub warned_about: Vec<String>,
+    pub ignored_directives: Vec<String>,
     /// The lines of the config file, as last read or rewritten.
     pub lines: Vec<String>,
     /// The simulated server version. This is not a directive.
@@ -162,8 +162,8 @@ impl Default for Config {
             hz: 10,
             loglevel: Level::Notice,
             keyspace_events: EventClass::default(),
-            kept: BTreeMap::new(),
-            warned_about: Vec::new(),
+            untyped: BTreeMap::new(),
+            ignored_directives: Vec::new(),
             lines: Vec::new(),
             version: Version::default(),
             defects: Defects::default(),
@@ -225,7 +225,7 @@ pub enum ConfigError {
 impl Config {
     /// Returns the default configuration of `version`.
     #[must_use]
-    pub fn of(version: Version) -> Config {
+    pub fn for_version(version: Version) -> Config {
         let mut config = Config::default();
         config.upgrade(version);
         config
@@ -266,7 +266,7 @@ impl Config {
         /// Keeps deadlines from overflowing, and is longer than any run.
         const MAX_TIMEOUT: u64 = 1 << 32;
 
-        let timeout: u64 = self.kept.get(name)?.parse().ok()?;
+        let timeout: u64 = self.untyped.get(name)?.parse().ok()?;
         Some(timeout.min(MAX_TIMEOUT) as i64)
     }
 
@@ -287,10 +287,10 @@ impl Config {
     /// # Errors
     /// Returns an error if the directive is unknown or not modelled, or the value is invalid.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), ConfigError> {
-        if let Some(later) = self.later(name) {
-            return self.set_later(later, value);
+        if let Some(later) = self.find_newer(name) {
+            return self.set_newer(later, value);
         }
-        let directive = self.find_supported(name).ok_or_else(|| missing(name))?;
+        let directive = self.find_supported(name).ok_or_else(|| unknown_directive_error(name))?;
 
         let setting = directive
             .kind
@@ -307,7 +307,7 @@ impl Config {
     }
 
     /// Sets a directive that was added or renamed after Redis 6.2.
-    fn set_later(&mut self, later: &LaterDirective, value: &str) -> Result<(), ConfigError> {
+    fn set_newer(&mut self, later: &NewerDirective, value: &str) -> Result<(), ConfigError> {
         if let Some(old_name) = later.old_name() {
             return self.set(old_name, value);
         }
@@ -315,23 +315,23 @@ impl Config {
         let kind = later.kind(self.version.release());
         let setting =
             kind.parse(value).map_err(|mismatch| value_error(later.name, value, mismatch))?;
-        self.kept.insert(later.name, setting.to_string());
+        self.untyped.insert(later.name, setting.to_string());
         Ok(())
     }
 
     /// Looks up a Redis 6.2 directive, unless this version has removed it.
-    fn find_supported(&self, name: &str) -> Option<&'static Directive> {
+    fn find_supported(&self, name: &str) -> Option<&'static ConfigDirective> {
         find(name).filter(|directive| !self.is_removed(directive))
     }
 
     /// Looks up a directive that was added after Redis 6.2, if this version has it.
-    fn later(&self, name: &str) -> Option<&'static LaterDirective> {
-        later(name).filter(|later| later.since.is_in(self.version.release()))
+    fn find_newer(&self, name: &str) -> Option<&'static NewerDirective> {
+        newer_directive(name).filter(|later| later.since.is_in(self.version.release()))
     }
 
     /// Returns true if the directive exists in Redis 6.2 but is rejected by this version. Other
     /// obsolete directives are still accepted and ignored.
-    fn is_removed(&self, directive: &Directive) -> bool {
+    fn is_removed(&self, directive: &ConfigDirective) -> bool {
         directive.name == "gopher-enabled" && DROPS_GOPHER.is_in(self.version.release())
     }
 
@@ -340,27 +340,27 @@ impl Config {
     pub fn get(&self, name: &str) -> Option<String> {
         match find(name) {
             Some(directive) => Some(directive.get(self)),
-            None => self.later(name).map(|later| self.text_of(later)),
+            None => self.find_newer(name).map(|later| self.newer_directive_text(later)),
         }
     }
 
-    fn text_of(&self, later: &LaterDirective) -> String {
+    fn newer_directive_text(&self, later: &NewerDirective) -> String {
         match later.old_name() {
             Some(old_name) => self.get(old_name).unwrap_or_default(),
-            None => self.kept_text(later.name, later.default).to_owned(),
+            None => self.untyped_text(later.name, later.default).to_owned(),
         }
     }
 
     /// Returns the value of a directive that is stored as text, given the default from its table.
-    fn kept_text(&self, name: &str, default: &'static str) -> &str {
-        match self.kept.get(name) {
+    fn untyped_text(&self, name: &str, default: &'static str) -> &str {
+        match self.untyped.get(name) {
             Some(text) => text,
             None => releases::default_in(self.version.release(), name, default),
         }
     }
 
     /// Returns true if the CONFIG command has a Redis 6.2 directive, unless it is obsolete.
-    fn is_visible(&self, directive: &Directive) -> bool {
+    fn is_visible(&self, directive: &ConfigDirective) -> bool {
         !directive.hidden
             || directive.name == "cluster-config-file"
                 && SHOWS_CLUSTER_CONFIG_FILE.is_in(self.version.release())
@@ -370,19 +370,19 @@ impl Config {
     fn tls_directives(&self) -> impl Iterator<Item = (&'static str, &str)> {
         let known =
             releases::TLS.iter().filter(|(_, since, _)| since.is_in(self.version.release()));
-        known.map(|&(name, _, default)| (name, self.kept_text(name, default)))
+        known.map(|&(name, _, default)| (name, self.untyped_text(name, default)))
     }
 
     /// Returns true if a real server would evict keys at its memory limit.
     #[must_use]
-    pub fn evicts(&self) -> bool {
-        self.maxmemory != 0 && self.kept_text("maxmemory-policy", "noeviction") != "noeviction"
+    pub fn has_eviction_policy(&self) -> bool {
+        self.maxmemory != 0 && self.untyped_text("maxmemory-policy", "noeviction") != "noeviction"
     }
 
     /// Returns the names and values of the directives that match a glob pattern, in `CONFIG GET`
     /// order.
     #[must_use]
-    pub fn matching(&self, pattern: &[u8]) -> Vec<(&'static str, String)> {
+    pub fn matching_directives(&self, pattern: &[u8]) -> Vec<(&'static str, String)> {
         let release = self.version.release();
         let mut found = Vec::new();
 
@@ -395,15 +395,15 @@ impl Config {
             }
         }
 
-        for newer in newer_directives::known_to(release) {
+        for newer in newer_directives::visible_in(release) {
             if self.pattern_selects(pattern, newer.name) {
-                found.push((newer.name, self.text_of(newer)));
+                found.push((newer.name, self.newer_directive_text(newer)));
             }
         }
         for hidden in newer_directives::hidden_in(release) {
             let is_exact_name = pattern.eq_ignore_ascii_case(hidden.name.as_bytes());
             if is_exact_name && self.pattern_selects(pattern, hidden.name) {
-                found.push((hidden.name, self.text_of(hidden)));
+                found.push((hidden.name, self.newer_directive_text(hidden)));
             }
         }
 
@@ -431,9 +431,9 @@ impl Config {
 
 /// Looks up a Redis 6.2 directive by name or alias, ignoring case.
 #[must_use]
-pub fn find(name: &str) -> Option<&'static Directive> {
+pub fn find(name: &str) -> Option<&'static ConfigDirective> {
     /// An index of the directives by name. Every node looks up several directives at startup.
-    static BY_NAME: LazyLock<BTreeMap<&str, &Directive>> = LazyLock::new(|| {
+    static BY_NAME: LazyLock<BTreeMap<&str, &ConfigDirective>> = LazyLock::new(|| {
         directives()
             .flat_map(|directive| directive.names().map(move |name| (name, directive)))
             .collect()
@@ -446,7 +446,7 @@ fn value_error(name: &'static str, value: &str, mismatch: Mismatch) -> ConfigErr
 }
 
 /// Returns the error for a name that is not in the directive table.
-fn missing(name: &str) -> ConfigError {
+fn unknown_directive_error(name: &str) -> ConfigError {
     let mut known = table::NOT_MODELLED.into_iter().chain(releases::TLS.map(|(name, ..)| name));
     match known.find(|known| known.eq_ignore_ascii_case(name)) {
         Some(known) => ConfigError::NotModelled(known),
@@ -455,7 +455,7 @@ fn missing(name: &str) -> ConfigError {
 }
 
 /// Iterates over all Redis 6.2 directives.
-pub fn directives() -> impl Iterator<Item = &'static Directive> {
+pub fn directives() -> impl Iterator<Item = &'static ConfigDirective> {
     table::DIRECTIVES.iter()
 }
 
@@ -485,7 +485,7 @@ mod tests {
 
     #[test]
     fn directive_names_are_unique() {
-        let mut names: Vec<&str> = directives().flat_map(Directive::names).collect();
+        let mut names: Vec<&str> = directives().flat_map(ConfigDirective::names).collect();
         names.sort_unstable();
         let count = names.len();
         names.dedup();
@@ -499,8 +499,8 @@ mod tests {
         config.set("daemonize", "yes").unwrap();
         config.set("cluster-config-file", "nodes-7000.conf").unwrap();
         assert_eq!(config.get("proto-max-bulk-len").as_deref(), Some("104857600"));
-        assert_eq!(config.matching(b"daemon*"), [("daemonize", "yes".to_owned())]);
-        assert_eq!(config.matching(b"cluster-config*"), []);
+        assert_eq!(config.matching_directives(b"daemon*"), [("daemonize", "yes".to_owned())]);
+        assert_eq!(config.matching_directives(b"cluster-config*"), []);
     }
 
     #[test]
@@ -531,7 +531,7 @@ mod tests {
         }
         config.set("list-max-ziplist-entries", "512").unwrap();
         assert_eq!(
-            config.matching(b"list-max-ziplist-e*"),
+            config.matching_directives(b"list-max-ziplist-e*"),
             [],
             "the directive is obsolete since Redis 3.2"
         );

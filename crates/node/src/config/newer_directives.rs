@@ -7,8 +7,8 @@ use crate::config::setting::SettingKind;
 use crate::config::support::Support::{self, Irrelevant, Modelled};
 use crate::config::support::{
     ANNOUNCEMENTS, AOF_TAIL, BUFFERS, BUS_PORT, BUS_PROTECTION, CLIENT_EVICTION, COLLATION,
-    CONFIG_SAVES, EXPIRY, HEARTBEATS, HISTORIES, IDENTITY, LOADING, LUA_API, MIGRATION_LIMITS,
-    REPLICA_ERRORS, SYNC_CHANNELS, TCP_OPTIONS,
+    CONFIG_SAVES, EXPIRY, HEARTBEATS, LOADING, LOG_LIMITS, LUA_API, MIGRATION_LIMITS,
+    REDIS_COMPATIBILITY, REPLICA_ERRORS, SYNC_CHANNELS, TCP_OPTIONS,
 };
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
@@ -17,7 +17,7 @@ const LOGS_JSON: Since = Since::valkey(9, 1);
 
 /// A directive added after Redis 6.2.
 #[derive(Debug, PartialEq, Eq)]
-pub struct LaterDirective {
+pub struct NewerDirective {
     pub name: &'static str,
     pub default: &'static str,
     /// The first Redis and Valkey releases that have this directive.
@@ -25,7 +25,7 @@ pub struct LaterDirective {
     pub support: Support,
 }
 
-impl LaterDirective {
+impl NewerDirective {
     /// Returns the kind of value. For most directives, it is inferred from the default.
     pub(super) fn kind(&self, release: Release) -> SettingKind {
         const INT_MAX: i64 = i32::MAX as i64;
@@ -133,16 +133,16 @@ impl LaterDirective {
     }
 }
 
-macro_rules! later {
+macro_rules! newer_directive {
     ($($since:expr => { $($name:literal = $default:literal => $support:ident,)+ })+) => {
         &[$($(
-            LaterDirective { name: $name, default: $default, since: $since, support: $support },
+            NewerDirective { name: $name, default: $default, since: $since, support: $support },
         )+)+]
     };
 }
 
 /// The directives that `CONFIG GET *` shows. Stored snapshots can depend on their order.
-const LISTED: &[LaterDirective] = later! {
+const LISTED: &[NewerDirective] = newer_directive! {
     Since::redis(7, 0) => {
         "aof-disable-auto-gc" = "no" => Irrelevant,
         "aof-timestamp-enabled" = "no" => Irrelevant,
@@ -233,8 +233,8 @@ const LISTED: &[LaterDirective] = later! {
         "preload-file" = "" => LOADING,
     }
     Since::redis(8, 8) => {
-        "slowlog-entry-max-argc" = "32" => HISTORIES,
-        "slowlog-entry-max-string-len" = "128" => HISTORIES,
+        "slowlog-entry-max-argc" = "32" => LOG_LIMITS,
+        "slowlog-entry-max-string-len" = "128" => LOG_LIMITS,
     }
     Since::redis(8, 6) => {
         "stream-idmp-duration" = "100" => Modelled,
@@ -260,7 +260,7 @@ const LISTED: &[LaterDirective] = later! {
     }
     Since::valkey(8, 0) => {
         "dual-channel-replication-enabled" = "no" => SYNC_CHANNELS,
-        "extended-redis-compatibility" = "no" => IDENTITY,
+        "extended-redis-compatibility" = "no" => REDIS_COMPATIBILITY,
     }
     Since::valkey(8, 1) => {
         "import-mode" = "no" => EXPIRY,
@@ -290,7 +290,7 @@ const LISTED: &[LaterDirective] = later! {
     }
     Since::valkey(9, 0) => {
         "cluster-databases" = "1" => Modelled,
-        "cluster-slot-migration-log-max-len" = "1000" => HISTORIES,
+        "cluster-slot-migration-log-max-len" = "1000" => LOG_LIMITS,
     }
     Since::valkey(9, 1) => {
         "hash-seed" = "" => Irrelevant,
@@ -303,7 +303,7 @@ const LISTED: &[LaterDirective] = later! {
 };
 
 /// The directives that `CONFIG GET` shows only when it is given their exact name.
-const HIDDEN: &[LaterDirective] = later! {
+const HIDDEN: &[NewerDirective] = newer_directive! {
     Since::redis(7, 0) => {
         "loading-process-events-interval-bytes" = "2097152" => Irrelevant,
         "lua-enable-deprecated-api" = "no" => LUA_API,
@@ -318,7 +318,7 @@ const HIDDEN: &[LaterDirective] = later! {
         "repl-rdb-channel" = "yes" => SYNC_CHANNELS,
     }
     Since::redis(8, 4) => {
-        "cluster-slot-migration-max-archived-tasks" = "32" => HISTORIES,
+        "cluster-slot-migration-max-archived-tasks" = "32" => LOG_LIMITS,
         "cluster-slot-migration-sync-buffer-drain-timeout" = "60000" => MIGRATION_LIMITS,
     }
     Since::valkey(8, 0) => {
@@ -342,22 +342,22 @@ const HIDDEN: &[LaterDirective] = later! {
 
 /// Looks up a post-6.2 directive by name, ignoring case.
 #[must_use]
-pub fn later(name: &str) -> Option<&'static LaterDirective> {
-    later_directives().find(|later| later.name.eq_ignore_ascii_case(name))
+pub fn newer_directive(name: &str) -> Option<&'static NewerDirective> {
+    all_newer_directives().find(|later| later.name.eq_ignore_ascii_case(name))
 }
 
 /// Iterates over the post-6.2 directives of all releases.
-pub fn later_directives() -> impl Iterator<Item = &'static LaterDirective> {
+pub fn all_newer_directives() -> impl Iterator<Item = &'static NewerDirective> {
     LISTED.iter().chain(HIDDEN)
 }
 
 /// Iterates over the post-6.2 directives that `release` supports, except for the hidden ones.
-pub(super) fn known_to(release: Release) -> impl Iterator<Item = &'static LaterDirective> {
+pub(super) fn visible_in(release: Release) -> impl Iterator<Item = &'static NewerDirective> {
     LISTED.iter().filter(move |later| later.since.is_in(release))
 }
 
 /// Iterates over the hidden post-6.2 directives that `release` supports.
-pub(super) fn hidden_in(release: Release) -> impl Iterator<Item = &'static LaterDirective> {
+pub(super) fn hidden_in(release: Release) -> impl Iterator<Item = &'static NewerDirective> {
     HIDDEN.iter().filter(move |later| later.since.is_in(release))
 }
 
@@ -366,7 +366,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::config::{Config, Directive, directives, find, releases};
+    use crate::config::{Config, ConfigDirective, directives, find, releases};
     use crate::lab::series::names_by_release;
     use sim_store::rules::Version;
 
@@ -376,7 +376,7 @@ mod tests {
         for later in LISTED.iter().chain(HIDDEN) {
             assert!(find(later.name).is_none(), "{}", later.name);
             let knows = |version: &&Version| later.since.is_in(version.release());
-            let mut config = Config::of(*newest.iter().find(knows).unwrap());
+            let mut config = Config::for_version(*newest.iter().find(knows).unwrap());
             config.set(later.name, later.default).unwrap();
             assert_eq!(config.get(later.name).as_deref(), Some(later.default), "{}", later.name);
         }
@@ -392,8 +392,8 @@ mod tests {
         for (release, real) in names_by_release(recording) {
             // The CONFIG command does not know the directives that are only valid in a file.
             let old = directives().filter(|old| !old.hidden || real.contains(old.name));
-            let mut known: BTreeSet<&str> = old.flat_map(Directive::names).collect();
-            known.extend(known_to(release).chain(hidden_in(release)).map(|later| later.name));
+            let mut known: BTreeSet<&str> = old.flat_map(ConfigDirective::names).collect();
+            known.extend(visible_in(release).chain(hidden_in(release)).map(|later| later.name));
             let tls = releases::TLS.iter().filter(|(_, since, _)| since.is_in(release));
             known.extend(tls.map(|&(name, ..)| name));
             known.retain(|name| !releases::is_obsolete(release, name));
@@ -409,10 +409,10 @@ mod tests {
     fn directives_depend_on_release() {
         let mut old = Config::default();
         assert!(old.set("cluster-port", "7100").is_err());
-        assert_eq!(old.matching(b"cluster-port"), []);
-        let mut new = Config::of(Version::named("redis-7.0").unwrap());
+        assert_eq!(old.matching_directives(b"cluster-port"), []);
+        let mut new = Config::for_version(Version::named("redis-7.0").unwrap());
         new.set("Cluster-Port", "7100").unwrap();
-        assert_eq!(new.matching(b"cluster-port"), [("cluster-port", "7100".to_owned())]);
+        assert_eq!(new.matching_directives(b"cluster-port"), [("cluster-port", "7100".to_owned())]);
         assert!(new.set("cluster-port", "near").is_err());
         assert!(new.set("cluster-databases", "16").is_err(), "only Valkey has this directive");
     }

@@ -73,12 +73,12 @@ impl Config {
 
     /// Returns how long a shutdown waits for lagging replicas.
     pub(crate) fn shutdown_timeout(&self) -> Millis {
-        Millis(1_000 * self.later_number("shutdown-timeout"))
+        Millis(1_000 * self.newer_directive_number("shutdown-timeout"))
     }
 
     /// Returns the number of waiting replicas at which a diskless sync starts without further delay.
     pub(crate) fn diskless_sync_max_replicas(&self) -> Option<usize> {
-        let limit = self.later_number("repl-diskless-sync-max-replicas");
+        let limit = self.newer_directive_number("repl-diskless-sync-max-replicas");
         usize::try_from(limit).ok().filter(|&limit| limit > 0)
     }
 
@@ -106,12 +106,12 @@ impl Config {
         let release = self.version.release();
         // The value may be left over from another version.
         let is_relaxed = self.is_set_to("rdb-version-check", "relaxed")
-            && self.later("rdb-version-check").is_some();
+            && self.find_newer("rdb-version-check").is_some();
         RdbLoader { release, is_relaxed }
     }
 
     /// Returns true if a directive has been set to `value`, which must not be its default.
     fn is_set_to(&self, name: &str, value: &str) -> bool {
-        self.kept.get(name).is_some_and(|kept| kept == value)
+        self.untyped.get(name).is_some_and(|kept| kept == value)
     }
 }

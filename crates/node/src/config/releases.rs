@@ -96,8 +96,8 @@ pub(super) enum Mutability {
     Immutable,
 }
 
-/// Returns the mutability of a directive. `is_fixed` is true if Redis 6.2 cannot change it.
-pub(super) fn mutability(release: Release, name: &str, is_fixed: bool) -> Mutability {
+/// Returns the mutability of a directive. `is_immutable` is true if Redis 6.2 cannot change it.
+pub(super) fn mutability(release: Release, name: &str, is_immutable: bool) -> Mutability {
     const RESIZES_IO_THREADS: Since = Since::valkey(9, 0);
     match name {
         "io-threads" if RESIZES_IO_THREADS.is_in(release) => Mutability::Mutable,
@@ -121,13 +121,13 @@ pub(super) fn mutability(release: Release, name: &str, is_fixed: bool) -> Mutabi
         | "repl-mptcp"
         | "socket-mark-id"
         | "unixsocketgroup" => Mutability::Immutable,
-        _ if is_fixed => Mutability::Immutable,
+        _ if is_immutable => Mutability::Immutable,
         _ => Mutability::Mutable,
     }
 }
 
 /// Returns the values that a real server accepts, where they differ from those of the simulator.
-pub(super) fn real_kind(release: Release, name: &str) -> Option<SettingKind> {
+pub(super) fn real_server_kind(release: Release, name: &str) -> Option<SettingKind> {
     use SettingKind::{Choice, Integer};
     Some(match name {
         "cluster-announce-ip" => SettingKind::Text,

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::config::setting::SettingKind;
 use crate::config::{
-    Config, Directive, LaterDirective, Mode, directives, find, newer_directives, releases,
+    Config, ConfigDirective, Mode, NewerDirective, directives, find, newer_directives, releases,
 };
 use sim_store::text::number;
 use sim_store::text::quoted;
@@ -50,15 +50,15 @@ pub fn lines(name: &str, value: &str) -> Vec<String> {
 }
 
 /// A line with the current value of a directive.
-struct NewLine {
+struct RewrittenLine {
     text: String,
     /// True if the line is appended when the file has none to replace.
     is_required: bool,
 }
 
-impl NewLine {
-    fn required(text: String) -> NewLine {
-        NewLine { text, is_required: true }
+impl RewrittenLine {
+    fn required(text: String) -> RewrittenLine {
+        RewrittenLine { text, is_required: true }
     }
 }
 
@@ -66,7 +66,7 @@ impl Config {
     /// Sets a directive in the config file only, as if an operator had edited it.
     pub fn edit(&mut self, name: &str, value: &str) {
         let new_line = format!("{name} {value}");
-        match self.lines.iter_mut().find(|line| option(line).as_deref() == Some(name)) {
+        match self.lines.iter_mut().find(|line| option_name(line).as_deref() == Some(name)) {
             Some(existing) => *existing = new_line,
             None => self.lines.push(new_line),
         }
@@ -86,7 +86,8 @@ impl Config {
         }
 
         let release = self.version.release();
-        let newer = newer_directives::known_to(release).chain(newer_directives::hidden_in(release));
+        let newer =
+            newer_directives::visible_in(release).chain(newer_directives::hidden_in(release));
         for directive in newer {
             file.rewrite_option(directive.name, vec![self.newer_directive_line(directive)]);
         }
@@ -95,33 +96,33 @@ impl Config {
             let lines = match find(name) {
                 Some(directive) => self.directive_lines(directive),
                 // Only `user` has no entry in the directive table.
-                None => vec![NewLine::required(DEFAULT_USER_LINE.to_owned())],
+                None => vec![RewrittenLine::required(DEFAULT_USER_LINE.to_owned())],
             };
             file.rewrite_option(name, lines);
         }
         file.finish()
     }
 
-    fn newer_directive_line(&self, directive: &LaterDirective) -> NewLine {
+    fn newer_directive_line(&self, directive: &NewerDirective) -> RewrittenLine {
         let name = directive.name;
-        let value = self.text_of(directive);
+        let value = self.newer_directive_text(directive);
         let default = releases::default_in(self.version.release(), name, directive.default);
 
         // A renamed directive has already been written under its old name.
         let is_required = value != default && directive.old_name().is_none();
         let value = if value.is_empty() { quoted(value.as_bytes()) } else { value };
-        NewLine { text: format!("{name} {value}"), is_required }
+        RewrittenLine { text: format!("{name} {value}"), is_required }
     }
 
     /// Returns the config file lines for a Redis 6.2 directive.
-    fn directive_lines(&self, directive: &Directive) -> Vec<NewLine> {
+    fn directive_lines(&self, directive: &ConfigDirective) -> Vec<RewrittenLine> {
         let name = directive.name;
         let value = directive.get(self);
-        let default = directive.get(&Config::of(self.version));
+        let default = directive.get(&Config::for_version(self.version));
 
         // Save points and buffer limits take several lines.
         if matches!(directive.kind, SettingKind::SavePoints) {
-            return lines(name, &value).into_iter().map(NewLine::required).collect();
+            return lines(name, &value).into_iter().map(RewrittenLine::required).collect();
         }
         if matches!(directive.kind, SettingKind::OutputLimits) {
             return output_limit_lines(&value, &default);
@@ -134,20 +135,20 @@ impl Config {
             _ => value != default,
         };
         match format_value(directive, value) {
-            Some(value) => vec![NewLine { text: format!("{name} {value}"), is_required }],
+            Some(value) => vec![RewrittenLine { text: format!("{name} {value}"), is_required }],
             None => Vec::new(),
         }
     }
 }
 
 /// Formats a value for the config file. Returns `None` if the directive gets no line.
-fn format_value(directive: &Directive, value: String) -> Option<String> {
+fn format_value(directive: &ConfigDirective, value: String) -> Option<String> {
     // Of the text directives that are written last, only the file names are quoted.
     let is_unquoted = WRITTEN_LAST.contains(&directive.name)
         && !matches!(directive.name, "logfile" | "cluster-config-file");
 
     match directive.kind {
-        SettingKind::Bytes(..) => Some(memory(&value)),
+        SettingKind::Bytes(..) => Some(format_memory(&value)),
         SettingKind::Directory | SettingKind::Events => Some(quoted(value.as_bytes())),
         _ if value.is_empty() => None,
         SettingKind::Text | SettingKind::Address | SettingKind::FileName if !is_unquoted => {
@@ -158,11 +159,14 @@ fn format_value(directive: &Directive, value: String) -> Option<String> {
 }
 
 /// Returns one `client-output-buffer-limit` line for each client class.
-fn output_limit_lines(value: &str, default: &str) -> Vec<NewLine> {
+fn output_limit_lines(value: &str, default: &str) -> Vec<RewrittenLine> {
     lines(OUTPUT_LIMITS, value)
         .into_iter()
         .zip(lines(OUTPUT_LIMITS, default))
-        .map(|(line, default)| NewLine { text: limit_line(&line), is_required: line != default })
+        .map(|(line, default)| RewrittenLine {
+            text: limit_line(&line),
+            is_required: line != default,
+        })
         .collect()
 }
 
@@ -179,14 +183,14 @@ impl ConfFile {
     fn read(lines: &[String]) -> ConfFile {
         let mut unused_lines: BTreeMap<String, VecDeque<usize>> = BTreeMap::new();
         for (index, line) in lines.iter().enumerate() {
-            if let Some(option) = option(line) {
+            if let Some(option) = option_name(line) {
                 unused_lines.entry(option).or_default().push_back(index);
             }
         }
         ConfFile { lines: lines.to_vec(), unused_lines, rewritten: BTreeSet::new() }
     }
 
-    fn rewrite_option(&mut self, name: &'static str, new_lines: Vec<NewLine>) {
+    fn rewrite_option(&mut self, name: &'static str, new_lines: Vec<RewrittenLine>) {
         self.rewritten.insert(name);
         for line in new_lines {
             let reusable = self.unused_lines.get_mut(name).and_then(VecDeque::pop_front);
@@ -221,7 +225,7 @@ impl ConfFile {
 }
 
 /// Returns the option that a line sets, with `slave` normalised to `replica`.
-fn option(line: &str) -> Option<String> {
+fn option_name(line: &str) -> Option<String> {
     let word = line.split_whitespace().next().filter(|word| !word.starts_with('#'))?;
     Some(word.to_ascii_lowercase().replacen("slave", "replica", 1))
 }
@@ -231,14 +235,14 @@ fn limit_line(line: &str) -> String {
     // The words are the directive, the class, the hard limit, the soft limit and the seconds.
     let words = line.split(' ').enumerate().map(|(index, word)| match index {
         1 if word == "slave" => "replica".to_owned(),
-        2 | 3 => memory(word),
+        2 | 3 => format_memory(word),
         _ => word.to_owned(),
     });
     words.collect::<Vec<_>>().join(" ")
 }
 
 /// Formats a byte count using the largest unit that gives a whole number.
-fn memory(bytes: &str) -> String {
+fn format_memory(bytes: &str) -> String {
     let Some(bytes) = number::parse(bytes.as_bytes()).filter(|&bytes| bytes != 0) else {
         return bytes.to_owned();
     };

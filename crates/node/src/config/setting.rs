@@ -16,7 +16,7 @@ pub(super) const CLIENT_CLASSES: [&str; 4] = ["normal", "replica", "slave", "pub
 pub enum SettingKind {
     YesNo,
     /// Accepts only `no`, because `yes` requires a feature that the simulated build does not have.
-    No,
+    OnlyNo,
     /// An integer in an inclusive range.
     Integer(i64, i64),
     /// A byte count in an inclusive range, with an optional unit.
@@ -39,12 +39,12 @@ pub enum SettingKind {
     /// Keyspace notification flags. `check_events` validates them, as they depend on the release.
     Events,
     /// Accepts only the empty string, because `replicaof` is not allowed in cluster mode.
-    NoMaster,
+    OnlyEmpty,
 }
 
 /// A parsed directive value.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Setting<'a> {
+pub enum DirectiveValue<'a> {
     Flag(bool),
     Number(i64),
     Text(&'a str),
@@ -77,17 +77,17 @@ pub enum AppendFsync {
 pub enum Mismatch {
     /// A reason that Redis reports in its error reply.
     #[doc(hidden)]
-    Said(String),
+    Reported(String),
     /// A reason that Redis does not report, in the simulator's own words.
     #[doc(hidden)]
-    Unsaid(&'static str),
+    Unreported(&'static str),
 }
 
 impl fmt::Display for Mismatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Mismatch::Said(text) => text,
-            Mismatch::Unsaid(text) => text,
+            Mismatch::Reported(text) => text,
+            Mismatch::Unreported(text) => text,
         })
     }
 }
@@ -98,13 +98,13 @@ pub const fn yes_no(on: bool) -> &'static str {
     if on { "yes" } else { "no" }
 }
 
-impl fmt::Display for Setting<'_> {
+impl fmt::Display for DirectiveValue<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Setting::Flag(on) => f.write_str(yes_no(*on)),
-            Setting::Number(number) => number.fmt(f),
-            Setting::Text(text) => f.write_str(text),
-            Setting::SavePoints(points) => {
+            DirectiveValue::Flag(on) => f.write_str(yes_no(*on)),
+            DirectiveValue::Number(number) => number.fmt(f),
+            DirectiveValue::Text(text) => f.write_str(text),
+            DirectiveValue::SavePoints(points) => {
                 let pairs: Vec<String> =
                     points.iter().map(|p| format!("{} {}", p.seconds, p.changes)).collect();
                 f.write_str(&pairs.join(" "))
@@ -118,39 +118,39 @@ impl SettingKind {
     ///
     /// # Errors
     /// Returns an error if the value is malformed or out of range.
-    pub fn parse(self, text: &str) -> Result<Setting<'_>, Mismatch> {
+    pub fn parse(self, text: &str) -> Result<DirectiveValue<'_>, Mismatch> {
         match self {
-            SettingKind::YesNo | SettingKind::No => self.parse_flag(text),
+            SettingKind::YesNo | SettingKind::OnlyNo => self.parse_flag(text),
             SettingKind::Integer(low, high) => {
                 let number = number::parse(text.as_bytes())
                     .ok_or_else(|| redis_error("argument couldn't be parsed into an integer"))?;
-                within(number, low, high)
+                check_range(number, low, high)
             }
             SettingKind::Bytes(low, high) => {
                 let bytes = number::parse_bytes(text)
                     .filter(|&bytes| bytes >= 0)
                     .ok_or_else(|| redis_error("argument must be a memory value"))?;
-                within(bytes, low, high)
+                check_range(bytes, low, high)
             }
             SettingKind::Choice(words) => parse_choice(text, words),
-            SettingKind::SavePoints => save_points(text).map(Setting::SavePoints),
-            _ => self.check_text(text).map(|()| Setting::Text(text)),
+            SettingKind::SavePoints => save_points(text).map(DirectiveValue::SavePoints),
+            _ => self.check_text(text).map(|()| DirectiveValue::Text(text)),
         }
     }
 
-    fn parse_flag(self, text: &str) -> Result<Setting<'static>, Mismatch> {
+    fn parse_flag(self, text: &str) -> Result<DirectiveValue<'static>, Mismatch> {
         let on = match text.to_ascii_lowercase().as_str() {
             "yes" => true,
             "no" => false,
             _ => return Err(redis_error("argument must be 'yes' or 'no'")),
         };
         match (self, on) {
-            (SettingKind::No, true) => Err(redis_error(
+            (SettingKind::OnlyNo, true) => Err(redis_error(
                 "Active defragmentation cannot be enabled: it requires a Redis server compiled \
                  with a modified Jemalloc like the one shipped by default with the Redis source \
                  distribution",
             )),
-            _ => Ok(Setting::Flag(on)),
+            _ => Ok(DirectiveValue::Flag(on)),
         }
     }
 
@@ -166,60 +166,60 @@ impl SettingKind {
             SettingKind::OutputLimits if !is_output_limits(text) => {
                 "argument must be groups of: normal|replica|pubsub hard-limit soft-limit seconds"
             }
-            SettingKind::NoMaster if !text.is_empty() => {
+            SettingKind::OnlyEmpty if !text.is_empty() => {
                 "argument must be empty: use CLUSTER REPLICATE in a cluster"
             }
             _ => return Ok(()),
         };
-        Err(Mismatch::Unsaid(problem))
+        Err(Mismatch::Unreported(problem))
     }
 }
 
 /// Validates the value of `notify-keyspace-events`.
 pub(super) fn check_events(text: &str, release: Release) -> Result<(), Mismatch> {
     /// The letters that the error lists. Redis 6.2 gives no reason.
-    const LISTED: ByRelease<Option<&str>> = ByRelease(
+    const LISTED_EVENT_FLAGS: ByRelease<Option<&str>> = ByRelease(
         None,
         &[
             (Since::redis(7, 0), Some("Ag$lshzxeKEtmdn")),
             (Since::redis(8, 8), Some("Ag$lshzxeKEtmdnocaSTIV")),
         ],
     );
-    match (EventClass::parse(text, release), LISTED.get(release)) {
+    match (EventClass::parse(text, release), LISTED_EVENT_FLAGS.get(release)) {
         (Some(_), _) => Ok(()),
         (None, Some(listed)) => {
             Err(redis_error(format!("Invalid event class character. Use '{listed}'.")))
         }
         (None, None) => {
-            Err(Mismatch::Unsaid("argument must contain only the characters KEg$lshzxetmdA"))
+            Err(Mismatch::Unreported("argument must contain only the characters KEg$lshzxetmdA"))
         }
     }
 }
 
 fn redis_error(text: impl Into<String>) -> Mismatch {
-    Mismatch::Said(text.into())
+    Mismatch::Reported(text.into())
 }
 
-fn within(number: i64, low: i64, high: i64) -> Result<Setting<'static>, Mismatch> {
+fn check_range(number: i64, low: i64, high: i64) -> Result<DirectiveValue<'static>, Mismatch> {
     if (low..=high).contains(&number) {
-        Ok(Setting::Number(number))
+        Ok(DirectiveValue::Number(number))
     } else {
         Err(redis_error(format!("argument must be between {low} and {high} inclusive")))
     }
 }
 
-fn parse_choice(text: &str, choices: &[&'static str]) -> Result<Setting<'static>, Mismatch> {
+fn parse_choice(text: &str, choices: &[&'static str]) -> Result<DirectiveValue<'static>, Mismatch> {
     let Some(choice) = choices.iter().find(|choice| choice.eq_ignore_ascii_case(text)) else {
         let choices = choices.join(", ");
         return Err(redis_error(format!("argument must be one of the following: {choices}")));
     };
-    Ok(Setting::Text(choice))
+    Ok(DirectiveValue::Text(choice))
 }
 
 fn save_points(text: &str) -> Result<Vec<SavePoint>, Mismatch> {
     let words: Vec<&str> = text.split_whitespace().collect();
     let points: Option<Vec<SavePoint>> = words.chunks(2).map(save_point).collect();
-    points.ok_or(Mismatch::Unsaid("argument must be pairs of seconds (1 or more) and changes"))
+    points.ok_or(Mismatch::Unreported("argument must be pairs of seconds (1 or more) and changes"))
 }
 
 fn save_point(words: &[&str]) -> Option<SavePoint> {
@@ -254,7 +254,7 @@ fn is_class_limit(words: &[&str]) -> bool {
 }
 
 /// Resolves `path` against the directory `from` and returns a normalised absolute path.
-pub(super) fn absolute(from: &str, path: &str) -> String {
+pub(super) fn resolve_path(from: &str, path: &str) -> String {
     let mut names: Vec<&str> = Vec::new();
     let start = if path.starts_with('/') { "" } else { from };
     for name in start.split('/').chain(path.split('/')) {

@@ -22,10 +22,10 @@ pub(super) const BUFFERS: Support =
     Ignored("buffers have no size limit, so no connection is closed for exceeding one");
 pub(super) const KEEPALIVE: Support = Ignored("a server never sends keepalive probes");
 pub(super) const LATENCY: Support = Ignored("latency events are never recorded");
-pub(super) const HISTORIES: Support = Ignored("this log has the default limits");
+pub(super) const LOG_LIMITS: Support = Ignored("this log has the default limits");
 pub(super) const TRACKING: Support = Ignored("the tracking table has no size limit");
 pub(super) const COLLATION: Support = Ignored("strings are always compared bytewise");
-pub(super) const IDENTITY: Support = Ignored("Valkey never reports itself as Redis");
+pub(super) const REDIS_COMPATIBILITY: Support = Ignored("Valkey never reports itself as Redis");
 pub(super) const LUA_API: Support = Ignored("scripts always have the default set of functions");
 pub(super) const TCP_OPTIONS: Support = Ignored("the options of server sockets are fixed");
 pub(super) const AOF_REWRITES: Support =
@@ -55,7 +55,7 @@ impl Config {
     /// Returns how the simulation treats a directive, or `None` if this version lacks it.
     #[must_use]
     pub fn support(&self, name: &str) -> Option<Support> {
-        match self.later(name) {
+        match self.find_newer(name) {
             Some(later) => Some(later.support),
             None => self.find_supported(name).map(|directive| directive.support),
         }
@@ -65,11 +65,11 @@ impl Config {
     /// ignored. Returns `None` for the default value, for a value that selects the simulated
     /// behaviour, and for a setting that this version rejects.
     #[must_use]
-    pub fn ignores(&self, name: &str, value: &str) -> Option<&'static str> {
+    pub fn ignored_behaviour(&self, name: &str, value: &str) -> Option<&'static str> {
         let Ignored(behaviour) = self.support(name)? else { return None };
 
         // Setting the value and reading it back normalises it for the comparison.
-        let mut config = Config::of(self.version);
+        let mut config = Config::for_version(self.version);
         let default = config.get(name)?;
         config.set(name, value).ok()?;
         let value = config.get(name)?;
@@ -112,7 +112,7 @@ mod tests {
             let [name, versions, default] = line.splitn(3, '|').collect::<Vec<_>>()[..] else {
                 panic!("{line}")
             };
-            let config = |version| Config::of(Version::named(version).unwrap());
+            let config = |version| Config::for_version(Version::named(version).unwrap());
             versions.split(' ').map(move |version| (config(version), name, default))
         })
     }
@@ -130,7 +130,7 @@ mod tests {
     fn the_real_defaults_are_accepted_without_a_warning() {
         for (mut config, name, default) in real_directives() {
             let version = config.version;
-            assert_eq!(config.ignores(name, default), None, "{name} in {version}");
+            assert_eq!(config.ignored_behaviour(name, default), None, "{name} in {version}");
             if config.support(name).is_some() {
                 assert_eq!(config.set(name, default), Ok(()), "{name} in {version}");
             }
@@ -139,7 +139,7 @@ mod tests {
 
     #[test]
     fn only_a_changed_value_of_an_ignored_directive_is_reported() {
-        let config = Config::of(Version::named("valkey-9.1").unwrap());
+        let config = Config::for_version(Version::named("valkey-9.1").unwrap());
         for (name, value, is_reported) in [
             ("proto-max-bulk-len", "1gb", true),
             ("Proto-Max-Bulk-Len", "512mb", false),
@@ -153,7 +153,11 @@ mod tests {
             ("shutdown-timeout", "1", false),
             ("io-threads", "4", false),
         ] {
-            assert_eq!(config.ignores(name, value).is_some(), is_reported, "{name} {value}");
+            assert_eq!(
+                config.ignored_behaviour(name, value).is_some(),
+                is_reported,
+                "{name} {value}"
+            );
         }
     }
 }

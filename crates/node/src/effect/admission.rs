@@ -12,7 +12,7 @@ pub struct Admission {
     pub access: Access,
     /// True if the node keeps postponed writes waiting. This can outlast its ownership of their
     /// slots (§8.5.4).
-    pub holds_writes: bool,
+    pub has_postponed_writes: bool,
     /// The slots that are not routed by ownership alone, in ascending order.
     pub open_slots: Vec<(Slot, SlotRoute)>,
 }
@@ -41,16 +41,16 @@ pub struct AskTarget {
 pub enum Access {
     Served,
     /// Reads succeed, and writes wait.
-    WritesHeld(Obstacle),
+    WritesPostponed(UnavailableCause),
     /// Reads succeed, and writes get an error.
-    WritesRefused(Obstacle),
+    WritesRefused(UnavailableCause),
     /// Neither reads nor writes succeed.
-    Down(Obstacle),
+    Down(UnavailableCause),
 }
 
 /// The reason why a command does not succeed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Obstacle {
+pub enum UnavailableCause {
     /// Clients are paused.
     Pause(PauseReason),
     /// NOREPLICAS.
@@ -76,7 +76,7 @@ pub enum Obstacle {
     /// The process is in a long system call or command.
     Blocked,
     /// The process has received SIGSTOP.
-    Frozen,
+    Suspended,
     /// The process has crashed or exited, or does not listen yet.
     Stopped,
     /// The network does not connect the client with the node.
@@ -112,20 +112,22 @@ pub enum DownReason {
 
 impl Access {
     #[must_use]
-    pub const fn obstacle(self) -> Option<Obstacle> {
+    pub const fn cause(self) -> Option<UnavailableCause> {
         match self {
             Access::Served => None,
-            Access::WritesHeld(why) | Access::WritesRefused(why) | Access::Down(why) => Some(why),
+            Access::WritesPostponed(reason)
+            | Access::WritesRefused(reason)
+            | Access::Down(reason) => Some(reason),
         }
     }
 
     /// Returns true if a read gets a reply, even an error.
     #[must_use]
     pub const fn is_responsive(self) -> bool {
-        use Obstacle::{Blocked, Frozen, Pause, Stopped, Unclaimed, Unreachable};
+        use UnavailableCause::{Blocked, Pause, Stopped, Suspended, Unclaimed, Unreachable};
         !matches!(
             self,
-            Access::Down(Pause(_) | Blocked | Frozen | Stopped | Unreachable | Unclaimed)
+            Access::Down(Pause(_) | Blocked | Suspended | Stopped | Unreachable | Unclaimed)
         )
     }
 
@@ -134,41 +136,41 @@ impl Access {
     pub const fn name(self) -> &'static str {
         match self {
             Access::Served => "served",
-            Access::WritesHeld(_) => "writes-held",
+            Access::WritesPostponed(_) => "writes-held",
             Access::WritesRefused(_) => "writes-refused",
             Access::Down(_) => "down",
         }
     }
 }
 
-impl Obstacle {
+impl UnavailableCause {
     /// Returns the name in JSON output.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
-            Obstacle::Pause(PauseReason::Failover) => "failover-pause",
-            Obstacle::Pause(PauseReason::Command) => "client-pause",
-            Obstacle::Pause(PauseReason::Migration) => "migration-pause",
-            Obstacle::Pause(PauseReason::Shutdown) => "shutdown-pause",
-            Obstacle::Pause(PauseReason::Unknown) => "pause",
-            Obstacle::NoReplicas => "no-replicas",
-            Obstacle::OutOfMemory => "out-of-memory",
-            Obstacle::ReadOnly => "read-only",
-            Obstacle::MasterDown => "master-down",
-            Obstacle::ClusterDown(DownReason::Minority) => "minority",
-            Obstacle::ClusterDown(DownReason::Coverage) => "coverage",
-            Obstacle::ClusterDown(DownReason::Delay) => "rejoin-delay",
-            Obstacle::ClusterDown(DownReason::Unknown) => "cluster-down",
-            Obstacle::Loading => "loading",
-            Obstacle::BusyScript => "busy-script",
-            Obstacle::Trimming => "trimming",
-            Obstacle::RedirectLoop => "redirect-loop",
-            Obstacle::StaleAddress => "stale-address",
-            Obstacle::Blocked => "blocked",
-            Obstacle::Frozen => "frozen",
-            Obstacle::Stopped => "stopped",
-            Obstacle::Unreachable => "unreachable",
-            Obstacle::Unclaimed => "unclaimed",
+            UnavailableCause::Pause(PauseReason::Failover) => "failover-pause",
+            UnavailableCause::Pause(PauseReason::Command) => "client-pause",
+            UnavailableCause::Pause(PauseReason::Migration) => "migration-pause",
+            UnavailableCause::Pause(PauseReason::Shutdown) => "shutdown-pause",
+            UnavailableCause::Pause(PauseReason::Unknown) => "pause",
+            UnavailableCause::NoReplicas => "no-replicas",
+            UnavailableCause::OutOfMemory => "out-of-memory",
+            UnavailableCause::ReadOnly => "read-only",
+            UnavailableCause::MasterDown => "master-down",
+            UnavailableCause::ClusterDown(DownReason::Minority) => "minority",
+            UnavailableCause::ClusterDown(DownReason::Coverage) => "coverage",
+            UnavailableCause::ClusterDown(DownReason::Delay) => "rejoin-delay",
+            UnavailableCause::ClusterDown(DownReason::Unknown) => "cluster-down",
+            UnavailableCause::Loading => "loading",
+            UnavailableCause::BusyScript => "busy-script",
+            UnavailableCause::Trimming => "trimming",
+            UnavailableCause::RedirectLoop => "redirect-loop",
+            UnavailableCause::StaleAddress => "stale-address",
+            UnavailableCause::Blocked => "blocked",
+            UnavailableCause::Suspended => "frozen",
+            UnavailableCause::Stopped => "stopped",
+            UnavailableCause::Unreachable => "unreachable",
+            UnavailableCause::Unclaimed => "unclaimed",
         }
     }
 
@@ -176,10 +178,12 @@ impl Obstacle {
     #[must_use]
     pub const fn setting(self) -> Option<&'static str> {
         match self {
-            Obstacle::NoReplicas => Some("min-replicas-to-write"),
-            Obstacle::OutOfMemory => Some("maxmemory"),
-            Obstacle::MasterDown => Some("replica-serve-stale-data"),
-            Obstacle::ClusterDown(DownReason::Coverage) => Some("cluster-require-full-coverage"),
+            UnavailableCause::NoReplicas => Some("min-replicas-to-write"),
+            UnavailableCause::OutOfMemory => Some("maxmemory"),
+            UnavailableCause::MasterDown => Some("replica-serve-stale-data"),
+            UnavailableCause::ClusterDown(DownReason::Coverage) => {
+                Some("cluster-require-full-coverage")
+            }
             _ => None,
         }
     }

@@ -18,7 +18,7 @@ pub enum KnownDifference {
     ReloadSyncsAof,
     CrashInMixedCluster,
     HangInReplicaCycle,
-    SecretAsAddress,
+    SecretParsedAsClientIp,
     RestrictedImport,
 }
 
@@ -41,7 +41,7 @@ impl KnownDifference {
             KnownDifference::ReloadSyncsAof => "reload-syncs-aof",
             KnownDifference::CrashInMixedCluster => "crash-in-mixed-cluster",
             KnownDifference::HangInReplicaCycle => "hang-in-replica-cycle",
-            KnownDifference::SecretAsAddress => "secret-as-address",
+            KnownDifference::SecretParsedAsClientIp => "secret-as-address",
             KnownDifference::RestrictedImport => "restricted-import",
         }
     }
@@ -93,7 +93,7 @@ impl KnownDifference {
             KnownDifference::CrashInMixedCluster => {
                 "Redis 7.2.0 to 7.2.3 can crash if a peer announces no shard ID"
             }
-            KnownDifference::SecretAsAddress => {
+            KnownDifference::SecretParsedAsClientIp => {
                 "a real Valkey node gives clients an invalid address for a Redis 8 peer"
             }
             KnownDifference::HangInReplicaCycle => {

@@ -17,7 +17,7 @@ pub enum Exit {
 
 /// A Redis bug that crashes the process. Source locations refer to Redis 6.2.3.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Bug {
+pub enum CrashCause {
     /// A failed `serverAssert`, with its condition and source location.
     #[error("==> {1} '{0}' is not true")]
     Assertion(&'static str, &'static str),
@@ -31,7 +31,7 @@ pub enum Bug {
 
 /// How a process terminated. This determines what survives on disk (Appendix B).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Death {
+pub enum Termination {
     /// A clean shutdown, which saves according to the configuration.
     Shutdown,
     /// SIGKILL or a crash. Data already written to files survives.

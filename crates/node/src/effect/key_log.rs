@@ -89,14 +89,18 @@ pub struct KeyLog {
 impl KeyLog {
     /// Reports a change to a key of the selected database.
     #[inline]
-    pub(crate) fn changed(&mut self, keys: &Keyspace, key: &[u8], origin: WriteOrigin) {
+    pub(crate) fn record_change(&mut self, keys: &Keyspace, key: &[u8], origin: WriteOrigin) {
         if self.is_enabled {
             self.events.push(KeyEvent::Changed(KeyName::new(keys.selected(), key), origin));
         }
     }
 
     /// Reports that a client changes every key of the databases for which `is_affected` is true.
-    pub(crate) fn all_changed(&mut self, keys: &Keyspace, is_affected: impl Fn(u32) -> bool) {
+    pub(crate) fn record_all_changed(
+        &mut self,
+        keys: &Keyspace,
+        is_affected: impl Fn(u32) -> bool,
+    ) {
         if !self.is_enabled {
             return;
         }
@@ -108,7 +112,7 @@ impl KeyLog {
         });
     }
 
-    pub(crate) fn migrated(&mut self, keys: &Keyspace, key: &[u8]) {
+    pub(crate) fn record_migration(&mut self, keys: &Keyspace, key: &[u8]) {
         if self.is_enabled {
             let name = KeyName::new(keys.selected(), key);
             self.events.push(KeyEvent::Dropped(name, DropCause::Migrated));
@@ -116,7 +120,7 @@ impl KeyLog {
     }
 
     /// Reports that the unexpired keys of a slot are about to be dropped.
-    pub(crate) fn dropping_slot(&mut self, keys: &Keyspace, slot: Slot, now: Millis) {
+    pub(crate) fn record_slot_drop(&mut self, keys: &Keyspace, slot: Slot, now: Millis) {
         if !self.is_enabled {
             return;
         }
@@ -132,7 +136,11 @@ impl KeyLog {
     }
 
     /// Reports that the dataset is replaced. `previous` is only called if the log is enabled.
-    pub(crate) fn replaced(&mut self, cause: DropCause, previous: impl FnOnce() -> Keyspace) {
+    pub(crate) fn record_replacement(
+        &mut self,
+        cause: DropCause,
+        previous: impl FnOnce() -> Keyspace,
+    ) {
         if self.is_enabled {
             self.events.push(KeyEvent::Replaced(Box::new(previous()), cause));
         }

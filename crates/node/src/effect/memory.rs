@@ -48,16 +48,16 @@ impl MemoryExceeded {
 pub struct MemoryLedger {
     limit: u64,
     /// The result of the last census, which is an exact count of the memory in use.
-    counted: MemoryUsage,
+    counted_bytes: MemoryUsage,
     /// The estimated number of bytes allocated since memory use was last counted exactly.
-    charged: u64,
+    charged_bytes: u64,
     work: u64,
     /// The number of commands since memory use was last counted exactly.
     commands: u64,
     /// True if memory use must be recounted before the next command.
-    wants_census: bool,
+    recount_requested: bool,
     /// True if the last census exceeded the limit, or if an allocation has been refused since then.
-    is_tight: bool,
+    is_under_pressure: bool,
     refusals: u64,
     /// The heap size of the running script, which is not included in `counted`.
     pub(crate) script_heap: u64,
@@ -76,12 +76,12 @@ impl MemoryLedger {
     pub fn new(limit: u64) -> MemoryLedger {
         MemoryLedger {
             limit,
-            counted: MemoryUsage::default(),
-            charged: 0,
+            counted_bytes: MemoryUsage::default(),
+            charged_bytes: 0,
             work: 0,
             commands: 0,
-            wants_census: false,
-            is_tight: false,
+            recount_requested: false,
+            is_under_pressure: false,
             refusals: 0,
             script_heap: 0,
             transaction_replies: 0,
@@ -91,7 +91,7 @@ impl MemoryLedger {
     /// Returns an upper bound on the memory in use.
     #[inline]
     pub fn used(&self) -> u64 {
-        self.counted.bytes + self.charged + self.script_heap + self.transaction_replies
+        self.counted_bytes.bytes + self.charged_bytes + self.script_heap + self.transaction_replies
     }
 
     /// Returns the bytes left in the budget.
@@ -108,20 +108,20 @@ impl MemoryLedger {
     }
 
     #[inline]
-    pub(crate) fn admits(&self, bytes: u64) -> bool {
+    pub(crate) fn can_allocate(&self, bytes: u64) -> bool {
         if bytes <= self.available() {
             return true;
         }
 
         // If only the estimate exceeds the limit, small allocations can still use the slack.
-        let exactly_counted = self.used() - self.charged;
-        exactly_counted <= self.limit && self.charged.saturating_add(bytes) <= self.slack()
+        let exactly_counted = self.used() - self.charged_bytes;
+        exactly_counted <= self.limit && self.charged_bytes.saturating_add(bytes) <= self.slack()
     }
 
     /// Records an allocation without checking the budget.
     #[inline]
     pub fn charge(&mut self, bytes: u64) {
-        self.charged += bytes;
+        self.charged_bytes += bytes;
         self.note_work(bytes);
     }
 
@@ -140,14 +140,14 @@ impl MemoryLedger {
 
     /// Records that an allocation was refused, and returns the error.
     #[cold]
-    pub fn refuse(&mut self) -> MemoryExceeded {
+    pub fn record_refusal(&mut self) -> MemoryExceeded {
         self.refusals += 1;
-        self.is_tight = true;
-        self.exceeded()
+        self.is_under_pressure = true;
+        self.exceeded_error()
     }
 
     /// Returns the error for exceeding this budget.
-    pub fn exceeded(&self) -> MemoryExceeded {
+    pub fn exceeded_error(&self) -> MemoryExceeded {
         MemoryExceeded { budget: ByteSize(self.limit) }
     }
 
@@ -161,18 +161,19 @@ impl MemoryLedger {
     /// tight.
     #[inline]
     pub(crate) fn note_write(&mut self) {
-        self.wants_census |= self.is_tight;
+        self.recount_requested |= self.is_under_pressure;
     }
 
     /// Records a bulk operation that may have copied or freed a lot of data.
     pub(crate) fn note_bulk_change(&mut self) {
-        self.wants_census |= self.used() > self.slack();
+        self.recount_requested |= self.used() > self.slack();
     }
 
     /// Returns true if enough has been allocated since the last count to require a recount.
     #[inline]
-    pub fn is_census_due(&self) -> bool {
-        self.charged > self.slack() && (self.charged > self.limit / 8 || self.available() == 0)
+    pub fn needs_recount(&self) -> bool {
+        self.charged_bytes > self.slack()
+            && (self.charged_bytes > self.limit / 8 || self.available() == 0)
     }
 
     /// Records the start of a command. Returns true if memory use should be recounted before the
@@ -182,31 +183,32 @@ impl MemoryLedger {
         /// The average number of objects per command that recounting memory is allowed to visit.
         const OBJECTS_PER_COMMAND: u64 = 4;
         self.commands += 1;
-        self.wants_census
+        self.recount_requested
             || self.used() > self.limit / 4
-                && self.commands * OBJECTS_PER_COMMAND + 1_000 >= self.counted.objects
+                && self.commands * OBJECTS_PER_COMMAND + 1_000 >= self.counted_bytes.objects
     }
 
     /// Replaces the estimated memory use of one node with the exact value.
-    pub(crate) fn correct(&mut self, estimate: u64, exact: u64) {
-        self.counted.bytes = (self.counted.bytes + self.charged).saturating_sub(estimate) + exact;
-        self.charged = 0;
-        self.wants_census = true;
+    pub(crate) fn replace_node_estimate(&mut self, estimate: u64, exact: u64) {
+        self.counted_bytes.bytes =
+            (self.counted_bytes.bytes + self.charged_bytes).saturating_sub(estimate) + exact;
+        self.charged_bytes = 0;
+        self.recount_requested = true;
     }
 
     /// Replaces the estimate with an exact count of the memory in use. If the count exceeds the
     /// limit, a refusal is recorded.
-    pub fn settle(&mut self, counted: MemoryUsage) {
+    pub fn set_exact_count(&mut self, counted: MemoryUsage) {
         // Large allocations are often in-flight messages that are freed before the next command, so
         // count again then.
-        self.wants_census = self.charged > self.slack();
+        self.recount_requested = self.charged_bytes > self.slack();
 
-        self.counted = counted;
-        self.charged = 0;
+        self.counted_bytes = counted;
+        self.charged_bytes = 0;
         self.commands = 0;
-        self.is_tight = false;
+        self.is_under_pressure = false;
         if counted.bytes > self.limit {
-            self.refuse();
+            self.record_refusal();
         }
     }
 }
@@ -217,7 +219,7 @@ impl Footprint for Effect {
             Effect::Send(_, packet) => packet.add_usage_to(usage),
             Effect::ReplSend(_, message) => message.add_usage_to(usage),
             Effect::Frame(_, frame) => frame.reply.add_usage_to(usage),
-            Effect::Call { requests, .. } => usage.add_all(requests),
+            Effect::BlockingCall { requests, .. } => usage.add_all(requests),
             // Ignore log lines and notices. They are emitted only when an observer is attached, and
             // observers must not affect the run.
             _ => {}

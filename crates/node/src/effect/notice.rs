@@ -22,21 +22,21 @@ use sim_store::time::{Millis, Span};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Notice {
     /// A peer was flagged as PFAIL (§6.1).
-    Pfail { about: NodeIx, why: Suspicion },
+    Pfail { peer: NodeIx, reason: PfailReason },
     /// A PFAIL peer replied before it was marked as FAIL.
     PfailCleared(NodeIx),
     /// A peer was marked as FAIL (§6.3, §5.10).
-    Fail { about: NodeIx, by: FailEvidence },
+    Fail { peer: NodeIx, evidence: FailEvidence },
     /// A peer's FAIL flag was cleared (§6.5).
     FailCleared(NodeIx),
     /// The cluster state changed (§6.6).
     State {
         /// True if the new state is `ok`.
         ok: bool,
-        why: Coverage,
+        reason: Coverage,
     },
     /// This replica scheduled or postponed an election (§8.2.4, §8.2.5).
-    Candidate {
+    ElectionScheduled {
         /// The time remaining until the election starts.
         delay: Millis,
         /// The number of sibling replicas known to have a higher offset.
@@ -49,7 +49,7 @@ pub enum Notice {
         /// The age of the data, minus one node timeout.
         age: Millis,
         /// The maximum age allowed by the validity factor.
-        allowed: Millis,
+        max_age: Millis,
     },
     /// This replica started an election and requested votes (§8.2.8).
     Election {
@@ -76,7 +76,7 @@ pub enum Notice {
         to: NodeIx,
         /// The epoch of the request.
         epoch: Epoch,
-        why: Denial,
+        reason: VoteDenial,
     },
     /// This replica received a vote (§5.10).
     VoteReceived {
@@ -90,10 +90,10 @@ pub enum Notice {
     /// This replica was promoted and took over its master's slots (§8.6).
     Promoted {
         /// The old master.
-        over: NodeIx,
+        old_master: NodeIx,
         /// The new master's config epoch.
         epoch: Epoch,
-        by: PromotionBasis,
+        basis: PromotionBasis,
     },
     /// This replica accepted a request for a manual failover that needs an election (§9.15).
     ManualFailover(ManualFailoverKind),
@@ -107,14 +107,14 @@ pub enum Notice {
     /// Another ID replied at a peer's address. The peer was flagged `noaddr` and is no longer
     /// pinged (§5.5.4).
     AddressLost {
-        about: NodeIx,
+        peer: NodeIx,
         /// The ID that replied.
-        occupant: NodeIx,
+        responder: NodeIx,
     },
     /// Writes paused: the given replica requested a manual failover from this master (§8.5.4).
-    Yields(NodeIx),
+    WritesPaused(NodeIx),
     /// This replica migrated to an orphaned master (§8.7).
-    Migrated {
+    ReplicaMigrated {
         /// The previous master.
         from: NodeIx,
         /// The new master.
@@ -130,10 +130,10 @@ pub enum Notice {
         /// The number of slots.
         slots: u16,
         /// True if the migration started, or false if it failed.
-        begins: bool,
+        is_start: bool,
     },
     /// This node took ownership of a slot range through an atomic migration.
-    Imported {
+    SlotsImported {
         /// The source node.
         from: NodeIx,
         first: Slot,
@@ -151,21 +151,21 @@ pub enum Notice {
     /// The node lost a range of slots to a newer claim, and discards any keys in them.
     SlotsDiscarded { first: Slot, last: Slot },
     /// This node's own ID, emitted at startup and after a hard reset (§9.21.5).
-    Myself(NodeIx),
+    OwnId(NodeIx),
     /// Handshake started: a node was added under this temporary ID (§3.8).
-    Stranger(NodeIx),
+    HandshakeStarted(NodeIx),
     /// A node was added to the table under its real ID.
-    Known(NodeIx),
+    NodeAdded(NodeIx),
     /// A node was removed from the table (§2.5).
     Forgotten(NodeIx),
     /// The master `by` filed a new failure report about a node (§6.4).
-    Reported { about: NodeIx, by: NodeIx },
+    ReportAdded { suspect: NodeIx, reporter: NodeIx },
     /// A failure report was withdrawn or expired (§6.4).
-    ReportOver { about: NodeIx, by: NodeIx },
+    ReportRemoved { suspect: NodeIx, reporter: NodeIx },
     /// A node's role changed.
     Role {
         /// The node whose role changed. This may be the local node.
-        of: NodeIx,
+        node: NodeIx,
         role: NodeRole,
     },
     /// The owner of an inclusive slot range changed.
@@ -180,7 +180,7 @@ pub enum Notice {
     /// A node's config epoch changed (§2.8).
     ConfigEpoch {
         /// The node whose epoch changed. This may be the local node.
-        of: NodeIx,
+        node: NodeIx,
         epoch: Epoch,
     },
     /// `currentEpoch` changed (§2.8).
@@ -188,17 +188,17 @@ pub enum Notice {
     /// The replication link to the master went up or down (`master_link_status`, A.1).
     MasterLink { up: bool },
     /// The cluster-related configuration changed.
-    Settings(Settings),
+    Settings(ClusterSettings),
     /// The process was stopped or blocked for this long.
     Stalled(Millis),
     /// The process is about to block for this long because of `DEBUG SLEEP`.
-    Asleep(Span),
+    DebugSleep(Span),
     /// Admin command received. The notices that follow describe its effects.
-    Ordered(AdminCommand),
+    AdminCommandReceived(AdminCommand),
     /// Admin command succeeded.
-    Obeyed(AdminCommand),
+    AdminCommandSucceeded(AdminCommand),
     /// The end of a batch of notices. The published view may be inconsistent before this point.
-    AllTold,
+    EndOfBatch,
 }
 
 impl Notice {
@@ -207,8 +207,8 @@ impl Notice {
     pub const fn is_view_notice(&self) -> bool {
         matches!(
             self,
-            Notice::Reported { .. }
-                | Notice::ReportOver { .. }
+            Notice::ReportAdded { .. }
+                | Notice::ReportRemoved { .. }
                 | Notice::Role { .. }
                 | Notice::Slots { .. }
                 | Notice::ConfigEpoch { .. }
@@ -216,10 +216,10 @@ impl Notice {
                 | Notice::MasterLink { .. }
                 | Notice::Settings(_)
                 | Notice::Stalled(_)
-                | Notice::Asleep(_)
-                | Notice::Ordered(_)
-                | Notice::Obeyed(_)
-                | Notice::AllTold
+                | Notice::DebugSleep(_)
+                | Notice::AdminCommandReceived(_)
+                | Notice::AdminCommandSucceeded(_)
+                | Notice::EndOfBatch
         )
     }
 }
@@ -241,9 +241,9 @@ pub enum AdminCommand {
     /// `CLUSTER SETSLOT <slot> MIGRATING`.
     Migrate(Slot),
     /// `CLUSTER SETSLOT <slot> STABLE`.
-    Close(Slot),
+    SetSlotStable(Slot),
     /// `CLUSTER SETSLOT <slot> NODE`.
-    GiveSlot(Slot, NodeIx),
+    SetSlotNode(Slot, NodeIx),
     /// `CLUSTER BUMPEPOCH` or `SET-CONFIG-EPOCH`.
     ChangeEpoch,
     /// `CLUSTER MIGRATION IMPORT`.
@@ -305,7 +305,7 @@ impl AdminCommand {
         let slot_number = u16::try_from(number::parse(slot)?).ok()?;
         let slot = Slot::new(slot_number)?;
         if action.eq_ignore_ascii_case(b"stable") {
-            return Some(AdminCommand::Close(slot));
+            return Some(AdminCommand::SetSlotStable(slot));
         }
 
         // All other actions require a node ID.
@@ -316,14 +316,14 @@ impl AdminCommand {
             Some(AdminCommand::Migrate(slot))
         } else {
             let owner = find(NodeId::from_argument(id)?)?;
-            Some(AdminCommand::GiveSlot(slot, owner))
+            Some(AdminCommand::SetSlotNode(slot, owner))
         }
     }
 }
 
 /// The configuration values that affect a node's behaviour in the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Settings {
+pub struct ClusterSettings {
     pub version: Version,
     pub node_timeout: Millis,
     pub replica_validity_factor: i64,
@@ -334,9 +334,9 @@ pub struct Settings {
     pub timing: Timing,
 }
 
-impl From<&Config> for Settings {
-    fn from(config: &Config) -> Settings {
-        Settings {
+impl From<&Config> for ClusterSettings {
+    fn from(config: &Config) -> ClusterSettings {
+        ClusterSettings {
             version: config.version,
             node_timeout: config.node_timeout,
             replica_validity_factor: config.replica_validity_factor,
@@ -351,14 +351,14 @@ impl From<&Config> for Settings {
 
 /// The reason why a node was flagged as PFAIL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Suspicion {
+pub enum PfailReason {
     /// A ping has been pending for longer than the node timeout, and nothing else has arrived from
     /// the peer in that time.
-    Silent {
+    PingTimeout {
         /// How long the peer has been unresponsive, according to the local clock.
-        unanswered: Millis,
+        elapsed: Millis,
         /// The node timeout.
-        allowed: Millis,
+        timeout: Millis,
     },
     /// The node was already flagged when it was added from gossip or `nodes.conf`.
     Inherited,
@@ -408,7 +408,7 @@ pub enum PromotionBasis {
         needed: u32,
     },
     /// Takeover: `CLUSTER FAILOVER TAKEOVER` needs no votes (§9.15).
-    Nobody,
+    Takeover,
 }
 
 /// How a manual failover was requested.
@@ -447,10 +447,10 @@ pub enum SwitchCause {
 
 /// The reason why a master refused a vote (§8.4).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Denial {
+pub enum VoteDenial {
     /// The request's epoch is lower than the voter's `currentEpoch`. The value is the request's
     /// epoch.
-    OldRequest(Epoch),
+    StaleEpoch(Epoch),
     /// The voter has already voted in this epoch.
     AlreadyVoted,
     /// The requester is a master.
@@ -463,10 +463,10 @@ pub enum Denial {
     JustStarted,
     /// The voter recently voted for a replica of the same master. The value is the time left until
     /// it can vote again.
-    TooSoon(Millis),
+    VotedRecently(Millis),
     /// A requested slot is owned by a node with a higher config epoch. The values are the slot and
     /// the owner's epoch.
-    OldSlot(Slot, Epoch),
+    StaleSlotEpoch(Slot, Epoch),
 }
 
 /// A node's role in the cluster.

@@ -7,9 +7,9 @@ use sim_store::resp::Args;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum DataChange {
+pub enum PredictedChange {
     /// The data stays the same, apart from TTLs.
-    Nothing,
+    None,
     /// The data changes, but a further execution would leave it the same.
     Idempotent,
     /// Several keys change, after which a further execution would decline to write. One of the keys
@@ -21,22 +21,22 @@ pub enum DataChange {
 
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
-pub struct Rehearsal {
-    pub change: DataChange,
+pub struct PredictedWrite {
+    pub change: PredictedChange,
     /// False if the command only removes, moves or delivers elements.
     pub adds_data: bool,
     /// A checksum of the change. The wrapping sum is zero for commands that cancel each other out.
-    pub difference: u64,
+    pub change_checksum: u64,
     /// The number of elements that were compared, as a measure of the cost.
-    pub compared: usize,
+    pub elements_compared: usize,
 }
 
 /// The commands to rehearse. A command may be postponed, so it is recognised by the address of its
 /// arguments. The weak reference keeps that address from being reused.
 #[derive(Debug, Default)]
-pub struct RehearsalRequests(BTreeMap<usize, Vec<Weak<Args>>>);
+pub struct PredictionRequests(BTreeMap<usize, Vec<Weak<Args>>>);
 
-impl RehearsalRequests {
+impl PredictionRequests {
     pub fn insert(&mut self, args: &Arc<Args>) {
         self.0.entry(Arc::as_ptr(args).addr()).or_default().push(Arc::downgrade(args));
     }

@@ -12,12 +12,12 @@ const FEATURES_MAX: usize = 100;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct UnmodelledRequests {
     counts: BTreeMap<String, u64>,
-    unlisted: u64,
+    overflow_count: u64,
 }
 
 impl UnmodelledRequests {
     /// Counts a request if it failed because it is not modelled.
-    pub(crate) fn note(&mut self, error: &CommandError) {
+    pub(crate) fn record(&mut self, error: &CommandError) {
         if let Some(feature) = error.unmodelled_feature() {
             self.add(feature, 1);
         }
@@ -28,7 +28,7 @@ impl UnmodelledRequests {
         if self.counts.len() < FEATURES_MAX || self.counts.contains_key(feature) {
             *self.counts.entry(feature.to_owned()).or_default() += requests;
         } else {
-            self.unlisted += requests;
+            self.overflow_count += requests;
         }
     }
 
@@ -37,7 +37,7 @@ impl UnmodelledRequests {
         for (feature, requests) in other.iter() {
             self.add(feature, requests);
         }
-        self.unlisted += other.unlisted;
+        self.overflow_count += other.overflow_count;
     }
 
     /// Returns true if every request was modelled.
@@ -58,7 +58,7 @@ impl fmt::Display for UnmodelledRequests {
         if !self.is_empty() {
             writeln!(f, "note: clients requested features that are not modelled:")?;
         }
-        let unlisted = (self.unlisted > 0).then_some(("others", self.unlisted));
+        let unlisted = (self.overflow_count > 0).then_some(("others", self.overflow_count));
         for (feature, requests) in self.iter().chain(unlisted) {
             let plural = if requests == 1 { "" } else { "s" };
             writeln!(f, "  {feature} ({requests} request{plural})")?;
@@ -74,10 +74,10 @@ mod tests {
     #[test]
     fn the_list_is_bounded_and_loses_no_request() {
         let mut requests = UnmodelledRequests::default();
-        requests.note(&CommandError::SYNTAX);
+        requests.record(&CommandError::SYNTAX);
         assert_eq!(requests.to_string(), "");
         for number in 0..FEATURES_MAX + 7 {
-            requests.note(&CommandError::not_modelled(&format!("feature\n{number}")));
+            requests.record(&CommandError::not_modelled(&format!("feature\n{number}")));
         }
         requests.merge(&requests.clone());
         assert_eq!(requests.iter().count(), FEATURES_MAX);

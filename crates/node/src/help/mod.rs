@@ -10,13 +10,13 @@ use sim_store::rules::version::Release;
 
 /// A subcommand or an option, as of the release that added or last changed it.
 #[derive(Debug)]
-struct Row {
+struct HelpEntry {
     since: Since,
     syntax: &'static str,
     description: &'static str,
 }
 
-impl Row {
+impl HelpEntry {
     fn name(&self) -> &'static str {
         self.syntax.split([' ', '\n']).next().unwrap_or_default()
     }
@@ -27,20 +27,20 @@ impl Row {
 /// Each entry has its syntax, followed by an indented description.
 #[must_use]
 pub fn lines(topic: &str, release: Release) -> Vec<String> {
-    let Some((_, rows)) = table::TOPICS.iter().find(|(name, _)| *name == topic) else {
+    let Some((_, entrys)) = table::TOPICS.iter().find(|(name, _)| *name == topic) else {
         return Vec::new();
     };
 
-    let mut current: Vec<&Row> = Vec::new();
-    for row in rows.iter().filter(|row| row.since.is_in(release)) {
-        current.retain(|earlier| earlier.name() != row.name());
-        current.push(row);
+    let mut current: Vec<&HelpEntry> = Vec::new();
+    for entry in entrys.iter().filter(|entry| entry.since.is_in(release)) {
+        current.retain(|earlier| earlier.name() != entry.name());
+        current.push(entry);
     }
 
     let mut lines = Vec::new();
-    for row in current {
-        lines.extend(row.syntax.lines().map(str::to_owned));
-        lines.extend(row.description.lines().map(|line| format!("    {line}")));
+    for entry in current {
+        lines.extend(entry.syntax.lines().map(str::to_owned));
+        lines.extend(entry.description.lines().map(|line| format!("    {line}")));
     }
     lines
 }

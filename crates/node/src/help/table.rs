@@ -1,6 +1,6 @@
 //! The rows of every help text. A row replaces any earlier row with the same first word.
 
-use super::Row;
+use super::HelpEntry;
 use sim_store::rules::Since;
 
 const V6_2: Since = Since::redis(6, 2);
@@ -16,12 +16,12 @@ const VALKEY_8_1: Since = Since::valkey(8, 1);
 const VALKEY_9: Since = Since::valkey(9, 0);
 const VALKEY_9_1: Since = Since::valkey(9, 1);
 
-const fn row(since: Since, syntax: &'static str, description: &'static str) -> Row {
-    Row { since, syntax, description }
+const fn row(since: Since, syntax: &'static str, description: &'static str) -> HelpEntry {
+    HelpEntry { since, syntax, description }
 }
 
 #[rustfmt::skip]
-pub(super) const TOPICS: &[(&str, &[Row])] = &[
+pub(super) const TOPICS: &[(&str, &[HelpEntry])] = &[
     ("acl", &[
         row(V6_2, "CAT [<category>]", "Names the categories, or the commands in one."),
         row(V6_2, "DELUSER <username> [<username> ...]", "Removes users."),

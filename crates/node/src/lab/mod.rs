@@ -17,7 +17,7 @@ use crate::bus::{Bus, BusCtx};
 use crate::config::Config;
 use crate::effect::{CallError, CallResult, Ctx, Exit, Input, LinkEnd, LinkId, Notice, Outbox};
 use crate::lab::wires::{Delivery, LabConnection, LabJob};
-use crate::process::{Boot, Disk, Host};
+use crate::process::{Boot, Disk, HostProperties};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Epoch, MessageType, Packet};
@@ -119,7 +119,13 @@ impl Lab {
             let of = node % masters;
             let master = (node >= masters).then(|| id(of));
             let slots = if master.is_none() { share(of, masters) } else { Arc::default() };
-            NodesConfEntry::member(id(node), endpoint(node), master, Epoch(of as u64 + 1), slots)
+            NodesConfEntry::for_member(
+                id(node),
+                endpoint(node),
+                master,
+                Epoch(of as u64 + 1),
+                slots,
+            )
         });
         let mut ids = Ids::new();
         let cluster = Arc::new(FormedCluster::new(&mut ids, entries.collect()));
@@ -147,14 +153,18 @@ impl Lab {
             pid: 1_000 + node as u32,
             id: Some(id(node)),
             seed: Seed(42),
-            subject: node as u64,
+            node_index: node as u64,
             incarnation: 0,
             disk: disk(node),
-            host: Host::default(),
+            host: HostProperties::default(),
         });
         Lab {
             ids: Ids::new(),
-            out: Outbox { log_level: Some(Level::Verbose), notices: true, ..Outbox::default() },
+            out: Outbox {
+                log_level: Some(Level::Verbose),
+                wants_notices: true,
+                ..Outbox::default()
+            },
             nodes: (0..count).map(|_| None).collect(),
             now: START_TIME,
             lines: Vec::new(),
@@ -255,7 +265,7 @@ impl Lab {
     pub(crate) fn node(&mut self, node: usize) -> &mut Node {
         let node = self.nodes[node].as_mut().expect("the node should be running");
         // The caller may modify any state, so disable the cron fast path.
-        node.invalidate_idle_cron(&Input::PassEnds);
+        node.invalidate_idle_cron(&Input::EndOfIteration);
         node
     }
 
@@ -365,7 +375,7 @@ impl Lab {
     ) -> T {
         let mut ctx = Ctx { now: self.now, ids: &mut self.ids, out: &mut self.out };
         let acting = self.nodes[node].as_mut().expect("the node should be running");
-        acting.invalidate_idle_cron(&Input::PassEnds);
+        acting.invalidate_idle_cron(&Input::EndOfIteration);
         let result = action(acting, &mut ctx);
         acting.before_sleep(&mut ctx);
         self.execute_effects(node);

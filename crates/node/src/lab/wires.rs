@@ -64,7 +64,7 @@ impl Lab {
                     if let Some((node, end)) = self.end(link) {
                         self.input(node, Input::Packet(end, &packet));
                     }
-                    self.out.packets.give(packet);
+                    self.out.packets.recycle(packet);
                 }
             }
         }
@@ -90,8 +90,8 @@ impl Lab {
 
     pub(super) fn end(&self, link: LinkId) -> Option<(usize, LinkEnd)> {
         let connection = self.connections.get(&link.connection())?;
-        let opened = link.is_opener();
-        let (own, other) = link.own_first(connection.opener, connection.acceptor);
+        let opened = link.is_initiator();
+        let (own, other) = link.local_and_remote(connection.opener, connection.acceptor);
         let end = LinkEnd {
             id: link,
             peer: (opened && !connection.is_replication).then_some(connection.peer),
@@ -115,7 +115,7 @@ impl Lab {
     pub(super) fn execute_effects(&mut self, node: usize) {
         for effect in std::mem::take(&mut self.out.effects) {
             match effect {
-                Effect::BootStepIn(_) => self.queue.push_back(Delivery::Boot(node)),
+                Effect::ScheduleBootStep(_) => self.queue.push_back(Delivery::Boot(node)),
                 Effect::Listen => self.listening[node] = true,
                 Effect::Connect { link, peer, to } => self.dial(node, link, Some(peer), to),
                 Effect::ReplConnect { link, to } => self.dial(node, link, None, to),
@@ -123,21 +123,21 @@ impl Lab {
                 Effect::ReplClose(link) => self.close(node, link),
                 // The harness does not model blocking.
                 Effect::Sleep(_)
-                | Effect::SyncKeys
+                | Effect::FsyncAof
                 | Effect::SlowBackgroundSync
-                | Effect::ReadFrom(..)
-                | Effect::PassEnds
-                | Effect::Wrote { .. }
-                | Effect::Rehearsed(..)
+                | Effect::BlockOnRead(..)
+                | Effect::EndOfIteration
+                | Effect::WriteApplied { .. }
+                | Effect::WritePredicted(..)
                 | Effect::Admission(_)
-                | Effect::Milestone(_) => {}
-                Effect::LoadFor(span) => {
+                | Effect::MigrationMilestone(_) => {}
+                Effect::BlockOnLoad(span) => {
                     self.running.push((self.now + span, node, LabJob::Load));
                 }
-                Effect::Fork { pid, runs } => {
-                    self.running.push((self.now + runs, node, LabJob::Child(pid)));
+                Effect::Fork { pid, duration } => {
+                    self.running.push((self.now + duration, node, LabJob::Child(pid)));
                 }
-                Effect::Transfer { number, takes } => {
+                Effect::Transfer { number, duration: takes } => {
                     self.running.push((self.now + takes, node, LabJob::Transfer(number)));
                 }
                 Effect::Send(link, packet) => self.post(node, link, packet),
@@ -146,12 +146,13 @@ impl Lab {
                         self.post(node, link, Box::new(Packet::clone(&packet)));
                     }
                 }
-                Effect::Close(link) | Effect::Abandon(link) => self.close(node, link),
+                Effect::Close(link) | Effect::AbortLink(link) => self.close(node, link),
                 Effect::Log { level, role, text } => {
                     let at = self.now.millis();
                     self.lines.push(LabLogLine { node, at, level, role, text });
                 }
-                Effect::SaveConfig { text, fsync } | Effect::AmendConfig { text, fsync } => {
+                Effect::SaveConfig { text, fsync }
+                | Effect::SaveConfigInstantly { text, fsync } => {
                     self.saved[node] = Some(text);
                     self.saves.push((node, fsync));
                 }
@@ -161,7 +162,7 @@ impl Lab {
                     self.replies.push((node, client, Some(frame.reply.into_resp2())));
                 }
                 Effect::CloseClient(client) => self.replies.push((node, client, None)),
-                Effect::Call { to, requests, .. } => self.call(node, to, requests),
+                Effect::BlockingCall { to, requests, .. } => self.call(node, to, requests),
             }
         }
     }
@@ -198,7 +199,7 @@ impl Lab {
         let to = if connection.opener == from { connection.acceptor } else { connection.opener };
         self.sent.push(LabMessage { from, to, packet: (*packet).clone() });
         if self.cut.contains(&(from, to)) {
-            self.out.packets.give(packet);
+            self.out.packets.recycle(packet);
         } else {
             self.queue.push_back(Delivery::Packet(link.other(), packet));
         }

@@ -14,7 +14,7 @@ pub(crate) use size::AofSize;
 
 use crate::Node;
 use crate::config::setting::AppendFsync;
-use crate::effect::end::Death;
+use crate::effect::end::Termination;
 use crate::effect::{Ctx, Effect};
 use crate::persistence::append_only::slow_fsync::SlowFsync;
 use sim_store::keys::dump::Dump;
@@ -23,13 +23,13 @@ use sim_store::time::{Span, Wall};
 
 /// The age at which the kernel writes dirty pages back to disk (`vm.dirty_expire_centisecs` on
 /// Linux).
-pub const WRITE_BACK: Span = Span::secs(30);
+pub const WRITE_BACK_AGE: Span = Span::secs(30);
 
 /// The fsync state of the append-only file.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct AofSyncState {
     /// The Unix time of the last fsync, in seconds.
-    last: i64,
+    last_fsync: i64,
     /// The time of the oldest write that has not reached the disk.
     dirty_since: Option<Wall>,
     slow_fsync: Option<Box<SlowFsync>>,
@@ -44,7 +44,7 @@ impl Node {
         }
         !self.keys.has_journal()
             || self.keys.is_changed()
-            || self.server.storage.syncs.slow_fsync.is_some()
+            || self.server.storage.aof_sync.slow_fsync.is_some()
     }
 
     /// Syncs the append-only file at the end of an event loop iteration, if the policy requires it.
@@ -63,7 +63,7 @@ impl Node {
             // The file has just been enabled, or the keys have just been loaded.
             self.mark_synced(ctx.now);
             self.server.storage.fsynced_offset = self.replication.history.offset;
-        } else if self.keys.is_changed() && self.server.storage.syncs.slow_fsync.is_none() {
+        } else if self.keys.is_changed() && self.server.storage.aof_sync.slow_fsync.is_none() {
             self.sync_if_due(ctx);
         }
     }
@@ -75,7 +75,8 @@ impl Node {
         }
 
         // Without unsynced writes, the file also covers the pings in the stream since the fsync.
-        let is_synced = !self.keys.is_changed() && self.server.storage.syncs.slow_fsync.is_none();
+        let is_synced =
+            !self.keys.is_changed() && self.server.storage.aof_sync.slow_fsync.is_none();
         if is_synced && self.config.append_fsync != AppendFsync::No {
             Some(self.replication.history.offset)
         } else {
@@ -86,17 +87,17 @@ impl Node {
     /// Applies the `appendfsync` policy to a file that has unsynced writes.
     fn sync_if_due(&mut self, ctx: &mut Ctx<'_>) {
         let now = ctx.now;
-        let sync_state = &mut self.server.storage.syncs;
+        let sync_state = &mut self.server.storage.aof_sync;
         sync_state.dirty_since.get_or_insert(now);
 
         let policy = self.config.append_fsync;
         let calls_fsync = match policy {
             // Only a disk that ignores fsync leaves writes in the journal that need no further one.
-            AppendFsync::Always => self.keys.take_touched() || self.process.disk_syncs,
-            AppendFsync::EverySecond => now.secs() > sync_state.last,
+            AppendFsync::Always => self.keys.take_touched() || self.process.honours_fsync,
+            AppendFsync::EverySecond => now.secs() > sync_state.last_fsync,
             AppendFsync::No => false,
         };
-        let is_slow = self.process.disk_syncs && self.process.slow_fsync > Span::ZERO;
+        let is_slow = self.process.honours_fsync && self.process.slow_fsync > Span::ZERO;
         if calls_fsync && is_slow && policy == AppendFsync::EverySecond {
             self.begin_slow_fsync(ctx);
             return;
@@ -105,51 +106,55 @@ impl Node {
             self.server.storage.fsynced_offset = self.replication.history.offset;
             // Only `always` makes the replies wait for the fsync.
             if policy == AppendFsync::Always {
-                ctx.out.effects.push(Effect::SyncKeys);
+                ctx.out.effects.push(Effect::FsyncAof);
             }
         }
 
         // The writes become durable through the kernel's writeback, or through an fsync that the
         // disk honours.
-        if sync_state.is_written_back(now) || (calls_fsync && self.process.disk_syncs) {
+        if sync_state.is_written_back(now) || (calls_fsync && self.process.honours_fsync) {
             self.mark_synced(now);
         }
     }
 
     /// Records that the whole file has reached the disk.
     fn mark_synced(&mut self, now: Wall) {
-        self.server.storage.syncs =
-            AofSyncState { last: now.secs(), dirty_since: None, slow_fsync: None };
+        self.server.storage.aof_sync =
+            AofSyncState { last_fsync: now.secs(), dirty_since: None, slow_fsync: None };
         self.keys.begin_journal();
     }
 
     /// Makes the RDB file of a full resync the base of the append-only file, which avoids a rewrite.
     pub(crate) fn adopt_aof_base(&mut self, ctx: &mut Ctx<'_>, file: &Dump) {
         let storage = &mut self.server.storage;
-        storage.file = None;
+        storage.rdb_file = None;
         storage.rewritten_at = file.keys.saved_at;
         storage.aof_base = file.keys.format;
-        storage.append_only_size = AofSize::found(file);
+        storage.append_only_size = AofSize::from_dump(file);
         self.replace_aof(None);
         notice!(self, ctx, "Reused RDB file from primary sync as AOF base file");
     }
 
     /// Records a completed AOF rewrite. The new file is synced and contains every write so far.
     pub(crate) fn aof_rewrite_done(&mut self, now: Wall) {
-        if self.keys.has_journal() && self.process.disk_syncs {
+        if self.keys.has_journal() && self.process.honours_fsync {
             self.mark_synced(now);
         }
     }
 }
 
 impl AofSyncState {
-    /// Returns what a file retains after `death`, if `keys` includes all of its writes.
-    pub(super) fn surviving_keys(&self, keys: &Keyspace, death: Death) -> Keyspace {
-        if let Some(earlier) = self.slow_fsync.as_ref().and_then(|fsync| fsync.file_after(death)) {
+    /// Returns what a file retains after `termination`, if `keys` includes all of its writes.
+    pub(super) fn surviving_keys(&self, keys: &Keyspace, termination: Termination) -> Keyspace {
+        if let Some(earlier) =
+            self.slow_fsync.as_ref().and_then(|fsync| fsync.surviving_keys(termination))
+        {
             return earlier.clone();
         }
-        match death {
-            Death::PowerFailure(now) if !self.is_written_back(now) => keys.clone().rolled_back(),
+        match termination {
+            Termination::PowerFailure(now) if !self.is_written_back(now) => {
+                keys.clone().rolled_back()
+            }
             _ => keys.without_journal(),
         }
     }
@@ -158,13 +163,13 @@ impl AofSyncState {
         self.slow_fsync = None;
     }
 
-    pub(super) fn copies(&self) -> impl Iterator<Item = &Keyspace> {
-        self.slow_fsync.iter().flat_map(|fsync| [&fsync.durable, &fsync.written])
+    pub(super) fn retained_keyspaces(&self) -> impl Iterator<Item = &Keyspace> {
+        self.slow_fsync.iter().flat_map(|fsync| [&fsync.durable_keys, &fsync.written_keys])
     }
 
     /// Returns true if the unsynced writes are old enough for the kernel to have written them back.
     pub(crate) fn is_written_back(&self, now: Wall) -> bool {
-        self.dirty_since.is_some_and(|since| now.0.saturating_sub(since.0) >= WRITE_BACK.0)
+        self.dirty_since.is_some_and(|since| now.0.saturating_sub(since.0) >= WRITE_BACK_AGE.0)
     }
 }
 
@@ -173,7 +178,7 @@ mod tests {
     use crate::config::Config;
     use crate::effect::Effect;
     use crate::lab::Lab;
-    use crate::process::{Boot, Death, Disk};
+    use crate::process::{Boot, Disk, Termination};
     use sim_store::keys::keyspace::Keyspace;
     use sim_store::time::Span;
 
@@ -197,7 +202,7 @@ mod tests {
         lab.ask(0, "SET last v");
         lab.run(after);
         let node = lab.nodes[0].take().unwrap();
-        let keys = node.surviving_keys(Death::PowerFailure(lab.now)).unwrap();
+        let keys = node.surviving_keys(Termination::PowerFailure(lab.now)).unwrap();
         let mut names: Vec<String> =
             keys.iter().map(|(key, _)| String::from_utf8_lossy(key).into_owned()).collect();
         names.sort();
@@ -228,7 +233,7 @@ mod tests {
             let mut lab = alone("no", true);
             lab.ask(0, "SET k v");
             let node = lab.nodes[0].take().unwrap();
-            let later = Death::PowerFailure(lab.now + Span::secs(seconds));
+            let later = Termination::PowerFailure(lab.now + Span::secs(seconds));
             assert_eq!(node.surviving_keys(later).unwrap().len(), keys);
         }
     }
@@ -246,7 +251,7 @@ mod tests {
     fn each_write_is_synced_once_even_if_ignored() {
         let mut lab = alone("always", false);
         lab.ask(0, "SET k v");
-        let is_sync = |effect: &Effect| matches!(effect, Effect::SyncKeys);
+        let is_sync = |effect: &Effect| matches!(effect, Effect::FsyncAof);
         for writes in [true, false, true] {
             lab.act(0, |node, ctx| {
                 if writes {
@@ -262,7 +267,7 @@ mod tests {
     fn unsynced_writes_survive_a_kill() {
         let mut lab = alone("no", true);
         lab.ask(0, "SET k v");
-        let keys = lab.nodes[0].take().unwrap().surviving_keys(Death::Killed).unwrap();
+        let keys = lab.nodes[0].take().unwrap().surviving_keys(Termination::Killed).unwrap();
         assert_eq!(keys.len(), 1);
     }
 
@@ -279,7 +284,7 @@ mod tests {
             };
             let started = lab.starting(boot);
             assert_eq!(started.keys_on_disk(), Some(found.clone()));
-            assert_eq!(started.surviving_keys(Death::Killed), Some(found.clone()));
+            assert_eq!(started.surviving_keys(Termination::Killed), Some(found.clone()));
         }
     }
 
@@ -299,7 +304,7 @@ mod tests {
         for (policy, waits) in [("always", true), ("everysec", false)] {
             let mut lab = alone(policy, true);
             lab.ask(0, "SET k v");
-            let is_sync = |effect: &Effect| matches!(effect, Effect::SyncKeys);
+            let is_sync = |effect: &Effect| matches!(effect, Effect::FsyncAof);
             lab.act(0, |node, ctx| {
                 node.keys.insert_string(b"k", b"w");
                 node.flush_append_only_file(ctx);

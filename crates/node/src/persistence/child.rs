@@ -47,7 +47,7 @@ pub(crate) struct Child {
     dirty_at_start: u64,
     /// The snapshot that the child is saving, or `None` if it rewrites an enabled AOF.
     pub(crate) dump: Option<Arc<Dump>>,
-    end: Option<ChildEnd>,
+    end: Option<ChildStatus>,
 }
 
 impl Child {
@@ -62,7 +62,7 @@ impl Child {
 
 /// The exit status of a child that has not been reaped yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum ChildEnd {
+enum ChildStatus {
     /// The child completed its task.
     Done,
     /// The parent killed the child.
@@ -84,17 +84,17 @@ pub(crate) enum ChildTask {
 
 /// Whether a background job was started, scheduled or rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Started {
-    Now,
-    Later,
-    Not,
+pub(crate) enum StartOutcome {
+    Started,
+    Scheduled,
+    Rejected,
 }
 
 /// The minimum and maximum fixed cost of a background save, measured with an empty dataset.
-const SAVE_BASE: (Span, Span) = (Span::micros(1_200), Span::micros(2_600));
+const SAVE_BASE_COST: (Span, Span) = (Span::micros(1_200), Span::micros(2_600));
 /// The minimum and maximum fixed cost of an AOF rewrite, based on measurements. This includes the
 /// 20 ms that the child spends waiting for the last changes from the parent.
-const REWRITE_BASE: (Span, Span) = (Span::millis(25), Span::millis(30));
+const REWRITE_BASE_COST: (Span, Span) = (Span::millis(25), Span::millis(30));
 /// The time that a streaming child takes to exit after it has sent everything.
 const CHILD_EXIT_DELAY: Span = Span::micros(300);
 
@@ -112,15 +112,16 @@ impl Node {
     /// Forks a child that writes `dump`. Returns its PID and its startup time.
     fn fork_with(&mut self, ctx: &mut Ctx<'_>, task: ChildTask, dump: Arc<Dump>) -> (u32, Span) {
         let is_rewrite = task == ChildTask::Rewrite;
-        let (min_startup, max_startup) = if is_rewrite { REWRITE_BASE } else { SAVE_BASE };
-        let startup_time = self.process.loop_draws.span(min_startup, max_startup);
+        let (min_startup, max_startup) =
+            if is_rewrite { REWRITE_BASE_COST } else { SAVE_BASE_COST };
+        let startup_time = self.process.loop_rng.span(min_startup, max_startup);
         let mut write_time = dump::transfer_time(dump.file_size())
             + key_delay(dump.keys.total_len(), self.config.rdb_key_save_delay);
         if is_rewrite && self.process.slow_fsync > Span::ZERO {
             write_time = write_time + self.process.slow_fsync;
             ctx.out.effects.push(Effect::SlowBackgroundSync);
             if AOF_IS_MULTI_PART.is_in(self.config.version.release()) {
-                ctx.out.differences.note(KnownDifference::SlowRewrite);
+                ctx.out.known_differences.note(KnownDifference::SlowRewrite);
             }
         } else if task == ChildTask::Save {
             self.note_rdb_fsync(ctx);
@@ -145,7 +146,7 @@ impl Node {
 
         match task {
             ChildTask::Save | ChildTask::Rewrite => {
-                ctx.out.effects.push(Effect::Fork { pid, runs: startup_time + write_time });
+                ctx.out.effects.push(Effect::Fork { pid, duration: startup_time + write_time });
             }
             ChildTask::Stream => self.begin_stream(ctx, startup_time),
             // The slot migration schedules the child's output itself.
@@ -171,7 +172,7 @@ impl Node {
     }
 
     /// Lets the streaming child exit once it has sent the whole dataset.
-    pub(crate) fn release_stream(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn release_stream_child(&mut self, ctx: &mut Ctx<'_>) {
         let Some(child) = self.server.storage.child.as_ref() else { return };
         let pid = child.pid;
         if let Some(dump) = &child.dump
@@ -180,7 +181,7 @@ impl Node {
             self.child_log(ctx, pid, &dump_summary(dump));
         }
         self.child_log(ctx, pid, SAVE_CHILD_MEMORY.get(self.config.version.release()));
-        ctx.out.effects.push(Effect::Fork { pid, runs: CHILD_EXIT_DELAY });
+        ctx.out.effects.push(Effect::Fork { pid, duration: CHILD_EXIT_DELAY });
     }
 
     /// Lets the slot migration child exit once it has sent all keys.
@@ -188,35 +189,35 @@ impl Node {
         let Some(child) = self.server.storage.child.as_ref() else { return };
         let pid = child.pid;
         self.child_log(ctx, pid, SLOTS_CHILD_MEMORY.get(self.config.version.release()));
-        ctx.out.effects.push(Effect::Fork { pid, runs: CHILD_EXIT_DELAY });
+        ctx.out.effects.push(Effect::Fork { pid, duration: CHILD_EXIT_DELAY });
     }
 
     /// Starts a `BGSAVE`, or queues it if another child is running.
-    pub(crate) fn save_or_schedule(&mut self, ctx: &mut Ctx<'_>) -> Started {
+    pub(crate) fn save_or_schedule(&mut self, ctx: &mut Ctx<'_>) -> StartOutcome {
         if self.server.storage.child.is_some() {
             self.server.storage.save_scheduled = true;
-            return Started::Later;
+            return StartOutcome::Scheduled;
         }
         self.save_in_background(ctx)
     }
 
     /// Starts a `BGSAVE`, unless another child is running.
-    pub(crate) fn save_in_background(&mut self, ctx: &mut Ctx<'_>) -> Started {
+    pub(crate) fn save_in_background(&mut self, ctx: &mut Ctx<'_>) -> StartOutcome {
         if self.server.storage.child.is_some() {
-            return Started::Not;
+            return StartOutcome::Rejected;
         }
         let pid = self.fork(ctx, ChildTask::Save);
         notice!(self, ctx, "Background saving started by pid {pid}");
-        Started::Now
+        StartOutcome::Started
     }
 
     /// Starts a `BGREWRITEAOF`, or schedules it if a save is running.
-    pub(crate) fn rewrite_append_only_file(&mut self, ctx: &mut Ctx<'_>) -> Started {
+    pub(crate) fn rewrite_append_only_file(&mut self, ctx: &mut Ctx<'_>) -> StartOutcome {
         match self.server.storage.child.as_ref().map(|child| child.task) {
-            Some(ChildTask::Rewrite) => return Started::Not,
+            Some(ChildTask::Rewrite) => return StartOutcome::Rejected,
             Some(ChildTask::Save | ChildTask::Stream | ChildTask::Slots) => {
                 self.server.storage.rewrite_scheduled = true;
-                return Started::Later;
+                return StartOutcome::Scheduled;
             }
             None => {}
         }
@@ -225,7 +226,7 @@ impl Node {
         }
         let pid = self.fork(ctx, ChildTask::Rewrite);
         notice!(self, ctx, "Background append only file rewriting started by pid {pid}");
-        Started::Now
+        StartOutcome::Started
     }
 
     /// Starts the rewrite that creates the append-only file (`startAppendOnly`).
@@ -251,11 +252,11 @@ impl Node {
         if child.pid != pid || !child.is_running() {
             return;
         }
-        child.end = Some(ChildEnd::Done);
+        child.end = Some(ChildStatus::Done);
 
         match child.task {
             ChildTask::Save => {
-                self.server.storage.file.clone_from(&child.dump);
+                self.server.storage.rdb_file.clone_from(&child.dump);
                 self.child_log(ctx, pid, "DB saved on disk");
                 self.child_log(ctx, pid, SAVE_CHILD_MEMORY.get(self.config.version.release()));
             }
@@ -291,7 +292,7 @@ impl Node {
         match child.task {
             ChildTask::Save => self.save_ended(ctx, child),
             ChildTask::Stream => self.stream_ended(ctx, &child),
-            ChildTask::Slots => self.slots_child_ended(ctx, child.end == Some(ChildEnd::Done)),
+            ChildTask::Slots => self.slots_child_ended(ctx, child.end == Some(ChildStatus::Done)),
             ChildTask::Rewrite => self.rewrite_ended(ctx, &child),
         }
         self.start_pending_save(ctx);
@@ -301,7 +302,7 @@ impl Node {
         let now = ctx.now.secs();
         let storage = &mut self.server.storage;
         storage.last_duration = Some(now - child.started);
-        if child.end == Some(ChildEnd::Killed) {
+        if child.end == Some(ChildStatus::Killed) {
             warning!(self, ctx, "Background saving terminated by signal 10");
             self.drop_replicas_without_dump(ctx);
             return;
@@ -318,12 +319,12 @@ impl Node {
 
     fn stream_ended(&mut self, ctx: &mut Ctx<'_>, child: &Child) {
         self.server.storage.last_duration = Some(ctx.now.secs() - child.started);
-        if child.end == Some(ChildEnd::Killed) {
+        if child.end == Some(ChildStatus::Killed) {
             warning!(self, ctx, "Background transfer terminated by signal 10");
             return self.drop_replicas_without_dump(ctx);
         }
         notice!(self, ctx, "Background RDB transfer terminated with success");
-        self.await_acks_of_streamed(ctx);
+        self.await_first_acks(ctx);
     }
 
     fn rewrite_ended(&mut self, ctx: &mut Ctx<'_>, child: &Child) {
@@ -344,7 +345,7 @@ impl Node {
     pub(crate) fn kill_save(&mut self) {
         let child = self.server.storage.child.as_mut();
         if let Some(child) = child.filter(|child| child.task != ChildTask::Rewrite) {
-            child.end.get_or_insert(ChildEnd::Killed);
+            child.end.get_or_insert(ChildStatus::Killed);
         }
     }
 

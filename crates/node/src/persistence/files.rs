@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use crate::Node;
-use crate::effect::end::Death;
+use crate::effect::end::Termination;
 use crate::persistence::append_only::AofSyncState;
 use crate::persistence::loading::Loading;
 use crate::persistence::storage::{AOF_IS_MULTI_PART, AOF_RECORDS_OFFSET, Storage};
@@ -21,29 +21,29 @@ use sim_store::keys::keyspace::Keyspace;
 pub(super) struct ClosedAof {
     keys: Keyspace,
     /// This matters only on a disk that has ignored the final fsync.
-    syncs: AofSyncState,
+    sync_state: AofSyncState,
 }
 
 impl ClosedAof {
     fn synced(keys: Keyspace) -> Box<ClosedAof> {
-        Box::new(ClosedAof { keys, syncs: AofSyncState::default() })
+        Box::new(ClosedAof { keys, sync_state: AofSyncState::default() })
     }
 }
 
 impl Storage {
     /// Returns the earlier states of the append-only file that are kept, for the memory budget.
-    pub(crate) fn aof_copies(&self) -> impl Iterator<Item = &Keyspace> {
-        self.closed_aof.iter().map(|file| &file.keys).chain(self.syncs.copies())
+    pub(crate) fn retained_aof_keyspaces(&self) -> impl Iterator<Item = &Keyspace> {
+        self.closed_aof.iter().map(|file| &file.keys).chain(self.aof_sync.retained_keyspaces())
     }
 }
 
 impl Node {
     /// Takes over the file that this process does not load, because a later one might.
-    pub(super) fn keep_unselected_file(&mut self) {
-        let Some(keys) = self.process.disk.unselected_keys.take() else { return };
+    pub(super) fn keep_unused_file(&mut self) {
+        let Some(keys) = self.process.disk.unused_file_keys.take() else { return };
         let storage = &mut self.server.storage;
         if self.config.appendonly {
-            storage.file = Some(Arc::new(Dump::new(keys)));
+            storage.rdb_file = Some(Arc::new(Dump::new(keys)));
         } else {
             storage.closed_aof = Some(ClosedAof::synced(keys));
         }
@@ -65,14 +65,15 @@ impl Node {
             return;
         }
 
-        let mut keys = self.labelled_as_aof(self.dataset().clone());
-        if self.process.disk_syncs {
+        let mut keys = self.with_aof_metadata(self.dataset().clone());
+        if self.process.honours_fsync {
             keys.end_journal();
         }
 
         let storage = &mut self.server.storage;
-        storage.syncs.end_slow_fsync();
-        storage.closed_aof = Some(Box::new(ClosedAof { keys, syncs: storage.syncs.clone() }));
+        storage.aof_sync.end_slow_fsync();
+        storage.closed_aof =
+            Some(Box::new(ClosedAof { keys, sync_state: storage.aof_sync.clone() }));
     }
 
     /// Installs a rewritten append-only file. While the AOF is disabled, it has only `snapshot`.
@@ -80,7 +81,7 @@ impl Node {
         self.server.storage.awaits_first_rewrite = false;
         self.server.storage.closed_aof = match snapshot {
             Some(dump) if !self.config.appendonly => {
-                Some(ClosedAof::synced(self.labelled_as_aof(dump.keys.clone())))
+                Some(ClosedAof::synced(self.with_aof_metadata(dump.keys.clone())))
             }
             _ => None,
         };
@@ -110,49 +111,64 @@ impl Node {
 
     /// Returns the keys that the next process will load.
     #[must_use]
-    pub fn surviving_keys(self, death: Death) -> Option<Keyspace> {
-        self.selected_keys(death)
+    pub fn surviving_keys(self, termination: Termination) -> Option<Keyspace> {
+        self.active_file_keys(termination)
     }
 
     /// Returns the keys that a process would load from a backup taken now.
     #[must_use]
     pub fn keys_on_disk(&self) -> Option<Keyspace> {
-        self.selected_keys(Death::Killed)
+        self.active_file_keys(Termination::Killed)
     }
 
-    fn selected_keys(&self, death: Death) -> Option<Keyspace> {
+    fn active_file_keys(&self, termination: Termination) -> Option<Keyspace> {
         if let Some(unread) = &self.process.disk.keys {
             return Some(unread.clone());
         }
-        if self.config_file().appendonly { self.aof_keys(death) } else { self.rdb_keys(death) }
+        if self.config_file().appendonly {
+            self.aof_keys(termination)
+        } else {
+            self.rdb_keys(termination)
+        }
     }
 
     /// Returns the keys in the file that the next process will not load.
     #[must_use]
-    pub fn unselected_keys(&self, death: Death) -> Option<Keyspace> {
-        if let Some(unread) = &self.process.disk.unselected_keys {
+    pub fn unused_file_keys(&self, termination: Termination) -> Option<Keyspace> {
+        if let Some(unread) = &self.process.disk.unused_file_keys {
             return Some(unread.clone());
         }
-        if self.config_file().appendonly { self.rdb_keys(death) } else { self.aof_keys(death) }
+        if self.config_file().appendonly {
+            self.rdb_keys(termination)
+        } else {
+            self.aof_keys(termination)
+        }
     }
 
-    fn rdb_keys(&self, death: Death) -> Option<Keyspace> {
-        if death == Death::Shutdown && self.server.storage.save_at_exit {
+    fn rdb_keys(&self, termination: Termination) -> Option<Keyspace> {
+        if termination == Termination::Shutdown && self.server.storage.save_at_exit {
             return Some(self.keys.without_journal());
         }
-        self.server.storage.file.as_ref().map(|file| file.keys.clone())
+        self.server.storage.rdb_file.as_ref().map(|file| file.keys.clone())
     }
 
-    fn aof_keys(&self, death: Death) -> Option<Keyspace> {
+    fn aof_keys(&self, termination: Termination) -> Option<Keyspace> {
         let storage = &self.server.storage;
         if self.is_aof_open() {
-            return Some(self.labelled_as_aof(storage.syncs.surviving_keys(self.dataset(), death)));
+            return Some(
+                self.with_aof_metadata(
+                    storage.aof_sync.surviving_keys(self.dataset(), termination),
+                ),
+            );
         }
-        storage.closed_aof.as_ref().map(|file| file.syncs.surviving_keys(&file.keys, death))
+        storage
+            .closed_aof
+            .as_ref()
+            .map(|file| file.sync_state.surviving_keys(&file.keys, termination))
     }
 
     /// Adds the metadata of the open append-only file to `keys`.
-    fn labelled_as_aof(&self, mut keys: Keyspace) -> Keyspace {
+    fn with_aof_metadata(&self, mut keys: Keyspace) -> Keyspace {
         let storage = &self.server.storage;
         let release = self.config.version.release();
         keys.position = None;
@@ -164,7 +180,7 @@ impl Node {
         }
 
         // Until it has been loaded, the file belongs to the history of an earlier process.
-        if !self.loading.as_ref().is_some_and(Loading::is_at_start) {
+        if !self.loading.as_ref().is_some_and(Loading::is_startup) {
             keys.snapshot_replid = Some(self.replication.history.id);
             keys.imports = self.slot_migration.imports_to_save();
         }

@@ -25,7 +25,7 @@ const SERVES_DURING_SWAP: Since = Since::redis(7, 0);
 const FORGETS_STREAM_DATABASE: Since = Since::valkey(9, 1);
 
 const LOGS_LOADED_KEYS: Since = Since::redis(7, 0).and_redis_6_2(6);
-const EXPIRED_COUNTS: ByRelease<&str> = ByRelease(
+const EXPIRED_COUNTS_TEXT: ByRelease<&str> = ByRelease(
     "keys expired: 0",
     &[(Since::valkey(9, 1), "keys expired: 0, all fields expired hashes: 0")],
 );
@@ -48,9 +48,9 @@ pub struct Loading {
     previous_keys: Keyspace,
     started: Wall,
     /// The Unix time, in seconds, of the last keepalive newline sent to the master.
-    newline_at: i64,
+    last_keepalive: i64,
     /// Events from the master's connection that are deferred until the load completes.
-    unread: Vec<Unread>,
+    deferred_events: Vec<DeferredLinkEvent>,
 }
 
 /// The source of the dataset being loaded.
@@ -72,26 +72,26 @@ enum LoadSource {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum LoadPurpose {
     /// The process is starting up.
-    Start,
+    Startup,
     /// A full resync, after which the replica is at replication position `goal`.
-    Synchronize { link: LinkId, goal: ReplicationPosition },
+    FullResync { link: LinkId, position: ReplicationPosition },
 }
 
 /// An event on the master's connection that arrived during a load.
 #[derive(Debug, Clone)]
-pub(crate) enum Unread {
+pub(crate) enum DeferredLinkEvent {
     Message(ReplMessage),
     Lost(LinkEnd, LinkLoss),
 }
 
 impl Loading {
-    fn is_from(&self, link: LinkId) -> bool {
-        matches!(self.purpose, LoadPurpose::Synchronize { link: master_link, .. } if master_link == link)
+    fn is_from_link(&self, link: LinkId) -> bool {
+        matches!(self.purpose, LoadPurpose::FullResync { link: master_link, .. } if master_link == link)
     }
 
     /// Records that the connection to the master has ended.
     fn disconnect(&mut self) {
-        if let LoadPurpose::Synchronize { link, .. } = &mut self.purpose {
+        if let LoadPurpose::FullResync { link, .. } = &mut self.purpose {
             *link = LinkId::ENDED;
         }
         if let LoadSource::Connection { is_lost, .. } = &mut self.source {
@@ -100,8 +100,8 @@ impl Loading {
     }
 
     /// Returns true if this is the load at startup.
-    pub(crate) fn is_at_start(&self) -> bool {
-        self.purpose == LoadPurpose::Start
+    pub(crate) fn is_startup(&self) -> bool {
+        self.purpose == LoadPurpose::Startup
     }
 
     /// Returns the number of bytes and keys loaded so far.
@@ -141,8 +141,8 @@ impl Loading {
     /// Returns the file that is loaded at startup, or the keys that a full resync replaces.
     pub(crate) fn complete_keys(&self) -> &Keyspace {
         match self.purpose {
-            LoadPurpose::Start => &self.dump.keys,
-            LoadPurpose::Synchronize { .. } => &self.previous_keys,
+            LoadPurpose::Startup => &self.dump.keys,
+            LoadPurpose::FullResync { .. } => &self.previous_keys,
         }
     }
 }
@@ -165,14 +165,14 @@ impl Node {
     /// Returns true if the node accepts bus connections. Connections are not accepted while the
     /// dataset is being loaded at startup (15.37).
     pub fn accepts_bus_links(&self) -> bool {
-        self.loading.as_ref().is_none_or(|loading| !loading.is_at_start())
+        self.loading.as_ref().is_none_or(|loading| !loading.is_startup())
     }
 
     /// Starts loading the dataset found on disk.
-    pub(crate) fn load_at_start(&mut self, ctx: &mut Ctx<'_>, dump: Arc<Dump>) {
+    pub(crate) fn load_at_startup(&mut self, ctx: &mut Ctx<'_>, dump: Arc<Dump>) {
         if dump.part_ends().len() > 1 || self.process.host.load_time > Span::ZERO {
             // Clients can connect during the load.
-            self.process.listens = true;
+            self.process.is_listening_early = true;
             ctx.out.effects.push(Effect::Listen);
         }
         let may_resume = !self.is_master() && !self.config.appendonly;
@@ -180,9 +180,9 @@ impl Node {
             && FORGETS_STREAM_DATABASE.is_in(self.config.version.release())
             && dump.keys.total_len() > dump.keys.len()
         {
-            ctx.out.differences.note(KnownDifference::ResumedDatabase);
+            ctx.out.known_differences.note(KnownDifference::ResumedDatabase);
         }
-        self.begin_loading(ctx, dump, LoadSource::File, LoadPurpose::Start);
+        self.begin_loading(ctx, dump, LoadSource::File, LoadPurpose::Startup);
     }
 
     /// Starts loading the master's dataset in place of the current keys (A.9). For a diskless load,
@@ -191,7 +191,7 @@ impl Node {
         &mut self,
         ctx: &mut Ctx<'_>,
         link: LinkId,
-        goal: ReplicationPosition,
+        position: ReplicationPosition,
         dump: Arc<Dump>,
         arrived: Option<usize>,
     ) {
@@ -200,14 +200,14 @@ impl Node {
             None => LoadSource::File,
         };
         self.log_rdb_metadata(ctx, dump.keys.saved_at, dump.keys.format);
-        self.begin_loading(ctx, dump, source, LoadPurpose::Synchronize { link, goal });
+        self.begin_loading(ctx, dump, source, LoadPurpose::FullResync { link, position });
 
         // Clients only notice a load that takes more than one step.
         if self.is_loading()
             && self.config.repl_diskless_load == DisklessLoad::SwapDb
             && SERVES_DURING_SWAP.is_in(self.config.version.release())
         {
-            ctx.out.differences.note(KnownDifference::ReadsDuringLoad);
+            ctx.out.known_differences.note(KnownDifference::ReadsDuringLoad);
         }
     }
 
@@ -222,7 +222,7 @@ impl Node {
         // The loaded keys replace the current keys, so only the difference in size needs to be
         // reserved.
         let growth = dump.keys.footprint().saturating_sub(self.keys.footprint());
-        let is_alive = self.reserve_or_die(ctx, growth);
+        let is_alive = self.reserve_or_crash(ctx, growth);
         if !is_alive {
             return;
         }
@@ -235,18 +235,18 @@ impl Node {
         }
         previous_keys.end_journal();
 
-        let is_empty_resync = purpose != LoadPurpose::Start && dump.keys.total_len() == 0;
+        let is_empty_resync = purpose != LoadPurpose::Startup && dump.keys.total_len() == 0;
         self.loading = Some(Loading {
             dump,
             parts_loaded: 0,
             delay: if is_empty_resync { Span::ZERO } else { self.process.host.load_time },
             source,
             purpose,
-            has_eof_mark: self.replication.upstream.is_marked_transfer(),
+            has_eof_mark: self.replication.upstream.has_eof_mark(),
             previous_keys,
             started: ctx.now,
-            newline_at: 0,
-            unread: Vec::new(),
+            last_keepalive: 0,
+            deferred_events: Vec::new(),
         });
         self.load_next_part(ctx);
     }
@@ -259,7 +259,7 @@ impl Node {
         if loading.delay > Span::ZERO {
             let slice = loading.delay.min(POLL_INTERVAL);
             loading.delay = Span(loading.delay.0 - slice.0);
-            ctx.out.effects.push(Effect::LoadFor(slice));
+            ctx.out.effects.push(Effect::BlockOnLoad(slice));
             return;
         }
 
@@ -272,9 +272,9 @@ impl Node {
                 return;
             }
             *reading = true;
-            if let LoadPurpose::Synchronize { link, .. } = loading.purpose {
+            if let LoadPurpose::FullResync { link, .. } = loading.purpose {
                 let timeout = Span::secs(self.config.repl_timeout.unsigned_abs());
-                ctx.out.effects.push(Effect::ReadFrom(link, timeout));
+                ctx.out.effects.push(Effect::BlockOnRead(link, timeout));
             }
             return;
         }
@@ -297,7 +297,7 @@ impl Node {
         if !loading.dump.is_last(part) {
             let first_key = loading.dump.part_start(part).keys;
             self.keys.load_part(&loading.dump.keys, first_key, size.keys);
-            ctx.out.effects.push(Effect::LoadFor(duration));
+            ctx.out.effects.push(Effect::BlockOnLoad(duration));
             return;
         }
 
@@ -331,12 +331,12 @@ impl Node {
     fn send_loading_keepalive(&mut self, ctx: &mut Ctx<'_>) {
         let now = self.unix_now();
         let Some(loading) = &mut self.loading else { return };
-        if let LoadPurpose::Synchronize { link, .. } = loading.purpose
+        if let LoadPurpose::FullResync { link, .. } = loading.purpose
             && link != LinkId::ENDED
-            && loading.newline_at != now
+            && loading.last_keepalive != now
             && self.replication.upstream.link() == Some(link)
         {
-            loading.newline_at = now;
+            loading.last_keepalive = now;
             ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Newline));
         }
     }
@@ -347,26 +347,33 @@ impl Node {
         let Some(loading) = &mut self.loading else { return };
 
         match (&mut loading.source, message) {
-            (LoadSource::Connection { arrived, reading, .. }, ReplMessage::DumpPart(_, part)) => {
+            (LoadSource::Connection { arrived, reading, .. }, ReplMessage::RdbChunk(_, part)) => {
                 *arrived = part + 1;
                 if *reading {
                     *reading = false;
                     self.load_next_part(ctx);
                 }
             }
-            (_, message) => loading.unread.push(Unread::Message(message)),
+            (_, message) => loading.deferred_events.push(DeferredLinkEvent::Message(message)),
         }
     }
 
     pub(crate) fn is_loading_from(&self, link: LinkId) -> bool {
-        self.loading.as_ref().is_some_and(|loading| loading.is_from(link))
+        self.loading.as_ref().is_some_and(|loading| loading.is_from_link(link))
     }
 
     /// Handles the loss of the connection to the master during a load.
-    pub(crate) fn lost_while_loading(&mut self, ctx: &mut Ctx<'_>, end: LinkEnd, loss: LinkLoss) {
+    pub(crate) fn handle_loss_while_loading(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        end: LinkEnd,
+        loss: LinkLoss,
+    ) {
         let Some(loading) = &mut self.loading else { return };
         loading.disconnect();
-        loading.unread.push(Unread::Lost(LinkEnd { id: LinkId::ENDED, ..end }, loss));
+        loading
+            .deferred_events
+            .push(DeferredLinkEvent::Lost(LinkEnd { id: LinkId::ENDED, ..end }, loss));
 
         if let LoadSource::Connection { reading: reading @ true, .. } = &mut loading.source {
             *reading = false;
@@ -376,7 +383,7 @@ impl Node {
 
     /// Detaches a load from `link`, which this node is closing.
     pub(crate) fn stop_reading_from(&mut self, link: LinkId) {
-        if let Some(loading) = self.loading.as_mut().filter(|loading| loading.is_from(link)) {
+        if let Some(loading) = self.loading.as_mut().filter(|loading| loading.is_from_link(link)) {
             loading.disconnect();
         }
     }
@@ -387,25 +394,25 @@ impl Node {
         let Some(loading) = self.loading.take() else { return };
 
         self.load_imports(ctx, &loading.dump.keys.imports);
-        if loading.is_at_start() && self.config.appendonly {
+        if loading.is_startup() && self.config.appendonly {
             // An append-only file is loaded by replaying its commands.
             self.keys = loading.dump.keys.after_aof_replay();
         } else {
             self.keys = loading.dump.keys.after_load();
             if LOGS_LOADED_KEYS.is_in(self.config.version.release()) {
                 let keys = self.keys.total_len();
-                let expired = EXPIRED_COUNTS.get(self.config.version.release());
+                let expired = EXPIRED_COUNTS_TEXT.get(self.config.version.release());
                 notice!(self, ctx, "Done loading RDB, keys loaded: {keys}, {expired}.");
             }
         }
 
         match loading.purpose {
-            LoadPurpose::Start => {
+            LoadPurpose::Startup => {
                 let total_time = Span::micros(ctx.now.0 - loading.started.0) + last_part_time;
-                self.loaded_at_start(ctx, &loading.dump, total_time);
+                self.finish_startup_load(ctx, &loading.dump, total_time);
             }
-            LoadPurpose::Synchronize { link, goal } => {
-                ctx.out.keys.replaced(DropCause::FullResync, || loading.previous_keys);
+            LoadPurpose::FullResync { link, position } => {
+                ctx.out.key_log.record_replacement(DropCause::FullResync, || loading.previous_keys);
                 let has_same_master = self.replication.upstream.link() == Some(link);
                 if has_same_master {
                     self.bus.adopt_master_open_slots(&loading.dump.open_slots);
@@ -415,8 +422,8 @@ impl Node {
                     LoadSource::File => Some(loading.dump.as_ref()),
                     LoadSource::Connection { .. } => None,
                 };
-                self.finish_full_resync(ctx, link, goal, file);
-                self.process_deferred(ctx, link, loading.unread);
+                self.finish_full_resync(ctx, link, position, file);
+                self.process_deferred(ctx, link, loading.deferred_events);
             }
         }
     }
@@ -438,18 +445,18 @@ impl Node {
         warning!(self, ctx, "Failed trying to load the {master} synchronization DB from socket");
 
         // Reconnect, unless the node was reconfigured during the load.
-        if let LoadPurpose::Synchronize { link, .. } = loading.purpose
+        if let LoadPurpose::FullResync { link, .. } = loading.purpose
             && self.replication.upstream.link() == Some(link)
         {
             self.retry_upstream(ctx);
         }
 
         // Discard the partially loaded keys. Only `swapdb` brings the previous ones back.
-        self.empty_keys();
+        self.empty_databases();
         if self.config.repl_diskless_load == DisklessLoad::SwapDb {
             self.keys = loading.previous_keys;
         } else {
-            ctx.out.keys.replaced(DropCause::FailedResync, || loading.previous_keys);
+            ctx.out.key_log.record_replacement(DropCause::FailedResync, || loading.previous_keys);
         }
     }
 
@@ -457,12 +464,12 @@ impl Node {
         &mut self,
         ctx: &mut Ctx<'_>,
         link: LinkId,
-        unread: Vec<Unread>,
+        unread: Vec<DeferredLinkEvent>,
     ) {
         for event in unread {
             match event {
-                Unread::Message(message) => self.upstream_message(ctx, link, message),
-                Unread::Lost(end, loss) => self.upstream_lost(ctx, end, loss),
+                DeferredLinkEvent::Message(message) => self.upstream_message(ctx, link, message),
+                DeferredLinkEvent::Lost(end, loss) => self.upstream_lost(ctx, end, loss),
             }
         }
     }
@@ -481,7 +488,7 @@ mod tests {
     use crate::config::Config;
     use crate::effect::Exit;
     use crate::lab::Lab;
-    use crate::process::{Death, Disk};
+    use crate::process::{Disk, Termination};
     use sim_store::keys::keyspace::Value;
     use sim_store::resp::Reply;
 
@@ -530,7 +537,7 @@ mod tests {
         for appendonly in [false, true] {
             let mut lab = starting(appendonly);
             assert!(lab.node(0).is_loading());
-            let keys = lab.nodes[0].take().unwrap().surviving_keys(Death::Killed).unwrap();
+            let keys = lab.nodes[0].take().unwrap().surviving_keys(Termination::Killed).unwrap();
             assert_eq!(keys.len(), 1_000);
         }
     }

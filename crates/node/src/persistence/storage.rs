@@ -47,7 +47,7 @@ pub struct Storage {
     /// The duration of the last AOF rewrite, in seconds.
     pub last_rewrite_duration: Option<i64>,
     /// The RDB file.
-    pub(crate) file: Option<Arc<Dump>>,
+    pub(crate) rdb_file: Option<Arc<Dump>>,
     /// The append-only file, while writes are not appended to it.
     pub(super) closed_aof: Option<Box<ClosedAof>>,
     pub(crate) child: Option<Child>,
@@ -62,7 +62,7 @@ pub struct Storage {
     pub(crate) awaits_first_rewrite: bool,
     /// True if the RDB file was written for a full resync.
     pub(crate) is_file_for_replicas: bool,
-    pub(super) syncs: AofSyncState,
+    pub(super) aof_sync: AofSyncState,
     /// The replication offset at the last fsync, even if the disk ignored it.
     pub(super) fsynced_offset: u64,
     pub(crate) append_only_size: append_only::AofSize,
@@ -72,7 +72,7 @@ pub struct Storage {
 }
 
 /// The line that Valkey 9 logs before loading a dataset.
-pub(crate) const CLEANING: &str =
+pub(crate) const CLEANING_LOG_LINE: &str =
     "Cleaning slot migration log in anticipation of a load operation.";
 
 /// Returns the summary that Redis 8.4 and later log after writing an RDB.
@@ -90,11 +90,11 @@ impl Storage {
 
     /// Returns the start time of the running RDB save or diskless transfer, if any.
     pub(crate) fn saving_since(&self) -> Option<i64> {
-        self.running(ChildTask::Save).or(self.running(ChildTask::Stream))
+        self.child_start_time(ChildTask::Save).or(self.child_start_time(ChildTask::Stream))
     }
 
     /// Returns the start time of the child that is running `task`, if any.
-    pub(crate) fn running(&self, task: ChildTask) -> Option<i64> {
+    pub(crate) fn child_start_time(&self, task: ChildTask) -> Option<i64> {
         self.child.as_ref().filter(|child| child.task == task).map(|child| child.started)
     }
 }
@@ -103,14 +103,14 @@ impl Node {
     /// Takes an RDB snapshot of the keys.
     pub(crate) fn dump(&self, ctx: &Ctx<'_>) -> Dump {
         let mut keys = self.keys.without_journal();
-        self.label_snapshot(ctx, &mut keys);
+        self.add_snapshot_metadata(ctx, &mut keys);
         let mut dump = Dump::new(keys);
         dump.open_slots = self.bus.open_slots_to_send();
         dump
     }
 
     /// Records the metadata of an RDB file in `keys`.
-    fn label_snapshot(&self, ctx: &Ctx<'_>, keys: &mut Keyspace) {
+    fn add_snapshot_metadata(&self, ctx: &Ctx<'_>, keys: &mut Keyspace) {
         keys.saved_at = Some(ctx.now.secs());
         keys.format = Some(self.config.rdb_format());
         keys.is_multi_part = false;
@@ -125,7 +125,7 @@ impl Node {
     }
 
     /// Exits at startup because the file on disk is unreadable. The file is left unchanged.
-    fn refuse_dataset(&mut self, ctx: &mut Ctx<'_>, found: Keyspace, error: LoadError) {
+    fn exit_on_load_error(&mut self, ctx: &mut Ctx<'_>, found: Keyspace, error: LoadError) {
         let line = if self.config.appendonly {
             "Error reading the RDB base file of the AOF, AOF loading aborted"
         } else {
@@ -140,24 +140,24 @@ impl Node {
     /// Loads the keys found on disk, before the node serves any client (§13.3.11).
     pub(crate) fn load_dataset(&mut self, ctx: &mut Ctx<'_>) {
         self.server.storage.last_save = ctx.now.secs();
-        self.keep_unselected_file();
+        self.keep_unused_file();
 
         // Older releases do not look into the directory that holds a multi-part append-only file.
         let uses_multi_part = AOF_IS_MULTI_PART.is_in(self.config.version.release());
         let ignored = self.process.disk.keys.take_if(|keys| keys.is_multi_part && !uses_multi_part);
         if let Some(ignored) = ignored {
-            ctx.out.keys.replaced(DropCause::FileIgnored, || ignored);
+            ctx.out.key_log.record_replacement(DropCause::FileIgnored, || ignored);
         }
 
         let Some(keys) = self.process.disk.keys.take() else {
             // A multi-part file starts with a base, even if there are no keys.
             self.server.storage.aof_base =
                 if uses_multi_part { self.config.aof_base_format() } else { None };
-            self.serve(ctx);
+            self.start_serving(ctx);
             return;
         };
         if let Err(error) = self.check_format(&keys) {
-            self.refuse_dataset(ctx, keys, error);
+            self.exit_on_load_error(ctx, keys, error);
             return;
         }
         self.replication.set_synced(self.trusts_data_on_disk() && !keys.is_empty());
@@ -168,7 +168,7 @@ impl Node {
         } else {
             self.open_rdb_at_start(ctx, &dump);
         }
-        self.load_at_start(ctx, dump);
+        self.load_at_startup(ctx, dump);
     }
 
     /// Returns true if the data on disk is assumed to belong to this node's shard. The files do not
@@ -183,7 +183,7 @@ impl Node {
         let storage = &mut self.server.storage;
         storage.rewritten_at = dump.keys.saved_at;
         storage.aof_base = dump.keys.format;
-        storage.append_only_size = append_only::AofSize::found(dump);
+        storage.append_only_size = append_only::AofSize::from_dump(dump);
 
         if AOF_RECORDS_OFFSET.is_in(self.config.version.release()) {
             // The ID is not recorded, so the offset only affects the rank in an election.
@@ -195,12 +195,12 @@ impl Node {
     fn open_rdb_at_start(&mut self, ctx: &mut Ctx<'_>, dump: &Arc<Dump>) {
         self.log_start_of_load(ctx);
         self.log_rdb_metadata(ctx, dump.keys.saved_at, dump.keys.format);
-        self.server.storage.file = Some(Arc::clone(dump));
+        self.server.storage.rdb_file = Some(Arc::clone(dump));
     }
 
     fn log_start_of_load(&self, ctx: &mut Ctx<'_>) {
         if LOGS_CLEANING.is_in(self.config.version.release()) {
-            notice!(self, ctx, "{CLEANING}");
+            notice!(self, ctx, "{CLEANING_LOG_LINE}");
         }
     }
 
@@ -220,10 +220,10 @@ impl Node {
     }
 
     /// Completes startup after the dataset has been loaded.
-    pub(crate) fn loaded_at_start(&mut self, ctx: &mut Ctx<'_>, dump: &Dump, took: Span) {
+    pub(crate) fn finish_startup_load(&mut self, ctx: &mut Ctx<'_>, dump: &Dump, elapsed: Span) {
         let from = if self.config.appendonly { "append only file" } else { "disk" };
-        let seconds = took.as_millis() / 1_000;
-        let millis = took.as_millis() % 1_000;
+        let seconds = elapsed.as_millis() / 1_000;
+        let millis = elapsed.as_millis() % 1_000;
         notice!(self, ctx, "DB loaded from {from}: {seconds}.{millis:03} seconds");
 
         let is_rdb = !self.config.appendonly;
@@ -240,7 +240,7 @@ impl Node {
                 });
             }
         }
-        self.serve(ctx);
+        self.start_serving(ctx);
     }
 
     /// Logs the metadata of an RDB file that is being loaded.
@@ -263,7 +263,7 @@ impl Node {
     pub(crate) fn load_file(&mut self, ctx: &mut Ctx<'_>) -> bool {
         self.end_jobs_for_reload(ctx);
         self.drop_dataset(ctx, DropCause::Reload);
-        let Some(file) = self.server.storage.file.clone() else { return false };
+        let Some(file) = self.server.storage.rdb_file.clone() else { return false };
         self.log_rdb_metadata(ctx, file.keys.saved_at, file.keys.format);
         self.load_imports(ctx, &file.keys.imports);
         self.keys = file.keys.after_load();
@@ -279,14 +279,14 @@ impl Node {
         let expired = self.expired_keys(ctx.now.millis());
         for key in &expired {
             self.keys.remove(key);
-            ctx.out.keys.changed(&self.keys, key, WriteOrigin::Client);
+            ctx.out.key_log.record_change(&self.keys, key, WriteOrigin::Client);
         }
         expired
     }
 
     fn expired_keys(&self, now: Millis) -> Vec<Vec<u8>> {
-        let dead = self.keys.deadlines().take_while(|(deadline, _)| *deadline < now);
-        dead.map(|(_, key)| key.to_vec()).collect()
+        let past_deadline = self.keys.deadlines().take_while(|(deadline, _)| *deadline < now);
+        past_deadline.map(|(_, key)| key.to_vec()).collect()
     }
 
     /// Writes the RDB file synchronously (`SAVE`).
@@ -296,7 +296,7 @@ impl Node {
         self.block_for_save(ctx, &dump);
 
         let storage = &mut self.server.storage;
-        storage.file = Some(Arc::new(dump));
+        storage.rdb_file = Some(Arc::new(dump));
         storage.dirty = 0;
         storage.last_save = ctx.now.secs();
         notice!(self, ctx, "DB saved on disk");
@@ -305,23 +305,23 @@ impl Node {
     /// Notes the fsync of an RDB file, which takes no time in the model.
     pub(crate) fn note_rdb_fsync(&self, ctx: &mut Ctx<'_>) {
         if self.process.slow_fsync > Span::ZERO {
-            ctx.out.differences.note(KnownDifference::SlowSave);
+            ctx.out.known_differences.note(KnownDifference::SlowSave);
         }
     }
 
     /// Blocks the process for the time that it takes to write `dump` in the foreground.
     fn block_for_save(&self, ctx: &mut Ctx<'_>, dump: &Dump) {
-        let mut takes = key_delay(dump.keys.total_len(), self.config.rdb_key_save_delay);
+        let mut save_time = key_delay(dump.keys.total_len(), self.config.rdb_key_save_delay);
         if dump.file_size() >= MIN_TIMED_SAVE_BYTES {
-            takes = takes + dump::transfer_time(dump.file_size());
+            save_time = save_time + dump::transfer_time(dump.file_size());
         }
-        if takes > Span::ZERO {
-            ctx.out.effects.push(Effect::Sleep(takes));
+        if save_time > Span::ZERO {
+            ctx.out.effects.push(Effect::Sleep(save_time));
         }
     }
 
     /// Deletes all keys and returns how many there were. Watched and tracked keys are invalidated.
-    pub(crate) fn empty_keys(&mut self) -> usize {
+    pub(crate) fn empty_databases(&mut self) -> usize {
         self.touch_watched_keys();
         self.signal_flush();
         self.keys.clear()
@@ -329,38 +329,38 @@ impl Node {
 
     /// Deletes all keys although no client has asked for it.
     pub(crate) fn drop_dataset(&mut self, ctx: &mut Ctx<'_>, cause: DropCause) {
-        ctx.out.keys.replaced(cause, || self.keys.clone());
-        self.empty_keys();
+        ctx.out.key_log.record_replacement(cause, || self.keys.clone());
+        self.empty_databases();
     }
 
     /// Deletes the keys of a slot that this shard does not own, and returns how many there were.
     pub(crate) fn drop_slot(&mut self, ctx: &mut Ctx<'_>, slot: Slot) -> usize {
-        ctx.out.keys.dropping_slot(&self.keys, slot, ctx.now.millis());
+        ctx.out.key_log.record_slot_drop(&self.keys, slot, ctx.now.millis());
         self.keys.delete_slot(slot)
     }
 
-    /// Like [`Node::empty_keys`], for the selected database only.
-    pub(crate) fn empty_selected(&mut self) -> usize {
-        self.touch_watched_keys_of_selected();
+    /// Like [`Node::empty_databases`], for the selected database only.
+    pub(crate) fn empty_selected_db(&mut self) -> usize {
+        self.touch_watched_keys_in_db();
         self.signal_flush();
         self.keys.clear_selected()
     }
 
     fn signal_flush(&mut self) {
-        self.signal_group_readers(|_, _, _| true);
+        self.signal_group_consumers(|_, _, _| true);
         self.clients.invalidate_all();
         self.clients.memory_limit = None;
     }
 
     /// Marks all watched keys that exist as modified. Called before the dataset is flushed.
     pub(crate) fn touch_watched_keys(&mut self) {
-        self.in_each_database(&mut Node::touch_watched_keys_of_selected);
+        self.in_each_database(&mut Node::touch_watched_keys_in_db);
     }
 
-    pub(crate) fn touch_watched_keys_of_selected(&mut self) {
+    pub(crate) fn touch_watched_keys_in_db(&mut self) {
         for key in self.clients.watched_keys() {
             if self.keys.get(&key).is_some() {
-                self.clients.touch_flushed(&key);
+                self.clients.touch_flushed_key(&key);
             }
         }
     }
@@ -405,7 +405,7 @@ impl Node {
             && self.keys.expiring_count() == 0
             && !self.keys.has_field_deadlines()
             && !self.keys.uses_databases()
-            && self.server.stats.stale == 0
+            && self.server.stats.expired_stale_ratio == 0
             && storage.mean_ttl == 0
     }
 
@@ -436,11 +436,11 @@ impl Node {
     /// Deletes expired keys on a master. Redis samples keys and may need several cycles, whereas
     /// the simulator deletes all expired keys at once.
     pub(crate) fn active_expire(&mut self, ctx: &mut Ctx<'_>) {
-        self.in_each_database(&mut |node| node.expire_selected(ctx));
+        self.in_each_database(&mut |node| node.expire_selected_db(ctx));
     }
 
     /// Deletes the expired hash fields and keys of the selected database.
-    fn expire_selected(&mut self, ctx: &mut Ctx<'_>) {
+    fn expire_selected_db(&mut self, ctx: &mut Ctx<'_>) {
         if !self.server.active_expire {
             return;
         }
@@ -452,7 +452,10 @@ impl Node {
         }
 
         // After the last TTL is gone, the cycle continues until its statistics have reached zero.
-        if keys_with_ttl == 0 && self.server.stats.stale == 0 && self.server.storage.mean_ttl == 0 {
+        if keys_with_ttl == 0
+            && self.server.stats.expired_stale_ratio == 0
+            && self.server.storage.mean_ttl == 0
+        {
             return;
         }
         // Use the cluster role, because a replica that has just started does not have a master
@@ -463,7 +466,7 @@ impl Node {
 
         let mut expired = self.expired_keys(now);
         expired.retain(|key| !self.is_incoming(Slot::of_key(key)));
-        self.server.stats.note_stale(expired.len(), keys_with_ttl);
+        self.server.stats.update_stale_ratio(expired.len(), keys_with_ttl);
         for key in expired {
             self.expire(ctx, &key);
         }
@@ -481,7 +484,7 @@ impl Node {
 
         // The keys no longer change, so they serve as the file without being copied.
         let mut keys = std::mem::take(&mut self.keys);
-        self.label_snapshot(ctx, &mut keys);
+        self.add_snapshot_metadata(ctx, &mut keys);
         let dump = Dump::new(keys);
         self.block_for_save(ctx, &dump);
 
@@ -496,8 +499,8 @@ impl Node {
     /// Deletes the RDB file of a full resync if `rdb-del-sync-files` applies. `purpose` is the part
     /// of the log line that describes the file.
     pub(crate) fn delete_sync_file(&mut self, ctx: &mut Ctx<'_>, purpose: &str) {
-        if self.config.deletes_sync_files() && self.server.storage.file.is_some() {
-            self.server.storage.file = None;
+        if self.config.deletes_sync_files() && self.server.storage.rdb_file.is_some() {
+            self.server.storage.rdb_file = None;
             notice!(self, ctx, "Removing the RDB file {purpose}");
         }
     }

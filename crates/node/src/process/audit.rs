@@ -2,7 +2,7 @@
 
 use crate::Node;
 use crate::process::BootStage;
-use crate::replication::upstream::Upstream;
+use crate::replication::upstream::MasterLinkState;
 use sim_store::id::Ids;
 
 impl Node {
@@ -22,7 +22,7 @@ impl Node {
             self.bus.audit_published_settings(&self.config);
         }
 
-        let is_idle = matches!(self.replication.upstream, Upstream::Idle);
+        let is_idle = matches!(self.replication.upstream, MasterLinkState::Idle);
         assert_eq!(is_idle, self.replication.master.is_none(), "wrong state of the master link");
     }
 }
@@ -35,7 +35,7 @@ mod tests {
     fn detects_a_master_link_without_a_master() {
         let mut lab = crate::lab::Lab::converged();
         lab.assert_audit_detects(0, "master link", |node| {
-            node.replication.upstream = Upstream::Waiting;
+            node.replication.upstream = MasterLinkState::Waiting;
         });
     }
 }

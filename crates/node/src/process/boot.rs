@@ -8,12 +8,12 @@ use crate::Node;
 use crate::bus::Bus;
 use crate::bus::nodes_conf::{NodesConf, NodesConfError};
 use crate::bus::view_notices::NoticeBatch;
-use crate::clients::client::Clients;
+use crate::clients::client::ClientRegistry;
 use crate::config::Mode;
 use crate::effect::{Ctx, Effect, Exit, LinkId, Notice};
 use crate::persistence::storage::LUA_IS_A_MODULE;
-use crate::process::server::Server;
-use crate::process::{Boot, BootStage, Process};
+use crate::process::server::ServerState;
+use crate::process::{Boot, BootStage, ProcessInfo};
 use crate::replication::Replication;
 use crate::table::PeerIx;
 use crate::wire::capabilities::Capabilities;
@@ -39,7 +39,7 @@ const RESERVED_OPEN_FILES: u32 = 32;
 
 const LISTENER_SUFFIX: ByRelease<&str> = ByRelease("", &[(Since::redis(7, 2), " tcp")]);
 
-const OVERCOMMIT_PROBLEM: ByRelease<&str> = ByRelease(
+const OVERCOMMIT_PROBLEM_TEXT: ByRelease<&str> = ByRelease(
     "overcommit_memory is set to 0! Background save",
     &[(
         Since::redis(7, 0),
@@ -56,19 +56,19 @@ const OPEN_BUS_WARNING: &str = "WARNING: the cluster bus port is not authenticat
 mod stage_durations {
     use sim_store::time::Span;
 
-    pub(super) const READING_CONFIG: (Span, Span) = (Span::micros(50), Span::micros(700));
-    pub(super) const SETTING_UP: (Span, Span) = (Span::micros(1_000), Span::micros(2_000));
-    pub(super) const READING_NODES_CONF: (Span, Span) = (Span::micros(100), Span::micros(2_000));
-    pub(super) const OPENING_PORTS: (Span, Span) = (Span::micros(50), Span::micros(500));
-    pub(super) const FIRST_SAVE: (Span, Span) = (Span::micros(500), Span::micros(6_000));
-    pub(super) const LOADING_KEYS: (Span, Span) = (Span::micros(100), Span::micros(900));
+    pub(super) const READ_CONFIG_TIME: (Span, Span) = (Span::micros(50), Span::micros(700));
+    pub(super) const SETUP_TIME: (Span, Span) = (Span::micros(1_000), Span::micros(2_000));
+    pub(super) const READ_NODES_CONF_TIME: (Span, Span) = (Span::micros(100), Span::micros(2_000));
+    pub(super) const OPEN_PORTS_TIME: (Span, Span) = (Span::micros(50), Span::micros(500));
+    pub(super) const FIRST_SAVE_TIME: (Span, Span) = (Span::micros(500), Span::micros(6_000));
+    pub(super) const LOAD_KEYS_TIME: (Span, Span) = (Span::micros(100), Span::micros(900));
 }
 
 /// An upper bound on the duration of an election that succeeds at the first attempt.
 const MAX_ELECTION_TIME: Span = Span::secs(2);
 
 /// An error that prevents a process from starting.
-enum Fatal {
+enum StartupError {
     /// A `bind` address does not belong to the host.
     Address,
     NodesConf(NodesConfError),
@@ -77,8 +77,8 @@ enum Fatal {
 
 impl Boot {
     /// Returns this process's random stream for `purpose`.
-    pub(super) fn stream(&self, purpose: RngPurpose) -> RngStream {
-        self.seed.stream(purpose, self.subject, self.incarnation)
+    pub(super) fn rng_for(&self, purpose: RngPurpose) -> RngStream {
+        self.seed.stream(purpose, self.node_index, self.incarnation)
     }
 }
 
@@ -86,27 +86,27 @@ impl Node {
     /// Replaces the random streams that affect protocol timing.
     pub fn reseed(&mut self, stream: &dyn Fn(RngPurpose) -> RngStream) {
         self.bus.reseed(stream(RngPurpose::Gossip), stream(RngPurpose::Election));
-        self.process.loop_draws = stream(RngPurpose::EventLoop);
+        self.process.loop_rng = stream(RngPurpose::EventLoop);
     }
 
     /// Puts a member of a pre-formed cluster into a steady state. `links` holds its connections to
     /// the other members.
-    pub fn settle(&mut self, ctx: &mut Ctx<'_>, links: &[Option<LinkId>]) {
+    pub fn init_steady_state(&mut self, ctx: &mut Ctx<'_>, links: &[Option<LinkId>]) {
         /// Every periodic task runs at least once in this many cron runs.
         const CRON_CYCLE: u32 = 100;
         /// The cron rate at the default `hz`.
         const CRONS_PER_SECOND: u32 = 10;
         // Processes start at different times, so their crons are out of phase.
-        let loops = self.process.loop_draws.below(CRON_CYCLE);
+        let loops = self.process.loop_rng.below(CRON_CYCLE);
         self.process.cron_loops = loops.into();
         self.replication.cron_loops = (loops / CRONS_PER_SECOND).into();
-        self.replication.fed_at = ctx.now.secs() - self.replication.cron_loops;
-        self.with_bus(ctx, |bus, ctx| bus.settle(ctx, links, loops.into()));
+        self.replication.last_feed_time = ctx.now.secs() - self.replication.cron_loops;
+        self.with_bus(ctx, |bus, ctx| bus.init_steady_state(ctx, links, loops.into()));
     }
 
     /// Records the connection that another member of a settled cluster has opened to this node.
-    pub fn settle_inbound_link(&mut self, peer: PeerIx, link: LinkId) {
-        self.bus.settle_inbound_link(peer, link);
+    pub fn init_inbound_link(&mut self, peer: PeerIx, link: LinkId) {
+        self.bus.init_inbound_link(peer, link);
     }
 
     /// Returns the capabilities that this node announces on the bus.
@@ -116,7 +116,7 @@ impl Node {
     }
 
     /// Records the capabilities that another member of a settled cluster has announced.
-    pub fn settle_capabilities(&mut self, peer: PeerIx, announced: Capabilities) {
+    pub fn init_peer_capabilities(&mut self, peer: PeerIx, announced: Capabilities) {
         self.bus.learn_capabilities(peer, announced);
     }
 
@@ -135,17 +135,17 @@ impl Node {
     pub fn start(mut boot: Boot, ctx: &mut Ctx<'_>) -> Node {
         let bus = Bus::new(
             boot.config.rules(),
-            boot.stream(RngPurpose::TableOrder).next_u64(),
-            boot.stream(RngPurpose::Gossip),
-            boot.stream(RngPurpose::Identity),
-            boot.stream(RngPurpose::Election),
+            boot.rng_for(RngPurpose::TableOrder).next_u64(),
+            boot.rng_for(RngPurpose::Gossip),
+            boot.rng_for(RngPurpose::Identity),
+            boot.rng_for(RngPurpose::Election),
         );
-        let mut replication = Replication::new(boot.stream(RngPurpose::Replication));
-        replication.fed_at = ctx.now.secs();
-        let server = Server::new(&boot);
-        let process = Process::new(&mut boot, ctx.now.millis());
+        let mut replication = Replication::new(boot.rng_for(RngPurpose::Replication));
+        replication.last_feed_time = ctx.now.secs();
+        let server = ServerState::new(&boot);
+        let process = ProcessInfo::new(&mut boot, ctx.now.millis());
         let password = boot.config.get("requirepass").unwrap_or_default();
-        let clients = Clients::of(boot.config.version.release(), &password);
+        let clients = ClientRegistry::for_release(boot.config.version.release(), &password);
 
         let mut node = Node {
             process,
@@ -161,7 +161,7 @@ impl Node {
         };
 
         node.log_banner(ctx);
-        node.enter(ctx, BootStage::ReadingConfig, stage_durations::READING_CONFIG);
+        node.enter_boot_stage(ctx, BootStage::ReadingConfig, stage_durations::READ_CONFIG_TIME);
         node
     }
 
@@ -195,16 +195,16 @@ impl Node {
         match self.process.stage {
             BootStage::ReadingConfig => {
                 self.log_early(ctx, self.demoted_level(), format_args!("Configuration loaded"));
-                self.enter(ctx, BootStage::SettingUp, stage_durations::SETTING_UP);
+                self.enter_boot_stage(ctx, BootStage::SettingUp, stage_durations::SETUP_TIME);
             }
             BootStage::SettingUp => self.run_setup_stage(ctx),
             BootStage::ReadingNodesConf => match self.read_nodes_conf(ctx) {
-                Ok(duration) => self.enter(ctx, BootStage::OpeningPorts, duration),
-                Err(fatal) => self.abort_startup(ctx, &fatal),
+                Ok(duration) => self.enter_boot_stage(ctx, BootStage::OpeningPorts, duration),
+                Err(error) => self.abort_startup(ctx, &error),
             },
             BootStage::OpeningPorts => {
                 self.log_opening_ports(ctx);
-                self.enter(ctx, BootStage::LoadingKeys, stage_durations::LOADING_KEYS);
+                self.enter_boot_stage(ctx, BootStage::LoadingKeys, stage_durations::LOAD_KEYS_TIME);
             }
             BootStage::LoadingKeys => self.load_dataset(ctx),
             BootStage::Running | BootStage::Ended => {}
@@ -214,7 +214,7 @@ impl Node {
     fn run_setup_stage(&mut self, ctx: &mut Ctx<'_>) {
         self.set_up(ctx);
         if !self.can_listen(ctx) {
-            self.abort_startup(ctx, &Fatal::Address);
+            self.abort_startup(ctx, &StartupError::Address);
             return;
         }
         if self.has_newer_startup_log() {
@@ -223,16 +223,24 @@ impl Node {
 
         match self.config.mode {
             Mode::Cluster => {
-                self.enter(ctx, BootStage::ReadingNodesConf, stage_durations::READING_NODES_CONF);
+                self.enter_boot_stage(
+                    ctx,
+                    BootStage::ReadingNodesConf,
+                    stage_durations::READ_NODES_CONF_TIME,
+                );
             }
             Mode::Standalone => {
-                self.enter(ctx, BootStage::OpeningPorts, stage_durations::OPENING_PORTS);
+                self.enter_boot_stage(
+                    ctx,
+                    BootStage::OpeningPorts,
+                    stage_durations::OPEN_PORTS_TIME,
+                );
             }
         }
     }
 
     /// Starts serving clients once the dataset has been loaded.
-    pub(crate) fn serve(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn start_serving(&mut self, ctx: &mut Ctx<'_>) {
         if self.in_cluster_mode() {
             // A replica keeps its imports, because a partial resync delivers their outcome.
             if self.bus.is_master() {
@@ -257,17 +265,17 @@ impl Node {
         debug_assert_ne!(self.process.stage, BootStage::Ended, "the process has already ended");
         self.process.stage = BootStage::Running;
         // After a long load, the ports are already open.
-        if !self.process.listens {
+        if !self.process.is_listening_early {
             ctx.out.effects.push(Effect::Listen);
         }
         ctx.out.notice(Notice::Serving);
     }
 
-    fn enter(&mut self, ctx: &mut Ctx<'_>, stage: BootStage, (low, high): (Span, Span)) {
+    fn enter_boot_stage(&mut self, ctx: &mut Ctx<'_>, stage: BootStage, (low, high): (Span, Span)) {
         debug_assert!(stage as u8 >= self.process.stage as u8, "startup must not go backwards");
         self.process.stage = stage;
-        let pause = self.process.loop_draws.span(low, high);
-        ctx.out.effects.push(Effect::BootStepIn(pause));
+        let pause = self.process.loop_rng.span(low, high);
+        ctx.out.effects.push(Effect::ScheduleBootStep(pause));
     }
 
     fn log_early(&self, ctx: &mut Ctx<'_>, level: Level, text: std::fmt::Arguments<'_>) {
@@ -276,7 +284,7 @@ impl Node {
     }
 
     fn log_overcommit_warning(&self, ctx: &mut Ctx<'_>, role: Role) {
-        let problem = OVERCOMMIT_PROBLEM.get(self.config.version.release());
+        let problem = OVERCOMMIT_PROBLEM_TEXT.get(self.config.version.release());
         let text = format_args!(
             "WARNING {problem} may fail under low memory condition. To fix this issue add \
              'vm.overcommit_memory = 1' to /etc/sysctl.conf and then reboot or run the command \
@@ -323,47 +331,49 @@ impl Node {
 
     /// Loads or creates the cluster configuration (§12.3). Returns the minimum and maximum duration
     /// of the next stage.
-    fn read_nodes_conf(&mut self, ctx: &mut Ctx<'_>) -> Result<(Span, Span), Fatal> {
+    fn read_nodes_conf(&mut self, ctx: &mut Ctx<'_>) -> Result<(Span, Span), StartupError> {
         let now = ctx.now.millis();
-        let given_id = self.process.given_id;
+        let preassigned_id = self.process.preassigned_id;
         let nodes_conf = self.process.disk.nodes_conf.take().filter(|text| !text.is_empty());
         let preformed_cluster = self.process.disk.formed.take();
 
         let next_stage_duration = if let Some(text) = nodes_conf {
-            let conf = NodesConf::parse(&text).map_err(Fatal::NodesConf)?;
-            self.bus.check_auxiliary_fields(&text).map_err(Fatal::NodesConf)?;
-            self.bus.load(ctx.ids, &conf, now).map_err(Fatal::NodesConf)?;
-            self.bus.load_names(ctx.ids, AnnouncedNames::in_nodes_conf(&text));
+            let conf = NodesConf::parse(&text).map_err(StartupError::NodesConf)?;
+            self.bus.check_auxiliary_fields(&text).map_err(StartupError::NodesConf)?;
+            self.bus.load(ctx.ids, &conf, now).map_err(StartupError::NodesConf)?;
+            self.bus.load_names(ctx.ids, AnnouncedNames::parse_nodes_conf(&text));
             self.with_bus(ctx, |bus, ctx| bus.log_loaded(ctx, &conf.unknown_vars));
-            self.return_to_cluster(ctx)
+            self.rejoin_cluster(ctx)
         } else if let Some(cluster) = preformed_cluster {
-            self.bus.join_formed(ctx.ids, &cluster, given_id, now).map_err(Fatal::NodesConf)?;
-            self.bus.load_names(ctx.ids, cluster.given_names().to_vec());
+            self.bus
+                .join_formed(ctx.ids, &cluster, preassigned_id, now)
+                .map_err(StartupError::NodesConf)?;
+            self.bus.load_names(ctx.ids, cluster.announced_names().to_vec());
             self.with_bus(ctx, |bus, ctx| bus.log_loaded(ctx, &[]));
-            self.return_to_cluster(ctx)
+            self.rejoin_cluster(ctx)
         } else {
-            self.with_bus(ctx, |bus, ctx| bus.begin_alone(ctx, given_id));
-            stage_durations::FIRST_SAVE
+            self.with_bus(ctx, |bus, ctx| bus.init_new_node(ctx, preassigned_id));
+            stage_durations::FIRST_SAVE_TIME
         };
 
         if self.config.port > MAX_PORT {
-            return Err(Fatal::Port);
+            return Err(StartupError::Port);
         }
 
-        let has_view_observer = ctx.out.beliefs;
+        let has_view_observer = ctx.out.wants_views;
         if has_view_observer {
             self.publish_view(ctx, NoticeBatch::End);
         } else {
             self.bus.announce_all(ctx);
         }
-        self.with_bus(ctx, Bus::take_configured_ports);
+        self.with_bus(ctx, Bus::apply_configured_ports);
         Ok(next_stage_duration)
     }
 
     /// Finishes loading an existing cluster configuration, and returns the delay before the ports
     /// are opened. With `failover-on-master-restart`, a restarted master waits long enough for one
     /// of its replicas to take over.
-    fn return_to_cluster(&mut self, ctx: &mut Ctx<'_>) -> (Span, Span) {
+    fn rejoin_cluster(&mut self, ctx: &mut Ctx<'_>) -> (Span, Span) {
         if self.config.version.has(Rule::FsyncOnSetslot) {
             // The previous process may have died before it synced the file.
             self.bus.save_and_sync_config(ctx);
@@ -374,7 +384,7 @@ impl Node {
             && self.bus.owns_slots(self.bus.myself)
             && self.may_have_replica();
         if !defers_to_replica {
-            return stage_durations::OPENING_PORTS;
+            return stage_durations::OPEN_PORTS_TIME;
         }
 
         // Allow extra time in case the replica is itself partitioned for a while.
@@ -406,11 +416,11 @@ impl Node {
         }
     }
 
-    fn abort_startup(&mut self, ctx: &mut Ctx<'_>, fatal: &Fatal) {
+    fn abort_startup(&mut self, ctx: &mut Ctx<'_>, fatal: &StartupError) {
         match fatal {
             // `can_listen` has already logged the error.
-            Fatal::Address => {}
-            Fatal::Port => {
+            StartupError::Address => {}
+            StartupError::Port => {
                 warning!(
                     self,
                     ctx,
@@ -418,10 +428,10 @@ impl Node {
                      higher than your Redis port. Your Redis port number must be 55535 or less."
                 );
             }
-            Fatal::NodesConf(error @ NodesConfError::Corrupted) => {
+            StartupError::NodesConf(error @ NodesConfError::Corrupted) => {
                 warning!(self, ctx, "{error}");
             }
-            Fatal::NodesConf(NodesConfError::Crash(fault)) => {
+            StartupError::NodesConf(NodesConfError::Crash(fault)) => {
                 return self.crash(ctx, fault.clone());
             }
         }
@@ -647,7 +657,7 @@ mod tests {
         lab.ask(0, &format!("CLUSTER FORGET {}", id(3)));
         let (peer, replica) = (lab.peer(0, 1), lab.peer(0, 4));
         let node = lab.node(0);
-        assert!(node.bus.sent[0] > 0 && node.bus.blacklist.len() == 1);
+        assert!(node.bus.messages_sent[0] > 0 && node.bus.blacklist.len() == 1);
         node.bus.table.peer_mut(replica).repl_offset = 77;
         node.bus.table.history_mut(peer).voted_time = sim_store::time::Millis(1);
         let mut ping = lab.message(2, MessageType::Ping);
@@ -663,7 +673,7 @@ mod tests {
         lab.boot(0);
         let (peer, replica) = (lab.peer(0, 1), lab.peer(0, 4));
         let bus = &lab.node(0).bus;
-        assert_eq!((bus.sent, bus.received), ([0; 11], [0; 11]));
+        assert_eq!((bus.messages_sent, bus.messages_received), ([0; 11], [0; 11]));
         assert!(bus.blacklist.is_empty());
         assert_eq!(bus.table.order().len(), before - 1, "the handshake node should be gone");
         assert!(bus.table.fail_reports(peer).is_empty());

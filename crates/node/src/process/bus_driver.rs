@@ -6,7 +6,7 @@ use crate::bus::{Bus, BusCtx, BusStep, Decision, Publication};
 use crate::effect::key_log::DropCause;
 use crate::effect::{Ctx, Effect, LinkEnd};
 use crate::effect::{KnownDifference, Notice};
-use crate::replication::upstream::OldHistory;
+use crate::replication::upstream::HistoryPolicy;
 use crate::wire::packet::{MessageType, Packet};
 use sim_store::rules::{ByRelease, Rule, Since};
 use sim_store::slot::{Slot, SlotSet};
@@ -67,18 +67,18 @@ impl Node {
         if self.bus.has_deferred_work() {
             self.run_deferred_passes(ctx);
         } else {
-            self.bus.take_queued();
+            self.bus.take_queued_flag();
         }
     }
 
     fn run_deferred_passes(&mut self, ctx: &mut Ctx<'_>) {
         loop {
             self.with_bus(ctx, Bus::run_deferred_work);
-            let has_queued_messages = self.bus.take_queued();
+            let has_queued_messages = self.bus.take_queued_flag();
             if !has_queued_messages || !self.bus.has_deferred_work() {
                 return;
             }
-            ctx.out.effects.push(Effect::PassEnds);
+            ctx.out.effects.push(Effect::EndOfIteration);
         }
     }
 
@@ -118,7 +118,7 @@ impl Node {
                 if self.clients.effective_pause().is_some()
                     && ASSERTS_NO_DELETION_IN_PAUSE.get(self.config.version.release())
                 {
-                    ctx.out.differences.note(KnownDifference::CrashDuringPause);
+                    ctx.out.known_differences.note(KnownDifference::CrashDuringPause);
                 }
                 self.with_bus(ctx, |bus, ctx| bus.log_dirty_slot(ctx, slot));
                 self.delete_lost_keys(ctx, slot);
@@ -131,25 +131,26 @@ impl Node {
     fn apply_decision(&mut self, ctx: &mut Ctx<'_>, decision: Decision) {
         let version = self.bus.rules.version;
         match decision {
-            Decision::Follow(master) => self.follow(ctx, master),
+            Decision::UpdateMasterAddress(master) => self.set_master(ctx, master),
             Decision::SwitchMaster { master, keeps_history } => {
-                let history = if keeps_history { OldHistory::Keep } else { OldHistory::Discard };
-                self.follow_with(ctx, master, history);
+                let history =
+                    if keeps_history { HistoryPolicy::Keep } else { HistoryPolicy::Discard };
+                self.set_master_with(ctx, master, history);
                 self.replication.set_offset_stale(version.has(Rule::ZeroOffsetUntilSynced));
             }
             Decision::BecomeMaster => {
-                self.unfollow(ctx);
+                self.unset_master(ctx);
                 self.fail_imports(ctx, "A failover occurred during slot import");
             }
             Decision::InvalidateData => self.replication.set_synced(false),
-            Decision::KeepData => {
+            Decision::MarkDataSynced => {
                 self.replication.set_synced(true);
                 if version.has(Rule::ResetDataAgeOnDemotion) {
                     self.replication.down_since = self.unix_now();
                 }
             }
             Decision::FlushKeys => self.drop_dataset(ctx, DropCause::Reset),
-            Decision::FlushFile => self.flush_file(ctx),
+            Decision::FlushRdbFile => self.flush_file(ctx),
             Decision::ReleaseSlots { slots, keeps_keys } => {
                 if keeps_keys {
                     self.slots_lost(ctx, &slots);
@@ -158,8 +159,8 @@ impl Node {
                 }
             }
             Decision::VerifyKeys => self.verify_keys(ctx),
-            Decision::CancelMigration(why) => {
-                self.cancel_migration(ctx, why);
+            Decision::CancelMigration(reason) => {
+                self.cancel_migration(ctx, reason);
                 self.slot_migration.note_reconfiguration();
             }
             Decision::AbortInheritedMigrations => self.end_master_task(ctx),

@@ -5,7 +5,7 @@
 //! dies.
 
 use crate::Node;
-use crate::effect::end::Bug;
+use crate::effect::end::CrashCause;
 use crate::effect::{Ctx, Effect, Exit};
 use crate::process::BootStage;
 use sim_store::text::log::{Level, Role};
@@ -13,29 +13,29 @@ use sim_store::text::log::{Level, Role};
 impl Node {
     /// Crashes the process and logs the start of the bug report. Any later effects of the same
     /// event loop iteration are discarded.
-    pub(crate) fn crash(&mut self, ctx: &mut Ctx<'_>, fault: Bug) {
+    pub(crate) fn crash(&mut self, ctx: &mut Ctx<'_>, fault: CrashCause) {
         if self.process.stage == BootStage::Ended {
             return;
         }
-        if self.logs(ctx, Level::Warning) {
+        if self.is_log_enabled(ctx, Level::Warning) {
             let text = "=== REDIS BUG REPORT START: Cut & paste starting from here ===".to_owned();
             ctx.out.effects.push(Effect::Log { level: Level::Warning, role: Role::Raw, text });
         }
-        self.report_fault(ctx, &fault);
+        self.log_crash_cause(ctx, &fault);
         if self.process.stage == BootStage::ReadingNodesConf {
             // The crash report goes on to list the clients. This early in startup, that causes a
             // second crash.
-            self.report_fault(ctx, &Bug::Segfault(0x48));
+            self.log_crash_cause(ctx, &CrashCause::Segfault(0x48));
         }
         self.process.stage = BootStage::Ended;
         ctx.out.effects.push(Effect::Exit(Exit::Crash));
     }
 
     /// Crashes the process as Redis does when an allocation fails.
-    pub(crate) fn die_out_of_memory(&mut self, ctx: &mut Ctx<'_>, bytes: u64) {
+    pub(crate) fn crash_out_of_memory(&mut self, ctx: &mut Ctx<'_>, bytes: u64) {
         warning!(self, ctx, "Out Of Memory allocating {bytes} bytes!");
         let text = format!("Redis aborting for OUT OF MEMORY. Allocating {bytes} bytes!");
-        self.crash(ctx, Bug::Panic(text.into(), "server.c:5959"));
+        self.crash(ctx, CrashCause::Panic(text.into(), "server.c:5959"));
     }
 
     /// Discards all effects emitted after the process exited, along with any output that was still
@@ -46,23 +46,24 @@ impl Node {
         effects.truncate(exit.map_or(0, |index| index + 1));
 
         // Output is written at the end of an iteration, so only that of the last one is lost.
-        let last_flush = effects.iter().rposition(|effect| matches!(effect, Effect::PassEnds));
+        let last_flush =
+            effects.iter().rposition(|effect| matches!(effect, Effect::EndOfIteration));
         let last_iteration = effects.split_off(last_flush.map_or(0, |index| index + 1));
         effects.extend(last_iteration.into_iter().filter(|effect| !effect.is_output()));
     }
 
-    fn report_fault(&self, ctx: &mut Ctx<'_>, fault: &Bug) {
+    fn log_crash_cause(&self, ctx: &mut Ctx<'_>, fault: &CrashCause) {
         match fault {
-            Bug::Assertion(..) => {
+            CrashCause::Assertion(..) => {
                 warning!(self, ctx, "=== ASSERTION FAILED ===");
                 warning!(self, ctx, "{fault}");
             }
-            Bug::Panic(..) => {
+            CrashCause::Panic(..) => {
                 warning!(self, ctx, "------------------------------------------------");
                 warning!(self, ctx, "!!! Software Failure. Press left mouse button to continue");
                 warning!(self, ctx, "{fault}");
             }
-            Bug::Segfault(_) => {
+            CrashCause::Segfault(_) => {
                 let version = self.config.version;
                 warning!(self, ctx, "Redis {version} crashed by signal: 11, si_code: 1");
                 warning!(self, ctx, "{fault}");

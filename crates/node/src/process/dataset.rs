@@ -10,7 +10,7 @@ pub struct DatasetState {
     /// The current replication ID.
     pub id: ReplicationId,
     /// The previous replication ID, and the last offset that the node has of it.
-    pub former: Option<ReplicationPosition>,
+    pub replid2: Option<ReplicationPosition>,
     pub is_master: bool,
     /// False until the process has loaded its data at startup.
     pub is_serving: bool,
@@ -26,8 +26,8 @@ impl Node {
         let history = &self.replication.history;
         let storage = &self.server.storage;
         // The history stores the first offset that no longer belongs to the previous ID.
-        let former = history
-            .former
+        let replid2 = history
+            .replid2
             .map(|(id, limit)| ReplicationPosition { id, offset: limit.saturating_sub(1) });
 
         let is_persisted = if self.config_file().appendonly {
@@ -38,7 +38,7 @@ impl Node {
 
         DatasetState {
             id: history.id,
-            former,
+            replid2,
             is_master: self.replication.master.is_none(),
             is_serving: self.process.stage == BootStage::Running,
             is_persisted,

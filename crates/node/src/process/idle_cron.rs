@@ -18,13 +18,13 @@ use sim_store::time::Millis;
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct IdleCron {
     /// The next `serverCron` iteration that has a periodic task due.
-    until: u64,
+    next_full_run: u64,
     /// The table's topology counter at the last full run.
-    topology: u64,
+    topology_revision: u64,
     /// The time from a peer's last pong until the next ping is due.
     ping_interval: Millis,
     /// The time of the next save point, assuming no further changes.
-    saves_at: Millis,
+    next_save: Millis,
     /// True if the keys and blocked clients must be rechecked because an input may have changed
     /// them.
     needs_recheck: bool,
@@ -35,7 +35,7 @@ pub(crate) struct IdleCron {
 const PERIOD: u64 = REPLICATION_CRON_PERIOD.as_millis() / CLUSTER_CRON_PERIOD.as_millis();
 
 /// Returns the number of cron runs between run `number` and the next multiple of `PERIOD`.
-const fn runs_before(number: u64) -> u64 {
+const fn runs_until_period(number: u64) -> u64 {
     (PERIOD - number % PERIOD) % PERIOD
 }
 
@@ -51,8 +51,8 @@ impl Node {
         let table = &self.bus.table;
         let is_quiet = table.counts() == PeerCounts::default()
             && !self.bus.is_random_ping_next()
-            && table.all_answered_since(now - self.process.idle_cron.ping_interval)
-            && self.only_peers_are_due(now);
+            && table.all_replied_since(now - self.process.idle_cron.ping_interval)
+            && self.needs_only_peer_checks(now);
         if is_quiet {
             self.process.cached_time = now;
             self.process.cron_loops += 1;
@@ -64,17 +64,17 @@ impl Node {
     /// Returns true if this cron run only needs to check the peers. That is the case while the plan
     /// made by the last full run is valid. Updates the plan if commands may have affected it.
     #[inline(always)]
-    fn only_peers_are_due(&mut self, now: Millis) -> bool {
+    fn needs_only_peer_checks(&mut self, now: Millis) -> bool {
         let plan = &self.process.idle_cron;
         let is_stalled = now - self.process.cached_time > STALL_THRESHOLD;
-        if self.process.cron_loops >= plan.until || is_stalled {
+        if self.process.cron_loops >= plan.next_full_run || is_stalled {
             return false;
         }
 
         let bus = &self.bus;
         let is_cluster_stable = bus.state_ok
             && !bus.has_deferred_work()
-            && bus.table.topology() == plan.topology
+            && bus.table.topology_revision() == plan.topology_revision
             && bus.table.counts().handshakes == 0;
         if !is_cluster_stable {
             return false;
@@ -85,7 +85,7 @@ impl Node {
             self.recheck_idle_cron();
         }
         let plan = &self.process.idle_cron;
-        self.process.cron_loops < plan.until && now < plan.saves_at
+        self.process.cron_loops < plan.next_full_run && now < plan.next_save
     }
 
     /// Runs the fast path that only checks peers. Returns false if a full cron run is needed.
@@ -96,7 +96,7 @@ impl Node {
             return false;
         }
         let now = ctx.now.millis();
-        if !self.only_peers_are_due(now) {
+        if !self.needs_only_peer_checks(now) {
             return false;
         }
         self.process.cached_time = now;
@@ -128,7 +128,7 @@ impl Node {
 
             // Anything else forces a full cron run.
             _ => {
-                plan.until = 0;
+                plan.next_full_run = 0;
                 self.clients.admission.is_stale = true;
             }
         }
@@ -137,7 +137,7 @@ impl Node {
     /// Determines how many of the upcoming cron runs can take a fast path. Called after each full
     /// cron run.
     pub(crate) fn plan_idle_crons(&mut self) {
-        self.process.idle_cron.until = 0;
+        self.process.idle_cron.next_full_run = 0;
         if self.in_cluster_mode()
             && self.tick_period() == CLUSTER_CRON_PERIOD
             && !self.is_shutting_down()
@@ -145,10 +145,10 @@ impl Node {
         {
             let loops = self.process.cron_loops;
             self.process.idle_cron = IdleCron {
-                until: loops + runs_before(loops),
-                topology: self.bus.table.topology(),
+                next_full_run: loops + runs_until_period(loops),
+                topology_revision: self.bus.table.topology_revision(),
                 ping_interval: Bus::ping_interval(&self.config),
-                saves_at: self.next_save(),
+                next_save: self.next_save(),
                 needs_recheck: false,
             };
         }
@@ -158,9 +158,9 @@ impl Node {
     /// clients.
     fn recheck_idle_cron(&mut self) {
         if !self.is_idle() {
-            self.process.idle_cron.until = 0;
+            self.process.idle_cron.next_full_run = 0;
         }
-        self.process.idle_cron.saves_at = self.next_save();
+        self.process.idle_cron.next_save = self.next_save();
         self.process.idle_cron.needs_recheck = false;
     }
 

@@ -13,7 +13,7 @@ enum BindAddress {
     Any {
         v6: bool,
     },
-    One(IpAddr),
+    Ip(IpAddr),
 }
 
 impl BindAddress {
@@ -21,10 +21,10 @@ impl BindAddress {
         Some(match word {
             "*" => BindAddress::Any { v6: false },
             "::*" => BindAddress::Any { v6: true },
-            "localhost" => BindAddress::One(IpAddr::from([127, 0, 0, 1])),
+            "localhost" => BindAddress::Ip(IpAddr::from([127, 0, 0, 1])),
             _ => match word.parse().ok()? {
                 ip if IpAddr::is_unspecified(&ip) => BindAddress::Any { v6: ip.is_ipv6() },
-                ip => BindAddress::One(ip),
+                ip => BindAddress::Ip(ip),
             },
         })
     }
@@ -32,7 +32,7 @@ impl BindAddress {
     fn matches(self, ip: IpAddr) -> bool {
         match self {
             BindAddress::Any { v6 } => ip.is_ipv6() == v6,
-            BindAddress::One(address) => address == ip,
+            BindAddress::Ip(address) => address == ip,
         }
     }
 }
@@ -54,12 +54,12 @@ impl Config {
 
     /// Returns the `bind` addresses that are not local to the host at `machine`. Each comes with a
     /// flag that is true if the address is optional (prefixed with `-`).
-    pub(crate) fn foreign_addresses(&self, machine: IpAddr) -> Vec<(IpAddr, bool)> {
+    pub(crate) fn non_local_addresses(&self, machine: IpAddr) -> Vec<(IpAddr, bool)> {
         let bind = self.get("bind").unwrap_or_default();
         let mut foreign = Vec::new();
         for word in bind.split_whitespace() {
             let (address, is_optional) = strip_optional_prefix(word);
-            let Some(BindAddress::One(ip)) = BindAddress::parse(address) else { continue };
+            let Some(BindAddress::Ip(ip)) = BindAddress::parse(address) else { continue };
             if ip != machine && !ip.is_loopback() {
                 foreign.push((ip, is_optional));
             }
@@ -72,7 +72,7 @@ impl Node {
     /// Logs each address that cannot be bound. Returns false if any of those addresses is required.
     pub(crate) fn can_listen(&self, ctx: &mut Ctx<'_>) -> bool {
         let port = self.config.port;
-        for (address, may_be_missing) in self.config.foreign_addresses(self.process.ip) {
+        for (address, may_be_missing) in self.config.non_local_addresses(self.process.ip) {
             warning!(
                 self,
                 ctx,
@@ -123,7 +123,7 @@ mod tests {
     fn an_address_of_another_machine_cannot_be_bound_1_2() {
         let here = "192.168.0.1".parse().unwrap();
         let foreign = "10.0.0.9".parse().unwrap();
-        let missing = |bind| config(bind).foreign_addresses(here);
+        let missing = |bind| config(bind).non_local_addresses(here);
         assert_eq!(missing("192.168.0.1 10.0.0.9 *"), [(foreign, false)]);
         assert_eq!(missing("-10.0.0.9 127.0.0.1 -::1"), [(foreign, true)]);
     }

@@ -36,11 +36,11 @@ impl Node {
 
         // The RDB file may be the same snapshot that is being saved or loaded.
         let mut dumps: Vec<_> =
-            storage.file.iter().chain(being_saved).chain(being_loaded).collect();
+            storage.rdb_file.iter().chain(being_saved).chain(being_loaded).collect();
         dumps.dedup_by(|dump, previous| Arc::ptr_eq(dump, previous));
         usage.add_all(dumps.into_iter().map(|dump| &dump.keys));
         usage.add_all(replaced_keys);
-        usage.add_all(storage.aof_copies());
+        usage.add_all(storage.retained_aof_keyspaces());
 
         self.memory = MemoryShare { bytes: usage.bytes, is_exact: true };
         usage
@@ -54,7 +54,7 @@ impl Node {
         let mut usage = self.count_memory();
         usage.add_all(&ctx.out.effects);
         self.memory.bytes = usage.bytes;
-        ctx.out.memory.correct(estimate, usage.bytes);
+        ctx.out.memory.replace_node_estimate(estimate, usage.bytes);
     }
 
     /// Records an allocation that cannot be refused.
@@ -72,7 +72,7 @@ impl Node {
         ctx: &mut Ctx<'_>,
         bytes: u64,
     ) -> Result<(), MemoryExceeded> {
-        self.admit(ctx, bytes)?;
+        self.check_memory_budget(ctx, bytes)?;
         self.charge_memory(ctx, bytes);
         Ok(())
     }
@@ -84,15 +84,19 @@ impl Node {
         ctx: &mut Ctx<'_>,
         bytes: u64,
     ) -> Result<(), MemoryExceeded> {
-        if bytes < SMALL_BUFFER { Ok(()) } else { self.admit(ctx, bytes) }
+        if bytes < SMALL_BUFFER { Ok(()) } else { self.check_memory_budget(ctx, bytes) }
     }
 
     #[inline]
-    fn admit(&mut self, ctx: &mut Ctx<'_>, bytes: u64) -> Result<(), MemoryExceeded> {
-        if !ctx.out.memory.admits(bytes) && !self.memory.is_exact {
+    fn check_memory_budget(&mut self, ctx: &mut Ctx<'_>, bytes: u64) -> Result<(), MemoryExceeded> {
+        if !ctx.out.memory.can_allocate(bytes) && !self.memory.is_exact {
             self.recount_memory(ctx);
         }
-        if ctx.out.memory.admits(bytes) { Ok(()) } else { Err(ctx.out.memory.refuse()) }
+        if ctx.out.memory.can_allocate(bytes) {
+            Ok(())
+        } else {
+            Err(ctx.out.memory.record_refusal())
+        }
     }
 
     /// Reserves memory for replicated or loaded data. If the data exceeds the budget, crashes the
@@ -101,23 +105,23 @@ impl Node {
     /// There is no client to return an error to, and skipping the data would silently corrupt the
     /// node.
     #[inline]
-    pub(crate) fn reserve_or_die(&mut self, ctx: &mut Ctx<'_>, bytes: u64) -> bool {
+    pub(crate) fn reserve_or_crash(&mut self, ctx: &mut Ctx<'_>, bytes: u64) -> bool {
         // Small writes do not need to be checked, because the master starts rejecting writes before
         // the budget is exceeded.
         if bytes <= ctx.out.memory.slack() {
             self.charge_memory(ctx, bytes);
         } else if self.reserve_memory(ctx, bytes).is_err() {
-            self.die_of_memory_budget(ctx, bytes);
+            self.crash_over_budget(ctx, bytes);
         }
         self.process.stage != BootStage::Ended
     }
 
     #[cold]
-    pub(crate) fn die_of_memory_budget(&mut self, ctx: &mut Ctx<'_>, bytes: u64) {
+    pub(crate) fn crash_over_budget(&mut self, ctx: &mut Ctx<'_>, bytes: u64) {
         if self.process.stage != BootStage::Ended {
-            let text = ctx.out.memory.exceeded().reply_text();
+            let text = ctx.out.memory.exceeded_error().reply_text();
             warning!(self, ctx, "{text}");
-            self.die_out_of_memory(ctx, bytes);
+            self.crash_out_of_memory(ctx, bytes);
         }
     }
 }

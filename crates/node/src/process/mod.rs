@@ -24,7 +24,7 @@ use sim_store::rng::{RngPurpose, RngStream, Seed};
 use sim_store::text::file::FileText;
 use sim_store::time::{Millis, Span};
 
-pub use crate::effect::end::Death;
+pub use crate::effect::end::Termination;
 
 /// The parameters with which a process is started.
 #[derive(Debug, Clone)]
@@ -38,11 +38,11 @@ pub struct Boot {
     pub id: Option<NodeId>,
     pub seed: Seed,
     /// The node index, from which the node's random streams are derived.
-    pub subject: u64,
+    pub node_index: u64,
     /// The number of times this node has been started before.
     pub incarnation: u64,
     pub disk: Disk,
-    pub host: Host,
+    pub host: HostProperties,
 }
 
 /// The files that a process finds when it starts.
@@ -55,14 +55,14 @@ pub struct Disk {
     /// The keys in the RDB or append-only file, whichever `appendonly` selects, if it exists.
     pub keys: Option<Keyspace>,
     /// The keys in the other of the two files, if it exists.
-    pub unselected_keys: Option<Keyspace>,
+    pub unused_file_keys: Option<Keyspace>,
     /// True if the disk acknowledges an fsync without persisting the data.
     pub ignores_syncs: bool,
 }
 
 /// Host properties that show up in the startup log (§13.3).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Host {
+pub struct HostProperties {
     /// The open file limit. Only set if the server has to raise it at startup.
     pub open_files: Option<u32>,
     /// The value of `/proc/sys/net/core/somaxconn`.
@@ -75,9 +75,9 @@ pub struct Host {
     pub load_time: Span,
 }
 
-impl Default for Host {
-    fn default() -> Host {
-        Host {
+impl Default for HostProperties {
+    fn default() -> HostProperties {
+        HostProperties {
             open_files: None,
             somaxconn: 4_096,
             first_pid: 2_000,
@@ -104,9 +104,9 @@ pub enum BootStage {
 
 /// The state of a running process, including its startup stage and cached clock.
 #[derive(Debug, Clone)]
-pub struct Process {
+pub struct ProcessInfo {
     pub pid: u32,
-    pub host: Host,
+    pub host: HostProperties,
     /// The IP address of the process's host.
     pub ip: IpAddr,
     pub started: Millis,
@@ -116,11 +116,11 @@ pub struct Process {
     /// The files on disk that have not been read yet.
     pub disk: Disk,
     /// True if the disk honours fsync.
-    pub disk_syncs: bool,
+    pub honours_fsync: bool,
     /// The duration of an fsync if the disk is slow, or else zero.
     pub(crate) slow_fsync: Span,
     /// The node ID from the boot parameters.
-    pub given_id: Option<NodeId>,
+    pub preassigned_id: Option<NodeId>,
     /// The time of the last cron run or command, equivalent to `server.mstime` (§0.3.2).
     pub cached_time: Millis,
     /// The number of times `serverCron` has run (§0.1.4).
@@ -132,32 +132,32 @@ pub struct Process {
     /// True after SIGTERM. The next cron run starts the shutdown (Appendix B.1).
     pub terminating: bool,
     /// True if the ports were opened early, while the dataset was loading at startup.
-    pub listens: bool,
+    pub is_listening_early: bool,
     /// The random stream that determines how long operations take.
-    pub loop_draws: RngStream,
+    pub loop_rng: RngStream,
 }
 
-impl Process {
+impl ProcessInfo {
     #[must_use]
-    pub fn new(boot: &mut Boot, now: Millis) -> Process {
-        Process {
+    pub fn new(boot: &mut Boot, now: Millis) -> ProcessInfo {
+        ProcessInfo {
             pid: boot.pid,
             host: boot.host.clone(),
             ip: boot.ip,
             started: now,
             stage: BootStage::ReadingConfig,
             is_restarted: boot.incarnation > 0,
-            disk_syncs: !boot.disk.ignores_syncs,
+            honours_fsync: !boot.disk.ignores_syncs,
             slow_fsync: Span::ZERO,
             disk: std::mem::take(&mut boot.disk),
-            given_id: boot.id,
+            preassigned_id: boot.id,
             cached_time: now,
             cron_loops: 0,
             idle_cron: IdleCron::default(),
             forks: 0,
             terminating: false,
-            listens: false,
-            loop_draws: boot.stream(RngPurpose::EventLoop),
+            is_listening_early: false,
+            loop_rng: boot.rng_for(RngPurpose::EventLoop),
         }
     }
 }

@@ -14,15 +14,15 @@ impl Node {
         if self.process.stage != BootStage::Running || self.is_loading() {
             return false;
         }
-        if self.has_work_before_sleep() || self.logs(ctx, Level::Verbose) {
+        if self.has_work_before_sleep() || self.is_log_enabled(ctx, Level::Verbose) {
             return false;
         }
-        if ctx.out.beliefs && !self.is_published(ctx) {
+        if ctx.out.wants_views && !self.is_state_published(ctx) {
             return false;
         }
 
         self.bus.table.set_link(peer, None);
-        self.bus.take_queued();
+        self.bus.take_queued_flag();
         if cfg!(debug_assertions) {
             self.end_iteration(ctx);
             assert!(ctx.out.effects.is_empty(), "a refusal has skipped the work of beforeSleep");
@@ -35,13 +35,13 @@ impl Node {
     fn has_work_before_sleep(&self) -> bool {
         self.bus.has_deferred_work()
             || !self.slot_migration.is_idle()
-            || !self.clients.waiting.is_empty()
+            || !self.clients.blocked_order.is_empty()
             || self.replication.acks_wanted
             || self.has_append_only_work()
     }
 
     #[inline]
-    fn is_published(&self, ctx: &Ctx<'_>) -> bool {
+    fn is_state_published(&self, ctx: &Ctx<'_>) -> bool {
         let master_link = self.replication.upstream.is_connected();
         self.bus.is_view_published(ctx, master_link) && !self.clients.admission.is_stale
     }

@@ -11,7 +11,7 @@ use sim_store::rng::{RngPurpose, RngStream};
 
 /// The server state that is independent of the cluster and of replication.
 #[derive(Debug, Clone)]
-pub struct Server {
+pub struct ServerState {
     pub stats: ServerCounters,
     pub slowlog: Slowlog,
     pub storage: Storage,
@@ -24,16 +24,16 @@ pub struct Server {
     /// The shutdown that is waiting for replicas, if any.
     pub(crate) shutdown: Option<PendingShutdown>,
     /// The RNG for commands such as `RANDOMKEY`.
-    pub draws: RngStream,
+    pub rng: RngStream,
 }
 
-impl Server {
+impl ServerState {
     #[must_use]
-    pub fn new(boot: &Boot) -> Server {
-        let mut rng = boot.stream(RngPurpose::Command);
+    pub fn new(boot: &Boot) -> ServerState {
+        let mut rng = boot.rng_for(RngPurpose::Command);
         // A run ID has the same format as a node ID.
         let run_id = NodeId::random(&mut rng).to_string();
-        Server {
+        ServerState {
             stats: ServerCounters::default(),
             slowlog: Slowlog::default(),
             storage: Storage::default(),
@@ -41,7 +41,7 @@ impl Server {
             run_id,
             active_expire: true,
             shutdown: None,
-            draws: rng,
+            rng,
         }
     }
 }

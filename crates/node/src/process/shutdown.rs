@@ -27,7 +27,7 @@ const ACCEPTS_SHUTDOWN_FAILOVER: Since = Since::valkey(9, 0);
 pub(crate) struct PendingShutdown {
     flags: ShutdownFlags,
     /// The time at which the server stops waiting.
-    pub(crate) until: Millis,
+    pub(crate) deadline: Millis,
 }
 
 impl Node {
@@ -58,7 +58,7 @@ impl Node {
             return self.prepare_for_shutdown(ctx, self.config.shutdown_on_sigterm());
         };
 
-        if ctx.now.millis() >= pending.until || self.is_ready_to_shut_down() {
+        if ctx.now.millis() >= pending.deadline || self.is_ready_to_shut_down() {
             self.finish_shutdown(ctx, pending.flags)
         } else {
             ShutdownState::Waiting
@@ -94,8 +94,9 @@ impl Node {
         }
 
         // Pause writes so that the replicas can catch up. The cron completes the shutdown.
-        self.server.shutdown = Some(PendingShutdown { flags, until: ctx.now.millis() + timeout });
-        self.ask_for_acks(ctx);
+        self.server.shutdown =
+            Some(PendingShutdown { flags, deadline: ctx.now.millis() + timeout });
+        self.request_acks(ctx);
         self.clients.note_pause_start(ctx.now.millis());
         self.clients.paused_for_shutdown = true;
         notice!(self, ctx, "Waiting for replicas before shutting down.");
@@ -109,7 +110,7 @@ impl Node {
     }
 
     fn is_in_sync(&self, replica: &Replica) -> bool {
-        replica.acknowledged == self.replication.history.offset
+        replica.ack_offset == self.replication.history.offset
     }
 
     /// Cancels a requested shutdown (`abortShutdown`). Returns false if there is none.
@@ -205,7 +206,7 @@ impl Node {
         }
 
         let storage = &self.server.storage;
-        if storage.awaits_first_rewrite && storage.running(ChildTask::Rewrite).is_some() {
+        if storage.awaits_first_rewrite && storage.child_start_time(ChildTask::Rewrite).is_some() {
             if !flags.force {
                 warning!(self, ctx, "Writing initial AOF, can't exit.");
                 return false;
@@ -228,7 +229,7 @@ impl Node {
 
         let master = self.master_term().lower;
         for replica in replicas.iter().filter(|replica| !self.is_in_sync(replica)) {
-            let behind = self.replication.history.offset as i64 - replica.acknowledged as i64;
+            let behind = self.replication.history.offset as i64 - replica.ack_offset as i64;
             let lag = replica.lag(self.unix_now());
             let state = replica.stage.name();
             let text = format_args!(

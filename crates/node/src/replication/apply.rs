@@ -6,7 +6,7 @@ use crate::clients::command::{Spec, redirect_blocked_clients};
 use crate::clients::output::ReplyKind;
 use crate::effect::admission::PauseReason;
 use crate::effect::{Ctx, Effect, Input, LinkId, LinkLoss};
-use crate::replication::upstream::loss_text;
+use crate::replication::upstream::link_error_text;
 use crate::wire::replication::ReplicationPosition;
 use sim_store::resp3::Reply;
 use sim_store::rules::{Rule, Since};
@@ -19,16 +19,16 @@ impl Node {
     /// Dispatches an input that concerns a replication link or a child process.
     pub(crate) fn handle_replication(&mut self, ctx: &mut Ctx<'_>, input: Input<'_>) {
         match input {
-            Input::ReplUp(end) => self.upstream_up(ctx, end.id),
+            Input::ReplUp(end) => self.handle_upstream_connected(ctx, end.id),
             Input::ReplLost(end, loss) => {
                 self.log_link_loss(ctx, end.id, loss);
                 self.upstream_lost(ctx, end, loss);
-                self.replica_gone(ctx, end.id);
+                self.handle_replica_closed(ctx, end.id);
             }
             Input::ReplAccepted(end) => self.replica_accepted(ctx, end),
             Input::ReplMessage(end, message) => {
                 // A replication link is always opened by the replica.
-                if end.id.is_opener() {
+                if end.id.is_initiator() {
                     self.upstream_message(ctx, end.id, message);
                 } else {
                     self.replica_message(ctx, end.id, message);
@@ -43,18 +43,18 @@ impl Node {
     /// Logs a client disconnection for a lost link, if Redis counts that link as a client.
     fn log_link_loss(&self, ctx: &mut Ctx<'_>, link: LinkId, loss: LinkLoss) {
         let replication = &self.replication;
-        let is_client = if link.is_opener() {
+        let is_client = if link.is_initiator() {
             // The master counts as a client only once the sync is complete.
             replication.upstream.link() == Some(link) && replication.upstream.is_connected()
         } else {
-            replication.callers.contains_key(&link) || replication.replica(link).is_some()
+            replication.pending_replicas.contains_key(&link) || replication.replica(link).is_some()
         };
         if !is_client {
             return;
         }
 
         if loss == LinkLoss::Reset {
-            let error = loss_text(loss);
+            let error = link_error_text(loss);
             self.log(ctx, Level::Verbose, format_args!("Reading from client: {error}"));
         } else {
             self.log(ctx, Level::Verbose, format_args!("Client closed connection"));
@@ -105,9 +105,9 @@ impl Node {
             let history = &mut self.replication.history;
             let new = history.id;
             history.adopt(position);
-            history.rename(new);
+            history.shift_replid(new);
             history.ensure_backlog(self.config.repl_backlog_size);
-            self.replication.alone_since = ctx.now.secs();
+            self.replication.no_replicas_since = ctx.now.secs();
         }
     }
 
@@ -121,7 +121,7 @@ impl Node {
             return;
         }
 
-        for link in self.clients.waiting.clone() {
+        for link in self.clients.blocked_order.clone() {
             let Some(client) = self.clients.get(link) else { continue };
             let Some(block) = &client.block else { continue };
             if block.is_pause() {
@@ -130,7 +130,7 @@ impl Node {
 
             let error = "UNBLOCKED force unblock from blocking operation, instance state changed \
                          (master -> replica?)";
-            self.clients.send(ctx, link, Reply::Error(error.to_owned()), ReplyKind::Completing);
+            self.clients.send(ctx, link, Reply::Error(error.to_owned()), ReplyKind::Final);
             ctx.out.effects.push(Effect::CloseClient(link));
             self.clients.remove(link);
         }

@@ -13,7 +13,7 @@ use sim_store::keys::footprint::{Footprint, MemoryUsage};
 pub struct Backlog {
     size: u64,
     /// The number of bytes stored, which is at most `size`.
-    held: u64,
+    histlen: u64,
     /// The stored commands, each with the offset of its last byte.
     commands: VecDeque<(u64, StreamCommand)>,
     /// The size of `commands`. Any node's fork can trigger a census, which would otherwise walk
@@ -25,7 +25,7 @@ impl Backlog {
     /// Creates an empty backlog with a capacity of `size` bytes.
     #[must_use]
     pub fn new(size: u64) -> Backlog {
-        Backlog { size, held: 0, commands: VecDeque::new(), memory: MemoryUsage::default() }
+        Backlog { size, histlen: 0, commands: VecDeque::new(), memory: MemoryUsage::default() }
     }
 
     /// Returns the capacity in bytes.
@@ -37,13 +37,13 @@ impl Backlog {
     /// Changes the capacity. Commands that no longer fit are freed by the next push.
     pub(super) fn set_size(&mut self, size: u64) {
         self.size = size;
-        self.held = self.held.min(size);
+        self.histlen = self.histlen.min(size);
     }
 
     /// Returns the number of bytes stored (`repl_backlog_histlen`).
     #[must_use]
-    pub fn held(&self) -> u64 {
-        self.held
+    pub fn histlen(&self) -> u64 {
+        self.histlen
     }
 
     /// Appends a command that is `bytes` long and ends at offset `end`.
@@ -52,11 +52,11 @@ impl Backlog {
             self.commands.back().is_none_or(|(last, _)| *last < end),
             "backlog offsets must increase"
         );
-        self.held = (self.held + bytes).min(self.size);
+        self.histlen = (self.histlen + bytes).min(self.size);
         command.add_usage_to(&mut self.memory);
         self.commands.push_back((end, command));
 
-        let lost = end - self.held;
+        let lost = end - self.histlen;
         while let Some((_, oldest)) = self.commands.front().filter(|(end, _)| *end <= lost) {
             self.memory.remove(oldest);
             self.commands.pop_front();
@@ -64,7 +64,7 @@ impl Backlog {
     }
 
     /// Iterates over the commands that follow the offset `known`.
-    pub fn after(&self, known: u64) -> impl Iterator<Item = &StreamCommand> {
+    pub fn commands_after(&self, known: u64) -> impl Iterator<Item = &StreamCommand> {
         let first = self.commands.partition_point(|(end, _)| *end <= known);
         self.commands.range(first..).map(|(_, command)| command)
     }
@@ -100,16 +100,16 @@ mod tests {
                 ends.push(end);
 
                 let mut walked = MemoryUsage::default();
-                walked.add_all(backlog.after(0));
+                walked.add_all(backlog.commands_after(0));
                 let mut reported = MemoryUsage::default();
                 backlog.add_usage_to(&mut reported);
                 prop_assert_eq!(reported, walked);
             }
             let total = ends[ends.len() - 1];
-            prop_assert_eq!(backlog.held(), total.min(size));
+            prop_assert_eq!(backlog.histlen(), total.min(size));
             for (index, known) in ends.iter().enumerate().filter(|(_, at)| total - **at <= size) {
                 let rest: Vec<_> = lengths[index..].iter().map(|len| write(*len)).collect();
-                prop_assert!(backlog.after(*known).eq(rest.iter()));
+                prop_assert!(backlog.commands_after(*known).eq(rest.iter()));
             }
         }
     }

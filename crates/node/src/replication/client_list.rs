@@ -5,30 +5,36 @@ use crate::clients::command::client_list::{ClientLine, PeerKind, ephemeral_port,
 use crate::effect::LinkId;
 use crate::replication::downstream::Replica;
 use crate::replication::pending_replicas::PendingReplica;
-use crate::replication::upstream::Upstream;
+use crate::replication::upstream::MasterLinkState;
 
 impl Node {
     /// Returns one entry for each replication link.
     pub(crate) fn replication_lines(&self) -> impl Iterator<Item = ClientLine<'_>> {
         let replication = &self.replication;
-        let callers =
-            replication.callers.iter().map(|(link, caller)| self.line_of_caller(*link, caller));
+        let pending_replicas = replication
+            .pending_replicas
+            .iter()
+            .map(|(link, pending_replica)| self.line_of_pending_replica(*link, pending_replica));
         let replicas = replication.replicas.iter().filter(|replica| !replica.is_client);
-        callers
+        pending_replicas
             .chain(replicas.map(|replica| self.line_of_replica(replica)))
             .chain(self.line_of_master())
     }
 
-    fn line_of_caller(&self, link: LinkId, caller: &PendingReplica) -> ClientLine<'_> {
+    fn line_of_pending_replica(
+        &self,
+        link: LinkId,
+        pending_replica: &PendingReplica,
+    ) -> ClientLine<'_> {
         let is_import = self.slot_migration.is_import_link(link);
         ClientLine {
             link,
             kind: if is_import { PeerKind::SlotImport } else { PeerKind::Normal },
-            registration: caller.registration,
-            last_seen: caller.registration.since,
-            address: format!("{}:{}", caller.ip, ephemeral_port(link)),
+            registration: pending_replica.registration,
+            last_seen: pending_replica.registration.connected_at,
+            address: format!("{}:{}", pending_replica.ip, ephemeral_port(link)),
             local_address: own_address(self),
-            is_blocked: !caller.held_back.is_empty(),
+            is_blocked: !pending_replica.postponed.is_empty(),
             queued: None,
             client: None,
         }
@@ -50,7 +56,7 @@ impl Node {
 
     /// Returns the master's entry. The master counts as a client only once the sync is complete.
     fn line_of_master(&self) -> Option<ClientLine<'_>> {
-        let Upstream::Connected { link, last_io, .. } = self.replication.upstream else {
+        let MasterLinkState::Connected { link, last_io, .. } = self.replication.upstream else {
             return None;
         };
         let master = self.replication.master?;
@@ -61,7 +67,7 @@ impl Node {
             last_seen: last_io,
             address: format!("{}:{}", master.ip_text(), master.port),
             local_address: format!("{}:{}", self.process.ip, ephemeral_port(link)),
-            is_blocked: self.replication.incoming.is_held_back(),
+            is_blocked: self.replication.incoming.is_paused(),
             queued: self.replication.incoming.queued(),
             client: None,
         })

@@ -4,30 +4,30 @@ use crate::Node;
 use crate::effect::{Ctx, LinkId};
 use crate::persistence::child::ChildTask;
 use crate::replication::downstream::ReplicaStage;
-use crate::replication::upstream::Upstream;
+use crate::replication::upstream::MasterLinkState;
 use crate::wire::replication::{ReplMessage, StreamCommand};
 use sim_store::rules::Since;
 
-const PINGS_ONLY_AN_IDLE_STREAM: Since = Since::redis(8, 0);
+const PINGS_ONLY_WHEN_IDLE: Since = Since::redis(8, 0);
 
 impl Node {
     /// Runs the periodic replication tasks in the same order as Redis (A.4).
     pub(crate) fn replication_cron(&mut self, ctx: &mut Ctx<'_>) {
         self.time_out_upstream(ctx);
-        if self.replication.upstream == Upstream::Waiting {
+        if self.replication.upstream == MasterLinkState::Waiting {
             self.connect_upstream(ctx, "Connecting", "");
         }
-        if let Upstream::Connected { link, .. } = self.replication.upstream {
+        if let MasterLinkState::Connected { link, .. } = self.replication.upstream {
             self.acknowledge(ctx, link);
         }
 
         self.ping_replicas(ctx);
         self.keep_waiting_replicas_alive(ctx);
-        self.drop_silent_replicas(ctx);
+        self.drop_timed_out_replicas(ctx);
         self.free_idle_backlog(ctx);
         self.start_pending_save(ctx);
         self.load_download(ctx);
-        self.delete_file_of_finished_syncs(ctx);
+        self.delete_unused_sync_file(ctx);
         self.count_good_replicas();
         self.replication.cron_loops += 1;
     }
@@ -41,11 +41,11 @@ impl Node {
 
         let master = self.master_term().upper;
         match self.replication.upstream {
-            Upstream::Connecting { .. } | Upstream::Handshake { .. } => {
+            MasterLinkState::Connecting { .. } | MasterLinkState::Handshake { .. } => {
                 warning!(self, ctx, "Timeout connecting to the {master}...");
                 self.retry_upstream(ctx);
             }
-            Upstream::Transfer { .. } => {
+            MasterLinkState::Transfer { .. } => {
                 warning!(
                     self,
                     ctx,
@@ -54,11 +54,11 @@ impl Node {
                 );
                 self.retry_upstream(ctx);
             }
-            Upstream::Connected { .. } => {
+            MasterLinkState::Connected { .. } => {
                 warning!(self, ctx, "{master} timeout: no data nor PING received...");
                 self.drop_master(ctx);
             }
-            Upstream::Idle | Upstream::Waiting => {}
+            MasterLinkState::Idle | MasterLinkState::Waiting => {}
         }
     }
 
@@ -67,8 +67,8 @@ impl Node {
     /// master.
     fn ping_replicas(&mut self, ctx: &mut Ctx<'_>) {
         let period = self.config.repl_ping_replica_period;
-        let is_due = if PINGS_ONLY_AN_IDLE_STREAM.is_in(self.config.version.release()) {
-            self.unix_now() >= self.replication.fed_at + period
+        let is_due = if PINGS_ONLY_WHEN_IDLE.is_in(self.config.version.release()) {
+            self.unix_now() >= self.replication.last_feed_time + period
         } else {
             self.replication.cron_loops % period == 0
         };
@@ -85,7 +85,7 @@ impl Node {
 
     /// Sends a newline to the replicas that are waiting for an RDB, so that they do not time out.
     fn keep_waiting_replicas_alive(&self, ctx: &mut Ctx<'_>) {
-        let is_diskless = self.server.storage.running(ChildTask::Stream).is_some();
+        let is_diskless = self.server.storage.child_start_time(ChildTask::Stream).is_some();
         for replica in &self.replication.replicas {
             let is_waiting = match replica.stage {
                 ReplicaStage::WaitSave => true,
@@ -99,7 +99,7 @@ impl Node {
         }
     }
 
-    fn drop_silent_replicas(&mut self, ctx: &mut Ctx<'_>) {
+    fn drop_timed_out_replicas(&mut self, ctx: &mut Ctx<'_>) {
         let limit = self.unix_now() - self.config.repl_timeout;
         let silent: Vec<LinkId> = self
             .replication
@@ -116,7 +116,7 @@ impl Node {
     }
 
     /// Applies `rdb-del-sync-files` once no replica needs the file (`removeRDBUsedToSyncReplicas`).
-    fn delete_file_of_finished_syncs(&mut self, ctx: &mut Ctx<'_>) {
+    fn delete_unused_sync_file(&mut self, ctx: &mut Ctx<'_>) {
         let storage = &mut self.server.storage;
         if storage.is_file_for_replicas
             && storage.child.is_none()
@@ -131,7 +131,7 @@ impl Node {
     /// replication ID is also changed, because the offset stops advancing without a backlog.
     fn free_idle_backlog(&mut self, ctx: &mut Ctx<'_>) {
         let ttl = self.config.repl_backlog_ttl;
-        let idle = self.unix_now() - self.replication.alone_since;
+        let idle = self.unix_now() - self.replication.no_replicas_since;
         let replication = &mut self.replication;
         let is_unused = replication.replicas.is_empty()
             && replication.history.backlog.is_some()
@@ -140,7 +140,7 @@ impl Node {
             return;
         }
 
-        replication.history.restart(&mut replication.draws);
+        replication.history.reset_replid(&mut replication.rng);
         replication.history.backlog = None;
         notice!(
             self,

@@ -7,52 +7,53 @@ use std::sync::Arc;
 
 use crate::Node;
 use crate::effect::Ctx;
-use crate::persistence::loading::Unread;
+use crate::persistence::loading::DeferredLinkEvent;
 use crate::wire::replication::ReplicationPosition;
 use sim_store::keys::dump::Dump;
 use sim_store::rules::Since;
 
-const DOWNLOADS_IN_A_THREAD: Since = Since::valkey(9, 0);
+const DOWNLOADS_IN_THREAD: Since = Since::valkey(9, 0);
 
 /// An RDB that has been received completely, but whose load has not started.
 #[derive(Debug, Clone)]
 pub(super) struct FinishedDownload {
-    goal: ReplicationPosition,
+    position: ReplicationPosition,
     dump: Arc<Dump>,
     /// The events on the master's connection since the end of the transfer.
-    unread: Vec<Unread>,
+    deferred_events: Vec<DeferredLinkEvent>,
 }
 
 impl Node {
     /// Returns true if a background thread writes the received RDB to disk.
-    pub(super) fn downloads_in_a_thread(&self) -> bool {
-        DOWNLOADS_IN_A_THREAD.is_in(self.config.version.release()) && !self.loads_from_connection()
+    pub(super) fn downloads_in_thread(&self) -> bool {
+        DOWNLOADS_IN_THREAD.is_in(self.config.version.release()) && !self.loads_from_connection()
     }
 
     /// Keeps a received RDB until the next replication cron.
     pub(super) fn finish_download(
         &mut self,
         ctx: &mut Ctx<'_>,
-        goal: ReplicationPosition,
+        position: ReplicationPosition,
         dump: Arc<Dump>,
     ) {
         notice!(self, ctx, "Replica bio thread: Done downloading RDB");
-        self.replication.download = Some(FinishedDownload { goal, dump, unread: Vec::new() });
+        self.replication.download =
+            Some(FinishedDownload { position, dump, deferred_events: Vec::new() });
     }
 
     /// Returns the queue for events on the master's connection, if a download awaits its load.
-    pub(super) fn unread_after_download(&mut self) -> Option<&mut Vec<Unread>> {
-        self.replication.download.as_mut().map(|download| &mut download.unread)
+    pub(super) fn deferred_download_events(&mut self) -> Option<&mut Vec<DeferredLinkEvent>> {
+        self.replication.download.as_mut().map(|download| &mut download.deferred_events)
     }
 
     /// Starts loading a finished download (`handleBioThreadFinishedRDBDownload`).
     pub(super) fn load_download(&mut self, ctx: &mut Ctx<'_>) {
         let Some(download) = self.replication.download.take() else { return };
         let Some(link) = self.replication.upstream.link() else { return };
-        let FinishedDownload { goal, dump, unread } = download;
+        let FinishedDownload { position, dump, deferred_events } = download;
         notice!(self, ctx, "Replica main thread detected RDB download completion in Bio thread");
         notice!(self, ctx, "Loading the RDB and finalizing primary-replica sync...");
-        self.load_from_master(ctx, link, goal, dump, None);
-        self.process_deferred(ctx, link, unread);
+        self.load_from_master(ctx, link, position, dump, None);
+        self.process_deferred(ctx, link, deferred_events);
     }
 }

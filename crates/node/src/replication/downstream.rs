@@ -32,7 +32,7 @@ pub(crate) const NO_MASTER_LINK: &str =
 
 /// The error for a replica that expects a different node ID at this address
 /// (`verify-master-id-on-sync`).
-pub(super) const ANOTHER_NODE: &str = "ERR I am another node";
+pub(super) const WRONG_MASTER_ERROR: &str = "ERR I am another node";
 
 /// A replica connected to this node.
 #[derive(Debug, Clone)]
@@ -41,7 +41,7 @@ pub struct Replica {
     pub link: LinkId,
     pub ip: IpAddr,
     /// The address that the replica announced with `replica-announce-ip`, if any.
-    pub announced: Option<Arc<str>>,
+    pub announced_address: Option<Arc<str>>,
     /// The replica's listening port, or 0 if it did not send one.
     pub port: u16,
     /// The release that the replica announced, if any.
@@ -52,15 +52,15 @@ pub struct Replica {
     pub is_client: bool,
     pub stage: ReplicaStage,
     /// The highest offset that the replica has acknowledged.
-    pub acknowledged: u64,
+    pub ack_offset: u64,
     /// The offset that the replica has fsynced to its append-only file.
-    pub(crate) fsynced: u64,
+    pub(crate) fsynced_offset: u64,
     /// The Unix time of the last acknowledgement, in seconds.
     pub ack_time: i64,
     /// Stream commands buffered until the replica has received the RDB.
-    pub held_back: Vec<StreamCommand>,
+    pub buffered: Vec<StreamCommand>,
     /// The RDB transfer in progress, if any.
-    pub(super) sending: Option<DataSetTransfer>,
+    pub(super) transfer: Option<DataSetTransfer>,
     /// The Unix time of the sync request, in seconds.
     pub(super) requested_at: i64,
 }
@@ -84,7 +84,7 @@ pub enum ReplicaStage {
     /// Receiving a part of the RDB. The value is the transfer number.
     SendBulk(u32),
     /// The diskless transfer is complete. Streaming will start after the replica's first ACK.
-    Streamed,
+    WaitAck,
     /// Receiving the replication stream.
     Online,
 }
@@ -96,7 +96,7 @@ impl ReplicaStage {
         match self {
             ReplicaStage::WaitSave | ReplicaStage::Saving(_) => "wait_bgsave",
             ReplicaStage::SendBulk(_) => "send_bulk",
-            ReplicaStage::Streamed | ReplicaStage::Online => "online",
+            ReplicaStage::WaitAck | ReplicaStage::Online => "online",
         }
     }
 
@@ -107,27 +107,27 @@ impl ReplicaStage {
 
     /// Returns true once the whole RDB has been sent.
     pub(crate) const fn is_online(self) -> bool {
-        matches!(self, ReplicaStage::Streamed | ReplicaStage::Online)
+        matches!(self, ReplicaStage::WaitAck | ReplicaStage::Online)
     }
 }
 
 impl Replica {
     /// Creates a replica that has just requested a sync.
-    pub(super) fn new(link: LinkId, caller: PendingReplica, unix_now: i64) -> Replica {
+    pub(super) fn new(link: LinkId, pending_replica: PendingReplica, unix_now: i64) -> Replica {
         Replica {
             link,
-            ip: caller.ip,
-            announced: caller.announced,
-            port: caller.port,
-            release: caller.release,
-            registration: caller.registration,
+            ip: pending_replica.ip,
+            announced_address: pending_replica.announced_address,
+            port: pending_replica.port,
+            release: pending_replica.release,
+            registration: pending_replica.registration,
             is_client: false,
             stage: ReplicaStage::WaitSave,
-            acknowledged: 0,
-            fsynced: 0,
+            ack_offset: 0,
+            fsynced_offset: 0,
             ack_time: unix_now,
-            held_back: Vec::new(),
-            sending: None,
+            buffered: Vec::new(),
+            transfer: None,
             requested_at: unix_now,
         }
     }
@@ -139,7 +139,7 @@ impl Replica {
 
     /// Returns the announced address, or else the connection's IP.
     pub(super) fn address(&self) -> String {
-        self.announced
+        self.announced_address
             .as_ref()
             .map_or_else(|| self.ip.to_string(), |announced| announced.to_string())
     }
@@ -159,8 +159,8 @@ impl Replication {
     fn note_command(&mut self, link: LinkId, name: &'static str) {
         if let Some(replica) = self.replica_mut(link) {
             replica.registration.last_command = name;
-        } else if let Some(caller) = self.callers.get_mut(&link) {
-            caller.registration.last_command = name;
+        } else if let Some(pending_replica) = self.pending_replicas.get_mut(&link) {
+            pending_replica.registration.last_command = name;
         }
     }
 
@@ -177,7 +177,7 @@ impl Replication {
 fn needs_auth(message: &ReplMessage) -> bool {
     !matches!(
         message,
-        ReplMessage::Login(..)
+        ReplMessage::Auth(..)
             | ReplMessage::Ack(_)
             | ReplMessage::AckAndFsync(..)
             | ReplMessage::Newline
@@ -187,7 +187,7 @@ fn needs_auth(message: &ReplMessage) -> bool {
 /// Returns the node that the replica expects at this address, if the message names one.
 fn expected_master(message: &ReplMessage) -> Option<NodeIx> {
     match *message {
-        ReplMessage::CapabilitiesFor(master) => Some(master),
+        ReplMessage::CapabilitiesAndMasterId(master) => Some(master),
         ReplMessage::CapabilitiesAndVersion(_, master) => master,
         _ => None,
     }
@@ -195,8 +195,8 @@ fn expected_master(message: &ReplMessage) -> Option<NodeIx> {
 
 impl Node {
     /// Removes a connected or pending replica after its link has closed (A.10).
-    pub(crate) fn replica_gone(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
-        self.replication.callers.remove(&link);
+    pub(crate) fn handle_replica_closed(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        self.replication.pending_replicas.remove(&link);
         if let Some(index) = self.replication.replicas.iter().position(|other| other.link == link) {
             self.remove_replica_at(ctx, index);
         }
@@ -207,7 +207,7 @@ impl Node {
         demoted_warning!(self, ctx, "Connection with replica {replica} lost.");
         self.replication.replicas.remove(index);
         if self.replication.replicas.is_empty() {
-            self.replication.alone_since = self.unix_now();
+            self.replication.no_replicas_since = self.unix_now();
         }
         self.count_good_replicas();
     }
@@ -223,7 +223,7 @@ impl Node {
     pub(crate) fn drop_replica(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         ctx.out.effects.push(Effect::ReplClose(link));
         self.clients.remove(link);
-        self.replica_gone(ctx, link);
+        self.handle_replica_closed(ctx, link);
     }
 
     /// Executes a command from a connected or pending replica.
@@ -240,21 +240,21 @@ impl Node {
 
         match message {
             ReplMessage::Ping => {
-                ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Fine("PONG")));
+                ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Status("PONG")));
             }
-            ReplMessage::Login(user, password) => {
+            ReplMessage::Auth(user, password) => {
                 self.handle_replica_auth(ctx, link, user.as_deref(), &password);
             }
             ReplMessage::ListeningPort(_)
             | ReplMessage::Address(_)
             | ReplMessage::Capabilities
-            | ReplMessage::CapabilitiesFor(_)
+            | ReplMessage::CapabilitiesAndMasterId(_)
             | ReplMessage::CapabilitiesAndVersion(..) => self.handle_replconf(ctx, link, message),
             ReplMessage::Psync(position) => self.handle_psync(ctx, link, position),
             ReplMessage::Ack(offset) => self.replica_acknowledged(ctx, link, offset),
             ReplMessage::AckAndFsync(offset, fsynced) => {
                 if let Some(replica) = self.replication.replica_mut(link) {
-                    replica.fsynced = replica.fsynced.max(fsynced);
+                    replica.fsynced_offset = replica.fsynced_offset.max(fsynced);
                 }
                 self.replica_acknowledged(ctx, link, offset);
             }
@@ -277,7 +277,7 @@ impl Node {
 
         if let Some(name) = message.command() {
             let will_fail = refused_while_loading || (is_psync && self.replication.lacks_master());
-            self.count_command(ctx, command::known(name), will_fail);
+            self.count_command(ctx, command::expect_command(name), will_fail);
             self.replication.note_command(link, name);
         }
 
@@ -308,11 +308,11 @@ impl Node {
             return;
         }
 
-        if let Some(pending) = self.replication.callers.get_mut(&link) {
-            pending.has_logged_in = true;
+        if let Some(pending) = self.replication.pending_replicas.get_mut(&link) {
+            pending.is_authenticated = true;
             pending.user = user.to_vec();
         }
-        ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Fine("OK")));
+        ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Status("OK")));
     }
 
     /// Records an option that a replica announces with REPLCONF during the handshake.
@@ -320,30 +320,30 @@ impl Node {
         if let Some(expected) = expected_master(&option)
             && expected != self.bus.table.node(self.bus.myself)
         {
-            self.send_replica_error(ctx, link, ANOTHER_NODE);
+            self.send_replica_error(ctx, link, WRONG_MASTER_ERROR);
             return;
         }
 
-        if let Some(pending) = self.replication.callers.get_mut(&link) {
+        if let Some(pending) = self.replication.pending_replicas.get_mut(&link) {
             match option {
                 ReplMessage::ListeningPort(port) => pending.port = port,
-                ReplMessage::Address(address) => pending.announced = Some(address),
+                ReplMessage::Address(address) => pending.announced_address = Some(address),
                 ReplMessage::CapabilitiesAndVersion(release, _) => pending.release = Some(release),
                 _ => {}
             }
         }
-        ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Fine("OK")));
+        ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Status("OK")));
     }
 
     fn send_replica_error(&mut self, ctx: &mut Ctx<'_>, link: LinkId, error: &'static str) {
         self.server.stats.count_error(error);
-        ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Refused(error)));
+        ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Error(error)));
     }
 
     fn record_ack(&mut self, link: LinkId, offset: u64) {
         let unix_now = self.unix_now();
         if let Some(replica) = self.replication.replica_mut(link) {
-            replica.acknowledged = replica.acknowledged.max(offset);
+            replica.ack_offset = replica.ack_offset.max(offset);
             replica.ack_time = unix_now;
         }
     }
@@ -365,7 +365,7 @@ impl Node {
             return;
         }
 
-        let Some(pending) = self.replication.callers.remove(&link) else { return };
+        let Some(pending) = self.replication.pending_replicas.remove(&link) else { return };
         let replica = Replica::new(link, pending, self.unix_now());
         notice!(self, ctx, "Replica {replica} asks for synchronization");
 
@@ -392,7 +392,7 @@ impl Node {
         let replica_offset = history.offset - missing_bytes;
 
         replica.send(ctx, ReplMessage::Continue(history.id));
-        for command in history.after(replica_offset) {
+        for command in history.commands_after(replica_offset) {
             replica.send(ctx, ReplMessage::Command(command.clone()));
         }
         notice!(
@@ -421,29 +421,29 @@ impl Node {
         let wanted = position.map_or(0, |position| position.offset + 1);
 
         match (reason, position) {
-            (FullResyncReason::Mismatch, Some(position)) => notice!(
+            (FullResyncReason::ReplidMismatch, Some(position)) => notice!(
                 self,
                 ctx,
                 "Partial resynchronization not accepted: Replication ID mismatch (Replica \
                  asked for '{}', my replication IDs are '{}' and '{}')",
                 position.id,
                 history.id,
-                history.former_text()
+                history.replid2_text()
             ),
-            (FullResyncReason::BeyondFormer { limit }, _) => notice!(
+            (FullResyncReason::OffsetBeyondReplid2 { limit }, _) => notice!(
                 self,
                 ctx,
                 "Partial resynchronization not accepted: Requested offset for second ID was \
                  {wanted}, but I can reply up to {limit}"
             ),
-            (FullResyncReason::NoBacklog { ahead }, _) => {
+            (FullResyncReason::NoBacklog { is_ahead }, _) => {
                 notice!(
                     self,
                     ctx,
                     "Unable to partial resync with replica {replica} for lack of backlog \
                      (Replica request was: {wanted})."
                 );
-                if ahead {
+                if is_ahead {
                     let master = self.master_term().lower;
                     warning!(
                         self,
@@ -453,7 +453,7 @@ impl Node {
                     );
                 }
             }
-            (FullResyncReason::Asked | FullResyncReason::Mismatch, _) => {
+            (FullResyncReason::Requested | FullResyncReason::ReplidMismatch, _) => {
                 notice!(self, ctx, "Full resync requested by replica {replica}")
             }
         }
@@ -473,10 +473,10 @@ impl Node {
         slot: Option<Slot>,
         args: impl Into<Arc<Args>>,
     ) {
-        if !self.records_writes() {
+        if !self.must_propagate() {
             return;
         }
-        self.announce_transaction(ctx);
+        self.propagate_multi(ctx);
 
         let write = Write::new(args, slot).in_database(self.keys.selected());
         self.feed_migration(ctx, &write);
@@ -489,21 +489,21 @@ impl Node {
     /// Propagates a command such as `PUBLISH` to the replicas but not to the append-only file.
     pub(crate) fn propagate_to_replicas(&mut self, ctx: &mut Ctx<'_>, args: impl Into<Arc<Args>>) {
         if self.replication.has_stream() {
-            self.announce_transaction(ctx);
+            self.propagate_multi(ctx);
             self.add_to_stream(ctx, StreamCommand::write(args));
         }
     }
 
-    fn announce_transaction(&mut self, ctx: &mut Ctx<'_>) {
-        if self.replication.transacting == MultiState::Begun {
-            self.replication.transacting = MultiState::Announced;
+    fn propagate_multi(&mut self, ctx: &mut Ctx<'_>) {
+        if self.replication.multi_state == MultiState::Begun {
+            self.replication.multi_state = MultiState::Propagated;
             self.propagate(ctx, sim_store::resp::args(["MULTI"]));
         }
     }
 
     /// Returns true if writes have to be propagated to a replication stream, an append-only file or
     /// a slot migration.
-    pub(crate) fn records_writes(&self) -> bool {
+    pub(crate) fn must_propagate(&self) -> bool {
         self.replication.has_stream()
             || self.config.appendonly
             || self.slot_migration.is_exporting()
@@ -525,24 +525,24 @@ impl Node {
         if history.select_pending || history.selected != database {
             history.select_pending = false;
             history.selected = database;
-            self.feed(ctx, StreamCommand::select(database).sent_by(release));
+            self.feed(ctx, StreamCommand::select(database).with_origin(release));
         }
-        self.feed(ctx, command.sent_by(release));
+        self.feed(ctx, command.with_origin(release));
     }
 
     /// Appends a command to the stream, and sends or buffers it for each replica.
     pub(crate) fn feed(&mut self, ctx: &mut Ctx<'_>, command: StreamCommand) {
         self.replication.history.feed(&command);
         if self.replication.master.is_none() {
-            self.replication.fed_at = self.unix_now();
+            self.replication.last_feed_time = self.unix_now();
         }
 
         for replica in &mut self.replication.replicas {
             match replica.stage {
                 // The replica's snapshot has not been taken yet, so it will include this command.
                 ReplicaStage::WaitSave => {}
-                ReplicaStage::Saving(_) | ReplicaStage::SendBulk(_) | ReplicaStage::Streamed => {
-                    replica.held_back.push(command.clone());
+                ReplicaStage::Saving(_) | ReplicaStage::SendBulk(_) | ReplicaStage::WaitAck => {
+                    replica.buffered.push(command.clone());
                 }
                 ReplicaStage::Online => {
                     let message = ReplMessage::Command(command.clone());
@@ -553,13 +553,13 @@ impl Node {
     }
 
     /// Returns the number of replicas that have acknowledged `offset`, for `WAIT`.
-    pub(crate) fn acknowledged_by(&self, offset: u64) -> i64 {
-        self.replication.online().filter(|replica| replica.acknowledged >= offset).count() as i64
+    pub(crate) fn count_acks(&self, offset: u64) -> i64 {
+        self.replication.online().filter(|replica| replica.ack_offset >= offset).count() as i64
     }
 
     /// Sends `REPLCONF GETACK` for a shutdown or for clients blocked in `WAIT`. The request is
     /// postponed during a client pause, because the offset must not advance then (§0.2).
-    pub(crate) fn ask_for_acks(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn request_acks(&mut self, ctx: &mut Ctx<'_>) {
         if self.clients_paused() {
             return;
         }

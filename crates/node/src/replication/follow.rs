@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 use crate::Node;
 use crate::clients::command::{self, CommandFlags, Spec};
 use crate::effect::{Ctx, Effect, LinkId};
-use crate::replication::upstream::Upstream;
+use crate::replication::upstream::MasterLinkState;
 use crate::wire::replication::{ReplMessage, StreamCommand, Write};
 use sim_store::keys::footprint::{Footprint, MemoryUsage};
 use sim_store::rules::Since;
@@ -29,7 +29,7 @@ pub(crate) struct StreamBuffer {
     /// lost.
     transaction: Vec<ReceivedCommand>,
     /// Commands queued behind a client pause.
-    held_back: VecDeque<ReceivedCommand>,
+    postponed: VecDeque<ReceivedCommand>,
 }
 
 /// A command from the replication stream.
@@ -38,7 +38,7 @@ struct ReceivedCommand {
     command: StreamCommand,
     spec: Option<&'static Spec>,
     /// True if the command has already been added to the replication offset.
-    counted: bool,
+    is_in_offset: bool,
     /// True if this node's release rejects the command without executing it.
     is_rejected: bool,
 }
@@ -46,15 +46,15 @@ struct ReceivedCommand {
 impl ReceivedCommand {
     fn new(command: StreamCommand) -> ReceivedCommand {
         let spec = match &command {
-            StreamCommand::Ping => Some(command::known("ping")),
-            StreamCommand::Select => Some(command::known("select")),
-            StreamCommand::GetAck => Some(command::known("replconf")),
+            StreamCommand::Ping => Some(command::expect_command("ping")),
+            StreamCommand::Select => Some(command::expect_command("select")),
+            StreamCommand::GetAck => Some(command::expect_command("replconf")),
             StreamCommand::Write(write) => command::spec_of(write.args()),
         };
-        ReceivedCommand { command, spec, counted: false, is_rejected: false }
+        ReceivedCommand { command, spec, is_in_offset: false, is_rejected: false }
     }
 
-    fn is(&self, name: &str) -> bool {
+    fn has_name(&self, name: &str) -> bool {
         self.spec.is_some_and(|spec| spec.name == name)
     }
 
@@ -74,12 +74,12 @@ impl ReceivedCommand {
 
 impl StreamBuffer {
     /// Returns true if a client pause is blocking the stream.
-    pub(crate) fn is_held_back(&self) -> bool {
-        !self.held_back.is_empty()
+    pub(crate) fn is_paused(&self) -> bool {
+        !self.postponed.is_empty()
     }
 
-    pub(crate) fn holds_back_writes(&self) -> bool {
-        self.held_back.iter().any(|command| command.flags().any(CommandFlags::WRITE))
+    pub(crate) fn has_postponed_writes(&self) -> bool {
+        self.postponed.iter().any(|command| command.flags().any(CommandFlags::WRITE))
     }
 
     fn in_transaction(&self) -> bool {
@@ -102,17 +102,17 @@ impl Node {
     ) {
         let received = ReceivedCommand::new(command);
         let incoming = &mut self.replication.incoming;
-        if incoming.is_held_back() {
-            incoming.held_back.push_back(received);
+        if incoming.is_paused() {
+            incoming.postponed.push_back(received);
         } else {
-            self.apply_or_hold_back(ctx, link, received);
+            self.apply_or_postpone(ctx, link, received);
         }
     }
 
     /// Applies queued commands until one is blocked by a pause.
     pub(super) fn resume_stream(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
-        while let Some(received) = self.replication.incoming.held_back.pop_front() {
-            let was_processed = self.apply_or_hold_back(ctx, link, received);
+        while let Some(received) = self.replication.incoming.postponed.pop_front() {
+            let was_processed = self.apply_or_postpone(ctx, link, received);
             if !was_processed {
                 break;
             }
@@ -121,7 +121,7 @@ impl Node {
 
     /// Executes a command, or queues it if a transaction is open. Returns false if the command is
     /// blocked by a client pause.
-    fn apply_or_hold_back(
+    fn apply_or_postpone(
         &mut self,
         ctx: &mut Ctx<'_>,
         link: LinkId,
@@ -133,7 +133,7 @@ impl Node {
 
         // As for any client, the command is looked up before a pause can postpone it.
         if let StreamCommand::Write(write) = &received.command
-            && write.is_foreign_to(self.config.version.release())
+            && write.is_from_other_release(self.config.version.release())
             && let Err((spec, error)) =
                 command::check_replicated(write.args(), self.config.version.release())
         {
@@ -143,17 +143,17 @@ impl Node {
         }
 
         if self.is_stream_paused_at(link, &received) {
-            self.hold_back_replicated(ctx, link, received);
+            self.postpone_replicated(ctx, link, received);
             return false;
         }
 
-        if !self.replication.incoming.in_transaction() && !received.is("multi") {
+        if !self.replication.incoming.in_transaction() && !received.has_name("multi") {
             self.execute_replicated(ctx, link, received, false);
             return true;
         }
 
         // A transaction is executed as a whole once its EXEC has arrived.
-        let is_exec = received.is("exec");
+        let is_exec = received.has_name("exec");
         self.replication.incoming.transaction.push(received);
         if is_exec {
             self.finish_transaction(ctx, link);
@@ -186,7 +186,7 @@ impl Node {
         }
 
         self.report_aborted_transaction(ctx);
-        for queued in transaction.into_iter().filter(|queued| !queued.counted) {
+        for queued in transaction.into_iter().filter(|queued| !queued.is_in_offset) {
             self.advance_offset(ctx, queued.command);
         }
     }
@@ -198,25 +198,25 @@ impl Node {
         }
 
         let transaction = self.replication.incoming.transaction.as_slice();
-        let queued = if received.is("exec") { transaction } else { &[] };
+        let queued = if received.has_name("exec") { transaction } else { &[] };
         queued.iter().chain([received]).any(|each| self.is_paused_for(link, each.pause_flags(self)))
     }
 
     /// Puts a command that is blocked by a client pause at the front of the queue.
-    fn hold_back_replicated(
+    fn postpone_replicated(
         &mut self,
         ctx: &mut Ctx<'_>,
         link: LinkId,
         mut received: ReceivedCommand,
     ) {
         let counts_early = !COUNTS_ONLY_APPLIED.is_in(self.config.version.release());
-        if counts_early && !self.replication.incoming.in_transaction() && !received.counted {
-            received.counted = true;
+        if counts_early && !self.replication.incoming.in_transaction() && !received.is_in_offset {
+            received.is_in_offset = true;
             self.advance_offset(ctx, received.command.clone());
         }
 
-        self.replication.incoming.held_back.push_front(received);
-        self.clients.waiting.push(link);
+        self.replication.incoming.postponed.push_front(received);
+        self.clients.blocked_order.push(link);
     }
 
     /// Executes a command from the master's stream and advances the replication offset past it.
@@ -239,7 +239,7 @@ impl Node {
             StreamCommand::Ping | StreamCommand::Select => {}
         }
 
-        if !received.counted {
+        if !received.is_in_offset {
             self.advance_offset(ctx, received.command);
         }
     }
@@ -260,8 +260,8 @@ impl Node {
         match spec {
             // The caller has already grouped the commands of the transaction.
             Some(_) if is_multi_or_exec => {}
-            Some(spec) if write.is_foreign_to(self.config.version.release()) => {
-                self.apply_foreign_write(ctx, link, spec, write, in_exec);
+            Some(spec) if write.is_from_other_release(self.config.version.release()) => {
+                self.apply_cross_version_write(ctx, link, spec, write, in_exec);
             }
             // The command has already succeeded on a master of the same release.
             Some(spec) => _ = self.apply_from_master(ctx, link, spec, write),
@@ -277,23 +277,23 @@ impl Node {
 
     /// Advances the replication offset past a command and forwards it to sub-replicas.
     fn advance_offset(&mut self, ctx: &mut Ctx<'_>, command: StreamCommand) {
-        if let Upstream::Connected { known, .. } = &mut self.replication.upstream {
-            known.offset += command.wire_bytes();
+        if let MasterLinkState::Connected { position, .. } = &mut self.replication.upstream {
+            position.offset += command.wire_bytes();
         }
         self.feed(ctx, command);
     }
 
     /// Sends `REPLCONF ACK` with the current offset to the master.
     pub(crate) fn acknowledge(&self, ctx: &mut Ctx<'_>, link: LinkId) {
-        let Upstream::Connected { known, .. } = self.replication.upstream else { return };
+        let MasterLinkState::Connected { position, .. } = self.replication.upstream else { return };
         if link == LinkId::ENDED {
             return;
         }
         let message = match self.fsynced_offset() {
             Some(fsynced) if REPORTS_FSYNCS.is_in(self.config.version.release()) => {
-                ReplMessage::AckAndFsync(known.offset, fsynced)
+                ReplMessage::AckAndFsync(position.offset, fsynced)
             }
-            _ => ReplMessage::Ack(known.offset),
+            _ => ReplMessage::Ack(position.offset),
         };
         ctx.out.effects.push(Effect::ReplSend(link, message));
     }
@@ -302,7 +302,7 @@ impl Node {
 impl Footprint for StreamBuffer {
     fn add_usage_to(&self, usage: &mut MemoryUsage) {
         usage.add_all(
-            self.transaction.iter().chain(&self.held_back).map(|received| &received.command),
+            self.transaction.iter().chain(&self.postponed).map(|received| &received.command),
         );
     }
 }

@@ -13,13 +13,13 @@ use sim_store::keys::rdb::RdbFormat;
 use sim_store::rules::{ByRelease, Since};
 
 /// A replica with offset 0 counts as empty, so the master does not wait for its periodic PING.
-const PINGS_AN_EMPTY_STREAM: Since = Since::valkey(9, 1);
+const PINGS_AT_OFFSET_ZERO: Since = Since::valkey(9, 1);
 const SYNC_METHOD: ByRelease<&str> = ByRelease("", &[(Since::valkey(8, 0), " using: normal sync")]);
 
 impl Node {
     /// Starts a full resync, sharing the running background save if possible (A.9).
     pub(super) fn full_resync(&mut self, ctx: &mut Ctx<'_>, replica: Replica) {
-        let format = self.format_for(&replica);
+        let format = self.rdb_format_for(&replica);
         // A diskless transfer cannot be joined once it has started, so it waits for more replicas.
         let is_delayed = self.config.repl_diskless_sync
             && self.config.repl_diskless_sync_delay > 0
@@ -60,7 +60,7 @@ impl Node {
             return;
         }
 
-        replica.send(ctx, ReplMessage::Fine("RDBCHANNELSYNC"));
+        replica.send(ctx, ReplMessage::Status("RDBCHANNELSYNC"));
         notice!(
             self,
             ctx,
@@ -77,7 +77,7 @@ impl Node {
         if replication.replicas.len() > 1 || replication.history.backlog.is_some() {
             return;
         }
-        replication.history.restart(&mut replication.draws);
+        replication.history.reset_replid(&mut replication.rng);
         replication.history.ensure_backlog(self.config.repl_backlog_size);
         let history = &self.replication.history;
         notice!(
@@ -85,7 +85,7 @@ impl Node {
             ctx,
             "Replication backlog created, my new replication IDs are '{}' and '{}'",
             history.id,
-            history.former_text()
+            history.replid2_text()
         );
     }
 
@@ -104,16 +104,16 @@ impl Node {
         };
 
         // The new replica also needs the commands that have been buffered since the fork.
-        self.replication.replicas[newest].held_back = sibling.held_back.clone();
+        self.replication.replicas[newest].buffered = sibling.buffered.clone();
         self.announce_full_resync(ctx, newest, position);
         notice!(self, ctx, "Waiting for end of BGSAVE for SYNC");
     }
 
-    /// Finds a replica whose running save can also serve `newcomer`. Returns that replica and the
+    /// Finds a replica whose running save can also serve `new_replica`. Returns that replica and the
     /// replication position of the snapshot.
     fn shareable_save(
         &self,
-        newcomer: &Replica,
+        new_replica: &Replica,
         format: RdbFormat,
     ) -> Option<(&Replica, ReplicationPosition)> {
         // A file on disk always has this server's own format.
@@ -123,7 +123,7 @@ impl Node {
 
         for replica in &self.replication.replicas {
             // A `SYNC` client can only share a save with other `SYNC` clients.
-            if newcomer.is_client && !replica.is_client {
+            if new_replica.is_client && !replica.is_client {
                 continue;
             }
             if let ReplicaStage::Saving(position) = replica.stage {
@@ -134,7 +134,7 @@ impl Node {
     }
 
     /// Returns the format in which a replica receives the RDB.
-    fn format_for(&self, replica: &Replica) -> RdbFormat {
+    fn rdb_format_for(&self, replica: &Replica) -> RdbFormat {
         if replica.is_client {
             self.config.rdb_format()
         } else {
@@ -144,10 +144,10 @@ impl Node {
 
     /// Returns true if a replica is waiting for a save in the given format to start.
     fn awaits_save(&self, replica: &Replica, format: RdbFormat) -> bool {
-        replica.stage == ReplicaStage::WaitSave && self.format_for(replica) == format
+        replica.stage == ReplicaStage::WaitSave && self.rdb_format_for(replica) == format
     }
 
-    fn awaiting_save(&self, format: RdbFormat) -> impl Iterator<Item = &Replica> {
+    fn replicas_awaiting_save(&self, format: RdbFormat) -> impl Iterator<Item = &Replica> {
         self.replication.replicas.iter().filter(move |replica| self.awaits_save(replica, format))
     }
 
@@ -163,12 +163,12 @@ impl Node {
         else {
             return;
         };
-        let format = self.format_for(oldest);
+        let format = self.rdb_format_for(oldest);
 
         if self.config.repl_diskless_sync {
             let max_replicas = self.config.diskless_sync_max_replicas();
             let has_enough_replicas =
-                max_replicas.is_some_and(|max| self.awaiting_save(format).count() >= max);
+                max_replicas.is_some_and(|max| self.replicas_awaiting_save(format).count() >= max);
             let waited = self.unix_now() - oldest.requested_at;
             if !has_enough_replicas && waited < self.config.repl_diskless_sync_delay {
                 return;
@@ -183,7 +183,7 @@ impl Node {
     fn save_for_replicas(&mut self, ctx: &mut Ctx<'_>, format: RdbFormat) {
         // An older format is never written to disk. Clients that sent `SYNC` need a file.
         let prefers_diskless = self.config.repl_diskless_sync || format != self.config.rdb_format();
-        let needs_file = self.awaiting_save(format).any(|replica| replica.is_client);
+        let needs_file = self.replicas_awaiting_save(format).any(|replica| replica.is_client);
 
         if prefers_diskless && !needs_file {
             self.log_diskless_save(ctx, format);
@@ -210,7 +210,7 @@ impl Node {
         }
 
         notice!(self, ctx, "Starting BGSAVE for SYNC with target: replicas sockets (rdb-channel)");
-        for replica in self.awaiting_save(format) {
+        for replica in self.replicas_awaiting_save(format) {
             notice!(
                 self,
                 ctx,
@@ -251,8 +251,8 @@ impl Node {
         for index in 0..self.replication.replicas.len() {
             let replica = &mut self.replication.replicas[index];
             if replica.stage.is_saving() {
-                replica.send(ctx, ReplMessage::DumpSize(dump.file_size()));
-                replica.sending = Some(DataSetTransfer { dump: Arc::clone(dump), part: 0 });
+                replica.send(ctx, ReplMessage::RdbSize(dump.file_size()));
+                replica.transfer = Some(DataSetTransfer { dump: Arc::clone(dump), part: 0 });
                 self.send_part(ctx, index);
             }
         }
@@ -261,14 +261,14 @@ impl Node {
     /// Starts sending the next part of the RDB to a replica.
     fn send_part(&mut self, ctx: &mut Ctx<'_>, index: usize) {
         let replica = &mut self.replication.replicas[index];
-        let Some(DataSetTransfer { dump, part }) = &replica.sending else { return };
-        let takes = dump::transfer_time(dump.part_size(*part).bytes);
-        if takes < MIN_SCHEDULED_DURATION {
+        let Some(DataSetTransfer { dump, part }) = &replica.transfer else { return };
+        let duration = dump::transfer_time(dump.part_size(*part).bytes);
+        if duration < MIN_SCHEDULED_DURATION {
             return self.part_sent(ctx, index);
         }
         let number = self.replication.next_transfer();
         self.replication.replicas[index].stage = ReplicaStage::SendBulk(number);
-        ctx.out.effects.push(Effect::Transfer { number, takes });
+        ctx.out.effects.push(Effect::Transfer { number, duration });
     }
 
     /// Handles the completion of one part of an RDB transfer.
@@ -283,12 +283,12 @@ impl Node {
 
     fn part_sent(&mut self, ctx: &mut Ctx<'_>, index: usize) {
         let replica = &mut self.replication.replicas[index];
-        let Some(DataSetTransfer { dump, part }) = replica.sending.take() else { return };
-        replica.send(ctx, ReplMessage::DumpPart(Arc::clone(&dump), part));
+        let Some(DataSetTransfer { dump, part }) = replica.transfer.take() else { return };
+        replica.send(ctx, ReplMessage::RdbChunk(Arc::clone(&dump), part));
         if dump.is_last(part) {
             self.put_online(ctx, index);
         } else {
-            replica.sending = Some(DataSetTransfer { dump, part: part + 1 });
+            replica.transfer = Some(DataSetTransfer { dump, part: part + 1 });
             self.send_part(ctx, index);
         }
     }
@@ -297,7 +297,7 @@ impl Node {
     pub(super) fn put_online(&mut self, ctx: &mut Ctx<'_>, index: usize) {
         let unix_now = self.unix_now();
         let replica = &mut self.replication.replicas[index];
-        for command in std::mem::take(&mut replica.held_back) {
+        for command in std::mem::take(&mut replica.buffered) {
             replica.send(ctx, ReplMessage::Command(command));
         }
         debug_assert_ne!(replica.stage, ReplicaStage::Online, "the sync has already ended");
@@ -309,7 +309,7 @@ impl Node {
 
         if self.replication.history.offset == 0
             && self.replication.master.is_none()
-            && PINGS_AN_EMPTY_STREAM.is_in(self.config.version.release())
+            && PINGS_AT_OFFSET_ZERO.is_in(self.config.version.release())
         {
             self.feed(ctx, StreamCommand::Ping);
         }

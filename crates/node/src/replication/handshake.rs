@@ -7,14 +7,14 @@ use crate::Node;
 use crate::clients::command::NOT_AUTHENTICATED;
 use crate::config::Config;
 use crate::effect::{Ctx, Effect, LinkId, LinkLoss};
-use crate::replication::downstream::ANOTHER_NODE;
-use crate::replication::upstream::{HandshakeStep, Upstream, loss_text};
+use crate::replication::downstream::WRONG_MASTER_ERROR;
+use crate::replication::upstream::{HandshakeStep, MasterLinkState, link_error_text};
 use crate::wire::replication::{ReplMessage, ReplicationPosition};
 use sim_store::keys::position::ReplicationId;
 use sim_store::rules::version::Release;
 use sim_store::rules::{Rule, Since};
 
-const NOTICES_MISSING_REPLIES: Since = Since::redis(7, 0);
+const DETECTS_MISSING_REPLIES: Since = Since::redis(7, 0);
 const ANNOUNCES_VERSION: Since = Since::valkey(8, 0);
 const OMITS_HANDSHAKE_WARNING: Since = Since::valkey(9, 0);
 
@@ -22,8 +22,8 @@ const OMITS_HANDSHAKE_WARNING: Since = Since::valkey(9, 0);
 /// acceptable, because AUTH is sent next.
 fn is_valid_ping_reply(answer: &ReplMessage) -> bool {
     match answer {
-        ReplMessage::Fine(_) => true,
-        ReplMessage::Refused(error) => *error == NOT_AUTHENTICATED,
+        ReplMessage::Status(_) => true,
+        ReplMessage::Error(error) => *error == NOT_AUTHENTICATED,
         _ => false,
     }
 }
@@ -47,7 +47,7 @@ impl Config {
     }
 
     /// Returns the port and the optional address that a replica announces to its master.
-    pub(super) fn announced_as_replica(&self) -> (u16, Option<Arc<str>>) {
+    pub(super) fn announced_replica_address(&self) -> (u16, Option<Arc<str>>) {
         let port = match self.replica_announce_port {
             0 => self.port,
             announced => announced,
@@ -63,26 +63,26 @@ impl Config {
 impl Node {
     /// Handles a connection loss during the handshake. Redis 6.2 treats the read error as a reply
     /// and carries on, so the handshake only fails at the next step that cannot tolerate an error.
-    pub(super) fn lost_during_handshake(
+    pub(super) fn handle_loss_in_handshake(
         &mut self,
         ctx: &mut Ctx<'_>,
         step: HandshakeStep,
         loss: LinkLoss,
     ) {
-        self.replication.upstream = Upstream::Waiting;
-        if NOTICES_MISSING_REPLIES.is_in(self.config.version.release()) {
+        self.replication.upstream = MasterLinkState::Waiting;
+        if DETECTS_MISSING_REPLIES.is_in(self.config.version.release()) {
             self.log_missing_reply(ctx, step, loss);
             return;
         }
 
-        let error = loss_text(loss);
+        let error = link_error_text(loss);
         match step {
             HandshakeStep::Ping => warning!(
                 self,
                 ctx,
                 "Error reply to PING from master: '-Reading from master: {error}'"
             ),
-            HandshakeStep::Login => {
+            HandshakeStep::Auth => {
                 warning!(self, ctx, "Unable to AUTH to MASTER: -Reading from master: {error}");
             }
 
@@ -92,22 +92,24 @@ impl Node {
                 if !self.config.replica_announce_ip.is_empty() {
                     self.log_replconf_read_error(ctx, "ip-address", error);
                 }
-                self.lost_awaiting_capabilities(ctx, loss);
+                self.handle_loss_awaiting_capa(ctx, loss);
             }
             HandshakeStep::Address => {
                 self.log_replconf_read_error(ctx, "ip-address", error);
-                self.lost_awaiting_capabilities(ctx, loss);
+                self.handle_loss_awaiting_capa(ctx, loss);
             }
-            HandshakeStep::Capabilities => self.lost_awaiting_capabilities(ctx, loss),
+            HandshakeStep::Capabilities => self.handle_loss_awaiting_capa(ctx, loss),
 
-            HandshakeStep::Psync | HandshakeStep::RdbChannel => self.lost_awaiting_psync(ctx, loss),
+            HandshakeStep::Psync | HandshakeStep::RdbChannel => {
+                self.handle_loss_awaiting_psync(ctx, loss)
+            }
         }
     }
 
     /// Handles a connection loss during the handshake in Redis 7.0 and later. These versions detect
     /// the missing reply and retry a second later.
     fn log_missing_reply(&self, ctx: &mut Ctx<'_>, step: HandshakeStep, loss: LinkLoss) {
-        let error = if loss == LinkLoss::Closed { "Success" } else { loss_text(loss) };
+        let error = if loss == LinkLoss::Closed { "Success" } else { link_error_text(loss) };
         warning!(self, ctx, "Failed to read response from the server: {error}");
 
         let master = self.master_term().title;
@@ -118,8 +120,8 @@ impl Node {
         }
     }
 
-    fn log_replconf_read_error(&self, ctx: &mut Ctx<'_>, option: &str, why: &str) {
-        self.log_replconf_error(ctx, option, &format!("Reading from master: {why}"));
+    fn log_replconf_read_error(&self, ctx: &mut Ctx<'_>, option: &str, reason: &str) {
+        self.log_replconf_error(ctx, option, &format!("Reading from master: {reason}"));
     }
 
     fn log_replconf_error(&self, ctx: &mut Ctx<'_>, option: &str, error: &str) {
@@ -132,8 +134,8 @@ impl Node {
     }
 
     /// Handles a read error on the last REPLCONF reply, after which Redis 6.2 still sends PSYNC.
-    fn lost_awaiting_capabilities(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss) {
-        self.log_replconf_read_error(ctx, "capa", loss_text(loss));
+    fn handle_loss_awaiting_capa(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss) {
+        self.log_replconf_read_error(ctx, "capa", link_error_text(loss));
         self.log_psync_request(ctx);
 
         if loss == LinkLoss::Reset {
@@ -153,20 +155,20 @@ impl Node {
     }
 
     /// Handles a read error while waiting for the PSYNC reply.
-    fn lost_awaiting_psync(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss) {
+    fn handle_loss_awaiting_psync(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss) {
         self.fall_back_to_sync(ctx, loss);
 
         // Unless the connection was reset, writing SYNC succeeds and only the next read fails.
         if loss == LinkLoss::Reset {
             warning!(self, ctx, "I/O error writing to MASTER: Broken pipe");
         } else {
-            self.lost_awaiting_rdb(ctx, loss);
+            self.handle_loss_awaiting_rdb(ctx, loss);
         }
     }
 
     /// Gives up on a partial resync, because Redis 6.2 mistakes a read error for a rejected PSYNC.
     fn fall_back_to_sync(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss) {
-        let error = loss_text(loss);
+        let error = link_error_text(loss);
         warning!(self, ctx, "Unexpected reply to PSYNC from master: -Reading from master: {error}");
         self.discard_cached_master(ctx);
         self.discard_history(ctx);
@@ -181,7 +183,7 @@ impl Node {
         step: HandshakeStep,
         reply: ReplMessage,
     ) {
-        if matches!(reply, ReplMessage::Refused(ANOTHER_NODE)) {
+        if matches!(reply, ReplMessage::Error(WRONG_MASTER_ERROR)) {
             let master = self.master_term().lower;
             warning!(self, ctx, "Another node answers at the address of my {master}");
             self.close_upstream(ctx);
@@ -190,7 +192,7 @@ impl Node {
 
         match step {
             HandshakeStep::Ping => self.handle_ping_reply(ctx, link, &reply),
-            HandshakeStep::Login => self.handle_login_reply(ctx, &reply),
+            HandshakeStep::Auth => self.handle_master_auth_reply(ctx, &reply),
             HandshakeStep::ListeningPort | HandshakeStep::Address | HandshakeStep::Capabilities => {
                 self.handle_replconf_reply(ctx, link, step, &reply);
             }
@@ -201,14 +203,14 @@ impl Node {
     }
 
     fn await_reply_to(&mut self, step: HandshakeStep) {
-        if let Upstream::Handshake { awaits, .. } = &mut self.replication.upstream {
+        if let MasterLinkState::Handshake { step: awaits, .. } = &mut self.replication.upstream {
             *awaits = step;
         }
     }
 
     fn handle_ping_reply(&mut self, ctx: &mut Ctx<'_>, link: LinkId, reply: &ReplMessage) {
         if !is_valid_ping_reply(reply) {
-            if let ReplMessage::Refused(error) = reply {
+            if let ReplMessage::Error(error) = reply {
                 let master = self.master_term().lower;
                 warning!(self, ctx, "Error reply to PING from {master}: '-{error}'");
                 self.close_upstream(ctx);
@@ -219,19 +221,19 @@ impl Node {
         notice!(self, ctx, "{master} replied to PING, replication can continue...");
 
         // AUTH and the REPLCONF commands are pipelined.
-        if let Some(login) = self.master_login() {
-            ctx.out.effects.push(Effect::ReplSend(link, login));
-            self.await_reply_to(HandshakeStep::Login);
+        if let Some(auth) = self.master_auth_message() {
+            ctx.out.effects.push(Effect::ReplSend(link, auth));
+            self.await_reply_to(HandshakeStep::Auth);
         } else {
             self.await_reply_to(HandshakeStep::ListeningPort);
         }
         self.send_replconf(ctx, link);
     }
 
-    fn handle_login_reply(&mut self, ctx: &mut Ctx<'_>, reply: &ReplMessage) {
+    fn handle_master_auth_reply(&mut self, ctx: &mut Ctx<'_>, reply: &ReplMessage) {
         match reply {
-            ReplMessage::Fine(_) => self.await_reply_to(HandshakeStep::ListeningPort),
-            ReplMessage::Refused(error) => {
+            ReplMessage::Status(_) => self.await_reply_to(HandshakeStep::ListeningPort),
+            ReplMessage::Error(error) => {
                 let master = self.master_term().upper;
                 warning!(self, ctx, "Unable to AUTH to {master}: -{error}");
                 self.close_upstream(ctx);
@@ -250,9 +252,9 @@ impl Node {
     ) {
         let Some(option) = step.replconf_option() else { return };
         match reply {
-            ReplMessage::Fine(_) => {}
+            ReplMessage::Status(_) => {}
             // The handshake continues even if the master rejects an option.
-            ReplMessage::Refused(error) => self.log_replconf_error(ctx, option, error),
+            ReplMessage::Error(error) => self.log_replconf_error(ctx, option, error),
             _ => return,
         }
 
@@ -268,15 +270,15 @@ impl Node {
     }
 
     /// Returns the AUTH command for `masteruser` and `masterauth`, if a password is configured.
-    pub(crate) fn master_login(&self) -> Option<ReplMessage> {
+    pub(crate) fn master_auth_message(&self) -> Option<ReplMessage> {
         let password = self.config.get("masterauth").filter(|password| !password.is_empty())?;
         let user = self.config.get("masteruser").filter(|user| !user.is_empty());
-        Some(ReplMessage::Login(user.map(Arc::from), Arc::from(password)))
+        Some(ReplMessage::Auth(user.map(Arc::from), Arc::from(password)))
     }
 
     /// Announces this replica's port, address and capabilities to the master.
     fn send_replconf(&self, ctx: &mut Ctx<'_>, link: LinkId) {
-        let (port, address) = self.config.announced_as_replica();
+        let (port, address) = self.config.announced_replica_address();
         ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::ListeningPort(port)));
         if let Some(address) = address {
             ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Address(address)));
@@ -293,7 +295,7 @@ impl Node {
 
         let capabilities = match (self.config.announced_release(), master) {
             (Some(release), master) => ReplMessage::CapabilitiesAndVersion(release, master),
-            (None, Some(master)) => ReplMessage::CapabilitiesFor(master),
+            (None, Some(master)) => ReplMessage::CapabilitiesAndMasterId(master),
             (None, None) => ReplMessage::Capabilities,
         };
         ctx.out.effects.push(Effect::ReplSend(link, capabilities));
@@ -335,12 +337,12 @@ impl Node {
             ReplMessage::Continue(id) => self.continue_stream(ctx, link, id),
             ReplMessage::FullResync(position) => self.await_rdb(ctx, link, position, has_channel),
             // The master offers an RDB channel. `+FULLRESYNC` follows once its save has started.
-            ReplMessage::Fine(_) if supports_channel && !has_channel => {
+            ReplMessage::Status(_) if supports_channel && !has_channel => {
                 notice!(self, ctx, "PSYNC is not possible, initialize RDB channel.");
                 self.await_reply_to(HandshakeStep::RdbChannel);
             }
             // Redis falls back to SYNC, which fails with the same error.
-            ReplMessage::Refused(error @ NOT_AUTHENTICATED) => {
+            ReplMessage::Error(error @ NOT_AUTHENTICATED) => {
                 let master = self.master_term().lower;
                 warning!(self, ctx, "Unexpected reply to PSYNC from {master}: -{error}");
                 notice!(self, ctx, "Retrying with SYNC...");
@@ -348,7 +350,7 @@ impl Node {
                 warning!(self, ctx, "{master} aborted replication with an error: {error}");
                 self.close_upstream(ctx);
             }
-            ReplMessage::Refused(error) => {
+            ReplMessage::Error(error) => {
                 let master = self.master_term().title;
                 notice!(
                     self,
@@ -361,19 +363,19 @@ impl Node {
         }
     }
 
-    /// Handles `+FULLRESYNC`, which announces an RDB at the replication position `goal`.
+    /// Handles `+FULLRESYNC`, which announces an RDB at the replication position `position`.
     fn await_rdb(
         &mut self,
         ctx: &mut Ctx<'_>,
         link: LinkId,
-        goal: ReplicationPosition,
-        has_channel: bool,
+        position: ReplicationPosition,
+        has_rdb_channel: bool,
     ) {
-        if has_channel {
+        if has_rdb_channel {
             notice!(self, ctx, "Starting to receive RDB and replication stream in parallel.");
         } else {
             let master = self.master_term().lower;
-            notice!(self, ctx, "Full resync from {master}: {}:{}", goal.id, goal.offset);
+            notice!(self, ctx, "Full resync from {master}: {}:{}", position.id, position.offset);
         }
 
         if !self.config.version.release().keeps_history_while_syncing() {
@@ -382,15 +384,21 @@ impl Node {
         }
 
         let last_io = self.unix_now();
-        self.replication.upstream =
-            Upstream::Transfer { link, last_io, goal, size: None, read: 0, has_channel };
+        self.replication.upstream = MasterLinkState::Transfer {
+            link,
+            last_io,
+            position,
+            size: None,
+            bytes_read: 0,
+            has_rdb_channel,
+        };
     }
 
     /// Handles `+CONTINUE`, which starts a partial resync (A.8).
     fn continue_stream(&mut self, ctx: &mut Ctx<'_>, link: LinkId, id: ReplicationId) {
         let Some(cached) = self.replication.cached_master.take() else { return };
         debug_assert!(
-            matches!(self.replication.upstream, Upstream::Handshake { .. }),
+            matches!(self.replication.upstream, MasterLinkState::Handshake { .. }),
             "a partial resync must follow a handshake"
         );
         let master = self.master_term().lower;
@@ -402,7 +410,7 @@ impl Node {
 
             // The old ID stays valid up to this offset. Sub-replicas must learn the new one.
             let history = &mut self.replication.history;
-            history.former = Some((cached.id, history.offset + 1));
+            history.replid2 = Some((cached.id, history.offset + 1));
             history.id = id;
             self.drop_replicas(ctx);
         }

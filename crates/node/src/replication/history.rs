@@ -11,12 +11,12 @@ use sim_store::rng::RngStream;
 
 /// A server's replication IDs, offset and backlog.
 #[derive(Debug, Clone)]
-pub struct History {
+pub struct ReplicationHistory {
     /// The current replication ID (`master_replid`).
     pub id: ReplicationId,
     /// The previous replication ID, and the first offset that no longer belongs to that ID
     /// (`master_replid2` and `second_repl_offset`).
-    pub former: Option<(ReplicationId, u64)>,
+    pub replid2: Option<(ReplicationId, u64)>,
     /// The length of the stream in bytes (`master_repl_offset`).
     pub offset: u64,
     /// The backlog, which is created only once replication starts (15.27).
@@ -31,28 +31,28 @@ pub struct History {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FullResyncReason {
     /// The replica requested a full resync.
-    Asked,
+    Requested,
     /// The replica's replication ID matches neither the current nor the secondary ID.
-    Mismatch,
+    ReplidMismatch,
     /// The replica's ID matches the secondary ID, but its offset is too high.
-    BeyondFormer {
+    OffsetBeyondReplid2 {
         /// The value of `second_repl_offset`.
         limit: u64,
     },
     /// The replica's offset is outside the backlog.
     NoBacklog {
         /// True if the replica's offset is higher than the master's.
-        ahead: bool,
+        is_ahead: bool,
     },
 }
 
-impl History {
+impl ReplicationHistory {
     /// Creates an empty history with a random ID and no backlog.
     #[must_use]
-    pub fn new(rng: &mut RngStream) -> History {
-        History {
+    pub fn new(rng: &mut RngStream) -> ReplicationHistory {
+        ReplicationHistory {
             id: ReplicationId::random(rng),
-            former: None,
+            replid2: None,
             offset: 0,
             backlog: None,
             select_pending: true,
@@ -61,15 +61,15 @@ impl History {
     }
 
     /// Switches to a new replication ID and clears the secondary one.
-    pub fn restart(&mut self, rng: &mut RngStream) {
+    pub fn reset_replid(&mut self, rng: &mut RngStream) {
         self.id = ReplicationId::random(rng);
-        self.former = None;
+        self.replid2 = None;
     }
 
     /// Switches to a new replication ID and keeps the old one as the secondary ID
     /// (`shiftReplicationId`, A.6).
-    pub fn rename(&mut self, new: ReplicationId) {
-        self.former = Some((self.id, self.offset + 1));
+    pub fn shift_replid(&mut self, new: ReplicationId) {
+        self.replid2 = Some((self.id, self.offset + 1));
         self.id = new;
     }
 
@@ -77,7 +77,7 @@ impl History {
     pub fn adopt(&mut self, position: ReplicationPosition) {
         self.id = position.id;
         self.offset = position.offset;
-        self.former = None;
+        self.replid2 = None;
     }
 
     /// Returns the current replication ID and offset.
@@ -102,7 +102,7 @@ impl History {
     }
 
     /// Resizes the backlog, discarding its contents.
-    pub fn resize(&mut self, size: u64) {
+    pub fn resize_backlog(&mut self, size: u64) {
         if let Some(backlog) = &mut self.backlog {
             *backlog = Backlog::new(size);
         }
@@ -118,12 +118,12 @@ impl History {
     /// Returns the offset of the first byte in the backlog.
     #[must_use]
     pub fn first_byte(&self) -> u64 {
-        self.offset + 1 - self.backlog.as_ref().map_or(0, Backlog::held)
+        self.offset + 1 - self.backlog.as_ref().map_or(0, Backlog::histlen)
     }
 
     /// Iterates over the backlog commands that follow the offset `known`.
-    pub fn after(&self, known: u64) -> impl Iterator<Item = &StreamCommand> {
-        self.backlog.iter().flat_map(move |backlog| backlog.after(known))
+    pub fn commands_after(&self, known: u64) -> impl Iterator<Item = &StreamCommand> {
+        self.backlog.iter().flat_map(move |backlog| backlog.commands_after(known))
     }
 
     /// Checks whether a replica at position `known` can resync partially, and returns the number of
@@ -135,31 +135,31 @@ impl History {
         &self,
         known: Option<ReplicationPosition>,
     ) -> Result<u64, FullResyncReason> {
-        let Some(known) = known else { return Err(FullResyncReason::Asked) };
+        let Some(known) = known else { return Err(FullResyncReason::Requested) };
         let first_missing = known.offset + 1;
 
         // The secondary ID is accepted too, up to the offset at which it was replaced.
         if known.id != self.id {
-            let limit = match self.former {
+            let limit = match self.replid2 {
                 Some((id, limit)) if id == known.id => limit,
-                _ => return Err(FullResyncReason::Mismatch),
+                _ => return Err(FullResyncReason::ReplidMismatch),
             };
             if first_missing > limit {
-                return Err(FullResyncReason::BeyondFormer { limit });
+                return Err(FullResyncReason::OffsetBeyondReplid2 { limit });
             }
         }
 
-        let ahead = known.offset > self.offset;
-        if self.backlog.is_none() || first_missing < self.first_byte() || ahead {
-            return Err(FullResyncReason::NoBacklog { ahead });
+        let is_ahead = known.offset > self.offset;
+        if self.backlog.is_none() || first_missing < self.first_byte() || is_ahead {
+            return Err(FullResyncReason::NoBacklog { is_ahead });
         }
         Ok(self.offset - known.offset)
     }
 
     /// Formats the secondary ID, which is all zeros if there is none.
     #[must_use]
-    pub fn former_text(&self) -> String {
-        self.former.map_or_else(|| ReplicationId::NONE.to_owned(), |(id, _)| id.to_string())
+    pub fn replid2_text(&self) -> String {
+        self.replid2.map_or_else(|| ReplicationId::NONE.to_owned(), |(id, _)| id.to_string())
     }
 }
 
@@ -173,8 +173,8 @@ mod tests {
     }
 
     /// Returns a history of ten PINGs, with only the last three still in the backlog.
-    fn history() -> History {
-        let mut history = History::new(&mut rng());
+    fn history() -> ReplicationHistory {
+        let mut history = ReplicationHistory::new(&mut rng());
         history.ensure_backlog(3 * 14);
         for _ in 0..10 {
             history.feed(&StreamCommand::Ping);
@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn offset_does_not_advance_without_backlog_15_27() {
-        let mut history = History::new(&mut rng());
+        let mut history = ReplicationHistory::new(&mut rng());
         history.feed(&StreamCommand::Ping);
         assert_eq!(history.offset, 0);
         history.ensure_backlog(1 << 20);
@@ -199,34 +199,45 @@ mod tests {
         assert_eq!(history.first_byte(), 99);
         assert_eq!(history.can_continue(known(140)), Ok(0));
         assert_eq!(history.can_continue(known(98)), Ok(42));
-        assert_eq!(history.after(98).count(), 3);
+        assert_eq!(history.commands_after(98).count(), 3);
         assert_eq!(
             history.can_continue(known(84)),
-            Err(FullResyncReason::NoBacklog { ahead: false })
+            Err(FullResyncReason::NoBacklog { is_ahead: false })
         );
-        assert_eq!(history.can_continue(None), Err(FullResyncReason::Asked));
+        assert_eq!(history.can_continue(None), Err(FullResyncReason::Requested));
     }
 
     #[test]
     fn replica_ahead_of_master_needs_full_resync_a8() {
         let history = history();
         let known = Some(ReplicationPosition { id: history.id, offset: 154 });
-        assert_eq!(history.can_continue(known), Err(FullResyncReason::NoBacklog { ahead: true }));
+        assert_eq!(
+            history.can_continue(known),
+            Err(FullResyncReason::NoBacklog { is_ahead: true })
+        );
     }
 
     #[test]
     fn secondary_id_is_valid_up_to_failover_15_26() {
         let mut history = history();
         let old = history.id;
-        history.rename(ReplicationId::random(&mut Seed(2).stream(RngPurpose::Replication, 0, 0)));
+        history.shift_replid(ReplicationId::random(&mut Seed(2).stream(
+            RngPurpose::Replication,
+            0,
+            0,
+        )));
         let known = |offset| Some(ReplicationPosition { id: old, offset });
         assert_eq!(history.can_continue(known(140)), Ok(0));
         assert_eq!(
             history.can_continue(known(154)),
-            Err(FullResyncReason::BeyondFormer { limit: 141 }),
+            Err(FullResyncReason::OffsetBeyondReplid2 { limit: 141 }),
             "the old master is one PING past the failover"
         );
-        history.rename(ReplicationId::random(&mut Seed(3).stream(RngPurpose::Replication, 0, 0)));
-        assert_eq!(history.can_continue(known(140)), Err(FullResyncReason::Mismatch));
+        history.shift_replid(ReplicationId::random(&mut Seed(3).stream(
+            RngPurpose::Replication,
+            0,
+            0,
+        )));
+        assert_eq!(history.can_continue(known(140)), Err(FullResyncReason::ReplidMismatch));
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt::{Display, Write as _};
 
 use crate::Node;
-use crate::replication::upstream::Upstream;
+use crate::replication::upstream::MasterLinkState;
 use sim_store::resp3::Reply;
 use sim_store::rules::{ByRelease, Since};
 use sim_store::text::number::percentage;
@@ -37,8 +37,9 @@ impl Node {
         let replication = &self.replication;
         let Some(master) = replication.master else { return };
         let is_connected = replication.upstream.is_connected();
-        let is_syncing = matches!(replication.upstream, Upstream::Transfer { .. });
-        let silence = if is_connected { replication.silence(self.unix_now()) } else { -1 };
+        let is_syncing = matches!(replication.upstream, MasterLinkState::Transfer { .. });
+        let silence =
+            if is_connected { replication.seconds_since_contact(self.unix_now()) } else { -1 };
 
         info.add("master_host", master.ip_text());
         info.add("master_port", master.port);
@@ -66,19 +67,20 @@ impl Node {
 
     /// Adds the progress of the RDB transfer from the master, if there is one.
     fn transfer_info(&self, info: &mut InfoLines) {
-        let Upstream::Transfer { size, read, last_io, .. } = self.replication.upstream else {
+        let MasterLinkState::Transfer { size, bytes_read, last_io, .. } = self.replication.upstream
+        else {
             return;
         };
         let total = size.map_or(-1, |bytes| bytes as i64);
         let percent = match size {
             // Redis divides 0 bytes by the unknown size of -1, which gives negative zero.
             None => "-0.00".to_owned(),
-            Some(size) => percentage(read, size),
+            Some(size) => percentage(bytes_read, size),
         };
 
         info.add("master_sync_total_bytes", total);
-        info.add("master_sync_read_bytes", read);
-        info.add("master_sync_left_bytes", total - read as i64);
+        info.add("master_sync_read_bytes", bytes_read);
+        info.add("master_sync_left_bytes", total - bytes_read as i64);
         info.add("master_sync_perc", percent);
         info.add("master_sync_last_io_seconds_ago", self.unix_now() - last_io);
     }
@@ -98,7 +100,7 @@ impl Node {
                 replica.address(),
                 replica.port,
                 replica.stage.name(),
-                replica.acknowledged,
+                replica.ack_offset,
                 replica.lag(self.unix_now()),
             );
             info.add(&format!("slave{number}"), fields);
@@ -109,16 +111,16 @@ impl Node {
         let history = &self.replication.history;
         info.add("master_failover_state", "no-failover");
         info.add("master_replid", history.id);
-        info.add("master_replid2", history.former_text());
+        info.add("master_replid2", history.replid2_text());
         info.add("master_repl_offset", history.offset);
-        info.add("second_repl_offset", history.former.map_or(-1, |(_, limit)| limit as i64));
+        info.add("second_repl_offset", history.replid2.map_or(-1, |(_, limit)| limit as i64));
 
         let backlog = history.backlog.as_ref();
         let first_byte = if backlog.is_some() { history.first_byte() } else { 0 };
         info.add("repl_backlog_active", u8::from(backlog.is_some()));
         info.add("repl_backlog_size", self.config.repl_backlog_size);
         info.add("repl_backlog_first_byte_offset", first_byte);
-        info.add("repl_backlog_histlen", backlog.map_or(0, |backlog| backlog.held()));
+        info.add("repl_backlog_histlen", backlog.map_or(0, |backlog| backlog.histlen()));
     }
 
     /// Builds the reply to `ROLE`.
@@ -126,12 +128,12 @@ impl Node {
         let Some(master) = self.replication.master else { return self.master_role_reply() };
 
         let (state, offset) = match self.replication.upstream {
-            Upstream::Idle => ("none", -1),
-            Upstream::Waiting => ("connect", -1),
-            Upstream::Connecting { .. } => ("connecting", -1),
-            Upstream::Handshake { .. } => ("handshake", -1),
-            Upstream::Transfer { .. } => ("sync", -1),
-            Upstream::Connected { known, .. } => ("connected", known.offset as i64),
+            MasterLinkState::Idle => ("none", -1),
+            MasterLinkState::Waiting => ("connect", -1),
+            MasterLinkState::Connecting { .. } => ("connecting", -1),
+            MasterLinkState::Handshake { .. } => ("handshake", -1),
+            MasterLinkState::Transfer { .. } => ("sync", -1),
+            MasterLinkState::Connected { position, .. } => ("connected", position.offset as i64),
         };
         Reply::Array(vec![
             Reply::bulk("slave"),
@@ -147,7 +149,7 @@ impl Node {
             Reply::Array(vec![
                 Reply::bulk(replica.address()),
                 Reply::bulk(replica.port.to_string()),
-                Reply::bulk(replica.acknowledged.to_string()),
+                Reply::bulk(replica.ack_offset.to_string()),
             ])
         });
         let offset = Reply::Int(self.replication.history.offset as i64);

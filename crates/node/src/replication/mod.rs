@@ -46,10 +46,10 @@ use crate::effect::LinkId;
 use crate::replication::download::FinishedDownload;
 use crate::replication::downstream::Replica;
 use crate::replication::follow::StreamBuffer;
-use crate::replication::history::History;
+use crate::replication::history::ReplicationHistory;
 use crate::replication::pending_replicas::PendingReplica;
-use crate::replication::stream::Streaming;
-use crate::replication::upstream::Upstream;
+use crate::replication::stream::DisklessSync;
+use crate::replication::upstream::MasterLinkState;
 use crate::wire::replication::ReplicationPosition;
 use sim_store::id::Endpoint;
 use sim_store::keys::footprint::{Footprint, MemoryUsage};
@@ -62,41 +62,41 @@ pub struct Replication {
     /// `INFO` (§13.1, A.2), but not the role on the bus.
     pub master: Option<Endpoint>,
     /// The state of the link to the master.
-    pub upstream: Upstream,
+    pub upstream: MasterLinkState,
     /// The master's `CLIENT LIST` entry. Like the cached master, the entry is kept after the link
     /// is lost.
     pub master_client: Registration,
     /// True if the dataset was synced from this node's shard at some point.
     has_synced: bool,
     /// True if the replication offset came from a previous master (`zero-offset-until-synced`).
-    has_old_offset: bool,
+    has_stale_offset: bool,
     /// The replication position when the master link was lost. It is kept for a partial resync.
     pub cached_master: Option<ReplicationPosition>,
     /// The replication IDs, offset and backlog.
-    pub history: History,
+    pub history: ReplicationHistory,
     /// The pending replicas: connections that have not sent PSYNC yet.
-    pub callers: BTreeMap<LinkId, PendingReplica>,
+    pub pending_replicas: BTreeMap<LinkId, PendingReplica>,
     /// The connected replicas, in the order in which they requested a sync.
     pub replicas: Vec<Replica>,
     /// A counter for numbering [`Effect::Transfer`](crate::effect::Effect::Transfer)s.
-    transfers: u32,
+    transfer_count: u32,
     /// The RDB that a background thread has received from the master, until its load starts.
     download: Option<FinishedDownload>,
     /// The Unix time, in seconds, of the last command that was added to the stream.
-    pub(crate) fed_at: i64,
+    pub(crate) last_feed_time: i64,
     /// The diskless sync in progress, if any.
-    streaming: Option<Streaming>,
+    streaming: Option<DisklessSync>,
     /// The Unix time, in seconds, at which the link to the master was lost. It is 0 if the link was
     /// never up, which makes the data look decades old (§8.2.2, 15.14).
     pub down_since: i64,
     /// The Unix time, in seconds, at which the last replica disconnected.
-    pub alone_since: i64,
+    pub no_replicas_since: i64,
     /// The number of times `replicationCron` has run.
     pub cron_loops: i64,
     /// The number of replicas that count towards `min-replicas-to-write`.
     pub good_replicas: u32,
     /// Whether the writes being propagated are part of a transaction.
-    pub(crate) transacting: MultiState,
+    pub(crate) multi_state: MultiState,
     /// Commands received from the master that have not been executed yet.
     incoming: StreamBuffer,
     /// True if writes were still in `incoming` when the master link was last lost. Only the write
@@ -105,7 +105,7 @@ pub struct Replication {
     /// True if `REPLCONF GETACK` should be sent in `beforeSleep`.
     pub acks_wanted: bool,
     /// The random stream for replication IDs.
-    pub draws: RngStream,
+    pub rng: RngStream,
 }
 
 impl Replication {
@@ -114,27 +114,27 @@ impl Replication {
     pub fn new(mut rng: RngStream) -> Replication {
         Replication {
             master: None,
-            upstream: Upstream::Idle,
+            upstream: MasterLinkState::Idle,
             master_client: Registration::default(),
             has_synced: false,
             has_dropped_writes: false,
-            has_old_offset: false,
+            has_stale_offset: false,
             cached_master: None,
-            history: History::new(&mut rng),
-            callers: BTreeMap::new(),
+            history: ReplicationHistory::new(&mut rng),
+            pending_replicas: BTreeMap::new(),
             replicas: Vec::new(),
-            transfers: 0,
+            transfer_count: 0,
             download: None,
-            fed_at: 0,
+            last_feed_time: 0,
             streaming: None,
             down_since: 0,
-            alone_since: 0,
+            no_replicas_since: 0,
             cron_loops: 0,
             good_replicas: 0,
-            transacting: MultiState::No,
+            multi_state: MultiState::Outside,
             incoming: StreamBuffer::default(),
             acks_wanted: false,
-            draws: rng,
+            rng,
         }
     }
 
@@ -143,7 +143,7 @@ impl Replication {
     pub fn processed_offset(&self) -> u64 {
         match (&self.upstream, self.cached_master) {
             _ if self.master.is_none() => 0,
-            (Upstream::Connected { known, .. }, _) => known.offset,
+            (MasterLinkState::Connected { position, .. }, _) => position.offset,
             (_, Some(cached)) => cached.offset,
             _ => 0,
         }
@@ -162,7 +162,7 @@ impl Replication {
             processed_offset,
             // The processed offset may come from a previous master. Actual server releases still
             // use it to rank the replica.
-            rank_offset: if self.has_old_offset { 0 } else { processed_offset },
+            rank_offset: if self.has_stale_offset { 0 } else { processed_offset },
         }
     }
 
@@ -174,18 +174,18 @@ impl Replication {
     /// Sets whether the replication offset is stale, meaning that it came from a previous master.
     /// Elections ignore a stale offset.
     pub(crate) fn set_offset_stale(&mut self, is_stale: bool) {
-        self.has_old_offset = is_stale;
+        self.has_stale_offset = is_stale;
     }
 
     /// Returns the number of seconds since the last contact with the master (§8.2.2).
     #[must_use]
-    pub fn silence(&self, unix_now: i64) -> i64 {
+    pub fn seconds_since_contact(&self, unix_now: i64) -> i64 {
         unix_now - self.last_contact()
     }
 
     fn last_contact(&self) -> i64 {
         match self.upstream {
-            Upstream::Connected { last_io, .. } => last_io,
+            MasterLinkState::Connected { last_io, .. } => last_io,
             _ => self.down_since,
         }
     }
@@ -203,8 +203,8 @@ impl Replication {
 
     /// Returns a new number for an [`Effect::Transfer`](crate::effect::Effect::Transfer).
     pub(crate) fn next_transfer(&mut self) -> u32 {
-        self.transfers += 1;
-        self.transfers
+        self.transfer_count += 1;
+        self.transfer_count
     }
 
     /// Returns the replica connected on `link`.
@@ -227,7 +227,7 @@ impl Replication {
 impl Footprint for Replication {
     fn add_usage_to(&self, usage: &mut MemoryUsage) {
         usage.add_all(&self.history.backlog);
-        usage.add_all(self.replicas.iter().flat_map(|replica| &replica.held_back));
+        usage.add_all(self.replicas.iter().flat_map(|replica| &replica.buffered));
         self.incoming.add_usage_to(usage);
     }
 }

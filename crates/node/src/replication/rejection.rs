@@ -15,7 +15,7 @@ const MENTIONS_HIDDEN_BACKLOG: Since = Since::valkey(8, 0);
 
 impl Node {
     /// Applies a write that exists in this release, but may have options that do not.
-    pub(super) fn apply_foreign_write(
+    pub(super) fn apply_cross_version_write(
         &mut self,
         ctx: &mut Ctx<'_>,
         link: LinkId,
@@ -29,7 +29,7 @@ impl Node {
         let Some(error) = self.apply_from_master(ctx, link, spec, &write) else { return };
 
         // Like the call itself, the failure is counted without the subcommand.
-        self.server.stats.of_command(spec).failed += 1;
+        self.server.stats.command_stats_mut(spec).failed += 1;
         let name = spec.full_name(write.args(), self.config.version.release());
         self.report_error_to_master(ctx, if in_exec { "exec" } else { name }, &error);
     }
@@ -49,13 +49,13 @@ impl Node {
         };
 
         let release = self.config.version.release();
-        self.server.stats.of_call(spec, write.args(), release).rejected += 1;
+        self.server.stats.call_stats_mut(spec, write.args(), release).rejected += 1;
         self.report_error_to_master(ctx, spec.full_name(write.args(), release), error);
     }
 
     pub(super) fn report_aborted_transaction(&mut self, ctx: &mut Ctx<'_>) {
-        self.count_command(ctx, command::known("multi"), false);
-        self.count_command(ctx, command::known("exec"), true);
+        self.count_command(ctx, command::expect_command("multi"), false);
+        self.count_command(ctx, command::expect_command("exec"), true);
         self.report_error_to_master(ctx, "exec", &EXEC_ABORTED);
     }
 

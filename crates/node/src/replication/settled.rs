@@ -28,13 +28,13 @@ impl Config {
     /// Returns true if a replica with this configuration can complete a sync from `master`.
     #[must_use]
     pub fn can_sync_from(&self, master: &Config) -> bool {
-        self.can_log_in_to(master) && self.accepts_rdb_of(master)
+        self.can_authenticate_to(master) && self.accepts_rdb_of(master)
     }
 
     /// Returns true if `master`, which has only the default user when it starts, accepts the
     /// credentials of a replica with this configuration.
     #[must_use]
-    pub fn can_log_in_to(&self, master: &Config) -> bool {
+    pub fn can_authenticate_to(&self, master: &Config) -> bool {
         let required = master.get("requirepass").unwrap_or_default();
         let password = self.get("masterauth").unwrap_or_default();
         let user = self.get("masteruser").unwrap_or_default();
@@ -55,7 +55,7 @@ impl Config {
 impl Node {
     /// Adds an already synced replica on the given link. Returns the RDB that the replica would
     /// have received, or `None` if this node is still loading.
-    pub fn settle_replica(
+    pub fn init_synced_replica(
         &mut self,
         ctx: &mut Ctx<'_>,
         end: &LinkEnd,
@@ -72,8 +72,8 @@ impl Node {
         let format = replica_config.sync_format(&self.config);
         let is_diskless = self.config.repl_diskless_sync || format != self.config.rdb_format();
         let leaves_file = !is_diskless && !self.config.deletes_sync_files();
-        if leaves_file && self.server.storage.file.is_none() {
-            self.server.storage.file = Some(Arc::new(self.dump(ctx)));
+        if leaves_file && self.server.storage.rdb_file.is_none() {
+            self.server.storage.rdb_file = Some(Arc::new(self.dump(ctx)));
         }
 
         // A long-running replica would have received PINGs by now.
@@ -92,7 +92,7 @@ impl Node {
 
         if let Some(replica) = self.replication.replicas.last_mut() {
             replica.stage = ReplicaStage::Online;
-            replica.acknowledged = self.replication.history.offset;
+            replica.ack_offset = self.replication.history.offset;
         }
         self.count_good_replicas();
         Some(Arc::new(dump))
@@ -104,7 +104,7 @@ impl Node {
         let registration = Registration { last_command: "replconf", ..self.clients.register(now) };
 
         let mut pending = PendingReplica::new(end.remote_ip, registration);
-        (pending.port, pending.announced) = replica_config.announced_as_replica();
+        (pending.port, pending.announced_address) = replica_config.announced_replica_address();
         pending.release = replica_config.announced_release();
         self.replication.replicas.push(Replica::new(end.id, pending, now));
     }
@@ -120,7 +120,7 @@ impl Node {
     }
 
     /// Records the replication offsets that the other members would have announced on the bus.
-    pub fn settle_offsets(&mut self, offsets: &[(PeerIx, u64)]) {
+    pub fn init_peer_offsets(&mut self, offsets: &[(PeerIx, u64)]) {
         let bus = &mut self.bus;
         for &(peer, offset) in offsets {
             if peer != bus.myself && peer.index() < bus.table.order().len() {
@@ -130,7 +130,7 @@ impl Node {
     }
 
     /// Sets this node up as a fully synced replica on `link`, with `dump` as its dataset.
-    pub fn settle_upstream(&mut self, ctx: &mut Ctx<'_>, link: LinkId, dump: &Arc<Dump>) {
+    pub fn init_master_link(&mut self, ctx: &mut Ctx<'_>, link: LinkId, dump: &Arc<Dump>) {
         let Some(master) = self.bus.my_master() else { return };
         let Some(position) = dump.keys.position else { return };
 
@@ -138,14 +138,14 @@ impl Node {
         self.keys = dump.keys.after_load();
         let is_diskless = self.config.repl_diskless_load != DisklessLoad::Disabled;
         if !is_diskless && !self.config.deletes_sync_files() {
-            self.server.storage.file = Some(file_of_first_sync(dump));
+            self.server.storage.rdb_file = Some(initial_sync_rdb(dump));
         }
-        self.follow_from(link, position);
+        self.start_stream_at(link, position);
     }
 }
 
 /// Returns the RDB file that a settled replica has kept. A new cluster syncs before its first PING.
-fn file_of_first_sync(current: &Arc<Dump>) -> Arc<Dump> {
+fn initial_sync_rdb(current: &Arc<Dump>) -> Arc<Dump> {
     if current.keys.total_len() > 0 {
         return Arc::clone(current);
     }

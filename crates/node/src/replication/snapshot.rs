@@ -56,7 +56,7 @@ impl Replica {
         let effects = &mut ctx.out.effects;
         match message {
             message if !self.is_client => effects.push(Effect::ReplSend(self.link, message)),
-            ReplMessage::DumpPart(dump, part) if dump.is_last(part) => {
+            ReplMessage::RdbChunk(dump, part) if dump.is_last(part) => {
                 effects.push(Effect::Frame(self.link, Reply::Bulk(dump.to_rdb()).into()));
             }
             _ => {}

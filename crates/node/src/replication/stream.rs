@@ -16,13 +16,13 @@ use sim_store::keys::dump::{self, Dump, DumpOffset};
 use sim_store::rules::{ByRelease, Since};
 use sim_store::time::Span;
 
-const ACK_SENDER: ByRelease<&str> = ByRelease("slave", &[(Since::redis(7, 2), "replica")]);
+const ACK_REPLICA_TERM: ByRelease<&str> = ByRelease("slave", &[(Since::redis(7, 2), "replica")]);
 
 /// The progress of a diskless sync.
 #[derive(Debug, Clone)]
-pub(crate) struct Streaming {
+pub(crate) struct DisklessSync {
     /// The number of the current transfer.
-    number: u32,
+    transfer_id: u32,
     /// The index of the part being written, or `None` while the first block is being written.
     part: Option<usize>,
 }
@@ -30,7 +30,7 @@ pub(crate) struct Streaming {
 /// Returns true if an ACK puts a replica in this stage online.
 fn awaits_first_ack(stage: ReplicaStage, has_rdb_channel: bool) -> bool {
     match stage {
-        ReplicaStage::Streamed => true,
+        ReplicaStage::WaitAck => true,
         // With an RDB channel, the replica goes online even before the child is reaped.
         ReplicaStage::Saving(_) => has_rdb_channel,
         _ => false,
@@ -41,8 +41,8 @@ impl Node {
     /// Starts a diskless transfer. `starts_in` is the time that the child takes to start.
     pub(crate) fn begin_stream(&mut self, ctx: &mut Ctx<'_>, starts_in: Span) {
         let Some(dump) = self.streamed_dump() else { return };
-        let takes = starts_in + self.write_duration(dump.first_block());
-        self.write_next(ctx, None, takes);
+        let duration = starts_in + self.write_duration(dump.first_block());
+        self.schedule_stream_write(ctx, None, duration);
     }
 
     /// Returns the RDB that a running child is streaming to replicas.
@@ -58,20 +58,20 @@ impl Node {
         key_delay(size.keys, self.config.rdb_key_save_delay) + dump::transfer_time(size.bytes)
     }
 
-    fn write_next(&mut self, ctx: &mut Ctx<'_>, part: Option<usize>, takes: Span) {
-        let number = self.replication.next_transfer();
-        self.replication.streaming = Some(Streaming { number, part });
-        ctx.out.effects.push(Effect::Transfer { number, takes });
+    fn schedule_stream_write(&mut self, ctx: &mut Ctx<'_>, part: Option<usize>, duration: Span) {
+        let transfer_id = self.replication.next_transfer();
+        self.replication.streaming = Some(DisklessSync { transfer_id, part });
+        ctx.out.effects.push(Effect::Transfer { number: transfer_id, duration });
     }
 
     /// Forwards the part that the child has just written, and starts the next one.
     pub(super) fn stream_next_part(&mut self, ctx: &mut Ctx<'_>, transfer_id: u32) {
-        let Some(streaming) = &self.replication.streaming else { return };
+        let Some(sync) = &self.replication.streaming else { return };
         // Ignore an event that belongs to an earlier transfer.
-        if streaming.number != transfer_id {
+        if sync.transfer_id != transfer_id {
             return;
         }
-        let written_part = streaming.part;
+        let written_part = sync.part;
         let Some(dump) = self.streamed_dump() else { return };
 
         let recipients = self.recipients_of_save();
@@ -84,8 +84,8 @@ impl Node {
         for &link in &recipients {
             let message = match written_part {
                 // The first block is sent on its own, ahead of part 0.
-                None => ReplMessage::DumpBegins(Arc::clone(&dump)),
-                Some(part) => ReplMessage::DumpPart(Arc::clone(&dump), part),
+                None => ReplMessage::RdbStart(Arc::clone(&dump)),
+                Some(part) => ReplMessage::RdbChunk(Arc::clone(&dump), part),
             };
             ctx.out.effects.push(Effect::ReplSend(link, message));
         }
@@ -107,12 +107,12 @@ impl Node {
             size.bytes -= written.bytes;
             size.keys -= written.keys;
         }
-        self.write_next(ctx, Some(part), self.write_duration(size));
+        self.schedule_stream_write(ctx, Some(part), self.write_duration(size));
     }
 
     fn end_diskless_transfer(&mut self, ctx: &mut Ctx<'_>, replicas: usize) {
         self.replication.streaming = None;
-        self.release_stream(ctx);
+        self.release_stream_child(ctx);
 
         // With an RDB channel there is no pipe, because the child writes to the sockets directly.
         if !self.config.version.release().has_rdb_channel() {
@@ -126,16 +126,16 @@ impl Node {
 
     /// Makes the replicas of a finished diskless sync wait for their first ACK before streaming
     /// starts.
-    pub(crate) fn await_acks_of_streamed(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn await_first_acks(&mut self, ctx: &mut Ctx<'_>) {
         let unix_now = self.unix_now();
         for link in self.recipients_of_save() {
             let Some(replica) = self.replication.replica_mut(link) else { continue };
-            replica.stage = ReplicaStage::Streamed;
+            replica.stage = ReplicaStage::WaitAck;
             replica.ack_time = unix_now;
             if self.config.version.release().has_rdb_channel() {
                 continue;
             }
-            let term = ACK_SENDER.get(self.config.version.release());
+            let term = ACK_REPLICA_TERM.get(self.config.version.release());
             let text = format!(
                 "Streamed RDB transfer with replica {replica} succeeded (socket). Waiting for \
                  REPLCONF ACK from {term} to enable streaming"
@@ -149,7 +149,7 @@ impl Node {
     pub(super) fn finish_diskless_sync(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let has_rdb_channel = self.config.version.release().has_rdb_channel();
 
-        // Reaping the child moves its replicas to `Streamed`, or drops them if it was killed.
+        // Reaping the child moves its replicas to `WaitAck`, or drops them if it was killed.
         let is_saving =
             self.replication.replica(link).is_some_and(|replica| replica.stage.is_saving());
         if is_saving && !has_rdb_channel {

@@ -7,8 +7,8 @@ use crate::Node;
 use crate::config::DisklessLoad;
 use crate::effect::key_log::DropCause;
 use crate::effect::{Ctx, LinkId, Notice};
-use crate::persistence::storage::CLEANING;
-use crate::replication::upstream::Upstream;
+use crate::persistence::storage::CLEANING_LOG_LINE;
+use crate::replication::upstream::MasterLinkState;
 use crate::wire::replication::{ReplMessage, ReplicationPosition};
 use sim_store::keys::dump::Dump;
 use sim_store::keys::rdb::LoadError;
@@ -20,21 +20,24 @@ const CHECKS_HEADER_BEFORE_FLUSH: Since = Since::valkey(9, 1);
 
 /// A line that a replica logs before it loads the RDB.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum LoadLine {
+enum LoadLogLine {
     Flushing,
     Loading,
     Cleaning,
     HeaderCheckPassed,
 }
 
-const LOAD_LINES: ByRelease<&[LoadLine]> = ByRelease(
-    &[LoadLine::Flushing, LoadLine::Loading],
+const LOAD_LOG_LINES: ByRelease<&[LoadLogLine]> = ByRelease(
+    &[LoadLogLine::Flushing, LoadLogLine::Loading],
     &[
-        (Since::redis(8, 0), &[LoadLine::Loading, LoadLine::Flushing]),
-        (Since::valkey(9, 0), &[LoadLine::Flushing, LoadLine::Loading, LoadLine::Cleaning]),
+        (Since::redis(8, 0), &[LoadLogLine::Loading, LoadLogLine::Flushing]),
+        (
+            Since::valkey(9, 0),
+            &[LoadLogLine::Flushing, LoadLogLine::Loading, LoadLogLine::Cleaning],
+        ),
         (
             Since::valkey(9, 1),
-            &[LoadLine::Loading, LoadLine::Cleaning, LoadLine::HeaderCheckPassed],
+            &[LoadLogLine::Loading, LoadLogLine::Cleaning, LoadLogLine::HeaderCheckPassed],
         ),
     ],
 );
@@ -48,17 +51,19 @@ impl Node {
         message: ReplMessage,
     ) {
         let master = self.master_term().lower;
-        let Upstream::Transfer { goal, size, read, .. } = &mut self.replication.upstream else {
+        let MasterLinkState::Transfer { position: rdb_position, size, bytes_read, .. } =
+            &mut self.replication.upstream
+        else {
             return;
         };
-        let position = *goal;
+        let position = *rdb_position;
 
         match message {
-            ReplMessage::DumpSize(bytes) => {
+            ReplMessage::RdbSize(bytes) => {
                 *size = Some(bytes);
                 self.log_transfer(ctx, format_args!("receiving {bytes} bytes from {master}"));
             }
-            ReplMessage::DumpBegins(dump) => {
+            ReplMessage::RdbStart(dump) => {
                 // A size of 0 stands for a streamed RDB, which ends with an EOF mark.
                 *size = Some(0);
                 self.log_transfer(
@@ -70,15 +75,15 @@ impl Node {
                     self.load_from_master(ctx, link, position, dump, Some(parts_received));
                 }
             }
-            ReplMessage::DumpPart(dump, part) => {
-                *read += dump.part_size(part).bytes;
+            ReplMessage::RdbChunk(dump, part) => {
+                *bytes_read += dump.part_size(part).bytes;
 
                 // A diskless load starts at once. Otherwise the whole file has to arrive first.
                 if self.loads_from_connection() {
                     let parts_received = part + 1;
                     self.load_from_master(ctx, link, position, dump, Some(parts_received));
                 } else if dump.is_last(part) {
-                    if self.downloads_in_a_thread() {
+                    if self.downloads_in_thread() {
                         self.finish_download(ctx, position, dump);
                     } else {
                         // Without a count of received parts, the load reads the file.
@@ -92,7 +97,7 @@ impl Node {
 
     fn log_transfer(&self, ctx: &mut Ctx<'_>, action: fmt::Arguments<'_>) {
         let target = if self.loads_from_connection() { "parser" } else { "disk" };
-        if self.downloads_in_a_thread() {
+        if self.downloads_in_thread() {
             notice!(self, ctx, "Replica main thread creating Bio thread to save RDB to disk");
             notice!(
                 self,
@@ -118,26 +123,26 @@ impl Node {
         }
 
         // Stopping the append-only file may log a line, which must follow the first of these.
-        let log_lines = LOAD_LINES.get(release);
+        let log_lines = LOAD_LOG_LINES.get(release);
         self.log_load_line(ctx, log_lines[0]);
         if self.config.appendonly {
             self.stop_append_only(ctx);
         }
         self.slot_migration.forget_slot_jobs();
         for &line in &log_lines[1..] {
-            if line == LoadLine::HeaderCheckPassed && !is_readable {
+            if line == LoadLogLine::HeaderCheckPassed && !is_readable {
                 continue;
             }
             self.log_load_line(ctx, line);
         }
     }
 
-    fn log_load_line(&self, ctx: &mut Ctx<'_>, line: LoadLine) {
+    fn log_load_line(&self, ctx: &mut Ctx<'_>, line: LoadLogLine) {
         match line {
-            LoadLine::Flushing => self.log_sync(ctx, format_args!("Flushing old data")),
-            LoadLine::Loading => self.log_sync(ctx, format_args!("Loading DB in memory")),
-            LoadLine::Cleaning => notice!(self, ctx, "{CLEANING}"),
-            LoadLine::HeaderCheckPassed => {
+            LoadLogLine::Flushing => self.log_sync(ctx, format_args!("Flushing old data")),
+            LoadLogLine::Loading => self.log_sync(ctx, format_args!("Loading DB in memory")),
+            LoadLogLine::Cleaning => notice!(self, ctx, "{CLEANING_LOG_LINE}"),
+            LoadLogLine::HeaderCheckPassed => {
                 notice!(self, ctx, "RDB signature and version check passed. Flushing old data");
             }
         }
@@ -181,7 +186,7 @@ impl Node {
         if !is_diskless {
             self.kill_save_before_load(ctx);
             self.note_rdb_fsync(ctx);
-            self.server.storage.file = Some(Arc::clone(&dump));
+            self.server.storage.rdb_file = Some(Arc::clone(&dump));
         }
 
         match format_check {
@@ -216,7 +221,7 @@ impl Node {
     }
 
     /// Marks the link as connected and starts applying the stream from position `known`.
-    pub(super) fn follow_from(&mut self, link: LinkId, known: ReplicationPosition) {
+    pub(super) fn start_stream_at(&mut self, link: LinkId, known: ReplicationPosition) {
         self.replication.master_client = self.clients.register(self.unix_now());
         self.replication.history.adopt(known);
         self.mark_upstream_connected(link, known);
@@ -238,9 +243,9 @@ impl Node {
             return;
         }
 
-        let had_eof_mark = self.replication.upstream.is_marked_transfer();
-        let had_rdb_channel = self.replication.upstream.has_channel();
-        self.follow_from(link, position);
+        let had_eof_mark = self.replication.upstream.has_eof_mark();
+        let had_rdb_channel = self.replication.upstream.has_rdb_channel();
+        self.start_stream_at(link, position);
 
         self.log_sync(ctx, format_args!("Finished with success"));
         if had_rdb_channel {

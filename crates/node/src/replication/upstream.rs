@@ -3,14 +3,14 @@
 
 use crate::Node;
 use crate::effect::{Ctx, Effect, LinkEnd, LinkId, LinkLoss};
-use crate::persistence::loading::Unread;
+use crate::persistence::loading::DeferredLinkEvent;
 use crate::wire::replication::{ReplMessage, ReplicationPosition};
 use sim_store::id::Endpoint;
 use sim_store::keys::position::ReplicationId;
 
 /// What a node does with its replication history when it leaves a master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum OldHistory {
+pub(crate) enum HistoryPolicy {
     /// Allows a partial resync later.
     Keep,
     Discard,
@@ -18,7 +18,7 @@ pub(crate) enum OldHistory {
 
 /// The state of the link to the master, equivalent to `repl_state` in Redis (A.1).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Upstream {
+pub enum MasterLinkState {
     /// No master is configured.
     Idle,
     /// Disconnected. The next replication cron will try to connect.
@@ -35,7 +35,7 @@ pub enum Upstream {
         /// The Unix time of the last activity, in seconds.
         last_io: i64,
         /// The command whose reply is pending.
-        awaits: HandshakeStep,
+        step: HandshakeStep,
     },
     /// The RDB of a full resync is being transferred.
     Transfer {
@@ -43,14 +43,14 @@ pub enum Upstream {
         /// The Unix time of the last activity, in seconds.
         last_io: i64,
         /// The replication position that the RDB corresponds to.
-        goal: ReplicationPosition,
+        position: ReplicationPosition,
         /// The size of the RDB, or `None` until the header arrives. The size is 0 for a transfer
         /// that ends with an EOF mark.
         size: Option<u64>,
         /// The number of bytes received so far.
-        read: u64,
+        bytes_read: u64,
         /// True if the transfer uses an RDB channel, which only affects the log.
-        has_channel: bool,
+        has_rdb_channel: bool,
     },
     /// The replica is in sync and applies the replication stream.
     Connected {
@@ -58,7 +58,7 @@ pub enum Upstream {
         /// The Unix time of the last data received, in seconds.
         last_io: i64,
         /// The position up to which the stream has been applied.
-        known: ReplicationPosition,
+        position: ReplicationPosition,
     },
 }
 
@@ -67,7 +67,7 @@ pub enum Upstream {
 pub enum HandshakeStep {
     Ping,
     /// `AUTH`, sent only if `masterauth` is set.
-    Login,
+    Auth,
     /// `REPLCONF listening-port`.
     ListeningPort,
     /// `REPLCONF ip-address`, sent only if `replica-announce-ip` is set.
@@ -79,16 +79,16 @@ pub enum HandshakeStep {
     RdbChannel,
 }
 
-impl Upstream {
+impl MasterLinkState {
     /// Returns the link to the master, if there is one.
     #[must_use]
     pub fn link(&self) -> Option<LinkId> {
         match *self {
-            Upstream::Idle | Upstream::Waiting => None,
-            Upstream::Connecting { link, .. }
-            | Upstream::Handshake { link, .. }
-            | Upstream::Transfer { link, .. }
-            | Upstream::Connected { link, .. } => Some(link),
+            MasterLinkState::Idle | MasterLinkState::Waiting => None,
+            MasterLinkState::Connecting { link, .. }
+            | MasterLinkState::Handshake { link, .. }
+            | MasterLinkState::Transfer { link, .. }
+            | MasterLinkState::Connected { link, .. } => Some(link),
         }
     }
 
@@ -96,50 +96,50 @@ impl Upstream {
     #[must_use]
     pub fn last_io(&self) -> Option<i64> {
         match *self {
-            Upstream::Idle | Upstream::Waiting => None,
-            Upstream::Connecting { last_io, .. }
-            | Upstream::Handshake { last_io, .. }
-            | Upstream::Transfer { last_io, .. }
-            | Upstream::Connected { last_io, .. } => Some(last_io),
+            MasterLinkState::Idle | MasterLinkState::Waiting => None,
+            MasterLinkState::Connecting { last_io, .. }
+            | MasterLinkState::Handshake { last_io, .. }
+            | MasterLinkState::Transfer { last_io, .. }
+            | MasterLinkState::Connected { last_io, .. } => Some(last_io),
         }
     }
 
     fn touch(&mut self, now: i64) {
         match self {
-            Upstream::Idle | Upstream::Waiting => {}
-            Upstream::Connecting { last_io, .. }
-            | Upstream::Handshake { last_io, .. }
-            | Upstream::Transfer { last_io, .. }
-            | Upstream::Connected { last_io, .. } => *last_io = now,
+            MasterLinkState::Idle | MasterLinkState::Waiting => {}
+            MasterLinkState::Connecting { last_io, .. }
+            | MasterLinkState::Handshake { last_io, .. }
+            | MasterLinkState::Transfer { last_io, .. }
+            | MasterLinkState::Connected { last_io, .. } => *last_io = now,
         }
     }
 
     /// Returns true if the RDB being transferred ends with an EOF mark instead of having a known
     /// size.
     #[must_use]
-    pub fn is_marked_transfer(&self) -> bool {
-        matches!(self, Upstream::Transfer { size: Some(0), .. })
+    pub fn has_eof_mark(&self) -> bool {
+        matches!(self, MasterLinkState::Transfer { size: Some(0), .. })
     }
 
     /// Returns true if the current sync uses an RDB channel.
-    pub(super) fn has_channel(&self) -> bool {
+    pub(super) fn has_rdb_channel(&self) -> bool {
         matches!(
             self,
-            Upstream::Handshake { awaits: HandshakeStep::RdbChannel, .. }
-                | Upstream::Transfer { has_channel: true, .. }
+            MasterLinkState::Handshake { step: HandshakeStep::RdbChannel, .. }
+                | MasterLinkState::Transfer { has_rdb_channel: true, .. }
         )
     }
 
     /// Returns true if the link is up (`master_link_status:up`).
     #[must_use]
     pub fn is_connected(&self) -> bool {
-        matches!(self, Upstream::Connected { .. })
+        matches!(self, MasterLinkState::Connected { .. })
     }
 }
 
 /// Returns the `strerror` message that Redis logs for a lost link. A clean close does not set
 /// `errno`, so Redis prints a stale value, which is usually `EAGAIN`.
-pub(super) const fn loss_text(loss: LinkLoss) -> &'static str {
+pub(super) const fn link_error_text(loss: LinkLoss) -> &'static str {
     match loss {
         LinkLoss::Refused => "Connection refused",
         LinkLoss::Closed => "Resource temporarily unavailable",
@@ -149,12 +149,17 @@ pub(super) const fn loss_text(loss: LinkLoss) -> &'static str {
 
 impl Node {
     /// Starts replicating `master` (`replicationSetMaster`, A.5).
-    pub(crate) fn follow(&mut self, ctx: &mut Ctx<'_>, master: Endpoint) {
-        self.follow_with(ctx, master, OldHistory::Keep);
+    pub(crate) fn set_master(&mut self, ctx: &mut Ctx<'_>, master: Endpoint) {
+        self.set_master_with(ctx, master, HistoryPolicy::Keep);
     }
 
     /// Starts replicating `master`. A partial resync is attempted only if the history is kept.
-    pub(crate) fn follow_with(&mut self, ctx: &mut Ctx<'_>, master: Endpoint, history: OldHistory) {
+    pub(crate) fn set_master_with(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        master: Endpoint,
+        history: HistoryPolicy,
+    ) {
         let was_master = self.replication.master.is_none();
 
         // Clear the master's address before dropping the old link. This prevents a reconnect. It
@@ -178,12 +183,12 @@ impl Node {
         self.close_upstream(ctx);
 
         // A former master requests a partial resync from its own position.
-        if was_master && history == OldHistory::Keep {
+        if was_master && history == HistoryPolicy::Keep {
             self.discard_cached_master(ctx);
             self.cache_myself(ctx);
         }
 
-        self.replication.upstream = Upstream::Waiting;
+        self.replication.upstream = MasterLinkState::Waiting;
         self.connect_upstream(ctx, "Connecting", "");
     }
 
@@ -203,7 +208,7 @@ impl Node {
     }
 
     /// Stops replicating and switches to a new replication ID (`replicationUnsetMaster`, A.6).
-    pub(crate) fn unfollow(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn unset_master(&mut self, ctx: &mut Ctx<'_>) {
         if self.replication.master.is_none() {
             return;
         }
@@ -213,7 +218,7 @@ impl Node {
         // unfinished sync is aborted afterwards.
         if self.replication.upstream.is_connected() {
             self.close_upstream(ctx);
-            self.cache_master(ctx, OldHistory::Keep);
+            self.cache_master(ctx, HistoryPolicy::Keep);
         }
         self.discard_cached_master(ctx);
         self.close_upstream(ctx);
@@ -222,17 +227,17 @@ impl Node {
         self.shift_replication_id(ctx);
         self.drop_replicas(ctx);
 
-        self.replication.upstream = Upstream::Idle;
+        self.replication.upstream = MasterLinkState::Idle;
         self.replication.history.select_pending = true;
-        self.replication.alone_since = self.unix_now();
+        self.replication.no_replicas_since = self.unix_now();
         self.replication.down_since = 0;
     }
 
     /// Generates a new replication ID and keeps the old one as the secondary ID.
     fn shift_replication_id(&mut self, ctx: &mut Ctx<'_>) {
         let old = self.replication.history.id;
-        let new = ReplicationId::random(&mut self.replication.draws);
-        self.replication.history.rename(new);
+        let new = ReplicationId::random(&mut self.replication.rng);
+        self.replication.history.shift_replid(new);
 
         let limit = self.replication.history.offset + 1;
         demoted_warning!(
@@ -247,9 +252,9 @@ impl Node {
     pub(super) fn mark_upstream_connected(&mut self, link: LinkId, position: ReplicationPosition) {
         let last_io = self.unix_now();
         let replication = &mut self.replication;
-        replication.upstream = Upstream::Connected { link, last_io, known: position };
+        replication.upstream = MasterLinkState::Connected { link, last_io, position };
         replication.has_synced = true;
-        replication.has_old_offset = false;
+        replication.has_stale_offset = false;
         replication.down_since = 0;
         replication.history.ensure_backlog(self.config.repl_backlog_size);
     }
@@ -262,7 +267,7 @@ impl Node {
 
         let link = ctx.out.new_link();
         ctx.out.effects.push(Effect::ReplConnect { link, to });
-        self.replication.upstream = Upstream::Connecting { link, last_io: self.unix_now() };
+        self.replication.upstream = MasterLinkState::Connecting { link, last_io: self.unix_now() };
         notice!(self, ctx, "{master} <-> REPLICA sync started");
     }
 
@@ -275,7 +280,7 @@ impl Node {
     /// Closes the link to the master, whatever its state.
     pub(crate) fn close_upstream(&mut self, ctx: &mut Ctx<'_>) {
         let Some(link) = self.replication.upstream.link() else { return };
-        if self.replication.upstream.has_channel() {
+        if self.replication.upstream.has_rdb_channel() {
             notice!(self, ctx, "Aborting rdb channel sync");
         }
 
@@ -287,7 +292,7 @@ impl Node {
 
         // An established link keeps its state until `cache_master` has read its position.
         if !self.replication.upstream.is_connected() {
-            self.replication.upstream = Upstream::Waiting;
+            self.replication.upstream = MasterLinkState::Waiting;
         }
     }
 
@@ -299,23 +304,23 @@ impl Node {
 
     /// Caches the replication position of a lost link and reconnects immediately (A.10).
     fn master_lost(&mut self, ctx: &mut Ctx<'_>) {
-        self.cache_master(ctx, OldHistory::Keep);
+        self.cache_master(ctx, HistoryPolicy::Keep);
         self.connect_upstream(ctx, "Reconnecting", "");
     }
 
-    fn cache_master(&mut self, ctx: &mut Ctx<'_>, history: OldHistory) {
-        let Upstream::Connected { known, .. } = self.replication.upstream else { return };
+    fn cache_master(&mut self, ctx: &mut Ctx<'_>, history: HistoryPolicy) {
+        let MasterLinkState::Connected { position, .. } = self.replication.upstream else { return };
         let incoming = std::mem::take(&mut self.replication.incoming);
-        self.replication.has_dropped_writes = incoming.holds_back_writes();
+        self.replication.has_dropped_writes = incoming.has_postponed_writes();
         let master = self.master_term().lower;
         demoted_warning!(self, ctx, "Connection with {master} lost.");
         // If a client pause has blocked the stream, the offset includes a command that was never
         // executed. Such an offset must not be cached (§8.5.3b).
-        if history == OldHistory::Keep && !incoming.is_held_back() {
+        if history == HistoryPolicy::Keep && !incoming.is_paused() {
             notice!(self, ctx, "Caching the disconnected {master} state.");
-            self.replication.cached_master = Some(known);
+            self.replication.cached_master = Some(position);
         }
-        self.replication.upstream = Upstream::Waiting;
+        self.replication.upstream = MasterLinkState::Waiting;
         self.replication.down_since = self.unix_now();
     }
 
@@ -327,8 +332,9 @@ impl Node {
     }
 
     /// Starts the handshake once the connection to the master is established (A.7).
-    pub(crate) fn upstream_up(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
-        let Upstream::Connecting { link: current, last_io } = self.replication.upstream else {
+    pub(crate) fn handle_upstream_connected(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        let MasterLinkState::Connecting { link: current, last_io } = self.replication.upstream
+        else {
             return;
         };
         if link != current {
@@ -336,7 +342,7 @@ impl Node {
         }
         notice!(self, ctx, "Non blocking connect for SYNC fired the event.");
         self.replication.upstream =
-            Upstream::Handshake { link, last_io, awaits: HandshakeStep::Ping };
+            MasterLinkState::Handshake { link, last_io, step: HandshakeStep::Ping };
         ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Ping));
     }
 
@@ -347,45 +353,50 @@ impl Node {
         }
 
         // A replica that is loading, or about to load, notices the loss only afterwards.
-        if let Upstream::Transfer { link, .. } = &mut self.replication.upstream {
+        if let MasterLinkState::Transfer { link, .. } = &mut self.replication.upstream {
             *link = LinkId::ENDED;
         }
         if self.is_loading_from(end.id) {
-            return self.lost_while_loading(ctx, end, loss);
+            return self.handle_loss_while_loading(ctx, end, loss);
         }
-        if let Some(deferred_events) = self.unread_after_download() {
-            return deferred_events.push(Unread::Lost(LinkEnd { id: LinkId::ENDED, ..end }, loss));
+        if let Some(deferred_events) = self.deferred_download_events() {
+            return deferred_events
+                .push(DeferredLinkEvent::Lost(LinkEnd { id: LinkId::ENDED, ..end }, loss));
         }
 
-        let error = loss_text(loss);
+        let error = link_error_text(loss);
         match self.replication.upstream {
-            Upstream::Connecting { .. } => {
+            MasterLinkState::Connecting { .. } => {
                 warning!(self, ctx, "Error condition on socket for SYNC: {error}");
-                self.replication.upstream = Upstream::Waiting;
+                self.replication.upstream = MasterLinkState::Waiting;
             }
-            Upstream::Handshake { awaits, .. } => self.lost_during_handshake(ctx, awaits, loss),
-            Upstream::Transfer { .. } if self.downloads_in_a_thread() => {
+            MasterLinkState::Handshake { step, .. } => {
+                self.handle_loss_in_handshake(ctx, step, loss)
+            }
+            MasterLinkState::Transfer { .. } if self.downloads_in_thread() => {
                 // The main thread reconnects when the next replication cron notices the failure.
                 warning!(self, ctx, "Replica bio thread: Error downloading RDB");
-                self.replication.upstream = Upstream::Waiting;
+                self.replication.upstream = MasterLinkState::Waiting;
             }
-            Upstream::Transfer { size: None, .. } => self.lost_awaiting_rdb(ctx, loss),
-            Upstream::Transfer { .. } => {
+            MasterLinkState::Transfer { size: None, .. } => {
+                self.handle_loss_awaiting_rdb(ctx, loss)
+            }
+            MasterLinkState::Transfer { .. } => {
                 let error = if loss == LinkLoss::Reset { error } else { "connection lost" };
                 let master = self.master_term().upper;
                 warning!(self, ctx, "I/O error trying to sync with {master}: {error}");
                 self.connect_upstream(ctx, "Reconnecting", " after failure");
             }
-            Upstream::Connected { .. } => self.master_lost(ctx),
-            Upstream::Idle | Upstream::Waiting => {}
+            MasterLinkState::Connected { .. } => self.master_lost(ctx),
+            MasterLinkState::Idle | MasterLinkState::Waiting => {}
         }
     }
 
     /// Handles a connection that was lost while waiting for the RDB.
-    pub(super) fn lost_awaiting_rdb(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss) {
-        let why = loss_text(loss);
+    pub(super) fn handle_loss_awaiting_rdb(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss) {
+        let reason = link_error_text(loss);
         let master = self.master_term().upper;
-        warning!(self, ctx, "I/O error reading bulk count from {master}: {why}");
+        warning!(self, ctx, "I/O error reading bulk count from {master}: {reason}");
         self.connect_upstream(ctx, "Reconnecting", " after failure");
     }
 
@@ -407,8 +418,8 @@ impl Node {
         }
 
         // Messages that follow the RDB are deferred until it has been loaded.
-        if let Some(unread) = self.unread_after_download() {
-            unread.push(Unread::Message(message));
+        if let Some(event) = self.deferred_download_events() {
+            event.push(DeferredLinkEvent::Message(message));
             return;
         }
         if self.is_loading_from(link) {
@@ -419,16 +430,18 @@ impl Node {
         let unix_now = self.unix_now();
         self.replication.upstream.touch(unix_now);
         match self.replication.upstream {
-            Upstream::Handshake { awaits, .. } => {
-                self.handshake_message(ctx, link, awaits, message)
+            MasterLinkState::Handshake { step, .. } => {
+                self.handshake_message(ctx, link, step, message)
             }
-            Upstream::Transfer { .. } => self.transfer_message(ctx, link, message),
-            Upstream::Connected { .. } => {
+            MasterLinkState::Transfer { .. } => self.transfer_message(ctx, link, message),
+            MasterLinkState::Connected { .. } => {
                 if let ReplMessage::Command(command) = message {
                     self.follow_stream(ctx, link, command);
                 }
             }
-            Upstream::Idle | Upstream::Waiting | Upstream::Connecting { .. } => {}
+            MasterLinkState::Idle
+            | MasterLinkState::Waiting
+            | MasterLinkState::Connecting { .. } => {}
         }
     }
 }

@@ -4,7 +4,7 @@
 use crate::Node;
 use crate::clients::command::LOADING;
 use crate::effect::{Ctx, LinkId};
-use crate::slot_migration::task::{SlotTask, TaskSide, TaskState, ranges};
+use crate::slot_migration::task::{SlotTask, TaskSide, TaskState, format_ranges};
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
 use crate::wire::replication::Write;
 use sim_store::id::NodeIx;
@@ -20,35 +20,35 @@ impl Node {
         message: SlotMessage,
     ) {
         let reply = match message {
-            SlotMessage::Auth => SlotMessage::Fine("OK"),
-            SlotMessage::Applied(offset) => {
-                self.destination_applied(ctx, link, offset);
+            SlotMessage::Auth => SlotMessage::Status("OK"),
+            SlotMessage::Ack(offset) => {
+                self.handle_destination_ack(ctx, link, offset);
                 return;
             }
 
             // The remaining commands are refused during a load.
             _ if self.is_loading() => {
-                SlotMessage::Refused(LOADING.get(self.config.version.release()).to_owned())
+                SlotMessage::Error(LOADING.get(self.config.version.release()).to_owned())
             }
 
-            SlotMessage::Introduce(node) => {
+            SlotMessage::NodeId(node) => {
                 if self.bus.table.find(node).is_some() {
-                    SlotMessage::Fine("OK")
+                    SlotMessage::Status("OK")
                 } else {
                     let id = ctx.ids.id(node);
-                    SlotMessage::Refused(format!("ERR Node {id} not found in cluster"))
+                    SlotMessage::Error(format!("ERR Node {id} not found in cluster"))
                 }
             }
             SlotMessage::Sync { id, slots, to } => {
                 match self.begin_export(ctx, link, id, &slots, to) {
-                    Ok(()) => SlotMessage::Fine("RDBCHANNELSYNCSLOTS"),
-                    Err(reason) => SlotMessage::Refused(format!("ERR {reason}")),
+                    Ok(()) => SlotMessage::Status("RDBCHANNELSYNCSLOTS"),
+                    Err(reason) => SlotMessage::Error(format!("ERR {reason}")),
                 }
             }
-            SlotMessage::Channel(id) => match self.accept_rdb_channel(ctx, link, id) {
+            SlotMessage::RdbChannel(id) => match self.accept_rdb_channel(ctx, link, id) {
                 // The reply is sent when the snapshot starts.
                 Ok(()) => return,
-                Err(reason) => SlotMessage::Refused(format!("ERR {reason}")),
+                Err(reason) => SlotMessage::Error(format!("ERR {reason}")),
             },
             _ => return,
         };
@@ -76,10 +76,10 @@ impl Node {
         }
 
         let now = self.process.cached_time;
-        let mut task = self.new_or_retried_export(ctx, id, slots, destination)?;
+        let mut task = self.create_or_retry_export(ctx, id, slots, destination)?;
         task.started.get_or_insert(now);
         task.state = TaskState::WaitRdbchannel;
-        task.main = Some(link);
+        task.main_link = Some(link);
         task.last_received = now.0 / 1_000;
         self.begin_backlog(ctx);
         self.begin_task(ctx, task);
@@ -91,7 +91,7 @@ impl Node {
             ctx,
             "Migrate task {id} started for slots: {}, destination address: {}:{}, (number of keys \
              at start: {keys})",
-            ranges(slots),
+            format_ranges(slots),
             address.ip_text(),
             address.port
         );
@@ -101,7 +101,7 @@ impl Node {
 
     /// Returns the task for an export request. A failed task is retried if the request is the same,
     /// and cancelled otherwise.
-    fn new_or_retried_export(
+    fn create_or_retry_export(
         &mut self,
         ctx: &mut Ctx<'_>,
         id: MigrationId,
@@ -141,9 +141,9 @@ impl Node {
             return Err("Another migration task is already in progress");
         }
 
-        task.channel = Some(link);
+        task.rdb_link = Some(link);
         task.channel_state = TaskState::WaitBgsaveStart;
-        task.enter(ctx, TaskState::WaitBgsaveStart);
+        task.set_state(ctx, TaskState::WaitBgsaveStart);
 
         // Only one child runs at a time. If there is one, the cron starts the snapshot later.
         if self.server.storage.child.is_some() {
@@ -156,22 +156,30 @@ impl Node {
 
     /// Forks the snapshot child if the task is waiting for it and no other child is running.
     fn start_sending_keys(&mut self, ctx: &mut Ctx<'_>) {
-        const TARGET: &str = "slot migration destination socket";
+        const SNAPSHOT_TARGET_TEXT: &str = "slot migration destination socket";
 
         let Some(task) = &mut self.slot_migration.task else { return };
-        let Some(link) = task.channel else { return };
+        let Some(link) = task.rdb_link else { return };
         if task.state != TaskState::WaitBgsaveStart || self.server.storage.child.is_some() {
             return;
         }
 
-        task.enter(ctx, TaskState::SendBulkAndStream);
+        task.set_state(ctx, TaskState::SendBulkAndStream);
         task.channel_state = TaskState::RdbchannelTransfer;
         let slots = task.slots.clone();
 
-        notice!(self, ctx, "Starting BGSAVE for SYNC with target: {TARGET} (rdb-channel)");
-        self.send_slot_message(ctx, link, SlotMessage::Fine("SLOTSSNAPSHOT"));
+        notice!(
+            self,
+            ctx,
+            "Starting BGSAVE for SYNC with target: {SNAPSHOT_TARGET_TEXT} (rdb-channel)"
+        );
+        self.send_slot_message(ctx, link, SlotMessage::Status("SLOTSSNAPSHOT"));
         let pid = self.send_keys(ctx, link, &slots);
-        notice!(self, ctx, "Background RDB transfer started by pid {pid} to {TARGET}");
+        notice!(
+            self,
+            ctx,
+            "Background RDB transfer started by pid {pid} to {SNAPSHOT_TARGET_TEXT}"
+        );
     }
 
     /// Handles the exit of the snapshot child. The destination may already have received the whole
@@ -187,7 +195,7 @@ impl Node {
         if let Some(task) = &mut self.slot_migration.task
             && task.state == TaskState::SendBulkAndStream
         {
-            task.enter(ctx, TaskState::SendStream);
+            task.set_state(ctx, TaskState::SendStream);
             task.channel_state = TaskState::Completed;
             task.last_received = now;
             notice!(self, ctx, "Streamed slots snapshot transfer succeeded");
@@ -200,7 +208,7 @@ impl Node {
         self.feed_jobs(ctx, slot, write);
 
         let Some(task) = &mut self.slot_migration.task else { return };
-        let Some(link) = task.main else { return };
+        let Some(link) = task.main_link else { return };
         if task.side == TaskSide::Source && task.is_streaming() && task.slots.contains(slot) {
             task.sent += write.wire_bytes();
             self.send_slot_message(ctx, link, SlotMessage::Write(write.clone()));
@@ -209,10 +217,10 @@ impl Node {
 
     /// Records the destination's applied offset, and pauses writes for the handoff once the lag is
     /// small enough.
-    pub(super) fn destination_applied(&mut self, ctx: &mut Ctx<'_>, link: LinkId, offset: u64) {
+    pub(super) fn handle_destination_ack(&mut self, ctx: &mut Ctx<'_>, link: LinkId, offset: u64) {
         let now = self.unix_now();
         let Some(task) = &mut self.slot_migration.task else { return };
-        if task.main != Some(link) {
+        if task.main_link != Some(link) {
             return;
         }
         task.last_received = now;
@@ -224,13 +232,13 @@ impl Node {
             return;
         }
 
-        task.enter(ctx, TaskState::Handoff);
-        task.paused = Some(self.process.cached_time);
+        task.set_state(ctx, TaskState::Handoff);
+        task.paused_at = Some(self.process.cached_time);
         self.clients.note_pause_start(ctx.now.millis());
         self.clients.paused_for_migration = true;
 
         let id = task.id;
-        let slots = ranges(&task.slots);
+        let slots = format_ranges(&task.slots);
         notice!(
             self,
             ctx,
@@ -245,24 +253,24 @@ impl Node {
         let Some(task) = &mut self.slot_migration.task else { return };
         // The destination will now close both connections, and this must not be treated as an
         // error.
-        let Some(link) = task.main.take() else { return };
-        task.channel = None;
+        let Some(link) = task.main_link.take() else { return };
+        task.rdb_link = None;
         task.channel_state = TaskState::Completed;
-        task.enter(ctx, TaskState::StreamEof);
+        task.set_state(ctx, TaskState::StreamEof);
         notice!(
             self,
             ctx,
             "Slot migration command stream drained, sending STREAM-EOF to the destination"
         );
-        self.signal_slots(ctx, link, SlotSignal::StreamEnds);
+        self.send_slot_signal(ctx, link, SlotSignal::StreamEof);
     }
 
     /// Handles a connection closed by the destination. This is expected on the RDB channel once the
     /// snapshot is complete.
     pub(super) fn destination_lost(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(task) = &mut self.slot_migration.task else { return };
-        if task.channel == Some(link) {
-            task.channel = None;
+        if task.rdb_link == Some(link) {
+            task.rdb_link = None;
             task.channel_state = TaskState::Completed;
             if self.slot_migration.has_keys_to_send() {
                 self.stop_sending_keys();
@@ -279,7 +287,7 @@ impl Node {
 
         let Some(task) = &self.slot_migration.task else { return };
         let is_silent = self.unix_now() - task.last_received > self.config.repl_timeout;
-        let paused_for = task.paused.map_or(Millis(0), |since| self.process.cached_time - since);
+        let paused_for = task.paused_at.map_or(Millis(0), |since| self.process.cached_time - since);
         let pause_timeout = self.config.slot_write_pause_timeout();
 
         match task.state {

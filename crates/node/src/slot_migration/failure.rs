@@ -4,7 +4,7 @@ use crate::Node;
 use crate::effect::{Ctx, LinkId};
 use crate::slot_migration::MigrationEvent;
 use crate::slot_migration::job::JobSide;
-use crate::slot_migration::task::{TaskSide, TaskState, ranges};
+use crate::slot_migration::task::{TaskSide, TaskState, format_ranges};
 use sim_store::id::NodeIx;
 use sim_store::slot::{Slot, SlotSet};
 
@@ -25,10 +25,10 @@ impl Node {
         );
         task.state = TaskState::Failed;
         task.buffer.clear();
-        let links = [task.main.take(), task.channel.take()];
+        let links = [task.main_link.take(), task.rdb_link.take()];
 
-        let title = task.side.title();
-        let slots = ranges(&task.slots);
+        let title = task.side.log_prefix();
+        let slots = format_ranges(&task.slots);
         let line = format!("{title} task {} failed: slots={slots}, err={}", task.id, task.error);
         warning!(self, ctx, "{line}");
 
@@ -61,11 +61,17 @@ impl Node {
         if !self.bus.is_master() {
             return;
         }
-        notice!(self, ctx, "{} task {id} failed for slots: {}", side.title(), ranges(&slots));
+        notice!(
+            self,
+            ctx,
+            "{} task {id} failed for slots: {}",
+            side.log_prefix(),
+            format_ranges(&slots)
+        );
         self.propagate_task_state(ctx);
         if side == TaskSide::Destination {
             // Delete the keys that were imported so far.
-            self.slot_migration.trims.push(slots);
+            self.slot_migration.pending_trims.push(slots);
         }
     }
 
@@ -76,7 +82,7 @@ impl Node {
         }
         self.fail_migration(ctx, &format!("Cancelled due to {reason}"));
         if let Some(task) = &mut self.slot_migration.task {
-            task.enter(ctx, TaskState::Canceled);
+            task.set_state(ctx, TaskState::Canceled);
         }
         self.archive_task();
     }
@@ -129,7 +135,7 @@ impl Node {
 
     /// Cancels the current task if it includes any of `slots`. Called when an operator changes the
     /// owner of those slots.
-    pub(crate) fn cancel_migration_of(&mut self, ctx: &mut Ctx<'_>, slots: &SlotSet) {
+    pub(crate) fn cancel_migration_of_slots(&mut self, ctx: &mut Ctx<'_>, slots: &SlotSet) {
         let task = self.slot_migration.task.as_ref();
         if task.is_some_and(|task| slots.iter().any(|slot| task.slots.contains(slot))) {
             self.cancel_migration(ctx, "slots configuration updated");
@@ -137,7 +143,7 @@ impl Node {
     }
 
     /// Cancels the current task if it involves a node that is being forgotten.
-    pub(crate) fn cancel_migration_with(&mut self, ctx: &mut Ctx<'_>, node: NodeIx) {
+    pub(crate) fn cancel_migration_with_node(&mut self, ctx: &mut Ctx<'_>, node: NodeIx) {
         let task = self.slot_migration.task.as_ref();
         if task.is_some_and(|task| [task.source, task.destination].contains(&node)) {
             self.cancel_migration(ctx, "node deleted");
@@ -145,7 +151,7 @@ impl Node {
     }
 
     /// Aborts all migrations because the dataset is being flushed.
-    pub(crate) fn flush_ends_migrations(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn abort_migrations_on_flush(&mut self, ctx: &mut Ctx<'_>) {
         self.cancel_migration(ctx, "flush");
         self.fail_jobs(ctx, None, "Data was flushed");
     }

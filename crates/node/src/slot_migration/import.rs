@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::Node;
 use crate::effect::{Ctx, Effect, LinkId, LinkLoss};
-use crate::slot_migration::task::{SlotTask, TaskSide, TaskState, ranges};
+use crate::slot_migration::task::{SlotTask, TaskSide, TaskState, format_ranges};
 use crate::slot_migration::{MigrationEvent, report_milestone};
 use crate::table::PeerIx;
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
@@ -14,7 +14,7 @@ use sim_store::rules::Rule;
 use sim_store::slot::SlotSet;
 
 /// The number of cron runs between retries.
-const RETRY_RUNS: u64 = 10;
+const RETRY_INTERVAL_TICKS: u64 = 10;
 
 impl Node {
     /// Handles `CLUSTER MIGRATION IMPORT` by creating an import task, and returns its ID.
@@ -39,7 +39,7 @@ impl Node {
             self.cancel_migration(ctx, "new import requested");
         }
 
-        let id = MigrationId::random(&mut self.replication.draws);
+        let id = MigrationId::random(&mut self.replication.rng);
         let source = self.bus.table.node(owner);
         let destination = self.bus.table.node(self.bus.myself);
         let now = self.process.cached_time;
@@ -54,9 +54,9 @@ impl Node {
         let destination = ctx.ids.id(task.destination);
         let text = format!(
             "{} task {} created: src={source}, dest={destination}, slots={}",
-            task.side.title(),
+            task.side.log_prefix(),
             task.id,
-            ranges(&task.slots)
+            format_ranges(&task.slots)
         );
         notice!(self, ctx, "{text}");
         report_milestone(ctx, task.state.name());
@@ -95,7 +95,7 @@ impl Node {
             }
 
             // The range is split into parts that each have one owner.
-            for ((part_start, _), owner) in bus.slots.parts((first, last)) {
+            for ((part_start, _), owner) in bus.slots.split_by_owner((first, last)) {
                 if owner.is_none() {
                     return Err(format!("slot has no owner: {part_start}"));
                 }
@@ -117,9 +117,9 @@ impl Node {
         // Leftover keys in these slots have to be deleted before new ones arrive.
         self.trim_unowned_slots(ctx, &slots);
         if let Some(reason) = self.import_delay_reason(&slots) {
-            if !self.slot_migration.logged_wait {
-                self.slot_migration.logged_wait = true;
-                let slots = ranges(&slots);
+            if !self.slot_migration.has_logged_delay {
+                self.slot_migration.has_logged_delay = true;
+                let slots = format_ranges(&slots);
                 warning!(
                     self,
                     ctx,
@@ -128,14 +128,14 @@ impl Node {
             }
             return;
         }
-        self.slot_migration.logged_wait = false;
+        self.slot_migration.has_logged_delay = false;
 
         // The owner may have changed since the task was created.
         match self.migration_source(&slots, None) {
             Ok(source) if source == self.bus.myself => {
                 self.cancel_migration(ctx, "slots owned by myself now");
             }
-            Ok(source) => self.dial_source(ctx, source),
+            Ok(source) => self.connect_to_source(ctx, source),
             Err(reason) => self.cancel_migration(ctx, &reason),
         }
     }
@@ -153,7 +153,7 @@ impl Node {
     }
 
     /// Opens the main connection to the current owner of the task's slots.
-    fn dial_source(&mut self, ctx: &mut Ctx<'_>, owner: PeerIx) {
+    fn connect_to_source(&mut self, ctx: &mut Ctx<'_>, owner: PeerIx) {
         let source = self.bus.table.node(owner);
         let endpoint = ctx.ids.endpoint(self.bus.table.endpoint(owner));
         let link = ctx.out.new_link();
@@ -166,12 +166,12 @@ impl Node {
             ctx.out.notice(task.notice(MigrationEvent::Started));
         }
 
-        task.enter(ctx, TaskState::Connecting);
+        task.set_state(ctx, TaskState::Connecting);
         task.started = Some(self.process.cached_time);
-        task.main = Some(link);
+        task.main_link = Some(link);
 
         let id = task.id;
-        let slots = ranges(&task.slots);
+        let slots = format_ranges(&task.slots);
         if has_new_source {
             let source_id = ctx.ids.id(source);
             notice!(
@@ -192,12 +192,12 @@ impl Node {
     }
 
     /// Starts the handshake on a newly established connection to the source.
-    pub(super) fn reached_source(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+    pub(super) fn handle_source_connected(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(task) = &mut self.slot_migration.task else { return };
-        if task.channel == Some(link) {
+        if task.rdb_link == Some(link) {
             task.channel_state = TaskState::AuthReply;
         } else {
-            task.enter(ctx, TaskState::AuthReply);
+            task.set_state(ctx, TaskState::AuthReply);
         }
         self.send_slot_message(ctx, link, SlotMessage::Auth);
     }
@@ -216,17 +216,17 @@ impl Node {
         }
         task.last_received = now;
 
-        let on_rdb_channel = task.channel == Some(link);
+        let on_rdb_channel = task.rdb_link == Some(link);
         let has_caught_up = task.state == TaskState::WaitStreamEof;
         match message {
             // Replies during the handshakes.
-            SlotMessage::Fine(_) if on_rdb_channel => self.advance_rdb_handshake(ctx, link),
-            SlotMessage::Fine(_) => self.advance_main_handshake(ctx, link),
-            SlotMessage::Refused(error) => self.refused_by_source(ctx, on_rdb_channel, &error),
+            SlotMessage::Status(_) if on_rdb_channel => self.advance_rdb_handshake(ctx, link),
+            SlotMessage::Status(_) => self.advance_main_handshake(ctx, link),
+            SlotMessage::Error(error) => self.handle_source_error(ctx, on_rdb_channel, &error),
 
             // The snapshot.
             SlotMessage::Keys(batch) => self.import_keys(ctx, link, &batch),
-            SlotMessage::Signal(SlotSignal::SnapshotEnds) => self.finish_snapshot(ctx, link),
+            SlotMessage::Signal(SlotSignal::SnapshotEof) => self.finish_snapshot(ctx, link),
 
             // The stream of writes, which is buffered until the snapshot has been applied.
             SlotMessage::Write(write) if has_caught_up => {
@@ -234,7 +234,7 @@ impl Node {
                 self.apply_migrated(ctx, link, &write);
             }
             SlotMessage::Write(write) => task.buffer.push(write),
-            SlotMessage::Signal(SlotSignal::StreamEnds) if has_caught_up => {
+            SlotMessage::Signal(SlotSignal::StreamEof) if has_caught_up => {
                 self.handle_stream_eof(ctx)
             }
             _ => {}
@@ -263,13 +263,13 @@ impl Node {
 
         match task.state {
             TaskState::AuthReply => {
-                task.enter(ctx, TaskState::HandshakeReply);
-                let request = SlotMessage::Introduce(task.destination);
+                task.set_state(ctx, TaskState::HandshakeReply);
+                let request = SlotMessage::NodeId(task.destination);
                 self.log_source_reply(ctx, "AUTH command");
                 self.send_slot_message(ctx, link, request);
             }
             TaskState::HandshakeReply => {
-                task.enter(ctx, TaskState::SyncslotsReply);
+                task.set_state(ctx, TaskState::SyncslotsReply);
                 let slots = Arc::new(task.slots.clone());
                 let request = SlotMessage::Sync { id: task.id, slots, to: task.destination };
                 self.log_source_reply(ctx, "SYNCSLOTS CONF command");
@@ -290,14 +290,14 @@ impl Node {
     /// Opens the second connection to the source, which carries the snapshot.
     fn open_rdb_channel(&mut self, ctx: &mut Ctx<'_>) {
         let Some(task) = &mut self.slot_migration.task else { return };
-        task.enter(ctx, TaskState::InitRdbchannel);
+        task.set_state(ctx, TaskState::InitRdbchannel);
         let Some(peer) = self.bus.table.find(task.source) else {
             self.fail_migration(ctx, "Main channel - Failed to sync with source node");
             return;
         };
 
         let link = ctx.out.new_link();
-        task.channel = Some(link);
+        task.rdb_link = Some(link);
         task.channel_state = TaskState::Connecting;
 
         let source = ctx.ids.id(task.source);
@@ -317,7 +317,7 @@ impl Node {
         if task.channel_state == TaskState::AuthReply {
             // The channel is authenticated, so request the snapshot.
             task.channel_state = TaskState::RdbchannelReply;
-            let request = SlotMessage::Channel(task.id);
+            let request = SlotMessage::RdbChannel(task.id);
             notice!(
                 self,
                 ctx,
@@ -328,7 +328,7 @@ impl Node {
         } else {
             // The snapshot follows. Writes on the main channel are buffered in the meantime.
             task.channel_state = TaskState::RdbchannelTransfer;
-            task.enter(ctx, TaskState::AccumulateBuffer);
+            task.set_state(ctx, TaskState::AccumulateBuffer);
             notice!(
                 self,
                 ctx,
@@ -337,7 +337,7 @@ impl Node {
         }
     }
 
-    fn refused_by_source(&mut self, ctx: &mut Ctx<'_>, on_channel: bool, error: &str) {
+    fn handle_source_error(&mut self, ctx: &mut Ctx<'_>, on_channel: bool, error: &str) {
         let Some(task) = &self.slot_migration.task else { return };
         let state = if on_channel { task.channel_state } else { task.state };
         let command = match state {
@@ -359,9 +359,9 @@ impl Node {
     /// Closes the RDB channel once the whole snapshot has arrived.
     fn finish_snapshot(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(task) = &mut self.slot_migration.task else { return };
-        task.channel = None;
+        task.rdb_link = None;
         task.channel_state = TaskState::Completed;
-        task.enter(ctx, TaskState::ReadyToStream);
+        task.set_state(ctx, TaskState::ReadyToStream);
         ctx.out.effects.push(Effect::ReplClose(link));
         notice!(self, ctx, "RDB channel snapshot transfer completed for the import task.");
     }
@@ -369,7 +369,7 @@ impl Node {
     /// Applies the writes that were buffered during the snapshot transfer.
     pub(super) fn apply_buffer(&mut self, ctx: &mut Ctx<'_>) {
         let Some(task) = &mut self.slot_migration.task else { return };
-        let Some(link) = task.main else { return };
+        let Some(link) = task.main_link else { return };
 
         let writes = std::mem::take(&mut task.buffer);
         let bytes: u64 = writes.iter().map(|write| write.wire_bytes()).sum();
@@ -385,13 +385,13 @@ impl Node {
         // Report the offset, from which the source decides when to start the handoff.
         let Some(task) = &mut self.slot_migration.task else { return };
         task.applied = bytes;
-        task.enter(ctx, TaskState::WaitStreamEof);
+        task.set_state(ctx, TaskState::WaitStreamEof);
         notice!(
             self,
             ctx,
             "Successfully streamed accumulated buffer for the import task, applied offset: {bytes}"
         );
-        self.send_slot_message(ctx, link, SlotMessage::Applied(bytes));
+        self.send_slot_message(ctx, link, SlotMessage::Ack(bytes));
     }
 
     /// Fails the task after a connection to the source was refused or lost.
@@ -404,14 +404,14 @@ impl Node {
             LinkLoss::Reset => "Connection reset by peer",
         };
 
-        let reason = if task.channel == Some(link) {
-            task.channel = None;
+        let reason = if task.rdb_link == Some(link) {
+            task.rdb_link = None;
             match task.state {
                 TaskState::AccumulateBuffer => "RDB channel - Connection is closed".to_owned(),
                 _ => format!("RDB channel - Failed to sync with the source node: {error}"),
             }
         } else {
-            task.main = None;
+            task.main_link = None;
             match task.state {
                 TaskState::AccumulateBuffer => format!("Main channel - Read error: {error}"),
                 TaskState::WaitStreamEof => "Main channel - Connection is closed".to_owned(),
@@ -426,7 +426,7 @@ impl Node {
     pub(super) fn import_cron(&mut self, ctx: &mut Ctx<'_>) {
         let Some(task) = self.slot_migration.task.as_deref() else { return };
         let is_silent = self.unix_now() - task.last_received > self.config.repl_timeout;
-        let is_retry_due = self.bus.cron_iteration.is_multiple_of(RETRY_RUNS);
+        let is_retry_due = self.bus.cron_iteration.is_multiple_of(RETRY_INTERVAL_TICKS);
 
         match task.state {
             TaskState::Failed if is_retry_due => {
@@ -434,8 +434,8 @@ impl Node {
                 self.start_import(ctx);
             }
             TaskState::WaitStreamEof => {
-                if let Some(link) = task.main {
-                    self.send_slot_message(ctx, link, SlotMessage::Applied(task.applied));
+                if let Some(link) = task.main_link {
+                    self.send_slot_message(ctx, link, SlotMessage::Ack(task.applied));
                 }
                 if is_silent {
                     self.fail_migration(ctx, "Main channel - Connection timeout");

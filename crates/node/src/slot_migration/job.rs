@@ -3,7 +3,7 @@
 
 use crate::Node;
 use crate::effect::{Ctx, LinkId, Notice};
-use crate::slot_migration::task::{named_states, ranges};
+use crate::slot_migration::task::{format_ranges, named_states};
 use crate::slot_migration::{MigrationEvent, report_milestone};
 use crate::wire::migration::MigrationId;
 use crate::wire::replication::Write;
@@ -64,7 +64,7 @@ named_states! {
 
 impl JobState {
     /// Returns true for a terminal state.
-    pub(super) const fn is_over(self) -> bool {
+    pub(super) const fn is_finished(self) -> bool {
         matches!(self, JobState::Success | JobState::Failed | JobState::Cancelled)
     }
 
@@ -88,7 +88,7 @@ impl JobState {
 
     /// Returns true if the job can still succeed.
     pub(super) const fn is_in_progress(self) -> bool {
-        !self.is_over() && !matches!(self, JobState::CleaningUp)
+        !self.is_finished() && !matches!(self, JobState::CleaningUp)
     }
 }
 
@@ -120,7 +120,7 @@ pub(crate) struct SlotJob {
     /// The time at which the source's write pause for this job ends.
     pub(super) pause_end: Option<Millis>,
     /// Writes that are held back until the snapshot has been sent.
-    pub(super) held_back: Vec<Write>,
+    pub(super) buffered_writes: Vec<Write>,
     /// True if the snapshot has left another database than 0 selected, and no write has followed.
     /// A real source then omits the SELECT before a write to database 0.
     pub(super) has_stale_database: bool,
@@ -148,7 +148,7 @@ impl SlotJob {
             link: None,
             message: String::new(),
             pause_end: None,
-            held_back: Vec::new(),
+            buffered_writes: Vec::new(),
             has_stale_database: false,
         }
     }
@@ -167,7 +167,7 @@ impl SlotJob {
         format!(
             "{{name: {}, operation: {operation}, {peer_role}_node_id: {peer_id}, slots: {}}}",
             self.id,
-            ranges(&self.slots)
+            format_ranges(&self.slots)
         )
     }
 
@@ -177,9 +177,9 @@ impl SlotJob {
 
     /// Returns the notice for the job's start or failure, or `None` on a replica.
     pub(super) fn notice(&self, event: MigrationEvent) -> Option<Notice> {
-        let begins = event == MigrationEvent::Started;
+        let is_start = event == MigrationEvent::Started;
         let JobNodes { source, target } = self.nodes?;
-        Some(Notice::SlotMigration { from: source, to: target, slots: self.slots.len(), begins })
+        Some(Notice::SlotMigration { from: source, to: target, slots: self.slots.len(), is_start })
     }
 
     /// Builds this job's entry in the reply to `CLUSTER GETSLOTMIGRATIONS`.
@@ -192,7 +192,7 @@ impl SlotJob {
         let mut fields = vec![
             ("name", Reply::bulk(self.id.to_string())),
             ("operation", Reply::bulk(operation)),
-            ("slot_ranges", Reply::bulk(ranges(&self.slots))),
+            ("slot_ranges", Reply::bulk(format_ranges(&self.slots))),
         ];
         if let Some(JobNodes { source, target }) = self.nodes {
             fields.push(("target_node", Reply::bulk(ctx.ids.id(target).to_string())));

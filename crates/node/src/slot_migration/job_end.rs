@@ -13,7 +13,7 @@ use sim_store::slot::Slot;
 use sim_store::text::log::Level;
 
 /// The number of cron runs between keepalive ACKs.
-const KEEPALIVE_RUNS: u64 = 10;
+const KEEPALIVE_INTERVAL_TICKS: u64 = 10;
 
 impl Node {
     /// Finishes a job. A failed import on a master first goes through `CleaningUp` to delete the
@@ -28,7 +28,7 @@ impl Node {
         let job = &mut self.slot_migration.jobs[index];
         message.clone_into(&mut job.message);
         job.pause_end = None;
-        job.held_back.clear();
+        job.buffered_writes.clear();
         let link = job.link.take();
 
         let side = job.side;
@@ -76,8 +76,8 @@ impl Node {
         );
 
         if job.side == JobSide::Import && self.bus.is_master() {
-            if self.clients.effective_pause().is_some() && self.records_writes() {
-                ctx.out.differences.note(KnownDifference::CrashInPausedImport);
+            if self.clients.effective_pause().is_some() && self.must_propagate() {
+                ctx.out.known_differences.note(KnownDifference::CrashInPausedImport);
             }
 
             let outcome = if succeeded { "success" } else { "failed" };
@@ -127,7 +127,7 @@ impl Node {
     /// Rechecks running jobs if slot ownership has changed, and cleans up failed imports.
     pub(super) fn jobs_step(&mut self, ctx: &mut Ctx<'_>) {
         let ownership = OwnershipVersion {
-            slot_changes: self.bus.slots.changes(),
+            slot_changes: self.bus.slots.revision(),
             is_master: self.bus.is_master(),
         };
         let ownership_changed = ownership != self.slot_migration.checked_ownership;
@@ -135,7 +135,7 @@ impl Node {
         let was_reconfigured = std::mem::take(&mut self.slot_migration.was_reconfigured);
 
         if ownership_changed {
-            self.end_jobs_by_owner(ctx);
+            self.complete_transferred_exports(ctx);
         }
         for index in 0..self.slot_migration.jobs.len() {
             let job = &self.slot_migration.jobs[index];
@@ -184,7 +184,7 @@ impl Node {
         let job = &self.slot_migration.jobs[index];
         let Some(nodes) = job.nodes else { return };
         if job.side == JobSide::Import && !self.bus.is_master() {
-            self.hand_job_to_master(ctx, index);
+            self.transfer_job_to_master(ctx, index);
             return;
         }
 
@@ -208,7 +208,7 @@ impl Node {
     }
 
     /// Hands an import job over to the new master after this node has become a replica.
-    fn hand_job_to_master(&mut self, ctx: &mut Ctx<'_>, index: usize) {
+    fn transfer_job_to_master(&mut self, ctx: &mut Ctx<'_>, index: usize) {
         self.set_job_state(ctx, index, JobState::OnPrimary);
         let job = &mut self.slot_migration.jobs[index];
         job.nodes = None;
@@ -218,7 +218,7 @@ impl Node {
     }
 
     /// Completes each export job whose target now owns the slots.
-    pub(super) fn end_jobs_by_owner(&mut self, ctx: &mut Ctx<'_>) {
+    pub(super) fn complete_transferred_exports(&mut self, ctx: &mut Ctx<'_>) {
         for index in 0..self.slot_migration.jobs.len() {
             let job = &self.slot_migration.jobs[index];
             if !job.is_export_in_progress() {
@@ -261,14 +261,14 @@ impl Node {
         let mut cancelled_any = false;
         for index in 0..self.slot_migration.jobs.len() {
             let job = &self.slot_migration.jobs[index];
-            if job.side == JobSide::Export && !job.state.is_over() {
+            if job.side == JobSide::Export && !job.state.is_finished() {
                 self.finish_job(ctx, index, JobState::Cancelled, "");
                 cancelled_any = true;
             }
         }
 
         if cancelled_any {
-            let client = self.requester();
+            let client = self.describe_current_client();
             notice!(
                 self,
                 ctx,
@@ -281,7 +281,7 @@ impl Node {
     /// Times out unresponsive jobs, advances exports and sends keepalives.
     pub(super) fn jobs_cron(&mut self, ctx: &mut Ctx<'_>) {
         let now = self.unix_now();
-        let keepalive_due = self.bus.cron_iteration.is_multiple_of(KEEPALIVE_RUNS);
+        let keepalive_due = self.bus.cron_iteration.is_multiple_of(KEEPALIVE_INTERVAL_TICKS);
 
         for index in 0..self.slot_migration.jobs.len() {
             let job = &self.slot_migration.jobs[index];
@@ -303,7 +303,7 @@ impl Node {
             let job = &self.slot_migration.jobs[index];
             let sends_keepalive = keepalive_due && can_time_out && job.state.allows_keepalive();
             if sends_keepalive && let Some(link) = job.link {
-                self.signal_slots(ctx, link, SlotSignal::Alive);
+                self.send_slot_signal(ctx, link, SlotSignal::Keepalive);
             }
         }
     }

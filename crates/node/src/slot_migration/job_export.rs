@@ -25,13 +25,13 @@ impl Node {
         // The new jobs go to the front of the list, in the order of the command's arguments.
         let new_job_count = moves.len();
         for (index, (slots, target)) in moves.into_iter().enumerate() {
-            let id = MigrationId::random(&mut self.replication.draws);
+            let id = MigrationId::random(&mut self.replication.rng);
             let nodes = Some(JobNodes { source, target: self.bus.table.node(target) });
             let job = SlotJob::new(id, JobSide::Export, slots, JobState::Connecting, nodes, now);
             self.slot_migration.jobs.insert(index, job);
         }
 
-        let client = self.requester();
+        let client = self.describe_current_client();
         for index in (0..new_job_count).rev() {
             let label = self.job_label(ctx, index);
             notice!(
@@ -41,11 +41,11 @@ impl Node {
                  request from '{client}')"
             );
             report_milestone(ctx, JobState::Connecting.name());
-            self.dial_target(ctx, index);
+            self.connect_to_target(ctx, index);
         }
     }
 
-    fn dial_target(&mut self, ctx: &mut Ctx<'_>, index: usize) {
+    fn connect_to_target(&mut self, ctx: &mut Ctx<'_>, index: usize) {
         let job = &self.slot_migration.jobs[index];
         let Some(target) = job.nodes.and_then(|nodes| self.bus.table.find(nodes.target)) else {
             let reason = "Unable to connect to target node: target node not found";
@@ -64,14 +64,14 @@ impl Node {
     }
 
     /// Sends `AUTH` or `ESTABLISH` once the connection to the target is up.
-    pub(super) fn reached_target(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+    pub(super) fn handle_target_connected(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(index) = self.slot_migration.job_of(link) else { return };
         let label = self.job_label(ctx, index);
         notice!(self, ctx, "Slot migration {label} connection established.");
 
-        match self.master_login() {
-            Some(login) => {
-                ctx.out.effects.push(Effect::ReplSend(link, login));
+        match self.master_auth_message() {
+            Some(auth) => {
+                ctx.out.effects.push(Effect::ReplSend(link, auth));
                 self.set_job_state(ctx, index, JobState::Authenticating);
             }
             None => self.send_establish(ctx, index, link),
@@ -86,7 +86,7 @@ impl Node {
         reply: &ReplMessage,
     ) {
         let Some(index) = self.slot_migration.job_of(link) else { return };
-        if let ReplMessage::Refused(error) = reply {
+        if let ReplMessage::Error(error) = reply {
             let reason = format!("Failed to AUTH to target node: -{error}");
             return self.finish_job(ctx, index, JobState::Failed, &reason);
         }
@@ -119,23 +119,23 @@ impl Node {
         let Some(link) = job.link else { return };
 
         match message {
-            SlotMessage::Fine(_) if job.state == JobState::Established => {
+            SlotMessage::Status(_) if job.state == JobState::Established => {
                 self.set_job_state(ctx, index, JobState::WaitingToSnapshot);
-                self.signal_slots(ctx, link, SlotSignal::Alive);
+                self.send_slot_signal(ctx, link, SlotSignal::Keepalive);
             }
-            SlotMessage::Refused(error) => {
+            SlotMessage::Error(error) => {
                 let reason = format!("Received error during handshake to target: -{error}\r\n");
                 self.finish_job(ctx, index, JobState::Failed, &reason);
             }
-            SlotMessage::Signal(SlotSignal::Alive) => job.acked = now,
-            SlotMessage::Signal(SlotSignal::PausePlease) => {
+            SlotMessage::Signal(SlotSignal::Keepalive) => job.acked = now,
+            SlotMessage::Signal(SlotSignal::RequestPause) => {
                 // The target can have the whole snapshot before the child has been reaped.
                 if job.state == JobState::Snapshotting {
                     self.begin_streaming(ctx, index);
                 }
                 self.pause_for_job(ctx, index, link);
             }
-            SlotMessage::Signal(SlotSignal::MayITake) => self.grant_slots(ctx, index, link),
+            SlotMessage::Signal(SlotSignal::RequestFailover) => self.grant_slots(ctx, index, link),
             _ => {}
         }
     }
@@ -170,7 +170,7 @@ impl Node {
 
         let job = &mut self.slot_migration.jobs[index];
         let Some(link) = job.link else { return };
-        for write in std::mem::take(&mut job.held_back) {
+        for write in std::mem::take(&mut job.buffered_writes) {
             self.send_slot_message(ctx, link, SlotMessage::Write(write));
         }
     }
@@ -189,7 +189,7 @@ impl Node {
         self.slot_migration.jobs[index].pause_end = Some(pause_end);
         self.clients.note_pause_start(ctx.now.millis());
         self.clients.paused_for_migration = true;
-        self.signal_slots(ctx, link, SlotSignal::Paused);
+        self.send_slot_signal(ctx, link, SlotSignal::Paused);
         self.set_job_state(ctx, index, JobState::FailoverPaused);
     }
 
@@ -202,7 +202,7 @@ impl Node {
             return self.finish_job(ctx, index, JobState::Failed, reason);
         };
         job.pause_end = Some(end.max(now + TAKEOVER_TIME));
-        self.signal_slots(ctx, link, SlotSignal::Granted);
+        self.send_slot_signal(ctx, link, SlotSignal::FailoverGranted);
         self.set_job_state(ctx, index, JobState::FailoverGranted);
         self.bus.set_granted_slots(self.slot_migration.granted_slots());
     }
@@ -216,12 +216,12 @@ impl Node {
                 continue;
             }
             if job.has_stale_database && job.state.is_in_progress() && write.database() == 0 {
-                ctx.out.differences.note(KnownDifference::MigratedDatabase);
+                ctx.out.known_differences.note(KnownDifference::MigratedDatabase);
             }
             job.has_stale_database = false;
 
             match (job.state, job.link) {
-                (JobState::Snapshotting, _) => job.held_back.push(write.clone()),
+                (JobState::Snapshotting, _) => job.buffered_writes.push(write.clone()),
                 (JobState::Replicating, Some(link)) => {
                     self.send_slot_message(ctx, link, SlotMessage::Write(write.clone()));
                 }

@@ -39,19 +39,19 @@ impl Node {
         slots: &SlotSet,
     ) {
         if !self.is_link_authenticated(link) {
-            self.send_slot_message(ctx, link, SlotMessage::Refused(NOT_AUTHENTICATED.to_owned()));
+            self.send_slot_message(ctx, link, SlotMessage::Error(NOT_AUTHENTICATED.to_owned()));
             return;
         }
         if let Some(reason) = self.import_precondition_error(slots, source) {
-            self.send_slot_message(ctx, link, SlotMessage::Refused(format!("ERR {reason}")));
+            self.send_slot_message(ctx, link, SlotMessage::Error(format!("ERR {reason}")));
             return;
         }
 
         if slots.iter().any(|slot| self.keys.total_in_slot(slot) > 0) {
-            ctx.out.differences.note(KnownDifference::CrashOnLeftoverKeys);
+            ctx.out.known_differences.note(KnownDifference::CrashOnLeftoverKeys);
         }
         if self.may_lack_import_permission(link) {
-            ctx.out.differences.note(KnownDifference::RestrictedImport);
+            ctx.out.known_differences.note(KnownDifference::RestrictedImport);
         }
 
         let nodes = JobNodes { source, target: self.bus.table.node(self.bus.myself) };
@@ -66,19 +66,22 @@ impl Node {
         let command = args(head.into_iter().map(str::to_owned).chain(range_bounds(slots)));
         self.propagate_to_replicas(ctx, command);
 
-        self.send_slot_message(ctx, link, SlotMessage::Fine("OK"));
+        self.send_slot_message(ctx, link, SlotMessage::Status("OK"));
     }
 
     /// Returns true if the source's user may not run a sample of the commands of a migration. The
     /// model does not check them.
     fn may_lack_import_permission(&self, link: LinkId) -> bool {
-        const SAMPLE: [&str; 3] = ["cluster syncslots establish", "select 0", "set key value"];
+        const REQUIRED_COMMANDS: [&str; 3] =
+            ["cluster syncslots establish", "select 0", "set key value"];
 
-        let Some(caller) = self.replication.callers.get(&link) else { return false };
+        let Some(pending_replica) = self.replication.pending_replicas.get(&link) else {
+            return false;
+        };
         let release = self.config.version.release();
-        SAMPLE.iter().any(|command| {
+        REQUIRED_COMMANDS.iter().any(|command| {
             let words = args(command.split(' ').map(str::to_owned));
-            !self.clients.acl.permits(&caller.user, &words, release)
+            !self.clients.acl.permits(&pending_replica.user, &words, release)
         })
     }
 
@@ -102,8 +105,8 @@ impl Node {
         if !MIGRATES_WITH_JOBS.is_in(release) {
             return Some(ESTABLISH_UNSUPPORTED.get(release).to_owned());
         }
-        if let Some(obstacle) = self.migration_precondition_error() {
-            return Some(obstacle.to_owned());
+        if let Some(precondition_error) = self.migration_precondition_error() {
+            return Some(precondition_error.to_owned());
         }
         let Some(source) = self.bus.table.find(from) else {
             return Some("Target node does not know the source node".to_owned());
@@ -186,7 +189,7 @@ impl Node {
         match message {
             SlotMessage::Keys(batch) => self.import_keys(ctx, link, &batch),
             SlotMessage::Write(write) => self.apply_migrated(ctx, link, &write),
-            SlotMessage::Signal(SlotSignal::Alive) => {
+            SlotMessage::Signal(SlotSignal::Keepalive) => {
                 job.acked = now;
                 if job.state == JobState::WaitingForAck {
                     self.set_job_state(ctx, index, JobState::ReceivingSnapshot);
@@ -194,7 +197,7 @@ impl Node {
             }
 
             // The handoff has three steps: request a pause, request the slots, and take them.
-            SlotMessage::Signal(SlotSignal::SnapshotEnds) => {
+            SlotMessage::Signal(SlotSignal::SnapshotEof) => {
                 let label = job.describe(ctx);
                 notice!(
                     self,
@@ -202,14 +205,14 @@ impl Node {
                     "Slot migration {label} successfully received slot snapshot. Beginning \
                      incremental stream..."
                 );
-                self.signal_slots(ctx, link, SlotSignal::PausePlease);
+                self.send_slot_signal(ctx, link, SlotSignal::RequestPause);
                 self.set_job_state(ctx, index, JobState::WaitingForPaused);
             }
             SlotMessage::Signal(SlotSignal::Paused) => {
-                self.signal_slots(ctx, link, SlotSignal::MayITake);
+                self.send_slot_signal(ctx, link, SlotSignal::RequestFailover);
                 self.set_job_state(ctx, index, JobState::FailoverRequested);
             }
-            SlotMessage::Signal(SlotSignal::Granted) => self.take_granted_slots(ctx, index),
+            SlotMessage::Signal(SlotSignal::FailoverGranted) => self.take_granted_slots(ctx, index),
             _ => {}
         }
     }
@@ -234,7 +237,7 @@ impl Node {
         self.bus.take_slots(&job.slots, self.bus.myself);
         if let Some(nodes) = job.nodes {
             for (first, last) in job.slots.runs() {
-                ctx.out.notice(Notice::Imported { from: nodes.source, first, last });
+                ctx.out.notice(Notice::SlotsImported { from: nodes.source, first, last });
             }
         }
         self.bus.defer(Todo::UPDATE | Todo::SAVE | Todo::FSYNC | Todo::TELL_ALL);

@@ -75,7 +75,7 @@ impl Node {
         starts_in: Span,
     ) {
         let batch = next_batch(dump, first, key_delay(1, delay));
-        let takes = starts_in + key_delay(batch.count, delay) + dump::transfer_time(batch.bytes);
+        let duration = starts_in + key_delay(batch.count, delay) + dump::transfer_time(batch.bytes);
 
         // Redis flushes each key before it sleeps. A batch of several keys is too coarse for that.
         let is_flushed = batch.count == 1
@@ -86,15 +86,15 @@ impl Node {
         }
 
         let transfer = self.replication.next_transfer();
-        self.slot_migration.sending =
+        self.slot_migration.snapshot_transfer =
             Some(SnapshotTransfer { to, batch, is_flushed, delay, transfer });
-        ctx.out.effects.push(Effect::Transfer { number: transfer, takes });
+        ctx.out.effects.push(Effect::Transfer { number: transfer, duration });
     }
 
     /// Delivers the finished batch, then starts the next one or ends the snapshot.
     pub(super) fn send_more_keys(&mut self, ctx: &mut Ctx<'_>) {
         let Some(SnapshotTransfer { to, batch, is_flushed, delay, .. }) =
-            self.slot_migration.sending.take()
+            self.slot_migration.snapshot_transfer.take()
         else {
             return;
         };
@@ -107,15 +107,15 @@ impl Node {
         if next_key < dump.keys.total_len() {
             self.write_keys(ctx, to, dump, next_key, delay, Span::ZERO);
         } else {
-            self.signal_slots(ctx, to, SlotSignal::SnapshotEnds);
+            self.send_slot_signal(ctx, to, SlotSignal::SnapshotEof);
             self.release_slots_child(ctx);
         }
     }
 
     /// Aborts the snapshot transfer and kills its child.
     pub(super) fn stop_sending_keys(&mut self) {
-        let transfer = self.slot_migration.sending.take();
-        if transfer.is_some() && self.server.storage.running(ChildTask::Slots).is_some() {
+        let transfer = self.slot_migration.snapshot_transfer.take();
+        if transfer.is_some() && self.server.storage.child_start_time(ChildTask::Slots).is_some() {
             self.kill_save();
         }
     }
@@ -153,7 +153,7 @@ impl Node {
             return;
         }
         if self.lacks_good_replicas() {
-            ctx.out.differences.note(KnownDifference::RefusedImport);
+            ctx.out.known_differences.note(KnownDifference::RefusedImport);
         }
 
         let before = self.server.storage.dirty;

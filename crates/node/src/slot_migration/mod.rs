@@ -90,7 +90,7 @@ impl Milestone {
 
 /// Reports that a migration has entered `state`.
 fn report_milestone(ctx: &mut Ctx<'_>, state: &'static str) {
-    ctx.out.effects.push(Effect::Milestone(Milestone(state)));
+    ctx.out.effects.push(Effect::MigrationMilestone(Milestone(state)));
 }
 
 /// A node's atomic slot migration state.
@@ -101,9 +101,9 @@ pub(crate) struct SlotMigrations {
     /// Finished tasks, newest first.
     finished: Vec<SlotTask>,
     /// The snapshot that a child is sending to the destination.
-    sending: Option<SnapshotTransfer>,
+    snapshot_transfer: Option<SnapshotTransfer>,
     /// Slots whose keys are waiting to be deleted. Deletion is deferred while writes are paused.
-    trims: Vec<SlotSet>,
+    pending_trims: Vec<SlotSet>,
     /// On a replica, the last reported state of its master's task.
     master_task: Option<MasterTask>,
     /// Valkey's migration jobs, newest first.
@@ -115,7 +115,7 @@ pub(crate) struct SlotMigrations {
     /// The job that forked the most recent snapshot child.
     snapshot_job: Option<MigrationId>,
     /// True if the node has already logged that an operation is delayed by a pause or a trim.
-    logged_wait: bool,
+    has_logged_delay: bool,
     /// The messages of an import that wait for the end of a write pause, with their links.
     postponed: Vec<(LinkId, SlotMessage)>,
 }
@@ -132,9 +132,9 @@ impl SlotMigrations {
     #[inline(always)]
     pub(crate) fn is_idle(&self) -> bool {
         self.task.is_none()
-            && self.trims.is_empty()
+            && self.pending_trims.is_empty()
             && self.postponed.is_empty()
-            && self.jobs.iter().all(|job| job.state.is_over())
+            && self.jobs.iter().all(|job| job.state.is_finished())
     }
 
     /// Returns true if writes may have to be forwarded to a destination.
@@ -145,11 +145,11 @@ impl SlotMigrations {
 
     /// Returns true if the keys of this slot are waiting to be deleted.
     pub(crate) fn is_trimming(&self, slot: sim_store::slot::Slot) -> bool {
-        self.trims.iter().any(|slots| slots.contains(slot))
+        self.pending_trims.iter().any(|slots| slots.contains(slot))
     }
 
     pub(crate) fn trimming_slots(&self) -> impl Iterator<Item = Slot> {
-        self.trims.iter().flat_map(SlotSet::iter)
+        self.pending_trims.iter().flat_map(SlotSet::iter)
     }
 
     /// Returns the number of active tasks, for `CLUSTER INFO`.
@@ -172,7 +172,7 @@ impl SlotMigrations {
 
     /// Returns true if the source of an import job has opened this link.
     pub(crate) fn is_import_link(&self, link: LinkId) -> bool {
-        !link.is_opener() && self.job_of(link).is_some()
+        !link.is_initiator() && self.job_of(link).is_some()
     }
 
     /// Schedules a check of the running jobs after a reset or a demotion.
@@ -181,7 +181,7 @@ impl SlotMigrations {
     }
 
     fn unfinished_jobs(&self, side: JobSide) -> impl Iterator<Item = &SlotJob> {
-        self.jobs.iter().filter(move |job| job.side == side && !job.state.is_over())
+        self.jobs.iter().filter(move |job| job.side == side && !job.state.is_finished())
     }
 
     /// Returns true if a job is importing one of these slots.
@@ -217,12 +217,12 @@ impl SlotMigrations {
         self.jobs.iter().position(|job| job.link == Some(link))
     }
 
-    fn sends_keys_by(&self, transfer: u32) -> bool {
-        self.sending.as_ref().is_some_and(|sending| sending.transfer == transfer)
+    fn is_current_transfer(&self, transfer: u32) -> bool {
+        self.snapshot_transfer.as_ref().is_some_and(|sending| sending.transfer == transfer)
     }
 
     fn has_keys_to_send(&self) -> bool {
-        self.sending.is_some()
+        self.snapshot_transfer.is_some()
     }
 
     /// Drops all jobs, because the dataset is being replaced.
@@ -273,11 +273,11 @@ impl Node {
     /// Returns true if DBSIZE includes hidden keys. Redis skips the check on a master that is neither
     /// importing nor trimming (`dbSize`).
     pub(crate) fn counts_hidden_keys(&self) -> bool {
-        let SlotMigrations { task, trims, .. } = &self.slot_migration;
+        let SlotMigrations { task, pending_trims, .. } = &self.slot_migration;
         HIDES_UNOWNED_KEYS.is_in(self.config.version.release())
             && (!self.in_cluster_mode() || self.bus.is_master())
             && task.as_ref().is_none_or(|task| task.side != TaskSide::Destination)
-            && trims.is_empty()
+            && pending_trims.is_empty()
     }
 
     /// Returns the slots that this node or its master is importing atomically.
@@ -318,7 +318,7 @@ impl Node {
                 // Replication tracks every inbound link, so it has to see the loss too.
                 Some(input)
             }
-            Input::TransferDone(number) if self.slot_migration.sends_keys_by(number) => {
+            Input::TransferDone(number) if self.slot_migration.is_current_transfer(number) => {
                 self.send_more_keys(ctx);
                 None
             }
@@ -330,18 +330,18 @@ impl Node {
     /// Redis task the destination does.
     fn migration_link_up(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         if self.slot_migration.job_of(link).is_some() {
-            self.reached_target(ctx, link);
+            self.handle_target_connected(ctx, link);
         } else {
-            self.reached_source(ctx, link);
+            self.handle_source_connected(ctx, link);
         }
     }
 
     fn migration_link_lost(&mut self, ctx: &mut Ctx<'_>, link: LinkId, loss: LinkLoss) {
         self.slot_migration.postponed.retain(|&(waiting, _)| waiting != link);
         match self.slot_migration.job_of(link) {
-            Some(index) if link.is_opener() => self.target_lost(ctx, index, loss),
+            Some(index) if link.is_initiator() => self.target_lost(ctx, index, loss),
             Some(index) => self.exporter_lost(ctx, index),
-            None if link.is_opener() => self.source_lost(ctx, link, loss),
+            None if link.is_initiator() => self.source_lost(ctx, link, loss),
             None => self.destination_lost(ctx, link),
         }
     }
@@ -349,7 +349,7 @@ impl Node {
     /// Closes an inbound link for CLIENT KILL, which fails its migration.
     pub(crate) fn kill_migration_link(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         // A failing task closes its main channel itself.
-        if self.slot_migration.task.as_ref().is_none_or(|task| task.main != Some(link)) {
+        if self.slot_migration.task.as_ref().is_none_or(|task| task.main_link != Some(link)) {
             self.close_migration_link(ctx, link);
         }
         self.migration_link_lost(ctx, link, LinkLoss::Closed);
@@ -357,7 +357,7 @@ impl Node {
 
     fn close_migration_link(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         ctx.out.effects.push(Effect::ReplClose(link));
-        self.replication.callers.remove(&link);
+        self.replication.pending_replicas.remove(&link);
         self.slot_migration.postponed.retain(|&(waiting, _)| waiting != link);
     }
 
@@ -401,7 +401,7 @@ impl Node {
 
         // The link of a Valkey job is opened by the source, which starts with ESTABLISH.
         if let Some(index) = self.slot_migration.job_of(link) {
-            if link.is_opener() {
+            if link.is_initiator() {
                 self.handle_target_message(ctx, index, message);
             } else {
                 self.handle_exporter_message(ctx, index, message);
@@ -414,7 +414,7 @@ impl Node {
         }
 
         // The links of a Redis task are opened by the destination.
-        if link.is_opener() {
+        if link.is_initiator() {
             self.handle_source_message(ctx, link, message);
         } else {
             self.handle_destination_message(ctx, link, message);
@@ -459,7 +459,7 @@ impl Node {
         ctx.out.effects.push(Effect::ReplSend(link, message));
     }
 
-    fn signal_slots(&self, ctx: &mut Ctx<'_>, link: LinkId, signal: SlotSignal) {
+    fn send_slot_signal(&self, ctx: &mut Ctx<'_>, link: LinkId, signal: SlotSignal) {
         self.send_slot_message(ctx, link, SlotMessage::Signal(signal));
     }
 }
@@ -467,6 +467,6 @@ impl Node {
 impl Footprint for SlotMigrations {
     fn add_usage_to(&self, usage: &mut MemoryUsage) {
         usage.add_all(self.task.iter().flat_map(|task| &task.buffer));
-        usage.add_all(self.jobs.iter().flat_map(|job| &job.held_back));
+        usage.add_all(self.jobs.iter().flat_map(|job| &job.buffered_writes));
     }
 }

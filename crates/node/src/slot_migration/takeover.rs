@@ -3,7 +3,7 @@
 use crate::Node;
 use crate::bus::{Bus, Todo};
 use crate::effect::{Ctx, Effect, Notice};
-use crate::slot_migration::task::{TaskSide, TaskState, ranges};
+use crate::slot_migration::task::{TaskSide, TaskState, format_ranges};
 use sim_store::slot::SlotSet;
 
 impl Node {
@@ -15,15 +15,20 @@ impl Node {
         let slots = task.slots.clone();
         let source = task.source;
 
-        task.enter(ctx, TaskState::Takeover);
-        if let Some(link) = task.main.take() {
+        task.set_state(ctx, TaskState::Takeover);
+        if let Some(link) = task.main_link.take() {
             ctx.out.effects.push(Effect::ReplClose(link));
         }
-        notice!(self, ctx, "Import task {id} is ready to takeover slots: {}", ranges(&slots));
+        notice!(
+            self,
+            ctx,
+            "Import task {id} is ready to takeover slots: {}",
+            format_ranges(&slots)
+        );
 
         self.bus.take_slots(&slots, self.bus.myself);
         for (first, last) in slots.runs() {
-            ctx.out.notice(Notice::Imported { from: source, first, last });
+            ctx.out.notice(Notice::SlotsImported { from: source, first, last });
         }
         self.with_bus(ctx, Bus::bump_epoch_without_consensus);
         self.bus.save_and_sync_config(ctx);
@@ -38,7 +43,7 @@ impl Node {
     /// Redis migration task, in which case the task is responsible for deleting their keys.
     pub(crate) fn slots_lost(&mut self, ctx: &mut Ctx<'_>, lost: &SlotSet) -> bool {
         let Some(task) = &self.slot_migration.task else {
-            self.end_jobs_by_owner(ctx);
+            self.complete_transferred_exports(ctx);
             return false;
         };
 
@@ -53,7 +58,7 @@ impl Node {
         let awaits_takeover = task.side == TaskSide::Source && task.state == TaskState::StreamEof;
         if awaits_takeover {
             self.complete_migration(ctx);
-            self.slot_migration.trims.push(lost.clone());
+            self.slot_migration.pending_trims.push(lost.clone());
         } else {
             let state = task.state.name();
             self.cancel_migration(ctx, "slots configuration updated");
@@ -71,14 +76,14 @@ impl Node {
     fn complete_migration(&mut self, ctx: &mut Ctx<'_>) {
         let Some(task) = &mut self.slot_migration.task else { return };
         task.error.clear();
-        task.enter(ctx, TaskState::Completed);
+        task.set_state(ctx, TaskState::Completed);
         if task.side == TaskSide::Source {
             self.clients.paused_for_migration = false;
         }
 
-        let title = task.side.title();
+        let title = task.side.log_prefix();
         let id = task.id;
-        let slots = ranges(&task.slots);
+        let slots = format_ranges(&task.slots);
         let keys: usize = task.slots.iter().map(|slot| self.keys.count_in_slot(slot)).sum();
         let verb = match task.side {
             TaskSide::Destination => "imported",

@@ -27,7 +27,7 @@ impl TaskSide {
     }
 
     /// Returns the prefix for the task's log lines.
-    pub(super) const fn title(self) -> &'static str {
+    pub(super) const fn log_prefix(self) -> &'static str {
         match self {
             TaskSide::Destination => "Import",
             TaskSide::Source => "Migrate",
@@ -123,10 +123,10 @@ pub(crate) struct SlotTask {
     pub(super) started: Option<Millis>,
     pub(super) ended: Option<Millis>,
     /// The time at which the source paused writes.
-    pub(super) paused: Option<Millis>,
+    pub(super) paused_at: Option<Millis>,
     /// The main connection, which carries the writes. `channel` carries the snapshot.
-    pub(super) main: Option<LinkId>,
-    pub(super) channel: Option<LinkId>,
+    pub(super) main_link: Option<LinkId>,
+    pub(super) rdb_link: Option<LinkId>,
     /// The Unix time of the last message from the other side, in seconds.
     pub(super) last_received: i64,
     /// The number of bytes of writes sent by the source. `applied` counts the bytes executed by the
@@ -159,9 +159,9 @@ impl SlotTask {
             created: now,
             started: None,
             ended: None,
-            paused: None,
-            main: None,
-            channel: None,
+            paused_at: None,
+            main_link: None,
+            rdb_link: None,
             last_received: now.0 / 1_000,
             sent: 0,
             applied: 0,
@@ -170,7 +170,7 @@ impl SlotTask {
     }
 
     /// Moves the task to a new state.
-    pub(super) fn enter(&mut self, ctx: &mut Ctx<'_>, state: TaskState) {
+    pub(super) fn set_state(&mut self, ctx: &mut Ctx<'_>, state: TaskState) {
         self.state = state;
         report_milestone(ctx, state.name());
     }
@@ -193,7 +193,7 @@ impl SlotTask {
     }
 
     pub(super) fn has_link(&self, link: LinkId) -> bool {
-        self.main == Some(link) || self.channel == Some(link)
+        self.main_link == Some(link) || self.rdb_link == Some(link)
     }
 
     /// Returns true while the source forwards writes to the destination.
@@ -203,25 +203,25 @@ impl SlotTask {
 
     /// Returns the notice for the task's start or failure.
     pub(super) fn notice(&self, event: MigrationEvent) -> Notice {
-        let begins = event == MigrationEvent::Started;
+        let is_start = event == MigrationEvent::Started;
         Notice::SlotMigration {
             from: self.source,
             to: self.destination,
             slots: self.slots.len(),
-            begins,
+            is_start,
         }
     }
 
     /// Builds this task's entry in the reply to `CLUSTER MIGRATION STATUS`.
     fn reply(&self, ctx: &Ctx<'_>) -> Reply {
-        let write_pause = match (self.state, self.ended, self.paused) {
+        let write_pause = match (self.state, self.ended, self.paused_at) {
             (TaskState::Completed, Some(ended), Some(paused)) => ended - paused,
             _ => Millis(0),
         };
 
         Reply::map([
             ("id", Reply::bulk(self.id.to_string())),
-            ("slots", Reply::bulk(ranges(&self.slots))),
+            ("slots", Reply::bulk(format_ranges(&self.slots))),
             ("source", Reply::bulk(ctx.ids.id(self.source).to_string())),
             ("dest", Reply::bulk(ctx.ids.id(self.destination).to_string())),
             ("operation", Reply::bulk(self.side.operation())),
@@ -237,7 +237,7 @@ impl SlotTask {
 }
 
 /// Formats slots as space-separated ranges, such as `0-99 300-300`.
-pub(super) fn ranges(slots: &SlotSet) -> String {
+pub(super) fn format_ranges(slots: &SlotSet) -> String {
     let runs = slots.runs().map(|(first, last)| format!("{first}-{last}"));
     runs.collect::<Vec<_>>().join(" ")
 }

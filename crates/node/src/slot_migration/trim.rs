@@ -3,7 +3,7 @@
 
 use crate::Node;
 use crate::effect::Ctx;
-use crate::slot_migration::task::{TaskSide, TaskState, ranges};
+use crate::slot_migration::task::{TaskSide, TaskState, format_ranges};
 use sim_store::resp::{Args, args};
 use sim_store::slot::{Slot, SlotSet};
 use sim_store::text::number;
@@ -32,29 +32,29 @@ impl MasterTask {
 impl Node {
     /// Runs the pending trims, unless writes are paused.
     pub(super) fn trim_pending(&mut self, ctx: &mut Ctx<'_>) {
-        if self.slot_migration.trims.is_empty() {
+        if self.slot_migration.pending_trims.is_empty() {
             return;
         }
 
         // A replica deletes keys only when its master sends TRIMSLOTS.
         if !self.bus.is_master() {
-            for slots in std::mem::take(&mut self.slot_migration.trims) {
-                let slots = ranges(&slots);
+            for slots in std::mem::take(&mut self.slot_migration.pending_trims) {
+                let slots = format_ranges(&slots);
                 notice!(self, ctx, "Cancelling the pending trim job for slots: {slots}");
             }
             return;
         }
 
         if self.clients_paused() {
-            if !self.slot_migration.logged_wait {
-                self.slot_migration.logged_wait = true;
+            if !self.slot_migration.has_logged_delay {
+                self.slot_migration.has_logged_delay = true;
                 notice!(self, ctx, "Trim job is deferred since pause action is in effect.");
             }
             return;
         }
-        self.slot_migration.logged_wait = false;
+        self.slot_migration.has_logged_delay = false;
 
-        for slots in std::mem::take(&mut self.slot_migration.trims) {
+        for slots in std::mem::take(&mut self.slot_migration.pending_trims) {
             self.trim(ctx, &slots);
             self.propagate(ctx, trim_command(&slots));
         }
@@ -62,7 +62,7 @@ impl Node {
 
     fn trim(&mut self, ctx: &mut Ctx<'_>, slots: &SlotSet) {
         let keys: usize = slots.iter().map(|slot| self.drop_slot(ctx, slot)).sum();
-        let slots = ranges(slots);
+        let slots = format_ranges(slots);
         notice!(self, ctx, "Background trim started for slots: {slots} to trim {keys} keys.");
     }
 
@@ -86,9 +86,9 @@ impl Node {
             ctx,
             "Detected keys in slots that do not belong to this node. Scheduling trim for {keys} \
              keys in slots: {}",
-            ranges(&unowned)
+            format_ranges(&unowned)
         );
-        self.slot_migration.trims.push(unowned);
+        self.slot_migration.pending_trims.push(unowned);
     }
 
     fn needs_trim(&self, slot: Slot) -> bool {
@@ -107,7 +107,7 @@ impl Node {
             destination = ctx.ids.id(task.destination),
             operation = task.side.operation(),
             state = task.state.name(),
-            slots = ranges(&task.slots),
+            slots = format_ranges(&task.slots),
         );
         self.propagate_to_replicas(ctx, args(["CLUSTER", "SYNCSLOTS", "CONF", "ASM-TASK", &text]));
     }
@@ -133,7 +133,7 @@ impl Node {
         let Some(mut task) = self.slot_migration.master_task.take() else { return };
         if task.is_running_import() {
             task.end = Some(TaskState::Failed);
-            let slots = ranges(&task.slots);
+            let slots = format_ranges(&task.slots);
             warning!(self, ctx, "Import task {} from old master failed: slots={slots}", task.id);
         }
 

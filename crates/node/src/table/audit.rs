@@ -14,7 +14,11 @@ impl Table {
     pub(crate) fn audit(&self, ids: &Ids) {
         self.order.audit();
         self.hot_state.audit();
-        assert_eq!(self.len() + self.free.len(), self.capacity(), "wrong list of free indices");
+        assert_eq!(
+            self.len() + self.free_indices.len(),
+            self.capacity(),
+            "wrong list of free indices"
+        );
 
         // Recompute the counters from the records.
         let mut counts = PeerCounts::default();
@@ -24,7 +28,7 @@ impl Table {
             self.audit_peer(ix);
             counts.replace(
                 PeerCounts::default(),
-                PeerCounts::of(self.flags(ix), self.link(ix).is_some()),
+                PeerCounts::for_peer(self.flags(ix), self.link(ix).is_some()),
             );
             replicas += self.replicas(ix).len();
             if self.peer(ix).slot_count > 0 {
@@ -38,7 +42,7 @@ impl Table {
         self.audit_suspects();
 
         // Check the cached node list, if it has been built.
-        let Some(listed) = self.listed.get() else { return };
+        let Some(listed) = self.node_entries.get() else { return };
         assert_eq!(listed.len(), self.len(), "stale node list");
         for (entry, &ix) in listed.iter().zip(self.order()) {
             let current = (ix, ids.id(self.node(ix)), ids.endpoint(self.endpoint(ix)));
@@ -49,7 +53,7 @@ impl Table {
     fn audit_peer(&self, ix: PeerIx) {
         assert!(self.contains(ix), "a node cannot be found by its ID");
 
-        let unlinked = PeerCounts::of(self.flags(ix), self.link(ix).is_some()).unlinked;
+        let unlinked = PeerCounts::for_peer(self.flags(ix), self.link(ix).is_some()).unlinked;
         let marks = self.marks[ix.index()];
         assert_eq!(marks.has(HAS_SLOTS), self.peer(ix).slot_count > 0, "stale HAS_SLOTS bit");
         assert_eq!(marks.has(NEEDS_LINK), unlinked == 1, "stale need of a link");
@@ -88,10 +92,10 @@ mod tests {
             node.bus.table.replicas += 1;
         });
         lab.assert_audit_detects(0, "free indices", |node| {
-            node.bus.table.free.push(PeerIx(1));
+            node.bus.table.free_indices.push(PeerIx(1));
         });
         lab.assert_audit_detects(0, "stale node list", |node| {
-            node.bus.table.listed = std::sync::Arc::<[_]>::from([]).into();
+            node.bus.table.node_entries = std::sync::Arc::<[_]>::from([]).into();
         });
         lab.assert_audit_detects(0, "found by its ID", |node| {
             node.bus.table.names_mut().forget(PeerIx(1));

@@ -46,7 +46,7 @@ impl OwnerCounts {
 }
 
 /// The cron never connects to nodes with any of these flags (§3.1).
-const HIDDEN: Flags = Flags(Flags::MYSELF.0 | Flags::NOADDR.0);
+const NO_CONNECT_FLAGS: Flags = Flags(Flags::MYSELF.0 | Flags::NOADDR.0);
 
 const FAILING: Flags = Flags(Flags::PFAIL.0 | Flags::FAIL.0);
 
@@ -56,8 +56,8 @@ fn is_eligible(flags: Flags, has_link_or_slots: bool) -> bool {
 }
 
 impl PeerCounts {
-    pub(super) fn of(flags: Flags, linked: bool) -> PeerCounts {
-        let hidden = flags.any(HIDDEN);
+    pub(super) fn for_peer(flags: Flags, linked: bool) -> PeerCounts {
+        let hidden = flags.any(NO_CONNECT_FLAGS);
         PeerCounts {
             unlinked: u32::from(!hidden && !linked),
             handshakes: u32::from(flags.any(Flags::HANDSHAKE)),
@@ -96,7 +96,7 @@ impl Table {
     #[inline(always)]
     pub fn set_link(&mut self, ix: PeerIx, link: Option<LinkId>) {
         let flags = self.flags(ix);
-        let needs_link = link.is_none() && !flags.any(HIDDEN);
+        let needs_link = link.is_none() && !flags.any(NO_CONNECT_FLAGS);
         let marks = &mut self.marks[ix.index()];
         self.counts.unlinked =
             self.counts.unlinked - u32::from(marks.has(NEEDS_LINK)) + u32::from(needs_link);
@@ -109,10 +109,15 @@ impl Table {
     }
 
     /// Initialises a node's link and last pong time to their steady-state values.
-    pub(crate) fn init_steady_state(&mut self, ix: PeerIx, link: Option<LinkId>, answered: Millis) {
+    pub(crate) fn init_steady_state(
+        &mut self,
+        ix: PeerIx,
+        link: Option<LinkId>,
+        pong_time: Millis,
+    ) {
         self.set_link(ix, link);
-        self.set_pong_received(ix, answered);
-        self.peer_mut(ix).data_received = answered;
+        self.set_pong_received(ix, pong_time);
+        self.peer_mut(ix).data_received = pong_time;
     }
 
     /// Returns the position of the next node that needs an outbound link, starting the search at
@@ -126,24 +131,25 @@ impl Table {
             .map(|at| from + at)
     }
 
-    pub(super) fn put_flags(&mut self, ix: PeerIx, flags: Flags) {
-        let usual = !self.shares_names || self.names.first_flags(ix) == Some(flags);
-        self.hot_state.set_flags(ix, flags, usual);
-        let needs_link = self.link(ix).is_none() && !flags.any(HIDDEN);
+    pub(super) fn store_flags(&mut self, ix: PeerIx, flags: Flags) {
+        let has_initial_flags = !self.shares_names || self.names.initial_flags(ix) == Some(flags);
+        self.hot_state.set_flags(ix, flags, has_initial_flags);
+        let needs_link = self.link(ix).is_none() && !flags.any(NO_CONNECT_FLAGS);
         self.marks[ix.index()].set(NEEDS_LINK, needs_link);
     }
 
     fn change_flags(&mut self, ix: PeerIx, flags: Flags) {
         let before = self.flags(ix);
         let linked = self.link(ix).is_some();
-        self.put_flags(ix, flags);
-        self.counts.replace(PeerCounts::of(before, linked), PeerCounts::of(flags, linked));
+        self.store_flags(ix, flags);
+        self.counts
+            .replace(PeerCounts::for_peer(before, linked), PeerCounts::for_peer(flags, linked));
         if self.peer(ix).slot_count > 0 {
             self.owners.remove(before);
             self.owners.add(flags);
         }
         if before != flags {
-            self.topology += 1;
+            self.topology_revision += 1;
             self.failure_changes += u64::from(before.without(FAILING) == flags.without(FAILING));
             if (before | flags).any(Flags::PFAIL) {
                 self.invalidate_suspect(ix);
@@ -178,7 +184,7 @@ impl Table {
     /// Sets the time of the pending ping, or clears it with `Millis::NEVER`.
     #[inline(always)]
     pub fn set_ping_sent(&mut self, ix: PeerIx, time: Millis) {
-        self.note_new_time(ix);
+        self.note_ping_or_pong(ix);
         self.peers[ix.index()].ping_sent = time;
         self.ping_secs[ix.index()] = whole_seconds(time);
         let marks = &mut self.marks[ix.index()];
@@ -190,15 +196,15 @@ impl Table {
     /// Records a pong received directly from a node.
     #[inline(always)]
     pub fn set_pong_received(&mut self, ix: PeerIx, time: Millis) {
-        self.note_new_time(ix);
-        self.peer_mut(ix).answered = time;
+        self.note_ping_or_pong(ix);
+        self.peer_mut(ix).direct_pong_time = time;
         self.hot_state.set_pong(ix, whole_seconds(time));
     }
 
     /// Updates a node's pong time with a value from gossip, if that value is more recent (§5.9.2).
     #[inline]
     pub fn advance_pong(&mut self, ix: PeerIx, seconds: u32) {
-        self.note_new_time(ix);
+        self.note_ping_or_pong(ix);
         self.hot_state.advance_pong(ix, seconds);
     }
 
@@ -235,7 +241,7 @@ impl Table {
     /// Adds or refreshes a failure report. Returns true if it is new.
     #[inline]
     pub(crate) fn put_report(&mut self, ix: PeerIx, report: FailReport) -> bool {
-        let is_new = self.reports.put(ix, report);
+        let is_new = self.reports.upsert(ix, report);
         if is_new && !self.is_reported(ix) {
             self.refresh_reported(ix);
         }
@@ -294,7 +300,7 @@ impl Table {
             } else {
                 self.owners.add(flags);
             }
-            self.topology += 1;
+            self.topology_revision += 1;
             self.hot_state.set_eligible(ix, self.compute_eligible(ix));
         }
     }

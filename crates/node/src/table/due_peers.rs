@@ -7,7 +7,7 @@ use sim_store::time::Millis;
 /// Up to this many nodes, an ordered scan is cheaper than sorting the results.
 pub(super) const SMALL_TABLE: usize = 64;
 /// Up to this many peers, a plain filter is faster than a bitmask.
-const FEW_PEERS: usize = 16;
+const MAX_SCALAR_PEERS: usize = 16;
 
 /// Replaces `selected` with the peers that match. The matches are scattered at random, so they
 /// are collected in a bitmask to avoid mispredicted branches.
@@ -18,7 +18,7 @@ pub(super) fn select(
     mut matches: impl FnMut(PeerIx) -> bool,
 ) {
     selected.clear();
-    if peers.len() <= FEW_PEERS {
+    if peers.len() <= MAX_SCALAR_PEERS {
         selected.extend(peers.iter().copied().filter(|&peer| matches(peer)));
         return;
     }
@@ -52,16 +52,16 @@ impl Table {
         self.prefetch(unlinked);
     }
 
-    /// Collects all slow-path peers and every peer that may not have replied since `moment`. The
+    /// Collects all slow-path peers and every peer that may not have replied since `cutoff`. The
     /// result is in iteration order. Slow-path peers are those that cannot be checked in bulk.
     #[inline]
-    pub fn silent_since(&mut self, moment: Millis, silent: &mut Vec<PeerIx>) {
-        let cutoff_secs = whole_seconds(moment);
-        let has_many_slow = self.hot_state.slow().len() > (self.len() / 16).max(16);
-        if self.hot_state.none_before(cutoff_secs) && !has_many_slow {
+    pub fn collect_silent_peers(&mut self, cutoff: Millis, silent: &mut Vec<PeerIx>) {
+        let cutoff_secs = whole_seconds(cutoff);
+        let has_many_slow = self.hot_state.slow_peers().len() > (self.len() / 16).max(16);
+        if self.hot_state.all_replied_after(cutoff_secs) && !has_many_slow {
             // Every fast-path peer has replied, which leaves only the slow-path peers.
             silent.clear();
-            silent.extend_from_slice(self.hot_state.slow());
+            silent.extend_from_slice(self.hot_state.slow_peers());
         } else if self.len() <= SMALL_TABLE || has_many_slow {
             // Scan in iteration order, so that the result needs no sorting.
             let max_offset = self.hot_state.max_offset(cutoff_secs);
@@ -69,7 +69,7 @@ impl Table {
             self.prefetch(silent);
             return;
         } else {
-            self.hot_state.silent_since(cutoff_secs, silent);
+            self.hot_state.collect_silent_peers(cutoff_secs, silent);
         }
 
         if silent.len() > 1 {
@@ -88,23 +88,24 @@ impl Table {
         }
     }
 
-    /// Returns true if every other peer is on the fast path and has replied since `moment`. The
+    /// Returns true if every other peer is on the fast path and has replied since `cutoff`. The
     /// check is conservative, so false negatives are possible.
     #[inline]
-    pub(crate) fn all_answered_since(&self, moment: Millis) -> bool {
-        self.all_peers_on_fast_path() && self.hot_state.none_before(whole_seconds(moment))
+    pub(crate) fn all_replied_since(&self, cutoff: Millis) -> bool {
+        self.all_peers_on_fast_path() && self.hot_state.all_replied_after(whole_seconds(cutoff))
     }
 
     /// Returns true if the only slow-path node is `myself`.
     #[inline]
     pub(crate) fn all_peers_on_fast_path(&self) -> bool {
-        self.hot_state.slow().len() <= 1
+        self.hot_state.slow_peers().len() <= 1
     }
 
-    /// Recomputes the lower bound on pong times if it is at or before `moment`.
+    /// Recomputes the lower bound on pong times if it is at or before `cutoff`.
     #[inline]
-    pub(crate) fn refresh_earliest_pong(&mut self, moment: Millis) {
-        if self.all_peers_on_fast_path() && !self.hot_state.none_before(whole_seconds(moment)) {
+    pub(crate) fn refresh_earliest_pong(&mut self, cutoff: Millis) {
+        if self.all_peers_on_fast_path() && !self.hot_state.all_replied_after(whole_seconds(cutoff))
+        {
             self.hot_state.recompute_earliest();
         }
     }

@@ -37,18 +37,18 @@ pub(super) struct HotState {
     base: u32,
     flags: Vec<Flags>,
     /// Pong times from before `base`, in seconds. This is almost always empty.
-    old: BTreeMap<PeerIx, u32>,
+    old_pongs: BTreeMap<PeerIx, u32>,
     /// The peers on the slow path. A peer that was added because of an old pong time may stay in
     /// the list after a newer pong arrives.
-    slow: Vec<PeerIx>,
+    slow_peers: Vec<PeerIx>,
     /// Each slow-path peer's position in the slow-path list.
     slow_positions: Vec<u16>,
     /// A lower bound on the pong times of all fast-path peers, in seconds.
-    earliest: u32,
+    earliest_pong: u32,
     /// Scratch space for saving and restoring pong offsets around a bulk operation.
     saved_offsets: Vec<u8>,
     /// The probability of each fast-path peer being selected in the bulk pass.
-    chances: Probabilities,
+    probabilities: Probabilities,
 }
 
 /// A copy of the flags and pong times in a [`HotState`].
@@ -57,12 +57,12 @@ pub(super) struct HotSnapshot {
     pub(super) flags: SmallVec<[Flags; 16]>,
     pong_offsets: SmallVec<[u8; 16]>,
     base: u32,
-    old: BTreeMap<PeerIx, u32>,
+    old_pongs: BTreeMap<PeerIx, u32>,
 }
 
 impl HotSnapshot {
     pub(super) fn pong_secs(&self, ix: PeerIx) -> u32 {
-        decode_pong(ix, self.pong_offsets[ix.index()], self.base, &self.old)
+        decode_pong(ix, self.pong_offsets[ix.index()], self.base, &self.old_pongs)
     }
 }
 
@@ -83,7 +83,7 @@ impl HotState {
             flags: SmallVec::from_slice(&self.flags),
             pong_offsets: SmallVec::from_slice(&self.pong_offsets),
             base: self.base,
-            old: self.old.clone(),
+            old_pongs: self.old_pongs.clone(),
         }
     }
 
@@ -95,15 +95,15 @@ impl HotState {
             self.pong_offsets.push(0);
             self.flags.push(Flags::NONE);
             self.slow_positions.push(0);
-            self.chances.push();
+            self.probabilities.push();
             // Reserve now, so that moving a peer to the slow path never allocates.
             let peers = self.peer_bits.len();
-            self.slow.reserve(peers - self.slow.len());
+            self.slow_peers.reserve(peers - self.slow_peers.len());
             self.saved_offsets.reserve(peers - self.saved_offsets.len());
         }
         self.pong_offsets[index] = 0;
-        self.old.remove(&ix);
-        self.change(ix, |bits| bits.set(FAST_PATH_BITS, false));
+        self.old_pongs.remove(&ix);
+        self.update_bits(ix, |bits| bits.set(FAST_PATH_BITS, false));
     }
 
     /// Returns the Unix time that pong offsets are relative to.
@@ -115,7 +115,7 @@ impl HotState {
     /// Modifies a peer's bits and moves it between the fast and slow paths as needed. Fast-path
     /// peers are processed in bulk, and slow-path peers one at a time.
     #[inline(always)]
-    fn change(&mut self, ix: PeerIx, change: impl FnOnce(&mut PeerBits)) {
+    fn update_bits(&mut self, ix: PeerIx, change: impl FnOnce(&mut PeerBits)) {
         let bits = &mut self.peer_bits[ix.index()];
         let before = *bits;
         change(bits);
@@ -128,15 +128,15 @@ impl HotState {
 
         // The fast path also requires a pong time that is not too old for a one-byte offset.
         let has_valid_offset =
-            self.pong_offsets[ix.index()] > NEVER_SEEN || !self.old.contains_key(&ix);
+            self.pong_offsets[ix.index()] > NEVER_SEEN || !self.old_pongs.contains_key(&ix);
         let fits_fast_path = bits.has_fast_path_bits() && has_valid_offset;
         bits.set(SLOW_PATH, is_in_table && !fits_fast_path);
         let after = *bits;
 
         // Update the state that depends on the peer's path.
         if before.is_fast_path() != after.is_fast_path() {
-            self.chances.set(ix, after.is_fast_path().then_some(after.bucket_len()));
-            self.earliest = self.earliest.min(self.pong_secs(ix));
+            self.probabilities.set(ix, after.is_fast_path().then_some(after.bucket_len()));
+            self.earliest_pong = self.earliest_pong.min(self.pong_secs(ix));
         }
         if before.has(SLOW_PATH) != after.has(SLOW_PATH) {
             self.set_slow(ix, after.has(SLOW_PATH));
@@ -146,13 +146,13 @@ impl HotState {
     /// Adds a peer to the slow-path list or removes it.
     fn set_slow(&mut self, ix: PeerIx, is_slow: bool) {
         if is_slow {
-            self.slow_positions[ix.index()] = self.slow.len() as u16;
-            self.slow.push(ix);
+            self.slow_positions[ix.index()] = self.slow_peers.len() as u16;
+            self.slow_peers.push(ix);
             return;
         }
         let position = self.slow_positions[ix.index()];
-        self.slow.swap_remove(usize::from(position));
-        if let Some(moved) = self.slow.get(usize::from(position)) {
+        self.slow_peers.swap_remove(usize::from(position));
+        if let Some(moved) = self.slow_peers.get(usize::from(position)) {
             self.slow_positions[moved.index()] = position;
         }
     }
@@ -166,7 +166,7 @@ impl HotState {
     /// compact gossip entries.
     pub(super) fn set_flags(&mut self, ix: PeerIx, flags: Flags, is_initial: bool) {
         self.flags[ix.index()] = flags;
-        self.change(ix, |bits| bits.set(INITIAL_FLAGS, is_initial));
+        self.update_bits(ix, |bits| bits.set(INITIAL_FLAGS, is_initial));
     }
 
     #[inline]
@@ -176,7 +176,7 @@ impl HotState {
 
     #[inline]
     pub(super) fn set_healthy(&mut self, ix: PeerIx, healthy: bool) {
-        self.change(ix, |bits| bits.set(HEALTHY, healthy));
+        self.update_bits(ix, |bits| bits.set(HEALTHY, healthy));
     }
 
     #[inline]
@@ -187,7 +187,7 @@ impl HotState {
     /// Sets a peer's eligible and healthy bits together.
     #[inline]
     pub(super) fn set_status(&mut self, ix: PeerIx, eligible: bool, healthy: bool) {
-        self.change(ix, |bits| {
+        self.update_bits(ix, |bits| {
             bits.set(ELIGIBLE, eligible);
             bits.set(HEALTHY, healthy);
         });
@@ -195,7 +195,7 @@ impl HotState {
 
     #[inline]
     pub(super) fn set_eligible(&mut self, ix: PeerIx, eligible: bool) {
-        self.change(ix, |bits| bits.set(ELIGIBLE, eligible));
+        self.update_bits(ix, |bits| bits.set(ELIGIBLE, eligible));
     }
 
     /// Sets the length of a peer's hash chain. A length of 0 means that the peer is not in the
@@ -204,14 +204,14 @@ impl HotState {
     pub(super) fn set_bucket_len(&mut self, ix: PeerIx, bucket_len: usize) {
         debug_assert!(bucket_len <= usize::from(BUCKET_MAX), "the hash chain is too long");
         let bucket_len = u8::try_from(bucket_len).unwrap_or(BUCKET_MAX).min(BUCKET_MAX);
-        self.chances.invalidate();
-        self.change(ix, |bits| bits.set_bucket_len(bucket_len));
+        self.probabilities.invalidate();
+        self.update_bits(ix, |bits| bits.set_bucket_len(bucket_len));
     }
 
     /// Returns the time of a peer's last pong in whole seconds.
     #[inline]
     pub(super) fn pong_secs(&self, ix: PeerIx) -> u32 {
-        decode_pong(ix, self.pong_offsets[ix.index()], self.base, &self.old)
+        decode_pong(ix, self.pong_offsets[ix.index()], self.base, &self.old_pongs)
     }
 
     /// Converts a Unix time to a pong offset, or returns `None` if it is out of range.
@@ -222,7 +222,7 @@ impl HotState {
 
     pub(super) fn set_pong(&mut self, ix: PeerIx, seconds: u32) {
         if seconds > self.base.saturating_add(u32::from(u8::MAX)) {
-            self.move_base((seconds & !(BASE_STEP - 1)).saturating_sub(BASE_STEP));
+            self.rebase((seconds & !(BASE_STEP - 1)).saturating_sub(BASE_STEP));
         }
         self.store_pong(ix, seconds);
     }
@@ -230,16 +230,16 @@ impl HotState {
     #[inline(always)]
     fn store_pong(&mut self, ix: PeerIx, seconds: u32) {
         let offset = self.offset_of(seconds);
-        self.earliest = self.earliest.min(seconds);
+        self.earliest_pong = self.earliest_pong.min(seconds);
         self.pong_offsets[ix.index()] = offset.unwrap_or(0);
         if offset.is_none() && seconds > 0 {
-            self.old.insert(ix, seconds);
-        } else if !self.old.is_empty() {
-            self.old.remove(&ix);
+            self.old_pongs.insert(ix, seconds);
+        } else if !self.old_pongs.is_empty() {
+            self.old_pongs.remove(&ix);
         }
 
         // The new time may move the peer between the fast and slow paths.
-        self.change(ix, |_| {});
+        self.update_bits(ix, |_| {});
     }
 
     /// Advances a peer's pong time. Earlier times are ignored.
@@ -254,11 +254,11 @@ impl HotState {
     }
 
     #[cold]
-    fn move_base(&mut self, base: u32) {
+    fn rebase(&mut self, base: u32) {
         let before = std::mem::replace(&mut self.base, base);
         for index in 0..self.pong_offsets.len() {
             let ix = PeerIx(index as u16);
-            self.store_pong(ix, decode_pong(ix, self.pong_offsets[index], before, &self.old));
+            self.store_pong(ix, decode_pong(ix, self.pong_offsets[index], before, &self.old_pongs));
         }
     }
 
@@ -282,21 +282,21 @@ impl HotState {
     /// Computes the selection probabilities for a sample of `wanted` peers, unless they are cached.
     #[inline]
     pub(super) fn prepare_probabilities(&mut self, wanted: usize) {
-        if !self.chances.are_for(wanted) {
-            self.chances.recompute(wanted, &self.peer_bits);
+        if !self.probabilities.is_valid_for(wanted) {
+            self.probabilities.recompute(wanted, &self.peer_bits);
         }
     }
 
     /// Returns the selection probability of each peer. The probability is zero for slow-path peers.
     #[inline]
-    pub(super) fn chances(&self) -> &[Probability] {
-        self.chances.all()
+    pub(super) fn probabilities(&self) -> &[Probability] {
+        self.probabilities.all()
     }
 
     /// Returns the selection probability of a slow-path peer.
     #[inline]
     pub(super) fn slow_probability(&self, bits: PeerBits) -> Probability {
-        self.chances.of_bucket_len(bits.bucket_len())
+        self.probabilities.for_bucket_len(bits.bucket_len())
     }
 
     /// Returns the highest pong offset whose time is at or before `second`.
@@ -307,14 +307,14 @@ impl HotState {
 
     /// Returns the slow-path peers.
     #[inline]
-    pub(super) fn slow(&self) -> &[PeerIx] {
-        &self.slow
+    pub(super) fn slow_peers(&self) -> &[PeerIx] {
+        &self.slow_peers
     }
 
     /// Returns true if all fast-path peers are known to have replied after `second`.
     #[inline]
-    pub(super) fn none_before(&self, second: u32) -> bool {
-        second < self.earliest
+    pub(super) fn all_replied_after(&self, second: u32) -> bool {
+        second < self.earliest_pong
     }
 
     /// Recomputes the oldest pong time among the fast-path peers. The result remains a valid lower
@@ -322,21 +322,21 @@ impl HotState {
     pub(super) fn recompute_earliest(&mut self) {
         // Mask the slow-path peers for the duration of the scan, so that it needs no branches.
         self.saved_offsets.clear();
-        for &ix in &self.slow {
+        for &ix in &self.slow_peers {
             self.saved_offsets.push(std::mem::replace(&mut self.pong_offsets[ix.index()], u8::MAX));
         }
         let earliest =
             self.pong_offsets.iter().fold(u8::MAX, |earliest, &offset| earliest.min(offset));
-        for (&ix, &kept) in self.slow.iter().zip(&self.saved_offsets) {
+        for (&ix, &kept) in self.slow_peers.iter().zip(&self.saved_offsets) {
             self.pong_offsets[ix.index()] = kept;
         }
-        self.earliest = match earliest {
+        self.earliest_pong = match earliest {
             0..=NEVER_SEEN => 0,
             offset => self.base + u32::from(offset),
         };
     }
 
-    /// Returns true if [`silent_since`](HotState::silent_since) would include this peer.
+    /// Returns true if [`collect_silent_peers`](HotState::collect_silent_peers) would include this peer.
     #[inline]
     pub(super) fn is_silent(&self, ix: PeerIx, latest: u8) -> bool {
         (self.pong_offsets[ix.index()] <= latest) | self.peer_bits[ix.index()].has(SLOW_PATH)
@@ -345,9 +345,9 @@ impl HotState {
     /// Collects the slow-path peers and the peers whose last pong was at or before `cutoff_secs`.
     /// Pong times are stored as one-byte offsets from a base time.
     #[inline]
-    pub(super) fn silent_since(&mut self, cutoff_secs: u32, silent: &mut Vec<PeerIx>) {
+    pub(super) fn collect_silent_peers(&mut self, cutoff_secs: u32, silent: &mut Vec<PeerIx>) {
         silent.clear();
-        silent.extend_from_slice(&self.slow);
+        silent.extend_from_slice(&self.slow_peers);
         let max_offset = self.max_offset(cutoff_secs);
 
         // Compare a group of offsets at a time. The mask has one bit for each peer that is due.
@@ -404,13 +404,15 @@ impl HotState {
         unmerged: &mut Vec<Gossip>,
     ) {
         // A bulk merge needs offsets from the same base time, none of which exceeds the limit.
-        if compact.base != self.base || compact.base + u32::from(compact.newest) > max_pong_secs {
+        if compact.base != self.base
+            || compact.base + u32::from(compact.max_pong_offset) > max_pong_secs
+        {
             unmerged.extend(compact.iter());
             return;
         }
 
-        if self.pong_offsets.len() > LANES && self.slow.len() <= FEW_SLOW_PEERS {
-            return self.merge_all_but_slow(compact, unmerged);
+        if self.pong_offsets.len() > LANES && self.slow_peers.len() <= IDLE_SLOW_PEER_COUNT {
+            return self.merge_fast_path(compact, unmerged);
         }
 
         // Merge the entries of healthy peers in one branch-free loop.
@@ -426,7 +428,7 @@ impl HotState {
         }
 
         // Leave the other entries to the caller.
-        for &ix in &self.slow {
+        for &ix in &self.slow_peers {
             if compact.pong_offsets[ix.index()] != ABSENT
                 && !self.peer_bits[ix.index()].has(HEALTHY)
             {
@@ -438,9 +440,9 @@ impl HotState {
     /// Merges every compact entry, and then undoes the few that need the slow path. This avoids
     /// reading the bits of each peer.
     #[inline(never)]
-    fn merge_all_but_slow(&mut self, compact: &CompactGossip, unmerged: &mut Vec<Gossip>) {
-        let mut old_offsets = [0; FEW_SLOW_PEERS];
-        for (old, &ix) in old_offsets.iter_mut().zip(&self.slow) {
+    fn merge_fast_path(&mut self, compact: &CompactGossip, unmerged: &mut Vec<Gossip>) {
+        let mut old_offsets = [0; IDLE_SLOW_PEER_COUNT];
+        for (old, &ix) in old_offsets.iter_mut().zip(&self.slow_peers) {
             *old = self.pong_offsets[ix.index()];
         }
 
@@ -448,7 +450,7 @@ impl HotState {
             *stored = received.max(*stored);
         }
 
-        for (&old, &ix) in old_offsets.iter().zip(&self.slow) {
+        for (&old, &ix) in old_offsets.iter().zip(&self.slow_peers) {
             if compact.pong_offsets[ix.index()] != ABSENT && !self.is_healthy(ix) {
                 self.pong_offsets[ix.index()] = old;
                 unmerged.extend(compact.entry(ix));
@@ -462,16 +464,19 @@ impl HotState {
         for (index, &bits) in self.peer_bits.iter().enumerate() {
             let ix = PeerIx(index as u16);
             if bits.has(SLOW_PATH) {
-                let listed = self.slow.get(usize::from(self.slow_positions[index]));
+                let listed = self.slow_peers.get(usize::from(self.slow_positions[index]));
                 assert_eq!(listed, Some(&ix), "a peer is missing from the slow-path list");
                 slow += 1;
             } else if bits.is_fast_path() {
                 assert!(bits.has_fast_path_bits(), "a peer must leave the fast path");
-                assert!(self.earliest <= self.pong_secs(ix), "wrong lower bound on pong times");
+                assert!(
+                    self.earliest_pong <= self.pong_secs(ix),
+                    "wrong lower bound on pong times"
+                );
             }
-            self.chances.audit(ix, bits);
+            self.probabilities.audit(ix, bits);
         }
-        assert_eq!(self.slow.len(), slow, "stale entry in the slow-path list");
+        assert_eq!(self.slow_peers.len(), slow, "stale entry in the slow-path list");
     }
 }
 
@@ -479,7 +484,7 @@ impl HotState {
 const LANES: usize = 16;
 
 /// The length of the slow-path list in an idle cluster: `myself` and a few pending pings.
-const FEW_SLOW_PEERS: usize = 4;
+const IDLE_SLOW_PEER_COUNT: usize = 4;
 
 #[cfg(test)]
 mod tests;

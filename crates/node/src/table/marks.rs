@@ -4,10 +4,10 @@
 use wide::u8x16;
 
 /// The number of marks that one SIMD instruction tests.
-pub(super) const GROUP: usize = 16;
+pub(super) const MARKS_PER_VECTOR: usize = 16;
 
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Marks(u8);
+pub(super) struct PeerMarks(u8);
 
 /// The cron has to open an outbound link to the peer (§3.1).
 pub(super) const NEEDS_LINK: u8 = 1;
@@ -18,11 +18,11 @@ pub(super) const REPORTED: u8 = 1 << 3;
 /// The record has not changed since the baseline of the table's snapshots was taken.
 pub(super) const IN_BASELINE: u8 = 1 << 4;
 
-impl Marks {
-    /// Returns a bitmask of the entries without `mark`. `group` has at most [`GROUP`] entries.
+impl PeerMarks {
+    /// Returns a bitmask of the entries without `mark`. `group` has at most [`MARKS_PER_VECTOR`] entries.
     #[inline]
-    pub(super) fn lacking(group: &[Marks], mark: u8) -> u32 {
-        let Some(group) = group.first_chunk::<GROUP>() else {
+    pub(super) fn mask_without(group: &[PeerMarks], mark: u8) -> u32 {
+        let Some(group) = group.first_chunk::<MARKS_PER_VECTOR>() else {
             return group.iter().rfold(0, |mask, marks| mask << 1 | u32::from(!marks.has(mark)));
         };
         let bytes = u8x16::new(group.map(|marks| marks.0));

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use crate::table::counts::PeerCounts;
-use crate::table::marks::Marks;
-use crate::table::peer::{Histories, Peer};
-use crate::table::{Names, PeerIx, Table};
+use crate::table::marks::PeerMarks;
+use crate::table::peer::{Peer, PeerHistories};
+use crate::table::{PeerIx, PeerNameTable, Table};
 use crate::wire::flags::Flags;
 use sim_store::id::{Endpoint, EndpointIx, Ids, NodeId, NodeIx};
 use sim_store::slot::SlotSet;
@@ -14,7 +14,7 @@ use sim_store::time::Millis;
 
 /// A node's index, ID and address.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Listed {
+pub(crate) struct NodeEntry {
     pub(crate) ix: PeerIx,
     pub(crate) id: NodeId,
     pub(crate) at: Endpoint,
@@ -22,13 +22,13 @@ pub(crate) struct Listed {
 
 impl Table {
     /// Returns an immutable snapshot of all IDs and addresses, in iteration order.
-    pub(crate) fn listed(&self, ids: &Ids) -> Arc<[Listed]> {
-        let list = |&ix: &PeerIx| Listed {
+    pub(crate) fn node_entries(&self, ids: &Ids) -> Arc<[NodeEntry]> {
+        let list = |&ix: &PeerIx| NodeEntry {
             ix,
             id: ids.id(self.node(ix)),
             at: ids.endpoint(self.endpoint(ix)),
         };
-        Arc::clone(self.listed.get_or_init(|| self.order().iter().map(list).collect()))
+        Arc::clone(self.node_entries.get_or_init(|| self.order().iter().map(list).collect()))
     }
 
     /// Adds a new node (§2.1).
@@ -43,9 +43,9 @@ impl Table {
         endpoint: EndpointIx,
         now: Millis,
     ) -> PeerIx {
-        let ix = self.free.pop().unwrap_or_else(|| PeerIx::nth(self.peers.len()));
+        let ix = self.free_indices.pop().unwrap_or_else(|| PeerIx::nth(self.peers.len()));
         self.names_mut().put(ix, node, endpoint);
-        self.place(ids, ix, flags, now);
+        self.init_record(ids, ix, flags, now);
         ix
     }
 
@@ -53,46 +53,49 @@ impl Table {
     ///
     /// # Panics
     /// Panics if the table is not empty.
-    pub fn fill(&mut self, ids: &Ids, names: &Arc<Names>, now: Millis) {
-        assert!(self.is_empty() && self.free.is_empty(), "only an empty table can be filled");
+    pub fn fill(&mut self, ids: &Ids, names: &Arc<PeerNameTable>, now: Millis) {
+        assert!(
+            self.is_empty() && self.free_indices.is_empty(),
+            "only an empty table can be filled"
+        );
         self.names = Arc::clone(names);
-        self.listed.take();
+        self.node_entries.take();
         self.shares_names = true;
-        self.histories = Histories::new(now);
+        self.histories = PeerHistories::new(now);
         self.peers.reserve_exact(names.len());
         for at in 0..names.len() {
-            self.place(ids, PeerIx::nth(at), Flags::NONE, now);
+            self.init_record(ids, PeerIx::nth(at), Flags::NONE, now);
         }
     }
 
     /// Returns the shared empty slot set.
     #[must_use]
-    pub fn no_slots(&self) -> Arc<SlotSet> {
-        Arc::clone(&self.no_slots)
+    pub fn empty_slot_set(&self) -> Arc<SlotSet> {
+        Arc::clone(&self.empty_slot_set)
     }
 
     /// Initialises the record of a node that has already been added to `names`.
-    fn place(&mut self, ids: &Ids, ix: PeerIx, flags: Flags, now: Millis) {
+    fn init_record(&mut self, ids: &Ids, ix: PeerIx, flags: Flags, now: Millis) {
         let at = ix.index();
-        let peer = Peer::new(self.no_slots());
-        self.histories.begin(ix, now);
+        let peer = Peer::new(self.empty_slot_set());
+        self.histories.reset(ix, now);
         if at == self.peers.len() {
             self.peers.push(peer);
-            self.marks.push(Marks::default());
+            self.marks.push(PeerMarks::default());
             self.ping_secs.push(0);
         } else {
             self.peers[at] = peer;
-            self.marks[at] = Marks::default();
+            self.marks[at] = PeerMarks::default();
         }
         self.hot_state.reset(ix);
-        self.put_flags(ix, flags);
-        self.counts.replace(PeerCounts::default(), PeerCounts::of(flags, false));
-        self.topology += 1;
+        self.store_flags(ix, flags);
+        self.counts.replace(PeerCounts::default(), PeerCounts::for_peer(flags, false));
+        self.topology_revision += 1;
         self.refresh_healthy(ix);
-        self.put_in_order(ids, ix);
+        self.add_to_order(ids, ix);
     }
 
-    fn put_in_order(&mut self, ids: &Ids, ix: PeerIx) {
+    fn add_to_order(&mut self, ids: &Ids, ix: PeerIx) {
         let was_rehashed = self.order.insert(ix, ids.id(self.node(ix)));
         if was_rehashed {
             for &other in self.order.sequence() {
@@ -103,7 +106,7 @@ impl Table {
         }
     }
 
-    fn take_out_of_order(&mut self, ix: PeerIx) {
+    fn remove_from_order(&mut self, ix: PeerIx) {
         self.order.remove(ix);
         self.hot_state.set_bucket_len(ix, 0);
         self.refresh_bucket_len(ix);
@@ -120,16 +123,16 @@ impl Table {
     /// Removes a node from the table. The caller must clear any references to it (§2.5).
     pub fn remove(&mut self, ix: PeerIx) {
         debug_assert!(self.contains(ix), "the node was already removed");
-        let counts = PeerCounts::of(self.flags(ix), self.link(ix).is_some());
+        let counts = PeerCounts::for_peer(self.flags(ix), self.link(ix).is_some());
         self.counts.replace(counts, PeerCounts::default());
         if self.peer(ix).slot_count > 0 {
             self.owners.remove(self.flags(ix));
         }
         self.reports.remove_older(ix, Millis(i64::MAX));
-        self.topology += 1;
+        self.topology_revision += 1;
         self.names_mut().forget(ix);
-        self.take_out_of_order(ix);
-        self.free.push(ix);
+        self.remove_from_order(ix);
+        self.free_indices.push(ix);
     }
 
     /// Gives a node a new ID (§3.8.4). As in Redis, the node is removed and reinserted, which
@@ -142,8 +145,8 @@ impl Table {
         let names = self.names_mut();
         names.forget(ix);
         names.put(ix, node, endpoint);
-        self.topology += 1;
-        self.take_out_of_order(ix);
-        self.put_in_order(ids, ix);
+        self.topology_revision += 1;
+        self.remove_from_order(ix);
+        self.add_to_order(ids, ix);
     }
 }

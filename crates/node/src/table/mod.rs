@@ -25,7 +25,7 @@
 //!   time.
 //! - *bucket length*: the length of the peer's hash chain, or 0 if the peer is not in the table.
 //! - *compact entry*: a gossip entry that consists only of a pong offset. A receiver that shares
-//!   the sender's [`Names`] can merge these in bulk.
+//!   the sender's [`PeerNameTable`] can merge these in bulk.
 
 mod audit;
 mod counts;
@@ -50,7 +50,7 @@ mod suspects;
 use std::cell::OnceCell;
 use std::sync::Arc;
 
-use crate::table::marks::{IN_BASELINE, Marks, PING_PENDING};
+use crate::table::marks::{IN_BASELINE, PING_PENDING, PeerMarks};
 use crate::table::reports::FailureReports;
 use crate::wire::flags::Flags;
 use crate::wire::link::LinkId;
@@ -61,17 +61,17 @@ use sim_store::rng::RngStream;
 use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
 
-pub use crate::wire::names::{Names, PeerIx};
+pub use crate::wire::names::{PeerIx, PeerNameTable};
 pub(crate) use counts::OwnerCounts;
 pub use counts::PeerCounts;
 use hot_state::HotState;
-pub(crate) use members::Listed;
+pub(crate) use members::NodeEntry;
 use order::BucketOrder;
-use peer::Histories;
+use peer::PeerHistories;
 pub use peer::{Peer, PeerHistory};
 pub use peer_set::PeerSet;
 pub use reports::FailReport;
-pub use sampler::{Quota, Sampler};
+pub use sampler::{PeerSampler, SampleBudget};
 pub use scratch::GossipScratch;
 pub(crate) use small_sample::SmallSample;
 pub(crate) use snapshot::TableSnapshot;
@@ -80,13 +80,13 @@ pub(crate) use snapshot::TableSnapshot;
 #[derive(Debug, Clone)]
 pub struct Table {
     hot_state: HotState,
-    names: Arc<Names>,
+    names: Arc<PeerNameTable>,
     /// The IDs and addresses of all nodes, cached on first use.
-    listed: OnceCell<Arc<[Listed]>>,
+    node_entries: OnceCell<Arc<[NodeEntry]>>,
     peers: Vec<Peer>,
-    histories: Histories,
+    histories: PeerHistories,
     reports: FailureReports,
-    marks: Vec<Marks>,
+    marks: Vec<PeerMarks>,
     /// The time of each pending ping in whole seconds, as gossip needs it.
     ping_secs: Vec<u32>,
     suspects: suspects::SuspectCache,
@@ -94,19 +94,19 @@ pub struct Table {
     /// The share of `topology` that is due to PFAIL and FAIL flags alone.
     failure_changes: u64,
     owners: OwnerCounts,
-    free: Vec<PeerIx>,
+    free_indices: Vec<PeerIx>,
     order: BucketOrder,
     counts: PeerCounts,
     /// The empty slot set, shared by all nodes without slots.
-    no_slots: Arc<SlotSet>,
+    empty_slot_set: Arc<SlotSet>,
     /// The total length of all replica lists.
     replicas: u32,
     /// True while `names` is still shared with other nodes, which allows compact gossip entries.
     shares_names: bool,
-    /// The change counter returned by [`topology`](Table::topology).
-    topology: u64,
+    /// The change counter returned by [`topology_revision`](Table::topology_revision).
+    topology_revision: u64,
     /// The number of changes to addresses and config epochs.
-    edits: u64,
+    edit_count: u64,
 }
 
 /// Truncates a time to the 32-bit seconds used in gossip entries (§0.3.3).
@@ -133,9 +133,9 @@ impl Table {
         Table {
             hot_state: HotState::default(),
             names: Arc::default(),
-            listed: OnceCell::new(),
+            node_entries: OnceCell::new(),
             peers: Vec::new(),
-            histories: Histories::new(Millis::NEVER),
+            histories: PeerHistories::new(Millis::NEVER),
             reports: FailureReports::default(),
             marks: Vec::new(),
             ping_secs: Vec::new(),
@@ -143,14 +143,14 @@ impl Table {
             baseline: snapshot::Baseline::default(),
             failure_changes: 0,
             owners: OwnerCounts::default(),
-            free: Vec::new(),
+            free_indices: Vec::new(),
             order: BucketOrder::new(seed),
             counts: PeerCounts::default(),
-            no_slots: Arc::default(),
+            empty_slot_set: Arc::default(),
             replicas: 0,
             shares_names: false,
-            topology: 0,
-            edits: 0,
+            topology_revision: 0,
+            edit_count: 0,
         }
     }
 
@@ -225,11 +225,11 @@ impl Table {
         self.names.endpoint(ix)
     }
 
-    /// Returns a mutable reference to the `Names`. This gives the table its own copy, which
+    /// Returns a mutable reference to the `PeerNameTable`. This gives the table its own copy, which
     /// disables compact gossip entries.
-    fn names_mut(&mut self) -> &mut Names {
+    fn names_mut(&mut self) -> &mut PeerNameTable {
         self.shares_names = false;
-        self.listed.take();
+        self.node_entries.take();
         self.suspects.clear();
         Arc::make_mut(&mut self.names)
     }
@@ -237,20 +237,20 @@ impl Table {
     pub fn set_endpoint(&mut self, ix: PeerIx, endpoint: EndpointIx) {
         if self.endpoint(ix) != endpoint {
             self.names_mut().set_endpoint(ix, endpoint);
-            self.edits += 1;
+            self.edit_count += 1;
         }
     }
 
     pub fn set_config_epoch(&mut self, ix: PeerIx, epoch: Epoch) {
         self.peer_mut(ix).config_epoch = epoch;
-        self.edits += 1;
+        self.edit_count += 1;
     }
 
-    /// Returns a change counter like [`topology`](Table::topology) that also covers addresses and
+    /// Returns a change counter like [`topology_revision`](Table::topology_revision) that also covers addresses and
     /// config epochs.
     #[must_use]
     pub fn revision(&self) -> u64 {
-        self.topology + self.edits
+        self.topology_revision + self.edit_count
     }
 
     #[must_use]
@@ -283,7 +283,7 @@ impl Table {
     #[must_use]
     #[inline]
     pub fn pong_received(&self, ix: PeerIx) -> Millis {
-        pong_time(self.peer(ix).answered, self.pong_secs(ix))
+        pong_time(self.peer(ix).direct_pong_time, self.pong_secs(ix))
     }
 
     /// Returns the time of a node's last pong in whole seconds (§0.3.3).
@@ -309,13 +309,13 @@ impl Table {
     /// Returns a change counter for use as a cache key. It is incremented on any change to
     /// membership, node flags, replica lists or the set of slot owners.
     #[must_use]
-    pub fn topology(&self) -> u64 {
-        self.topology
+    pub fn topology_revision(&self) -> u64 {
+        self.topology_revision
     }
 
-    /// Like [`topology`](Table::topology), but ignores PFAIL and FAIL flags.
+    /// Like [`topology_revision`](Table::topology_revision), but ignores PFAIL and FAIL flags.
     pub(crate) fn role_revision(&self) -> u64 {
-        self.topology - self.failure_changes
+        self.topology_revision - self.failure_changes
     }
 
     /// Appends a replica to a master's list. Returns false if it was already there (§2.4).
@@ -326,7 +326,7 @@ impl Table {
         }
         replicas.push(replica);
         self.replicas += 1;
-        self.topology += 1;
+        self.topology_revision += 1;
         true
     }
 
@@ -336,7 +336,7 @@ impl Table {
         let Some(at) = replicas.copied().position(|other| other == replica) else { return false };
         self.history_mut(master).replicas.remove(at);
         self.replicas -= 1;
-        self.topology += 1;
+        self.topology_revision += 1;
         true
     }
 
@@ -347,7 +347,7 @@ impl Table {
             _ => std::mem::take(&mut self.history_mut(master).replicas),
         };
         self.replicas -= replicas.len() as u32;
-        self.topology += 1;
+        self.topology_revision += 1;
         replicas
     }
 
@@ -395,8 +395,8 @@ impl Table {
 
     /// Returns a random sampler for the table. This consumes one value from `stream`.
     #[inline]
-    pub fn sampler(&self, stream: &mut RngStream) -> Sampler<'_> {
-        Sampler::new(&self.hot_state, stream.derive_fast_rng())
+    pub fn sampler(&self, stream: &mut RngStream) -> PeerSampler<'_> {
+        PeerSampler::new(&self.hot_state, stream.derive_fast_rng())
     }
 
     /// Samples all the nodes for a gossip section in one call. Returns `None` if the table is too
@@ -405,7 +405,7 @@ impl Table {
     pub(crate) fn sample_small(
         &self,
         stream: &mut RngStream,
-        quota: Quota,
+        budget: SampleBudget,
         fresh_nodes: usize,
         skipped: Option<PeerIx>,
     ) -> Option<SmallSample> {
@@ -415,7 +415,7 @@ impl Table {
         Some(SmallSample::draw(
             &self.hot_state,
             stream.derive_fast_rng(),
-            quota,
+            budget,
             fresh_nodes,
             skipped,
         ))
@@ -425,7 +425,7 @@ impl Table {
     /// after it.
     pub(crate) fn random_bucket_rank(&self, stream: &mut RngStream) -> usize {
         self.order
-            .first_from(stream.derive_fast_rng().next_u64() as usize)
+            .first_from_bucket(stream.derive_fast_rng().next_u64() as usize)
             .map_or(0, |ix| self.rank(ix))
     }
 
@@ -443,10 +443,10 @@ impl Table {
 
     /// Prepares a gossip section for `wanted` entries. Returns true if compact entries can be used.
     #[inline(always)]
-    pub(crate) fn open_section(&mut self, section: &mut GossipSection, wanted: usize) -> bool {
+    pub(crate) fn prepare_section(&mut self, section: &mut GossipSection, wanted: usize) -> bool {
         if self.shares_names {
             self.hot_state.prepare_probabilities(wanted);
-            section.compact.open(&self.names, self.hot_state.base());
+            section.compact.reset(&self.names, self.hot_state.base());
         }
         self.shares_names
     }

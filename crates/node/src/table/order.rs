@@ -13,7 +13,7 @@ use std::cell::OnceCell;
 use crate::table::PeerIx;
 use sim_store::id::NodeId;
 
-const END: u16 = u16::MAX;
+const END_OF_CHAIN: u16 = u16::MAX;
 
 /// A chained hash table of peer indices.
 #[derive(Debug, Clone)]
@@ -36,7 +36,7 @@ impl BucketOrder {
     pub(super) fn new(seed: u64) -> BucketOrder {
         BucketOrder {
             seed,
-            heads: vec![END; 4],
+            heads: vec![END_OF_CHAIN; 4],
             next: Vec::new(),
             hashes: Vec::new(),
             len: 0,
@@ -55,9 +55,9 @@ impl BucketOrder {
 
     /// Returns the first node in the given bucket or a later one. The bucket number is reduced
     /// modulo the number of buckets.
-    pub(super) fn first_from(&self, bucket: usize) -> Option<PeerIx> {
+    pub(super) fn first_from_bucket(&self, bucket: usize) -> Option<PeerIx> {
         let heads = &self.heads[bucket & (self.heads.len() - 1)..];
-        heads.iter().find(|&&head| head != END).map(|&head| PeerIx(head))
+        heads.iter().find(|&&head| head != END_OF_CHAIN).map(|&head| PeerIx(head))
     }
 
     /// Inserts a node. Returns true if the table grew.
@@ -68,13 +68,13 @@ impl BucketOrder {
         }
         let at = ix.index();
         if self.next.len() <= at {
-            self.next.resize(at + 1, END);
+            self.next.resize(at + 1, END_OF_CHAIN);
             self.hashes.resize(at + 1, 0);
         }
         self.hashes[at] = id.hash64(self.seed) as u16;
         self.push(ix.0);
         self.len += 1;
-        self.changed();
+        self.invalidate_caches();
         grows
     }
 
@@ -97,10 +97,10 @@ impl BucketOrder {
             self.next[usize::from(entry)] = after;
         }
         self.len -= 1;
-        self.changed();
+        self.invalidate_caches();
     }
 
-    fn changed(&mut self) {
+    fn invalidate_caches(&mut self) {
         self.sequence.take();
         self.ranks.take();
     }
@@ -108,23 +108,23 @@ impl BucketOrder {
     /// Doubles the table, pushing each entry onto the head of its new chain as Redis does.
     fn grow(&mut self) {
         let size = (self.len + 1).next_power_of_two();
-        let entries = self.walk();
-        self.heads = vec![END; size];
+        let entries = self.compute_sequence();
+        self.heads = vec![END_OF_CHAIN; size];
         for ix in entries {
             self.push(ix.0);
         }
     }
 
     fn chain(&self, head: u16) -> impl Iterator<Item = PeerIx> + '_ {
-        let start = (head != END).then_some(head);
+        let start = (head != END_OF_CHAIN).then_some(head);
         std::iter::successors(start, |&entry| {
             let next = self.next[usize::from(entry)];
-            (next != END).then_some(next)
+            (next != END_OF_CHAIN).then_some(next)
         })
         .map(PeerIx)
     }
 
-    fn walk(&self) -> Vec<PeerIx> {
+    fn compute_sequence(&self) -> Vec<PeerIx> {
         let mut sequence = Vec::with_capacity(self.len);
         sequence.extend(self.heads.iter().flat_map(|&head| self.chain(head)));
         sequence
@@ -133,7 +133,7 @@ impl BucketOrder {
     /// Returns all nodes in iteration order (§0.6.2).
     #[inline]
     pub(super) fn sequence(&self) -> &[PeerIx] {
-        self.sequence.get_or_init(|| self.walk())
+        self.sequence.get_or_init(|| self.compute_sequence())
     }
 
     /// Returns a peer's position in iteration order.

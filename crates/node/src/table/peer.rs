@@ -16,7 +16,7 @@ pub struct Peer {
     /// The time of the pending ping, or `Millis::NEVER` if there is none.
     pub(super) ping_sent: Millis,
     /// The time of the last pong received directly from the node.
-    pub(super) answered: Millis,
+    pub(super) direct_pong_time: Millis,
     /// The time of the last packet from the node, on any link (§5.1.4).
     pub data_received: Millis,
     /// The creation time of the outbound link.
@@ -52,7 +52,7 @@ pub struct PeerHistory {
 
 /// Sparse storage for [`PeerHistory`], with entries only for nodes that differ from the default.
 #[derive(Debug, Clone)]
-pub(super) struct Histories {
+pub(super) struct PeerHistories {
     /// The default for nodes that have no entry.
     default: PeerHistory,
     entries: PeerMap<PeerHistory>,
@@ -65,7 +65,7 @@ impl Peer {
     pub(super) fn new(no_slots: Arc<SlotSet>) -> Peer {
         Peer {
             ping_sent: Millis::NEVER,
-            answered: Millis::NEVER,
+            direct_pong_time: Millis::NEVER,
             data_received: Millis::NEVER,
             link_ctime: Millis::NEVER,
             config_epoch: Epoch(0),
@@ -84,7 +84,7 @@ impl Peer {
 
     #[inline]
     pub(super) fn set_link(&mut self, link: Option<LinkId>) {
-        debug_assert!(link.is_none_or(LinkId::is_opener), "the link must be outbound");
+        debug_assert!(link.is_none_or(LinkId::is_initiator), "the link must be outbound");
         self.link = link.map_or(NO_LINK, |link| link.0);
     }
 
@@ -112,14 +112,14 @@ impl PeerHistory {
     }
 }
 
-impl Histories {
+impl PeerHistories {
     /// Creates an empty store. `now` is the default creation time.
-    pub(super) fn new(now: Millis) -> Histories {
-        Histories { default: PeerHistory::new(now), entries: PeerMap::default() }
+    pub(super) fn new(now: Millis) -> PeerHistories {
+        PeerHistories { default: PeerHistory::new(now), entries: PeerMap::default() }
     }
 
     /// Resets the entry for a new node.
-    pub(super) fn begin(&mut self, ix: PeerIx, now: Millis) {
+    pub(super) fn reset(&mut self, ix: PeerIx, now: Millis) {
         if now != self.default.ctime || self.entries.get(ix).is_some() {
             *self.get_mut(ix) = PeerHistory::new(now);
         }

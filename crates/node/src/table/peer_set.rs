@@ -6,31 +6,31 @@ use crate::table::PeerIx;
 #[derive(Debug, Clone, Default)]
 pub struct PeerSet {
     /// The generation in which each peer was last inserted.
-    rounds: Vec<u16>,
-    round: u16,
+    generations: Vec<u16>,
+    generation: u16,
 }
 
 impl PeerSet {
     /// Clears the set and makes room for `peers` entries.
     #[inline]
     pub fn reset(&mut self, peers: usize) {
-        self.round = self.round.wrapping_add(1);
-        if self.round == 0 || self.rounds.len() < peers {
-            self.start_over(peers);
+        self.generation = self.generation.wrapping_add(1);
+        if self.generation == 0 || self.generations.len() < peers {
+            self.reset_generations(peers);
         }
     }
 
     #[cold]
-    fn start_over(&mut self, peers: usize) {
-        self.rounds.clear();
-        self.rounds.resize(peers, 0);
-        self.round = 1;
+    fn reset_generations(&mut self, peers: usize) {
+        self.generations.clear();
+        self.generations.resize(peers, 0);
+        self.generation = 1;
     }
 
     /// Inserts a peer. Returns true if it was not already in the set.
     #[inline]
     pub fn insert(&mut self, ix: PeerIx) -> bool {
-        std::mem::replace(&mut self.rounds[ix.index()], self.round) != self.round
+        std::mem::replace(&mut self.generations[ix.index()], self.generation) != self.generation
     }
 }
 
@@ -46,7 +46,7 @@ mod tests {
             rounds in prop::collection::vec(prop::collection::vec(0..40_u16, 0..60), 1..9),
             start: u16,
         ) {
-            let mut marks = PeerSet { round: start, ..PeerSet::default() };
+            let mut marks = PeerSet { generation: start, ..PeerSet::default() };
             for round in rounds {
                 marks.reset(40);
                 let mut model = BTreeSet::new();

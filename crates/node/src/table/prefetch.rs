@@ -45,7 +45,7 @@ impl Table {
         let (peer_bits, pong_offsets) = self.hot_state.sampling_arrays();
         prefetch_slice(peer_bits);
         prefetch_slice(pong_offsets);
-        prefetch_slice(self.hot_state.chances());
+        prefetch_slice(self.hot_state.probabilities());
 
         // The header takes a reference to the slot bitmap.
         std::hint::black_box(Arc::strong_count(&self.peer(myself).slots));

@@ -22,11 +22,11 @@ pub(super) struct Probabilities {
     /// The probability for each bucket length.
     by_bucket_len: [Probability; 1 + BUCKET_MAX as usize],
     /// The sample size that the probabilities were computed for, or 0 if they are stale.
-    wanted: usize,
+    sample_size: usize,
 }
 
 /// The least common multiple of all possible bucket lengths.
-const WHOLE: u64 = 360_360;
+const BUCKET_LEN_LCM: u64 = 360_360;
 
 /// The value 1 in 32.32 fixed point.
 const ONE: u64 = 1 << 32;
@@ -41,12 +41,13 @@ impl Probabilities {
     /// not on the fast path and its probability is zero.
     #[inline]
     pub(super) fn set(&mut self, ix: PeerIx, bucket_len: Option<u8>) {
-        self.all[ix.index()] = bucket_len.map_or(NONE, |bucket_len| self.of_bucket_len(bucket_len));
+        self.all[ix.index()] =
+            bucket_len.map_or(NONE, |bucket_len| self.for_bucket_len(bucket_len));
     }
 
     /// Returns the probability for a peer with the given bucket length.
     #[inline]
-    pub(super) fn of_bucket_len(&self, bucket_len: u8) -> Probability {
+    pub(super) fn for_bucket_len(&self, bucket_len: u8) -> Probability {
         self.by_bucket_len[usize::from(bucket_len)]
     }
 
@@ -58,13 +59,13 @@ impl Probabilities {
 
     /// Returns true if the probabilities are up to date for a sample of `wanted` peers.
     #[inline]
-    pub(super) fn are_for(&self, wanted: usize) -> bool {
-        self.wanted == wanted
+    pub(super) fn is_valid_for(&self, wanted: usize) -> bool {
+        self.sample_size == wanted
     }
 
     /// Marks the probabilities as stale.
     pub(super) fn invalidate(&mut self) {
-        self.wanted = 0;
+        self.sample_size = 0;
     }
 
     /// Computes probabilities that select slightly fewer than `wanted` peers on average.
@@ -75,23 +76,23 @@ impl Probabilities {
         self.by_bucket_len[0] = NONE;
         for bucket_len in 1..=BUCKET_MAX {
             self.by_bucket_len[usize::from(bucket_len)] =
-                chance(exponential_cdf(cutoff / u64::from(bucket_len)));
+                to_probability(exponential_cdf(cutoff / u64::from(bucket_len)));
         }
 
         for (index, bits) in peer_bits.iter().enumerate() {
             let bucket_len = bits.is_fast_path().then_some(bits.bucket_len());
             self.set(PeerIx(index as u16), bucket_len);
         }
-        self.wanted = wanted;
+        self.sample_size = wanted;
     }
 
     /// Asserts that a peer's probability matches its bits, unless it is marked as stale.
     pub(super) fn audit(&self, ix: PeerIx, bits: PeerBits) {
-        if self.wanted == 0 {
+        if self.sample_size == 0 {
             return;
         }
         let expected =
-            if bits.is_fast_path() { self.of_bucket_len(bits.bucket_len()) } else { NONE };
+            if bits.is_fast_path() { self.for_bucket_len(bits.bucket_len()) } else { NONE };
         assert_eq!(self.all[ix.index()], expected, "stale gossip probability");
     }
 }
@@ -99,13 +100,15 @@ impl Probabilities {
 /// Returns the time, in 32.32 fixed point, by which slightly fewer than `wanted` peers are expected
 /// to arrive. Each non-empty bucket has an arrival rate of 1.
 fn arrival_cutoff(wanted: usize, peer_bits: &[PeerBits]) -> u64 {
-    // Each peer adds its share of a bucket, scaled by `WHOLE` to keep the shares exact.
+    // Each peer adds its share of a bucket, scaled by `BUCKET_LEN_LCM` to keep the shares exact.
     let present = peer_bits.iter().filter(|bits| bits.bucket_len() > 0);
-    let scaled_buckets: u64 = present.map(|bits| WHOLE / u64::from(bits.bucket_len())).sum();
+    let scaled_buckets: u64 =
+        present.map(|bits| BUCKET_LEN_LCM / u64::from(bits.bucket_len())).sum();
 
     // Aim about 1.5 standard deviations below the quota, so that it is rarely exceeded.
     let arrivals = (wanted as u64).saturating_sub(wanted.isqrt() as u64 * 3 / 2);
-    let cutoff = u128::from(arrivals * WHOLE) * u128::from(ONE) / u128::from(scaled_buckets.max(1));
+    let cutoff =
+        u128::from(arrivals * BUCKET_LEN_LCM) * u128::from(ONE) / u128::from(scaled_buckets.max(1));
     cutoff.min(u128::from(ONE)) as u64
 }
 
@@ -123,8 +126,8 @@ fn exponential_cdf(x: u64) -> u64 {
     sum.unsigned_abs()
 }
 
-fn chance(of_one: u64) -> Probability {
-    let rounded = ((of_one + (1 << 15)) >> 16).min(u64::from(u16::MAX)) as i32;
+fn to_probability(fixed_point: u64) -> Probability {
+    let rounded = ((fixed_point + (1 << 15)) >> 16).min(u64::from(u16::MAX)) as i32;
     (rounded + i32::from(Probability::MIN)) as Probability
 }
 
@@ -144,8 +147,8 @@ mod tests {
 
     #[test]
     fn probabilities_are_scaled_to_16_bits() {
-        assert_eq!(chance(0), NONE);
-        assert_eq!(chance(ONE / 2), 0);
-        assert_eq!(chance(ONE), Probability::MAX);
+        assert_eq!(to_probability(0), NONE);
+        assert_eq!(to_probability(ONE / 2), 0);
+        assert_eq!(to_probability(ONE), Probability::MAX);
     }
 }

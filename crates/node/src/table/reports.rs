@@ -30,10 +30,10 @@ pub struct FailReport {
 pub(super) struct FailureReports {
     /// The position of a suspect in this map is its column.
     suspects: PeerMap<Suspect>,
-    rows: PeerMap<Row>,
+    rows: PeerMap<ReporterRow>,
     /// The reports whose row had no room for their batch, by column and reporter.
-    overflow: BTreeMap<(usize, PeerIx), Stamp>,
-    batch: Option<Batch>,
+    overflow: BTreeMap<(usize, PeerIx), ReportStamp>,
+    batch: Option<ReportBatch>,
     /// The earliest time of any report so far. Checking it first saves a cache miss.
     earliest: Millis,
 }
@@ -47,31 +47,31 @@ struct Suspect {
 
 /// Consecutive reports with the same reporter and time.
 #[derive(Debug, Clone, Copy)]
-struct Batch {
+struct ReportBatch {
     report: FailReport,
-    arrival: u64,
+    sequence: u64,
     /// The index in the reporter's row, or `None` if the row is full.
     index: Option<u8>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Stamp {
+struct ReportStamp {
     /// The sequence number of the batch. A report keeps the number of the batch that added it.
-    arrival: u64,
+    sequence: u64,
     time: Millis,
 }
 
 /// A report, as the indices of the batches that added it and last refreshed it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Cell {
+struct ReportCell {
     added: u8,
     refreshed: u8,
 }
 
-impl Cell {
-    const ABSENT: Cell = Cell { added: u8::MAX, refreshed: u8::MAX };
+impl ReportCell {
+    const ABSENT: ReportCell = ReportCell { added: u8::MAX, refreshed: u8::MAX };
     /// The report is in [`FailureReports::overflow`].
-    const OVERFLOW: Cell = Cell { added: u8::MAX - 1, refreshed: u8::MAX - 1 };
+    const OVERFLOW: ReportCell = ReportCell { added: u8::MAX - 1, refreshed: u8::MAX - 1 };
 
     #[inline]
     fn has_batches(self) -> bool {
@@ -80,20 +80,20 @@ impl Cell {
 }
 
 #[derive(Debug, Clone)]
-struct Row {
+struct ReporterRow {
     reporter: PeerIx,
-    batches: Vec<Stamp>,
+    batches: Vec<ReportStamp>,
     /// Indexed by column.
-    cells: Vec<Cell>,
+    cells: Vec<ReportCell>,
 }
 
-impl Row {
-    fn new(reporter: PeerIx) -> Row {
-        Row { reporter, batches: Vec::with_capacity(MIN_BATCHES), cells: Vec::new() }
+impl ReporterRow {
+    fn new(reporter: PeerIx) -> ReporterRow {
+        ReporterRow { reporter, batches: Vec::with_capacity(MIN_BATCHES), cells: Vec::new() }
     }
 
     /// Adds a batch and returns its index, or `None` if the row is full.
-    fn add_batch(&mut self, stamp: Stamp) -> Option<u8> {
+    fn add_batch(&mut self, stamp: ReportStamp) -> Option<u8> {
         if self.batches.len() == self.batches.capacity().min(MAX_BATCHES) {
             self.remove_unused_batches();
             // The spare room amortises the scan.
@@ -131,7 +131,7 @@ impl Row {
     #[cold]
     fn widen(&mut self, columns: usize) {
         self.cells.reserve_exact(columns.next_multiple_of(ROW_STEP) - self.cells.len());
-        self.cells.resize(columns, Cell::ABSENT);
+        self.cells.resize(columns, ReportCell::ABSENT);
     }
 }
 
@@ -147,14 +147,14 @@ impl FailureReports {
         suspect: PeerIx,
         is_selected: impl Fn(PeerIx) -> bool,
     ) -> Vec<FailReport> {
-        in_order_of_arrival(self.column(suspect, is_selected).collect())
+        sort_by_arrival(self.column(suspect, is_selected).collect())
     }
 
     fn column(
         &self,
         suspect: PeerIx,
         is_selected: impl Fn(PeerIx) -> bool,
-    ) -> impl Iterator<Item = (PeerIx, Stamp)> {
+    ) -> impl Iterator<Item = (PeerIx, ReportStamp)> {
         let column = self.suspects.position(suspect);
         let rows = self.rows.values().iter().filter(move |row| is_selected(row.reporter));
         rows.filter_map(move |row| Some((row.reporter, self.stamp(row, column?)?)))
@@ -162,12 +162,12 @@ impl FailureReports {
     }
 
     #[inline]
-    fn stamp(&self, row: &Row, column: usize) -> Option<Stamp> {
+    fn stamp(&self, row: &ReporterRow, column: usize) -> Option<ReportStamp> {
         match *row.cells.get(column)? {
-            Cell::ABSENT => None,
-            Cell::OVERFLOW => Some(self.overflow[&(column, row.reporter)]),
-            Cell { added, refreshed } => Some(Stamp {
-                arrival: row.batches[usize::from(added)].arrival,
+            ReportCell::ABSENT => None,
+            ReportCell::OVERFLOW => Some(self.overflow[&(column, row.reporter)]),
+            ReportCell { added, refreshed } => Some(ReportStamp {
+                sequence: row.batches[usize::from(added)].sequence,
                 time: row.batches[usize::from(refreshed)].time,
             }),
         }
@@ -175,7 +175,7 @@ impl FailureReports {
 
     /// Adds or refreshes a report. Returns true if it is new.
     #[inline]
-    pub(super) fn put(&mut self, suspect: PeerIx, report: FailReport) -> bool {
+    pub(super) fn upsert(&mut self, suspect: PeerIx, report: FailReport) -> bool {
         let batch = match self.batch {
             Some(batch) if batch.report == report => batch,
             _ => self.start_batch(report),
@@ -189,14 +189,14 @@ impl FailureReports {
         }
 
         let cell = &mut row.cells[column];
-        let is_new = *cell == Cell::ABSENT;
+        let is_new = *cell == ReportCell::ABSENT;
         if entry.count == 0 || report.time < entry.oldest {
             entry.oldest = report.time;
         }
         entry.count += u32::from(is_new);
 
         match batch.index {
-            Some(index) if is_new => *cell = Cell { added: index, refreshed: index },
+            Some(index) if is_new => *cell = ReportCell { added: index, refreshed: index },
             Some(index) if cell.has_batches() => cell.refreshed = index,
             _ => self.put_in_overflow(column, batch),
         }
@@ -204,24 +204,25 @@ impl FailureReports {
     }
 
     #[inline(never)]
-    fn start_batch(&mut self, report: FailReport) -> Batch {
+    fn start_batch(&mut self, report: FailReport) -> ReportBatch {
         if self.batch.is_none() || report.time < self.earliest {
             self.earliest = report.time;
         }
 
-        let arrival = self.batch.map_or(0, |previous| previous.arrival + 1);
-        let (_, row) = self.rows.entry(report.reporter, || Row::new(report.reporter));
-        let index = row.add_batch(Stamp { arrival, time: report.time });
-        *self.batch.insert(Batch { report, arrival, index })
+        let sequence = self.batch.map_or(0, |previous| previous.sequence + 1);
+        let (_, row) = self.rows.entry(report.reporter, || ReporterRow::new(report.reporter));
+        let index = row.add_batch(ReportStamp { sequence, time: report.time });
+        *self.batch.insert(ReportBatch { report, sequence, index })
     }
 
     #[cold]
-    fn put_in_overflow(&mut self, column: usize, batch: Batch) {
+    fn put_in_overflow(&mut self, column: usize, batch: ReportBatch) {
         let FailReport { reporter, time } = batch.report;
         let stored = self.rows.get(reporter).and_then(|row| self.stamp(row, column));
-        let arrival = stored.map_or(batch.arrival, |stamp| stamp.arrival);
-        self.overflow.insert((column, reporter), Stamp { arrival, time });
-        self.rows.get_mut(reporter).expect("a batch has a row").cells[column] = Cell::OVERFLOW;
+        let sequence = stored.map_or(batch.sequence, |stamp| stamp.sequence);
+        self.overflow.insert((column, reporter), ReportStamp { sequence, time });
+        self.rows.get_mut(reporter).expect("a batch has a row").cells[column] =
+            ReportCell::OVERFLOW;
     }
 
     /// Removes a report. Returns true if there was one.
@@ -230,14 +231,14 @@ impl FailureReports {
         let Some(row) = self.rows.get_mut(reporter) else { return false };
         let Some(column) = self.suspects.position(suspect) else { return false };
         let Some(cell) = row.cells.get_mut(column) else { return false };
-        if *cell == Cell::ABSENT {
+        if *cell == ReportCell::ABSENT {
             return false;
         }
 
-        if *cell == Cell::OVERFLOW {
+        if *cell == ReportCell::OVERFLOW {
             self.overflow.remove(&(column, reporter));
         }
-        *cell = Cell::ABSENT;
+        *cell = ReportCell::ABSENT;
         self.suspects.get_mut(suspect).expect("the suspect has a column").count -= 1;
         true
     }
@@ -268,7 +269,7 @@ impl FailureReports {
         if let Some(entry) = self.suspects.get_mut(suspect) {
             entry.oldest = oldest;
         }
-        in_order_of_arrival(expired)
+        sort_by_arrival(expired)
     }
 
     /// Asserts that a suspect's count and time bound match its cells.
@@ -284,8 +285,8 @@ impl FailureReports {
     }
 }
 
-fn in_order_of_arrival(mut reports: Vec<(PeerIx, Stamp)>) -> Vec<FailReport> {
-    reports.sort_unstable_by_key(|(_, stamp)| stamp.arrival);
+fn sort_by_arrival(mut reports: Vec<(PeerIx, ReportStamp)>) -> Vec<FailReport> {
+    reports.sort_unstable_by_key(|(_, stamp)| stamp.sequence);
     reports.iter().map(|&(reporter, stamp)| FailReport { reporter, time: stamp.time }).collect()
 }
 
@@ -308,7 +309,7 @@ mod tests {
     #[should_panic(expected = "wrong report count")]
     fn the_audit_detects_a_wrong_count() {
         let mut reports = FailureReports::default();
-        reports.put(PeerIx(0), FailReport { reporter: PeerIx(1), time: Millis(1) });
+        reports.upsert(PeerIx(0), FailReport { reporter: PeerIx(1), time: Millis(1) });
         reports.suspects.get_mut(PeerIx(0)).unwrap().count = 0;
         reports.audit(PeerIx(0));
     }
@@ -341,7 +342,7 @@ mod tests {
                         None => list.push(FailReport { reporter, time }),
                     }
                     assert_eq!(
-                        reports.put(suspect, FailReport { reporter, time }),
+                        reports.upsert(suspect, FailReport { reporter, time }),
                         position.is_none()
                     );
                 }

@@ -14,14 +14,14 @@ use crate::wire::section::{ABSENT, CompactGossip, NEVER_SEEN};
 use sim_store::rng::{SimdRng, SmallRngStream};
 
 /// The maximum number of samples generated per batch.
-const BLOCK: usize = 64;
+const MAX_BATCH_SIZE: usize = 64;
 
 /// The batch size when samples are requested one at a time.
-const FEW: usize = 5;
+const SMALL_BATCH_SIZE: usize = 5;
 
 /// The acceptance probability by bucket length, scaled to 2^32. A peer with bucket length 0 is
 /// never accepted.
-const SHARES: [u64; 1 + BUCKET_MAX as usize] = {
+const ACCEPTANCE_THRESHOLDS: [u64; 1 + BUCKET_MAX as usize] = {
     let mut shares = [0; 1 + BUCKET_MAX as usize];
     let mut bucket_len = 1;
     while bucket_len < shares.len() {
@@ -33,24 +33,24 @@ const SHARES: [u64; 1 + BUCKET_MAX as usize] = {
 
 /// A random sampler over a table's nodes (§0.6.4).
 #[derive(Debug)]
-pub struct Sampler<'a> {
+pub struct PeerSampler<'a> {
     hot_state: &'a HotState,
     peer_bits: &'a [PeerBits],
     pong_offsets: &'a [u8],
-    burst: SmallRngStream,
+    rng: SmallRngStream,
     /// The current batch of samples.
-    drawn: [PeerIx; BLOCK],
+    batch: [PeerIx; MAX_BATCH_SIZE],
     /// The range of the batch that has not been consumed yet.
-    left: Range<usize>,
+    remaining: Range<usize>,
 }
 
 /// The remaining budget for sampling a gossip section (§4.4).
 #[derive(Debug, Clone, Copy)]
-pub struct Quota {
+pub struct SampleBudget {
     /// The number of attempts left.
-    pub draws: usize,
+    pub attempts_left: usize,
     /// The number of distinct nodes still needed.
-    pub wanted: usize,
+    pub nodes_needed: usize,
 }
 
 /// Makes one rejection sampling attempt, and returns the picked index and whether it was accepted.
@@ -64,14 +64,21 @@ pub(super) fn pick(peer_bits: &[PeerBits], chance: u32) -> (usize, bool) {
     let product = u64::from(chance).wrapping_mul(peer_bits.len() as u64);
     let picked = (product >> 32) as usize;
     let fraction = product & u64::from(u32::MAX);
-    (picked, fraction < SHARES[usize::from(peer_bits[picked].bucket_len())])
+    (picked, fraction < ACCEPTANCE_THRESHOLDS[usize::from(peer_bits[picked].bucket_len())])
 }
 
-impl<'a> Sampler<'a> {
+impl<'a> PeerSampler<'a> {
     #[inline]
-    pub(super) fn new(hot_state: &'a HotState, burst: SmallRngStream) -> Sampler<'a> {
+    pub(super) fn new(hot_state: &'a HotState, rng: SmallRngStream) -> PeerSampler<'a> {
         let (peer_bits, pong_offsets) = hot_state.sampling_arrays();
-        Sampler { hot_state, peer_bits, pong_offsets, burst, drawn: [PeerIx(0); BLOCK], left: 0..0 }
+        PeerSampler {
+            hot_state,
+            peer_bits,
+            pong_offsets,
+            rng,
+            batch: [PeerIx(0); MAX_BATCH_SIZE],
+            remaining: 0..0,
+        }
     }
 
     /// Fills most of the quota in one pass over all peers (see `table::probabilities`). Fast-path
@@ -81,13 +88,13 @@ impl<'a> Sampler<'a> {
     pub(crate) fn sample_bulk(
         &mut self,
         compact: &mut CompactGossip,
-        quota: &mut Quota,
+        budget: &mut SampleBudget,
         slow: &mut Vec<PeerIx>,
     ) {
-        let mut rng = SimdRng::new(&mut self.burst);
+        let mut rng = SimdRng::new(&mut self.rng);
         let (fast_path_count, newest_offset) = select_independently(
             &mut rng,
-            self.hot_state.chances(),
+            self.hot_state.probabilities(),
             self.pong_offsets,
             &mut compact.pong_offsets,
         );
@@ -95,48 +102,48 @@ impl<'a> Sampler<'a> {
         // That pass never selects slow-path peers, so each of them gets a separate draw.
         self.sample_slow_path(slow);
 
-        if fast_path_count + slow.len() > quota.wanted {
+        if fast_path_count + slow.len() > budget.nodes_needed {
             compact.clear();
             slow.clear();
             return;
         }
 
         compact.count = fast_path_count;
-        compact.newest = newest_offset;
+        compact.max_pong_offset = newest_offset;
 
         // Slow-path peers only count as entries once the caller has found them usable.
-        quota.draws -= fast_path_count + slow.len();
-        quota.wanted -= fast_path_count;
+        budget.attempts_left -= fast_path_count + slow.len();
+        budget.nodes_needed -= fast_path_count;
     }
 
     #[inline(never)]
     fn sample_slow_path(&mut self, selected: &mut Vec<PeerIx>) {
         // Local copies stay in registers.
-        let Sampler { hot_state, peer_bits, .. } = *self;
-        let mut burst = self.burst.clone();
-        select(hot_state.slow(), selected, |ix| {
+        let PeerSampler { hot_state, peer_bits, .. } = *self;
+        let mut burst = self.rng.clone();
+        select(hot_state.slow_peers(), selected, |ix| {
             (burst.next_u64() as Probability) < hot_state.slow_probability(peer_bits[ix.index()])
         });
-        self.burst = burst;
+        self.rng = burst;
     }
 
     /// Generates a batch of roughly `wanted` samples. The attempts are branch-free and independent,
     /// so the CPU can overlap them.
     #[inline(never)]
-    fn draw_block(&mut self, wanted: usize) {
+    fn refill_batch(&mut self, wanted: usize) {
         // A word makes two attempts, and about a third of them fail. Spare samples cost less than a
         // second batch, and the batch size does not affect the sequence.
-        let words = (wanted * 3 / 4 + 2).min(BLOCK / 2);
+        let words = (wanted * 3 / 4 + 2).min(MAX_BATCH_SIZE / 2);
         let mut drawn = 0;
         for _ in 0..words {
-            let word = self.burst.next_u64();
+            let word = self.rng.next_u64();
             for half in [word as u32, (word >> 32) as u32] {
                 let (picked, accepted) = pick(self.peer_bits, half);
-                self.drawn[drawn % BLOCK] = PeerIx(picked as u16);
+                self.batch[drawn % MAX_BATCH_SIZE] = PeerIx(picked as u16);
                 drawn += usize::from(accepted);
             }
         }
-        self.left = 0..drawn;
+        self.remaining = 0..drawn;
     }
 
     /// Samples one peer.
@@ -145,16 +152,16 @@ impl<'a> Sampler<'a> {
     /// Panics if the table has never contained a peer.
     #[inline]
     pub fn draw(&mut self) -> PeerIx {
-        self.draw_of(FEW)
+        self.draw_batched(SMALL_BATCH_SIZE)
     }
 
     /// Returns the next sample, refilling the batch with about `block` samples if it is empty.
     #[inline(always)]
-    fn draw_of(&mut self, block: usize) -> PeerIx {
+    fn draw_batched(&mut self, block: usize) -> PeerIx {
         loop {
-            match self.left.next() {
-                None => self.draw_block(block),
-                Some(at) => return self.drawn[at],
+            match self.remaining.next() {
+                None => self.refill_batch(block),
+                Some(at) => return self.batch[at],
             }
         }
     }
@@ -164,12 +171,12 @@ impl<'a> Sampler<'a> {
     /// # Panics
     /// Panics if the table has never contained a peer.
     #[inline]
-    pub(crate) fn draw_any(&mut self, quota: &mut Quota) -> Option<PeerIx> {
-        if quota.wanted == 0 || quota.draws == 0 {
+    pub(crate) fn draw_within_budget(&mut self, budget: &mut SampleBudget) -> Option<PeerIx> {
+        if budget.nodes_needed == 0 || budget.attempts_left == 0 {
             return None;
         }
-        quota.draws -= 1;
-        Some(self.draw_of(quota.wanted))
+        budget.attempts_left -= 1;
+        Some(self.draw_batched(budget.nodes_needed))
     }
 
     /// Adds random fast-path peers to `compact` until the quota is used up. Returns early with the
@@ -182,11 +189,11 @@ impl<'a> Sampler<'a> {
     pub(crate) fn sample_fast_path(
         &mut self,
         compact: &mut CompactGossip,
-        quota: &mut Quota,
+        budget: &mut SampleBudget,
     ) -> Option<PeerIx> {
-        while quota.wanted > 0 && quota.draws > 0 {
-            quota.draws -= 1;
-            let ix = self.draw_of(quota.wanted);
+        while budget.nodes_needed > 0 && budget.attempts_left > 0 {
+            budget.attempts_left -= 1;
+            let ix = self.draw_batched(budget.nodes_needed);
             if !self.peer_bits[ix.index()].is_fast_path() {
                 return Some(ix);
             }
@@ -195,9 +202,9 @@ impl<'a> Sampler<'a> {
             let offset = self.pong_offsets[ix.index()].max(NEVER_SEEN);
             let previous = std::mem::replace(&mut compact.pong_offsets[ix.index()], offset);
             let added = usize::from(previous == ABSENT);
-            compact.newest = compact.newest.max(offset);
+            compact.max_pong_offset = compact.max_pong_offset.max(offset);
             compact.count += added;
-            quota.wanted -= added;
+            budget.nodes_needed -= added;
         }
         None
     }
@@ -227,10 +234,10 @@ fn select_independently(
     for ((chances, offsets), out) in runs {
         let mut lane_counts = u8x16::ZERO;
         for ((chances, offsets), out) in chances.iter().zip(offsets).zip(out) {
-            let wins = select_lanes(rng.next_batch(), chances);
-            let selected = masked_offsets(offsets, wins);
+            let selected_mask = select_lanes(rng.next_batch(), chances);
+            let selected = masked_offsets(offsets, selected_mask);
             // A winning lane is -1, so this adds one for each selected peer.
-            lane_counts -= wins;
+            lane_counts -= selected_mask;
             newest = newest.max(selected);
             *out = selected.to_array();
         }
@@ -255,14 +262,15 @@ fn select_independently(
 #[inline]
 fn select_lanes(random: [i16x8; 2], chances: &[Probability; 16]) -> u8x16 {
     let [low, high]: [i16x8; 2] = bytemuck::must_cast(*chances);
-    let wins: i16x16 = bytemuck::must_cast([low.simd_gt(random[0]), high.simd_gt(random[1])]);
-    bytemuck::must_cast(i8x16::from_i16x16_saturate(wins))
+    let selected_mask: i16x16 =
+        bytemuck::must_cast([low.simd_gt(random[0]), high.simd_gt(random[1])]);
+    bytemuck::must_cast(i8x16::from_i16x16_saturate(selected_mask))
 }
 
 /// Returns the pong offsets of the selected peers, and [`ABSENT`] for the others.
 #[inline]
-fn masked_offsets(pong_offsets: &[u8; 16], wins: u8x16) -> u8x16 {
-    u8x16::new(*pong_offsets).max(u8x16::splat(NEVER_SEEN)) & wins
+fn masked_offsets(pong_offsets: &[u8; 16], selected_mask: u8x16) -> u8x16 {
+    u8x16::new(*pong_offsets).max(u8x16::splat(NEVER_SEEN)) & selected_mask
 }
 
 /// The number of 16-peer groups that can be counted before a byte counter overflows.
@@ -272,7 +280,7 @@ const GROUPS_PER_RUN: usize = 255;
 mod tests {
     use super::*;
     use crate::wire::flags::Flags;
-    use crate::wire::names::Names;
+    use crate::wire::names::PeerNameTable;
     use sim_store::id::{EndpointIx, NodeIx};
     use std::sync::Arc;
 
@@ -292,8 +300,10 @@ mod tests {
         hot_state
     }
 
-    fn names(peers: usize) -> Arc<Names> {
-        Names::of((0..peers as u32).map(|at| (NodeIx(at), EndpointIx(at), Flags::MASTER)))
+    fn names(peers: usize) -> Arc<PeerNameTable> {
+        PeerNameTable::for_members(
+            (0..peers as u32).map(|at| (NodeIx(at), EndpointIx(at), Flags::MASTER)),
+        )
     }
 
     fn burst(seed: u64) -> SmallRngStream {
@@ -312,26 +322,26 @@ mod tests {
     fn sample(
         hot_state: &mut HotState,
         seed: u64,
-        wanted: usize,
+        nodes_needed: usize,
         method: Method,
     ) -> (Vec<PeerIx>, usize) {
         let mut briefs = CompactGossip::default();
-        hot_state.prepare_probabilities(wanted);
-        briefs.open(&names(hot_state.chances().len()), hot_state.base());
-        let mut quota = Quota { draws: 3 * wanted, wanted };
-        let mut lottery = Sampler::new(hot_state, burst(seed));
+        hot_state.prepare_probabilities(nodes_needed);
+        briefs.reset(&names(hot_state.probabilities().len()), hot_state.base());
+        let mut budget = SampleBudget { attempts_left: 3 * nodes_needed, nodes_needed };
+        let mut lottery = PeerSampler::new(hot_state, burst(seed));
         let mut all: Vec<PeerIx> = Vec::new();
         if method == Method::Early {
-            lottery.sample_bulk(&mut briefs, &mut quota, &mut all);
-            quota.wanted -= all.len();
+            lottery.sample_bulk(&mut briefs, &mut budget, &mut all);
+            budget.nodes_needed -= all.len();
         }
         while let Some(ix) = match method {
-            Method::OneByOne => lottery.draw_any(&mut quota),
-            _ => lottery.sample_fast_path(&mut briefs, &mut quota),
+            Method::OneByOne => lottery.draw_within_budget(&mut budget),
+            _ => lottery.sample_fast_path(&mut briefs, &mut budget),
         } {
             if !all.contains(&ix) {
                 all.push(ix);
-                quota.wanted -= 1;
+                budget.nodes_needed -= 1;
             }
         }
         let plain = (0..briefs.pong_offsets.len()).filter(|&at| briefs.pong_offsets[at] != ABSENT);
@@ -339,7 +349,7 @@ mod tests {
         assert_eq!(plain.len(), briefs.count);
         all.extend(plain);
         all.sort_unstable();
-        (all, quota.draws)
+        (all, budget.attempts_left)
     }
 
     #[test]
@@ -358,11 +368,11 @@ mod tests {
         let mut hot_state = hot_state(301);
         hot_state.prepare_probabilities(30);
         let early = (0..1_000).filter(|&seed| {
-            let (mut briefs, mut quota) =
-                (CompactGossip::default(), Quota { draws: 90, wanted: 30 });
-            briefs.open(&names(301), hot_state.base());
-            let mut lottery = Sampler::new(&hot_state, burst(seed));
-            lottery.sample_bulk(&mut briefs, &mut quota, &mut Vec::new());
+            let (mut briefs, mut budget) =
+                (CompactGossip::default(), SampleBudget { attempts_left: 90, nodes_needed: 30 });
+            briefs.reset(&names(301), hot_state.base());
+            let mut lottery = PeerSampler::new(&hot_state, burst(seed));
+            lottery.sample_bulk(&mut briefs, &mut budget, &mut Vec::new());
             briefs.count >= 8
         });
         assert!(early.count() > 900);
@@ -395,15 +405,15 @@ mod tests {
 
     #[test]
     fn sampling_stops_when_attempts_run_out_4_4() {
-        let (all, draws) = sample(&mut hot_state(2), 1, 30, Method::Plain);
-        assert_eq!((all.len(), draws), (2, 0));
+        let (all, rng) = sample(&mut hot_state(2), 1, 30, Method::Plain);
+        assert_eq!((all.len(), rng), (2, 0));
     }
 
     #[test]
     fn removed_peer_is_never_sampled_0_6_4() {
         let mut hot_state = hot_state(5);
         hot_state.set_bucket_len(PeerIx(3), 0);
-        let mut lottery = Sampler::new(&hot_state, burst(1));
+        let mut lottery = PeerSampler::new(&hot_state, burst(1));
         assert!((0..500).all(|_| lottery.draw() != PeerIx(3)));
     }
 }

@@ -6,7 +6,7 @@
 use crate::table::PeerIx;
 use crate::table::hot_state::HotState;
 use crate::table::peer_bits::ELIGIBLE;
-use crate::table::sampler::{Quota, pick};
+use crate::table::sampler::{SampleBudget, pick};
 use crate::wire::flags::Flags;
 use sim_store::rng::SmallRngStream;
 
@@ -19,7 +19,7 @@ const MAX_ENTRIES: usize = (MAX_CAPACITY / 10).next_power_of_two();
 /// The peers sampled for one gossip section, in the order in which they were drawn.
 #[derive(Debug)]
 pub(crate) struct SmallSample {
-    drawn: [PeerIx; MAX_ENTRIES],
+    peers: [PeerIx; MAX_ENTRIES],
     count: usize,
 }
 
@@ -30,14 +30,14 @@ impl SmallSample {
     pub(super) fn draw(
         hot_state: &HotState,
         mut rng: SmallRngStream,
-        quota: Quota,
+        budget: SampleBudget,
         mut candidates: usize,
         skipped: Option<PeerIx>,
     ) -> SmallSample {
         let (peer_bits, _) = hot_state.sampling_arrays();
         let flags = &hot_state.all_flags()[..peer_bits.len()];
-        let mut sample = SmallSample { drawn: [PeerIx(0); MAX_ENTRIES], count: 0 };
-        let mut draws_left = quota.draws;
+        let mut sample = SmallSample { peers: [PeerIx(0); MAX_ENTRIES], count: 0 };
+        let mut draws_left = budget.attempts_left;
         // One bit for each peer that must not be added again.
         let mut seen_mask = skipped.map_or(0, |ix| 1 << ix.index());
 
@@ -46,18 +46,21 @@ impl SmallSample {
             // Each random word supplies two attempts.
             let word = rng.next_u64();
             for random in [word as u32, (word >> 32) as u32] {
-                if sample.count >= quota.wanted || sample.count >= candidates || draws_left == 0 {
+                if sample.count >= budget.nodes_needed
+                    || sample.count >= candidates
+                    || draws_left == 0
+                {
                     return sample;
                 }
 
                 let (index, is_drawn) = pick(peer_bits, random);
                 let is_eligible = peer_bits[index].has(ELIGIBLE);
-                let reduces_candidates = !is_eligible & !flags[index].any(Flags::PASSED_OVER);
+                let reduces_candidates = !is_eligible & !flags[index].any(Flags::GOSSIP_EXCLUDED);
 
                 // Always store the peer, but advance the count only if it is eligible and new.
                 let peer_bit = u64::from(is_drawn & is_eligible) << (index % MAX_CAPACITY);
                 let new_bit = peer_bit & !seen_mask;
-                sample.drawn[sample.count % MAX_ENTRIES] = PeerIx(index as u16);
+                sample.peers[sample.count % MAX_ENTRIES] = PeerIx(index as u16);
                 sample.count = sample.count.wrapping_add(usize::from(new_bit != 0));
                 seen_mask |= new_bit;
 
@@ -69,15 +72,15 @@ impl SmallSample {
     }
 
     #[inline]
-    pub(crate) fn drawn(&self) -> &[PeerIx] {
-        &self.drawn[..self.count]
+    pub(crate) fn peers(&self) -> &[PeerIx] {
+        &self.peers[..self.count]
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::table::Sampler;
+    use crate::table::PeerSampler;
     use proptest::prelude::*;
     use sim_store::rng::{RngPurpose, Seed};
 
@@ -117,10 +120,10 @@ mod tests {
             let burst = Seed(seed).small_stream(RngPurpose::Gossip, 0, 0);
             let mut fresh_nodes = kinds.len().saturating_sub(2);
             let wanted = (kinds.len() / 10).max(3).min(fresh_nodes);
-            let quota = Quota { draws: 3 * wanted, wanted };
+            let quota = SampleBudget { attempts_left: 3 * wanted, nodes_needed: wanted };
             let few = SmallSample::draw(&hot_state, burst.clone(), quota, fresh_nodes, None);
-            let (mut lottery, mut all) = (Sampler::new(&hot_state, burst), Vec::new());
-            for _ in 0..quota.draws {
+            let (mut lottery, mut all) = (PeerSampler::new(&hot_state, burst), Vec::new());
+            for _ in 0..quota.attempts_left {
                 if all.len() >= wanted.min(fresh_nodes) {
                     break;
                 }
@@ -128,11 +131,11 @@ mod tests {
                 let (_, fit, flags) = kinds[ix.index()];
                 if fit && !all.contains(&ix) {
                     all.push(ix);
-                } else if !fit && !flags.any(Flags::PASSED_OVER) {
+                } else if !fit && !flags.any(Flags::GOSSIP_EXCLUDED) {
                     fresh_nodes -= 1;
                 }
             }
-            prop_assert_eq!(few.drawn(), all);
+            prop_assert_eq!(few.peers(), all);
         }
     }
 }

@@ -7,32 +7,32 @@
 use std::sync::Arc;
 
 use crate::table::hot_state::HotSnapshot;
-use crate::table::marks::{GROUP, IN_BASELINE, Marks};
+use crate::table::marks::{IN_BASELINE, MARKS_PER_VECTOR, PeerMarks};
 use crate::table::{Peer, PeerIx, Table, pong_time};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
 use sim_store::time::Millis;
 
 /// With fewer modified records, a new baseline saves too little.
-const FEW_RECORDS: usize = 8;
+const MIN_REBASE_RECORDS: usize = 8;
 
 /// The listed fields of a [`Peer`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct PeerState {
+pub(crate) struct PeerSnapshot {
     pub(crate) ping_sent: Millis,
-    answered: Millis,
+    direct_pong_time: Millis,
     pub(crate) epoch: Epoch,
     pub(crate) master: Option<PeerIx>,
     pub(crate) has_link: bool,
     ix: PeerIx,
 }
 
-impl PeerState {
+impl PeerSnapshot {
     #[inline]
-    fn new(index: usize, peer: &Peer) -> PeerState {
-        PeerState {
+    fn new(index: usize, peer: &Peer) -> PeerSnapshot {
+        PeerSnapshot {
             ping_sent: peer.ping_sent,
-            answered: peer.answered,
+            direct_pong_time: peer.direct_pong_time,
             epoch: peer.config_epoch,
             master: peer.replica_of(),
             has_link: peer.link().is_some(),
@@ -45,16 +45,16 @@ impl PeerState {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Baseline {
     /// Indexed by `PeerIx`.
-    states: Arc<Vec<PeerState>>,
+    states: Arc<Vec<PeerSnapshot>>,
     /// The number of records that saves have copied since the baseline was taken.
-    copied: usize,
+    copied_records: usize,
 }
 
 #[derive(Debug)]
 pub(crate) struct TableSnapshot {
-    baseline: Arc<Vec<PeerState>>,
+    baseline: Arc<Vec<PeerSnapshot>>,
     /// The states that override the baseline, sorted by index.
-    modified: Vec<PeerState>,
+    modified: Vec<PeerSnapshot>,
     hot: HotSnapshot,
 }
 
@@ -63,8 +63,8 @@ impl TableSnapshot {
         self.hot.flags.len()
     }
 
-    pub(crate) fn state(&self, ix: PeerIx) -> &PeerState {
-        match self.modified.binary_search_by_key(&ix, |state| state.ix) {
+    pub(crate) fn state(&self, ix: PeerIx) -> &PeerSnapshot {
+        match self.modified.binary_search_by_key(&ix, |snapshot| snapshot.ix) {
             Ok(position) => &self.modified[position],
             Err(_) => &self.baseline[ix.index()],
         }
@@ -75,18 +75,18 @@ impl TableSnapshot {
     }
 
     pub(crate) fn pong_received(&self, ix: PeerIx) -> Millis {
-        pong_time(self.state(ix).answered, self.hot.pong_secs(ix))
+        pong_time(self.state(ix).direct_pong_time, self.hot.pong_secs(ix))
     }
 }
 
 impl Table {
     pub(crate) fn snapshot(&self) -> TableSnapshot {
-        let mut modified = Vec::with_capacity(GROUP);
-        for (group, marks) in self.marks.chunks(GROUP).enumerate() {
-            let mut mask = Marks::lacking(marks, IN_BASELINE);
+        let mut modified = Vec::with_capacity(MARKS_PER_VECTOR);
+        for (group, marks) in self.marks.chunks(MARKS_PER_VECTOR).enumerate() {
+            let mut mask = PeerMarks::mask_without(marks, IN_BASELINE);
             while mask != 0 {
-                let index = group * GROUP + mask.trailing_zeros() as usize;
-                modified.push(PeerState::new(index, &self.peers[index]));
+                let index = group * MARKS_PER_VECTOR + mask.trailing_zeros() as usize;
+                modified.push(PeerSnapshot::new(index, &self.peers[index]));
                 mask &= mask - 1;
             }
         }
@@ -98,20 +98,22 @@ impl Table {
     /// records as the table holds, since scattered records cost more than a sequential copy.
     pub(crate) fn next_snapshot(&mut self) -> TableSnapshot {
         let mut snapshot = self.snapshot();
-        self.baseline.copied += snapshot.modified.len();
-        if self.baseline.copied < self.capacity() / 4 || snapshot.modified.len() < FEW_RECORDS {
+        self.baseline.copied_records += snapshot.modified.len();
+        if self.baseline.copied_records < self.capacity() / 4
+            || snapshot.modified.len() < MIN_REBASE_RECORDS
+        {
             return snapshot;
         }
 
-        let mut states = self.baseline.states.to_vec();
+        let mut snapshots = self.baseline.states.to_vec();
         for state in std::mem::take(&mut snapshot.modified) {
             self.marks[state.ix.index()].set(IN_BASELINE, true);
-            match states.get_mut(state.ix.index()) {
+            match snapshots.get_mut(state.ix.index()) {
                 Some(old) => *old = state,
-                None => states.push(state),
+                None => snapshots.push(state),
             }
         }
-        self.baseline = Baseline { states: Arc::new(states), copied: 0 };
+        self.baseline = Baseline { states: Arc::new(snapshots), copied_records: 0 };
         snapshot.baseline = Arc::clone(&self.baseline.states);
         snapshot
     }
@@ -119,7 +121,7 @@ impl Table {
     /// Asserts that no listed field of a record has changed without clearing its mark.
     pub(super) fn audit_baseline(&self, ix: PeerIx) {
         if self.marks[ix.index()].has(IN_BASELINE) {
-            let current = PeerState::new(ix.index(), self.peer(ix));
+            let current = PeerSnapshot::new(ix.index(), self.peer(ix));
             assert_eq!(self.baseline.states[ix.index()], current, "stale baseline");
         }
     }
@@ -145,7 +147,7 @@ mod tests {
 
         for (snapshot, table) in &saved {
             for &ix in table.order() {
-                assert_eq!(*snapshot.state(ix), PeerState::new(ix.index(), table.peer(ix)));
+                assert_eq!(*snapshot.state(ix), PeerSnapshot::new(ix.index(), table.peer(ix)));
                 assert_eq!(snapshot.flags(ix), table.flags(ix));
                 assert_eq!(snapshot.pong_received(ix), table.pong_received(ix));
             }

@@ -62,7 +62,7 @@ impl Table {
 
     /// Notes a change to a node's ping or pong time.
     #[inline(always)]
-    pub(super) fn note_new_time(&mut self, ix: PeerIx) {
+    pub(super) fn note_ping_or_pong(&mut self, ix: PeerIx) {
         if self.suspects.blocks.is_some() && self.flags(ix).any(Flags::PFAIL) {
             self.invalidate_suspect(ix);
         }

@@ -28,14 +28,14 @@ impl LinkId {
 
     /// Returns true for the connecting side.
     #[must_use]
-    pub const fn is_opener(self) -> bool {
+    pub const fn is_initiator(self) -> bool {
         self.side() == 0
     }
 
     /// Reorders an `(opener, acceptor)` pair into `(this end, other end)`.
     #[must_use]
-    pub fn own_first<T>(self, opener: T, acceptor: T) -> (T, T) {
-        if self.is_opener() { (opener, acceptor) } else { (acceptor, opener) }
+    pub fn local_and_remote<T>(self, opener: T, acceptor: T) -> (T, T) {
+        if self.is_initiator() { (opener, acceptor) } else { (acceptor, opener) }
     }
 
     /// Returns the opposite end of the connection.

@@ -45,7 +45,7 @@ pub enum SlotMessage {
     /// `AUTH` with the cluster's internal secret, sent by a Redis destination.
     Auth,
     /// `CONF NODE-ID`, sent by a Redis destination to identify itself.
-    Introduce(NodeIx),
+    NodeId(NodeIx),
     /// `SYNC`, sent by a Redis destination to request a migration.
     Sync {
         id: MigrationId,
@@ -55,7 +55,7 @@ pub enum SlotMessage {
         to: NodeIx,
     },
     /// `RDBCHANNEL`, sent by a Redis destination to request the snapshot on this connection.
-    Channel(MigrationId),
+    RdbChannel(MigrationId),
     /// `ESTABLISH`, sent by a Valkey source to start a migration.
     Establish {
         id: MigrationId,
@@ -64,15 +64,15 @@ pub enum SlotMessage {
         from: NodeIx,
     },
     /// A status reply, such as `+OK`.
-    Fine(&'static str),
+    Status(&'static str),
     /// An error reply, including its code but not the leading `-`.
-    Refused(String),
+    Error(String),
     /// A batch of snapshot keys from the source.
     Keys(KeyBatch),
     /// A write to a migrating slot, forwarded by the source.
     Write(Write),
     /// `ACK`, sent by a Redis destination to report how many bytes of the stream it has applied.
-    Applied(u64),
+    Ack(u64),
     /// A subcommand without arguments.
     Signal(SlotSignal),
 }
@@ -94,33 +94,33 @@ pub struct KeyBatch {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SlotSignal {
     /// The source has sent the whole snapshot.
-    SnapshotEnds,
+    SnapshotEof,
     /// A Redis source has paused writes and flushed its write stream.
-    StreamEnds,
+    StreamEof,
     /// A keepalive from either side of a Valkey migration.
-    Alive,
+    Keepalive,
     /// A request to pause writes, from a Valkey target that has the snapshot.
-    PausePlease,
+    RequestPause,
     /// A Valkey source has paused writes and flushed its write stream.
     Paused,
     /// A request to take over the slots, from a Valkey target.
-    MayITake,
+    RequestFailover,
     /// A Valkey source allows the target to take over the slots.
-    Granted,
+    FailoverGranted,
 }
 
 impl SlotSignal {
     /// Returns the subcommand's name on the wire.
     #[must_use]
-    pub const fn word(self) -> &'static str {
+    pub const fn wire_name(self) -> &'static str {
         match self {
-            SlotSignal::SnapshotEnds => "SNAPSHOT-EOF",
-            SlotSignal::StreamEnds => "STREAM-EOF",
-            SlotSignal::Alive => "ACK",
-            SlotSignal::PausePlease => "REQUEST-PAUSE",
+            SlotSignal::SnapshotEof => "SNAPSHOT-EOF",
+            SlotSignal::StreamEof => "STREAM-EOF",
+            SlotSignal::Keepalive => "ACK",
+            SlotSignal::RequestPause => "REQUEST-PAUSE",
             SlotSignal::Paused => "PAUSED",
-            SlotSignal::MayITake => "REQUEST-FAILOVER",
-            SlotSignal::Granted => "FAILOVER-GRANTED",
+            SlotSignal::RequestFailover => "REQUEST-FAILOVER",
+            SlotSignal::FailoverGranted => "FAILOVER-GRANTED",
         }
     }
 }
@@ -145,11 +145,11 @@ impl SlotMessage {
         let no_slots = SlotSet::default();
         match self {
             SlotMessage::Auth => command_bytes(["AUTH".len(), "internal connection".len(), ID_LEN]),
-            SlotMessage::Introduce(_) => {
+            SlotMessage::NodeId(_) => {
                 syncslots_bytes(&["CONF".len(), "NODE-ID".len(), ID_LEN], &no_slots)
             }
             SlotMessage::Sync { slots, .. } => syncslots_bytes(&["SYNC".len(), ID_LEN], slots),
-            SlotMessage::Channel(_) => syncslots_bytes(&["RDBCHANNEL".len(), ID_LEN], &no_slots),
+            SlotMessage::RdbChannel(_) => syncslots_bytes(&["RDBCHANNEL".len(), ID_LEN], &no_slots),
             SlotMessage::Establish { slots, .. } => {
                 let words = [
                     "ESTABLISH".len(),
@@ -161,15 +161,15 @@ impl SlotMessage {
                 ];
                 syncslots_bytes(&words, slots)
             }
-            SlotMessage::Fine(text) => line_bytes(text.len()),
-            SlotMessage::Refused(text) => line_bytes(text.len()),
+            SlotMessage::Status(text) => line_bytes(text.len()),
+            SlotMessage::Error(text) => line_bytes(text.len()),
             SlotMessage::Keys(batch) => batch.bytes,
             SlotMessage::Write(write) => write.wire_bytes(),
-            SlotMessage::Applied(offset) => {
+            SlotMessage::Ack(offset) => {
                 let words = ["ACK".len(), "wait-stream-eof".len(), digits(*offset)];
                 syncslots_bytes(&words, &no_slots)
             }
-            SlotMessage::Signal(signal) => syncslots_bytes(&[signal.word().len()], &no_slots),
+            SlotMessage::Signal(signal) => syncslots_bytes(&[signal.wire_name().len()], &no_slots),
         }
     }
 }
@@ -187,7 +187,7 @@ mod tests {
         let bytes = |text: &str| command_bytes(text.split(' ').map(str::len).collect::<Vec<_>>());
         let sync = SlotMessage::Sync { id, slots, to: NodeIx(0) };
         assert_eq!(sync.wire_bytes(), bytes(&format!("CLUSTER SYNCSLOTS SYNC {id} 5 6 100 100")));
-        let ends = SlotMessage::Signal(SlotSignal::StreamEnds);
+        let ends = SlotMessage::Signal(SlotSignal::StreamEof);
         assert_eq!(ends.wire_bytes(), bytes("CLUSTER SYNCSLOTS STREAM-EOF"));
         assert_eq!(id.to_string().parse(), Ok(id));
     }

@@ -34,7 +34,7 @@ impl PeerIx {
 
 /// Node IDs, addresses and initial flags by index, with a reverse lookup by ID.
 #[derive(Debug, Clone, Default)]
-pub struct Names {
+pub struct PeerNameTable {
     nodes: Vec<NodeIx>,
     endpoints: Vec<EndpointIx>,
     /// The initial flags of the members of a pre-formed cluster.
@@ -45,14 +45,16 @@ pub struct Names {
 
 const UNKNOWN: u16 = u16::MAX;
 
-impl Names {
+impl PeerNameTable {
     /// Builds the mapping for the members of a pre-formed cluster.
     ///
     /// # Panics
     /// Panics if a node appears twice.
     #[must_use]
-    pub fn of(members: impl IntoIterator<Item = (NodeIx, EndpointIx, Flags)>) -> Arc<Names> {
-        let mut names = Names::default();
+    pub fn for_members(
+        members: impl IntoIterator<Item = (NodeIx, EndpointIx, Flags)>,
+    ) -> Arc<PeerNameTable> {
+        let mut names = PeerNameTable::default();
         for (at, (node, endpoint, flags)) in members.into_iter().enumerate() {
             names.put(PeerIx::nth(at), node, endpoint);
             names.flags.push(flags);
@@ -82,7 +84,7 @@ impl Names {
 
     /// Returns the initial flags of a member of a pre-formed cluster.
     #[inline]
-    pub(crate) fn first_flags(&self, ix: PeerIx) -> Option<Flags> {
+    pub(crate) fn initial_flags(&self, ix: PeerIx) -> Option<Flags> {
         self.flags.get(ix.index()).copied()
     }
 

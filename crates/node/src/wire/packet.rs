@@ -162,7 +162,7 @@ pub const GOSSIP_BYTES: u32 = 104;
 impl Packet {
     /// Returns the type number on the wire, which is also the index into [`COUNTERS`].
     #[must_use]
-    pub fn number(&self) -> usize {
+    pub fn type_number(&self) -> usize {
         match (self.kind, &self.body) {
             (MessageType::Module, Body::Publish { .. }) => MessageType::COUNT,
             _ => self.kind as usize,
@@ -192,12 +192,12 @@ pub struct PacketPool {
     // Packets are passed around boxed, and the point of the pool is to reuse those allocations.
     #[allow(clippy::vec_box)]
     free: Vec<Box<Packet>>,
-    no_slots: Arc<SlotSet>,
+    empty_slot_set: Arc<SlotSet>,
 }
 
 impl Default for PacketPool {
     fn default() -> PacketPool {
-        PacketPool { free: Vec::new(), no_slots: Arc::new(SlotSet::default()) }
+        PacketPool { free: Vec::new(), empty_slot_set: Arc::new(SlotSet::default()) }
     }
 }
 
@@ -215,7 +215,7 @@ impl PacketPool {
                 current_epoch: Epoch(0),
                 config_epoch: Epoch(0),
                 offset: 0,
-                slots: Arc::clone(&self.no_slots),
+                slots: Arc::clone(&self.empty_slot_set),
                 replica_of: None,
                 state_ok: false,
                 paused: false,
@@ -232,7 +232,7 @@ impl PacketPool {
     /// Returns a packet to the pool. Only the gossip and the body are cleared, because the next
     /// user overwrites the header.
     #[inline(always)]
-    pub fn give(&mut self, mut packet: Box<Packet>) {
+    pub fn recycle(&mut self, mut packet: Box<Packet>) {
         if self.free.len() >= MAX_POOLED {
             return;
         }
@@ -305,6 +305,6 @@ mod tests {
         }
         let mut packet = PacketPool::default().take(MessageType::Module, NodeIx(0));
         packet.body = Body::Publish { channel: Vec::new(), message: Vec::new() };
-        assert_eq!(COUNTERS[packet.number()], "publishshard");
+        assert_eq!(COUNTERS[packet.type_number()], "publishshard");
     }
 }

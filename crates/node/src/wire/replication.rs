@@ -26,7 +26,7 @@ pub enum ReplMessage {
     /// The replica's `PING`, which starts the handshake.
     Ping,
     /// The replica's `AUTH`, with an optional user name and a password.
-    Login(Option<Arc<str>>, Arc<str>),
+    Auth(Option<Arc<str>>, Arc<str>),
     /// The replica's `REPLCONF listening-port`.
     ListeningPort(u16),
     /// The replica's `REPLCONF ip-address`.
@@ -35,8 +35,8 @@ pub enum ReplMessage {
     Capabilities,
     /// Like `Capabilities`, but also names the master that the replica expects
     /// (`verify-master-id-on-sync`).
-    CapabilitiesFor(NodeIx),
-    /// Like `Capabilities` or `CapabilitiesFor`, from a replica that also sends `REPLCONF version`.
+    CapabilitiesAndMasterId(NodeIx),
+    /// Like `Capabilities` or `CapabilitiesAndMasterId`, from a replica that also sends `REPLCONF version`.
     /// Both commands are in the same pipeline, so they are modelled as one message.
     CapabilitiesAndVersion(Release, Option<NodeIx>),
     /// The replica's `PSYNC`. `None` requests a full resync.
@@ -48,19 +48,19 @@ pub enum ReplMessage {
     /// A keepalive newline from either side, which does not count towards the offset.
     Newline,
     /// A status reply from the master, such as `+PONG` or `+OK`.
-    Fine(&'static str),
+    Status(&'static str),
     /// An error reply from the master, including its code but not the leading `-`.
-    Refused(&'static str),
+    Error(&'static str),
     /// The master's `+FULLRESYNC`, with the position of the RDB that follows.
     FullResync(ReplicationPosition),
     /// The master's `+CONTINUE`, with its current replication ID.
     Continue(ReplicationId),
     /// The length of the RDB that follows, in bytes.
-    DumpSize(u64),
+    RdbSize(u64),
     /// The start of a diskless RDB transfer, which ends with an EOF mark.
-    DumpBegins(Arc<Dump>),
+    RdbStart(Arc<Dump>),
     /// One part of the RDB, by index.
-    DumpPart(Arc<Dump>, usize),
+    RdbChunk(Arc<Dump>, usize),
     /// A command in the replication stream.
     Command(StreamCommand),
     /// An atomic slot migration message between two masters.
@@ -113,7 +113,7 @@ impl Write {
 
     /// Returns true if the command comes from a master that runs a release other than `release`.
     #[inline]
-    pub(crate) fn is_foreign_to(&self, release: Release) -> bool {
+    pub(crate) fn is_from_other_release(&self, release: Release) -> bool {
         self.origin.is_some_and(|origin| origin != release)
     }
 
@@ -141,11 +141,11 @@ impl ReplMessage {
     pub fn command(&self) -> Option<&'static str> {
         match self {
             ReplMessage::Ping => Some("ping"),
-            ReplMessage::Login(..) => Some("auth"),
+            ReplMessage::Auth(..) => Some("auth"),
             ReplMessage::ListeningPort(_)
             | ReplMessage::Address(_)
             | ReplMessage::Capabilities
-            | ReplMessage::CapabilitiesFor(_)
+            | ReplMessage::CapabilitiesAndMasterId(_)
             | ReplMessage::CapabilitiesAndVersion(..)
             | ReplMessage::Ack(_)
             | ReplMessage::AckAndFsync(..) => Some("replconf"),
@@ -159,8 +159,8 @@ impl ReplMessage {
     pub fn wire_bytes(&self) -> u64 {
         match self {
             ReplMessage::Ping => StreamCommand::Ping.wire_bytes(),
-            ReplMessage::Login(None, password) => command_bytes(["AUTH".len(), password.len()]),
-            ReplMessage::Login(Some(user), password) => {
+            ReplMessage::Auth(None, password) => command_bytes(["AUTH".len(), password.len()]),
+            ReplMessage::Auth(Some(user), password) => {
                 command_bytes(["AUTH".len(), user.len(), password.len()])
             }
             ReplMessage::ListeningPort(port) => {
@@ -172,17 +172,16 @@ impl ReplMessage {
             ReplMessage::Capabilities | ReplMessage::CapabilitiesAndVersion(_, None) => {
                 command_bytes(["REPLCONF", "capa", "eof", "capa", "psync2"].map(str::len))
             }
-            ReplMessage::CapabilitiesFor(_) | ReplMessage::CapabilitiesAndVersion(_, Some(_)) => {
-                command_bytes([
-                    "REPLCONF".len(),
-                    "capa".len(),
-                    "eof".len(),
-                    "capa".len(),
-                    "psync2".len(),
-                    "cluster-master".len(),
-                    ID_LEN,
-                ])
-            }
+            ReplMessage::CapabilitiesAndMasterId(_)
+            | ReplMessage::CapabilitiesAndVersion(_, Some(_)) => command_bytes([
+                "REPLCONF".len(),
+                "capa".len(),
+                "eof".len(),
+                "capa".len(),
+                "psync2".len(),
+                "cluster-master".len(),
+                ID_LEN,
+            ]),
             ReplMessage::Psync(None) => command_bytes(["PSYNC".len(), "?".len(), "-1".len()]),
             ReplMessage::Psync(Some(known)) => {
                 command_bytes(["PSYNC".len(), ID_LEN, digits(known.offset + 1)])
@@ -196,14 +195,14 @@ impl ReplMessage {
                 command_bytes(["REPLCONF".len(), "ACK".len(), offset, "FACK".len(), fsynced])
             }
             ReplMessage::Newline => 1,
-            ReplMessage::Fine(text) | ReplMessage::Refused(text) => line_bytes(text.len()),
+            ReplMessage::Status(text) | ReplMessage::Error(text) => line_bytes(text.len()),
             ReplMessage::FullResync(at) => {
                 line_bytes("FULLRESYNC ".len() + ID_LEN + 1 + digits(at.offset))
             }
             ReplMessage::Continue(_) => line_bytes("CONTINUE ".len() + ID_LEN),
-            ReplMessage::DumpSize(bytes) => line_bytes(digits(*bytes)),
-            ReplMessage::DumpBegins(_) => line_bytes("EOF:".len() + ID_LEN),
-            ReplMessage::DumpPart(dump, part) => dump.part_size(*part).bytes,
+            ReplMessage::RdbSize(bytes) => line_bytes(digits(*bytes)),
+            ReplMessage::RdbStart(_) => line_bytes("EOF:".len() + ID_LEN),
+            ReplMessage::RdbChunk(dump, part) => dump.part_size(*part).bytes,
             ReplMessage::Command(command) => command.wire_bytes(),
             ReplMessage::Slots(message) => message.wire_bytes(),
         }
@@ -227,7 +226,7 @@ impl StreamCommand {
 
     /// Records the release of the master that sends the command.
     #[inline]
-    pub(crate) fn sent_by(mut self, release: Release) -> StreamCommand {
+    pub(crate) fn with_origin(mut self, release: Release) -> StreamCommand {
         if let StreamCommand::Write(write) = &mut self {
             write.origin = Some(release);
         }
@@ -236,7 +235,7 @@ impl StreamCommand {
 
     /// Returns true if this is the command `word` without arguments.
     #[must_use]
-    pub fn is(&self, word: &str) -> bool {
+    pub fn is_bare_command(&self, word: &str) -> bool {
         matches!(self, StreamCommand::Write(write) if *write.args.as_slice() == [word.as_bytes()])
     }
 
@@ -349,7 +348,7 @@ mod tests {
         }
         let line = format!("+FULLRESYNC {id} 99\r\n");
         assert_eq!(ReplMessage::FullResync(known).wire_bytes(), line.len() as u64);
-        assert_eq!(ReplMessage::Fine("OK").wire_bytes(), 5);
+        assert_eq!(ReplMessage::Status("OK").wire_bytes(), 5);
     }
 
     proptest! {

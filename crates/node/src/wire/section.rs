@@ -1,7 +1,7 @@
 //! The gossip section of a packet (§4.2.1).
 //!
 //! Most gossip only reports when a node last replied. A sender that still has the cluster's initial
-//! [`Names`] encodes such entries compactly, as one byte per node in an array indexed like the
+//! [`PeerNameTable`] encodes such entries compactly, as one byte per node in an array indexed like the
 //! table. A receiver with the same names merges the array 16 nodes at a time, which is what makes
 //! 1,000-node clusters practical. Any other receiver decodes the entries one by one, with the same
 //! result.
@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 
 use crate::wire::capabilities::{Capabilities, PeerCapabilities};
 use crate::wire::flags::Flags;
-use crate::wire::names::{Names, PeerIx};
+use crate::wire::names::{PeerIx, PeerNameTable};
 use sim_store::id::{EndpointIx, NodeId, NodeIx};
 
 /// One entry of a gossip section (§4.2.1).
@@ -33,13 +33,13 @@ pub struct Gossip {
 #[derive(Debug, Clone, Default)]
 pub struct GossipSection {
     /// The entries that are neither compact nor shared.
-    own: Vec<Gossip>,
+    unshared: Vec<Gossip>,
     /// Blocks of entries that other packets carry too. They follow `own`.
     shared: Option<Arc<[Arc<[Gossip]>]>>,
     /// The number of shared entries that belong to this section.
     shared_len: usize,
     /// The result of [`full`](Self::full), if there are shared entries.
-    joined: OnceLock<Box<[Gossip]>>,
+    merged_entries: OnceLock<Box<[Gossip]>>,
     pub(crate) compact: CompactGossip,
     /// The ping extensions that follow the gossip entries.
     pub extensions: Extensions,
@@ -72,12 +72,12 @@ pub struct AnnouncedNames {
     /// The value of `cluster-announce-hostname`.
     pub host: String,
     /// The value of `cluster-announce-human-nodename`.
-    pub human: String,
+    pub human_nodename: String,
     /// The value of `availability-zone`. It is not sent to real servers.
     pub zone: String,
     /// The internal secret of a Redis 8 peer, which Valkey stores as that peer's `client-ipv4`
     /// because both extensions have type 4.
-    pub misread_secret: Option<NodeId>,
+    pub secret_as_client_ip: Option<NodeId>,
 }
 
 /// The compact entries of a gossip section.
@@ -85,11 +85,11 @@ pub struct AnnouncedNames {
 pub(crate) struct CompactGossip {
     /// The name table for the indices. Compact entries are only used for nodes that still have
     /// their initial flags.
-    names: Arc<Names>,
+    names: Arc<PeerNameTable>,
     /// The Unix time, in seconds, that the pong offsets are relative to.
     pub(crate) base: u32,
     /// The highest pong offset.
-    pub(crate) newest: u8,
+    pub(crate) max_pong_offset: u8,
     /// The number of nodes included.
     pub(crate) count: usize,
     /// Each node's last pong in seconds after `base`, indexed by `PeerIx`.
@@ -109,7 +109,7 @@ impl GossipSection {
     #[must_use]
     #[inline]
     pub fn len(&self) -> usize {
-        self.compact.count + self.own.len() + self.shared_len
+        self.compact.count + self.unshared.len() + self.shared_len
     }
 
     #[must_use]
@@ -120,14 +120,14 @@ impl GossipSection {
     /// Reserves capacity, so that a reused section does not have to allocate later.
     #[inline]
     pub(crate) fn reserve(&mut self, entries: usize) {
-        self.own.reserve(entries);
+        self.unshared.reserve(entries);
     }
 
     /// Frees the spare capacity of a large section.
     pub fn shrink(&mut self) {
-        if self.own.capacity() - self.own.len() > MAX_SPARE_ENTRIES {
+        if self.unshared.capacity() - self.unshared.len() > MAX_SPARE_ENTRIES {
             // `shrink_to_fit` would let the allocator keep the block.
-            self.own = self.own.clone();
+            self.unshared = self.unshared.clone();
         }
     }
 
@@ -136,7 +136,7 @@ impl GossipSection {
         if self.shared.is_some() {
             self.unshare();
         }
-        self.own.push(entry);
+        self.unshared.push(entry);
     }
 
     /// Appends up to `limit` entries without copying them.
@@ -148,7 +148,7 @@ impl GossipSection {
 
     #[cold]
     fn unshare(&mut self) {
-        self.own = self.full_entries().collect();
+        self.unshared = self.full_entries().collect();
         self.remove_shared();
     }
 
@@ -156,7 +156,7 @@ impl GossipSection {
     fn remove_shared(&mut self) {
         self.shared = None;
         self.shared_len = 0;
-        self.joined.take();
+        self.merged_entries.take();
     }
 
     /// Iterates over the compact entries and then the full ones.
@@ -168,25 +168,25 @@ impl GossipSection {
     /// [`full_entries`](Self::full_entries).
     pub fn full(&self) -> &[Gossip] {
         if self.shared.is_none() {
-            return &self.own;
+            return &self.unshared;
         }
-        self.joined.get_or_init(|| self.full_entries().collect())
+        self.merged_entries.get_or_init(|| self.full_entries().collect())
     }
 
     /// Iterates over the entries that are not in compact form.
     pub fn full_entries(&self) -> impl Iterator<Item = Gossip> + '_ {
-        self.own.iter().chain(self.shared_blocks().flatten()).copied()
+        self.unshared.iter().chain(self.shared_blocks().flatten()).copied()
     }
 
     #[inline]
     pub(crate) fn is_all_compact(&self) -> bool {
-        self.own.is_empty() && self.shared.is_none()
+        self.unshared.is_empty() && self.shared.is_none()
     }
 
     /// Returns the full entries that precede the shared ones.
     #[inline]
-    pub(crate) fn own_entries(&self) -> &[Gossip] {
-        &self.own
+    pub(crate) fn unshared_entries(&self) -> &[Gossip] {
+        &self.unshared
     }
 
     #[inline]
@@ -217,14 +217,15 @@ impl GossipSection {
 
     /// Removes the entries that are flagged as PFAIL.
     pub(crate) fn remove_pfail_entries(&mut self) {
-        self.own = self.full_entries().filter(|gossip| !gossip.flags.any(Flags::PFAIL)).collect();
+        self.unshared =
+            self.full_entries().filter(|gossip| !gossip.flags.any(Flags::PFAIL)).collect();
         self.remove_shared();
     }
 
     /// Removes all entries, extensions and capabilities.
     #[inline]
     pub fn clear(&mut self) {
-        self.own.clear();
+        self.unshared.clear();
         if self.shared.is_some() {
             self.remove_shared();
         }
@@ -240,7 +241,7 @@ impl GossipSection {
 impl CompactGossip {
     /// Clears the entries and sets the name table and base time.
     #[inline]
-    pub(crate) fn open(&mut self, names: &Arc<Names>, base: u32) {
+    pub(crate) fn reset(&mut self, names: &Arc<PeerNameTable>, base: u32) {
         if !Arc::ptr_eq(&self.names, names) {
             self.names = Arc::clone(names);
             self.pong_offsets.resize(names.len(), ABSENT);
@@ -252,7 +253,7 @@ impl CompactGossip {
     /// Removes all entries.
     #[inline]
     pub(crate) fn clear(&mut self) {
-        self.newest = 0;
+        self.max_pong_offset = 0;
         self.count = 0;
         self.pong_offsets.fill(ABSENT);
     }
@@ -262,13 +263,13 @@ impl CompactGossip {
     pub(crate) fn insert(&mut self, ix: PeerIx, offset: u8) {
         let offset = offset.max(NEVER_SEEN);
         self.pong_offsets[ix.index()] = offset;
-        self.newest = self.newest.max(offset);
+        self.max_pong_offset = self.max_pong_offset.max(offset);
         self.count += 1;
     }
 
     /// Returns true if the indices refer to `names`.
     #[inline]
-    pub(crate) fn uses_names(&self, names: &Arc<Names>) -> bool {
+    pub(crate) fn uses_names(&self, names: &Arc<PeerNameTable>) -> bool {
         Arc::ptr_eq(&self.names, names)
     }
 
@@ -280,7 +281,7 @@ impl CompactGossip {
             return None;
         }
 
-        let flags = self.names.first_flags(ix)?;
+        let flags = self.names.initial_flags(ix)?;
         Some(Gossip {
             node: self.names.node(ix),
             endpoint: self.names.endpoint(ix),
@@ -305,7 +306,7 @@ impl PartialEq for GossipSection {
 
 impl FromIterator<Gossip> for GossipSection {
     fn from_iter<I: IntoIterator<Item = Gossip>>(entries: I) -> GossipSection {
-        GossipSection { own: entries.into_iter().collect(), ..GossipSection::default() }
+        GossipSection { unshared: entries.into_iter().collect(), ..GossipSection::default() }
     }
 }
 
@@ -317,9 +318,9 @@ mod tests {
     fn compact_entries_decode_to_full_entries_4_2_1() {
         let named =
             [(NodeIx(4), EndpointIx(7), Flags::MASTER), (NodeIx(5), EndpointIx(8), Flags::REPLICA)];
-        let names = Names::of(named);
+        let names = PeerNameTable::for_members(named);
         let mut section = GossipSection::default();
-        section.compact.open(&names, 1_000);
+        section.compact.reset(&names, 1_000);
         (section.compact.pong_offsets[1], section.compact.count) = (25, 1);
         let entry = Gossip {
             node: NodeIx(5),

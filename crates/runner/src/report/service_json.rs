@@ -3,7 +3,9 @@
 use serde::Serialize;
 
 use sim_engine::network::NodeNo;
-use sim_engine::service::{DoomedWrites, Obstacle, OutagePeriod, ServiceHistory, ServiceRecord};
+use sim_engine::service::{
+    DoomedWrites, OutagePeriod, ServiceHistory, ServiceRecord, UnavailableCause,
+};
 use sim_scenario::plan::Plan;
 
 #[derive(Serialize)]
@@ -85,7 +87,7 @@ fn period(outage: &OutagePeriod, plan: &Plan) -> PeriodJson {
         to_us: outage.to.0,
         lasts: outage.lasts,
         state: service.access.name(),
-        cause: service.access.obstacle().map(Obstacle::name),
+        cause: service.access.cause().map(UnavailableCause::name),
         node: service.node.map(|node| plan.name(node)),
         setting: service.setting(),
         served_by: service.served_by.map(|node| plan.name(node)),

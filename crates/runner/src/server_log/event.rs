@@ -1,7 +1,7 @@
 //! The failures, elections and resyncs that a real server logs during a run.
 
 use crate::server_log::{line, messages};
-use sim_node::effect::notice::Denial;
+use sim_node::effect::notice::VoteDenial;
 use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeId;
 use sim_store::time::Millis;
@@ -18,7 +18,7 @@ pub enum LogEvent {
     ElectionExpired,
     DataTooOld,
     Vote { to: NodeId, epoch: Epoch },
-    VoteDenied { to: NodeId, why: Denial },
+    VoteDenied { to: NodeId, why: VoteDenial },
     FailoverRequested(NodeId),
     FailoverTimedOut,
     TookOver,

@@ -7,7 +7,7 @@ use std::str::FromStr;
 
 use crate::server_log::event::LogEvent;
 use crate::server_log::fact::{LogFact, address, ids};
-use sim_node::effect::notice::Denial;
+use sim_node::effect::notice::VoteDenial;
 use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeId;
 use sim_store::slot::Slot;
@@ -263,28 +263,28 @@ fn vote(rest: &str) -> Option<(NodeId, u64)> {
 }
 
 /// The reasons for denying a vote that have no parameters, with their phrases in the log.
-const PLAIN_DENIALS: [(&str, Denial); 7] = [
-    (": already voted for epoch ", Denial::AlreadyVoted),
-    (": it is a master node", Denial::IsMaster),
-    (": it is a primary node", Denial::IsMaster),
-    (": I don't know its ", Denial::MasterUnknown),
-    (": its master is up", Denial::MasterUp),
-    (": its primary is up", Denial::MasterUp),
-    (": it is not safe to vote", Denial::JustStarted),
+const PLAIN_DENIALS: [(&str, VoteDenial); 7] = [
+    (": already voted for epoch ", VoteDenial::AlreadyVoted),
+    (": it is a master node", VoteDenial::IsMaster),
+    (": it is a primary node", VoteDenial::IsMaster),
+    (": I don't know its ", VoteDenial::MasterUnknown),
+    (": its master is up", VoteDenial::MasterUp),
+    (": its primary is up", VoteDenial::MasterUp),
+    (": it is not safe to vote", VoteDenial::JustStarted),
 ];
 
 /// Parses the reason in a "Failover auth denied" message.
-fn denial(text: &str) -> Option<Denial> {
+fn denial(text: &str) -> Option<VoteDenial> {
     if let Some(rest) = after(text, ": reqEpoch (") {
-        return Some(Denial::OldRequest(Epoch(number(rest)?)));
+        return Some(VoteDenial::StaleEpoch(Epoch(number(rest)?)));
     }
     if let Some(rest) = after(text, ": can't vote about this master before ") {
-        return Some(Denial::TooSoon(Millis(number(rest)?)));
+        return Some(VoteDenial::VotedRecently(Millis(number(rest)?)));
     }
     if let Some(rest) = after(text, ": slot ") {
         let slot = Slot::new(number(rest)?)?;
         let epoch = Epoch(number(after(rest, " epoch (")?)?);
-        return Some(Denial::OldSlot(slot, epoch));
+        return Some(VoteDenial::StaleSlotEpoch(slot, epoch));
     }
 
     let (_, denial) = PLAIN_DENIALS.iter().find(|(phrase, _)| text.contains(phrase))?;

@@ -122,11 +122,11 @@ impl RunningCommand {
             return true;
         }
         match act {
-            Act::Notice(_, Notice::Ordered(order)) => self
+            Act::Notice(_, Notice::AdminCommandReceived(order)) => self
                 .cli
                 .admin_command()
                 .is_some_and(|sent| discriminant(&sent) == discriminant(order)),
-            Act::Notice(_, Notice::Asleep(_)) => self.is_named("debug"),
+            Act::Notice(_, Notice::DebugSleep(_)) => self.is_named("debug"),
             Act::Ended(_, Some(Exit::Shutdown)) => {
                 self.is_named("shutdown") || self.is_named("debug")
             }

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use crate::story::in_flight::InFlight;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::{Observer, Record, RecordPayload, Wants};
-use sim_node::effect::notice::Suspicion;
+use sim_node::effect::notice::PfailReason;
 use sim_node::effect::{LinkId, Notice};
 use sim_node::wire::packet::{MessageType, Packet};
 use sim_scenario::plan::Plan;
@@ -260,16 +260,16 @@ impl Observer for Deliveries {
                     self.miss(message);
                 }
             }
-            RecordPayload::Notice { node, notice: Notice::Myself(name) } => {
+            RecordPayload::Notice { node, notice: Notice::OwnId(name) } => {
                 self.names.insert(name, node);
                 // A restarted process has no outstanding pings.
                 self.pings.retain(|&(from, _), _| from != node);
             }
             RecordPayload::Notice {
                 node,
-                notice: Notice::Pfail { about, why: Suspicion::Silent { .. } },
+                notice: Notice::Pfail { peer, reason: PfailReason::PingTimeout { .. } },
             } => {
-                self.suspicion(event, node, about);
+                self.suspicion(event, node, peer);
             }
             _ => {}
         }

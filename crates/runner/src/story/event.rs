@@ -70,7 +70,7 @@ impl Act {
             RecordPayload::Crashed { node } => Act::Crashed(node),
             RecordPayload::Ended { node, exit, .. } => Act::Ended(node, exit),
             RecordPayload::Notice {
-                notice: Notice::AllTold | Notice::ClaimChanged | Notice::SlotsDiscarded { .. },
+                notice: Notice::EndOfBatch | Notice::ClaimChanged | Notice::SlotsDiscarded { .. },
                 ..
             } => return None,
             RecordPayload::Notice { node, notice } => Act::Notice(node, notice),
@@ -109,7 +109,7 @@ impl Act {
     pub(super) fn may_result_from_command(&self) -> bool {
         matches!(
             self,
-            Act::Notice(_, Notice::Ordered(_) | Notice::Asleep(_))
+            Act::Notice(_, Notice::AdminCommandReceived(_) | Notice::DebugSleep(_))
                 | Act::Crashed(_)
                 | Act::Ended(_, Some(Exit::Shutdown))
         )
@@ -130,7 +130,7 @@ impl Act {
     }
 
     pub(super) fn is_about_report(&self) -> bool {
-        matches!(self, Act::Notice(_, Notice::Reported { .. } | Notice::ReportOver { .. }))
+        matches!(self, Act::Notice(_, Notice::ReportAdded { .. } | Notice::ReportRemoved { .. }))
     }
 
     /// Reconstructs the observer record. Process IDs and incarnations are not stored and come back

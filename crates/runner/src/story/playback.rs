@@ -160,7 +160,7 @@ impl<'s> Playback<'s> {
     /// Tracks the progress of a node's election, and the end of its DEBUG SLEEP.
     fn apply_notice(&mut self, node: NodeNo, notice: Notice, at: Time) {
         match notice {
-            Notice::Candidate { delay: Millis(delay), .. } => {
+            Notice::ElectionScheduled { delay: Millis(delay), .. } => {
                 let delay = Span::millis(u64::try_from(delay).unwrap_or(0));
                 self.candidates.insert(node, ElectionProgress::Waits(at + delay));
             }
@@ -175,7 +175,7 @@ impl<'s> Playback<'s> {
                 self.candidates.remove(&node);
             }
             // A candidacy also ends when the node changes its role, or its master recovers.
-            Notice::Role { of, .. } if self.story.node(of) == Some(node) => {
+            Notice::Role { node: of, .. } if self.story.node(of) == Some(node) => {
                 self.candidates.remove(&node);
             }
             Notice::FailCleared(about)
@@ -183,7 +183,7 @@ impl<'s> Playback<'s> {
             {
                 self.candidates.remove(&node);
             }
-            Notice::Asleep(span) => {
+            Notice::DebugSleep(span) => {
                 self.wakes.insert(node, at + span);
             }
             _ => {}
@@ -370,7 +370,7 @@ impl<'s> Playback<'s> {
         let Some(state) = self.shard_state(shard) else { return ShardService::NoSlots };
         match state.service.access {
             Access::Served => ShardService::Served,
-            Access::WritesHeld(_) => ShardService::Held,
+            Access::WritesPostponed(_) => ShardService::Held,
             access if access.is_responsive() => ShardService::Refused,
             _ => ShardService::NoAnswer,
         }

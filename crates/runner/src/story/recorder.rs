@@ -243,15 +243,15 @@ impl Recorder {
     /// Stores the IDs and node lists that a notice refers to by index.
     fn learn(&mut self, node: NodeNo, notice: Notice, ids: &Ids) {
         match notice {
-            Notice::Myself(name) => {
+            Notice::OwnId(name) => {
                 self.names.insert(name, node);
                 self.ids.insert(node, ids.id(name));
             }
-            Notice::AllTold => {
+            Notice::EndOfBatch => {
                 self.loading.remove(&node);
             }
-            Notice::Fail { by: FailEvidence::Majority { reporters: group, .. }, .. }
-            | Notice::Promoted { by: PromotionBasis::Votes { from: group, .. }, .. } => {
+            Notice::Fail { evidence: FailEvidence::Majority { reporters: group, .. }, .. }
+            | Notice::Promoted { basis: PromotionBasis::Votes { from: group, .. }, .. } => {
                 self.groups.insert(group, ids.group(group).to_vec());
             }
             _ => {}

@@ -33,7 +33,7 @@ pub(super) struct Reschedulings {
 impl Reschedulings {
     pub(super) fn apply(&mut self, index: usize, event: &StoryEvent) {
         match event.act {
-            Act::Notice(node, Notice::Candidate { delay, .. }) => {
+            Act::Notice(node, Notice::ElectionScheduled { delay, .. }) => {
                 let due = event.at + delay.span();
                 if let Some(pending) = self.pending.get_mut(&node)
                     && event.at <= pending.due + CRON_SLACK

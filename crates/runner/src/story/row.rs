@@ -3,7 +3,7 @@
 use crate::story::Observation;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
-use sim_node::effect::notice::{AdminCommand, Coverage, Denial};
+use sim_node::effect::notice::{AdminCommand, Coverage, VoteDenial};
 use sim_node::wire::packet::Epoch;
 use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
@@ -101,7 +101,7 @@ pub enum RowContent {
         to: NodeNo,
         epoch: Epoch,
         from: Vec<NodeNo>,
-        why: Denial,
+        why: VoteDenial,
         /// The replica that the masters had already voted for, if that is why they refused.
         rival: Option<NodeNo>,
     },

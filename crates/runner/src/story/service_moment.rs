@@ -6,7 +6,7 @@ use crate::story::narration::{Names, the_slots};
 use crate::story::service_text::{reason, side_name, state_name};
 use sim_engine::network::NodeNo;
 use sim_engine::service::{
-    Access, DoomedWrites, Obstacle, ServiceCursor, ServiceRecord, SideService, SlotService,
+    Access, DoomedWrites, ServiceCursor, ServiceRecord, SideService, SlotService, UnavailableCause,
 };
 use sim_store::slot::owners::OwnedRun;
 use sim_store::slot::{SLOTS, SlotSet};
@@ -210,7 +210,11 @@ impl<'a> ServiceMoment<'a> {
             let is_evident = matches!(
                 service.access,
                 Access::Served
-                    | Access::Down(Obstacle::Stopped | Obstacle::Frozen | Obstacle::ClusterDown(_))
+                    | Access::Down(
+                        UnavailableCause::Stopped
+                            | UnavailableCause::Suspended
+                            | UnavailableCause::ClusterDown(_)
+                    )
             );
             // A ruled-out failover or an ASK redirect is not visible on the nodes.
             if is_evident && service.veto.is_none() && service.asked_by.is_none() {
@@ -280,7 +284,7 @@ fn outage_clauses(cursor: &ServiceCursor<'_>, names: &Names) -> Vec<String> {
     for &OwnedRun { first, last, owner: service } in cursor.slots().runs() {
         let outage = match service.access {
             Access::Served => continue,
-            Access::WritesHeld(_) => Outage::Held,
+            Access::WritesPostponed(_) => Outage::Held,
             Access::WritesRefused(_) => Outage::Refused,
             Access::Down(_) => Outage::Down,
         };

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::story::narration::{Names, duration, slots, the_slots};
 use sim_engine::network::NodeNo;
 use sim_engine::service::{
-    Access, DownReason, Downtime, Obstacle, OutageCause, PauseReason, ServiceHistory,
-    ServiceRecord, SlotService,
+    Access, DownReason, Downtime, OutageCause, PauseReason, ServiceHistory, ServiceRecord,
+    SlotService, UnavailableCause,
 };
 use sim_engine::world::observe::LONG_STALL;
 use sim_store::shared_sort::SharedSort;
@@ -80,7 +80,10 @@ pub(super) fn causes(downtime: &Downtime, names: &Names) -> Vec<String> {
 /// Returns true if reads always succeeded, and writes were only delayed.
 #[must_use]
 pub fn is_only_held(downtime: &Downtime) -> bool {
-    downtime.periods().iter().all(|period| matches!(period.service.access, Access::WritesHeld(_)))
+    downtime
+        .periods()
+        .iter()
+        .all(|period| matches!(period.service.access, Access::WritesPostponed(_)))
 }
 
 /// Describes the outages of one cause.
@@ -145,8 +148,8 @@ fn effect_of_switching(
 pub fn reason(service: &SlotService, nodes: &[NodeNo], names: &Names) -> String {
     let who = if nodes.is_empty() { "the target".to_owned() } else { names.list(nodes) };
     let was = if nodes.len() > 1 { "were" } else { "was" };
-    let mut text = match service.access.obstacle() {
-        Some(obstacle) => obstacle_clause(obstacle, &who, was),
+    let mut text = match service.access.cause() {
+        Some(cause) => obstacle_clause(cause, &who, was),
         None => format!("{who} accepted reads and writes"),
     };
 
@@ -168,34 +171,40 @@ pub fn reason(service: &SlotService, nodes: &[NodeNo], names: &Names) -> String 
 
 /// Describes an obstacle as a clause with the subject `who`, which agrees with the verb `was`.
 #[must_use]
-pub fn obstacle_clause(obstacle: Obstacle, who: &str, was: &str) -> String {
-    let predicate = match obstacle {
-        Obstacle::Unclaimed => return "no master claimed ownership".to_owned(),
-        Obstacle::Pause(PauseReason::Failover) => "paused writes for a manual failover",
-        Obstacle::Pause(PauseReason::Command) => "had received CLIENT PAUSE",
-        Obstacle::Pause(PauseReason::Migration) => "paused writes to finish a slot migration",
-        Obstacle::Pause(PauseReason::Shutdown) => "waited for replicas before shutting down",
-        Obstacle::Pause(PauseReason::Unknown) => "paused clients",
-        Obstacle::NoReplicas => "replied NOREPLICAS",
-        Obstacle::OutOfMemory => "replied OOM",
-        Obstacle::ReadOnly => "replied READONLY",
-        Obstacle::MasterDown => "replied MASTERDOWN",
-        Obstacle::ClusterDown(DownReason::Minority) => {
+pub fn obstacle_clause(cause: UnavailableCause, who: &str, was: &str) -> String {
+    let predicate = match cause {
+        UnavailableCause::Unclaimed => return "no master claimed ownership".to_owned(),
+        UnavailableCause::Pause(PauseReason::Failover) => "paused writes for a manual failover",
+        UnavailableCause::Pause(PauseReason::Command) => "had received CLIENT PAUSE",
+        UnavailableCause::Pause(PauseReason::Migration) => {
+            "paused writes to finish a slot migration"
+        }
+        UnavailableCause::Pause(PauseReason::Shutdown) => {
+            "waited for replicas before shutting down"
+        }
+        UnavailableCause::Pause(PauseReason::Unknown) => "paused clients",
+        UnavailableCause::NoReplicas => "replied NOREPLICAS",
+        UnavailableCause::OutOfMemory => "replied OOM",
+        UnavailableCause::ReadOnly => "replied READONLY",
+        UnavailableCause::MasterDown => "replied MASTERDOWN",
+        UnavailableCause::ClusterDown(DownReason::Minority) => {
             "saw no majority of masters and replied CLUSTERDOWN"
         }
-        Obstacle::ClusterDown(DownReason::Delay) => {
+        UnavailableCause::ClusterDown(DownReason::Delay) => {
             "replied CLUSTERDOWN during the delay after starting or rejoining"
         }
-        Obstacle::ClusterDown(DownReason::Coverage | DownReason::Unknown) => "replied CLUSTERDOWN",
-        Obstacle::Loading => "replied LOADING",
-        Obstacle::BusyScript => "ran a script and replied BUSY",
-        Obstacle::Trimming => "replied TRYAGAIN while deleting migrated keys",
-        Obstacle::RedirectLoop => "redirected them again (a redirect loop)",
-        Obstacle::StaleAddress => &format!("{was} not at the address in the redirect"),
-        Obstacle::Blocked => &format!("{was} blocked in a command or on the disk"),
-        Obstacle::Frozen => &format!("{was} paused"),
-        Obstacle::Stopped => &format!("{was} down"),
-        Obstacle::Unreachable => &format!("{was} cut off from the clients"),
+        UnavailableCause::ClusterDown(DownReason::Coverage | DownReason::Unknown) => {
+            "replied CLUSTERDOWN"
+        }
+        UnavailableCause::Loading => "replied LOADING",
+        UnavailableCause::BusyScript => "ran a script and replied BUSY",
+        UnavailableCause::Trimming => "replied TRYAGAIN while deleting migrated keys",
+        UnavailableCause::RedirectLoop => "redirected them again (a redirect loop)",
+        UnavailableCause::StaleAddress => &format!("{was} not at the address in the redirect"),
+        UnavailableCause::Blocked => &format!("{was} blocked in a command or on the disk"),
+        UnavailableCause::Suspended => &format!("{was} paused"),
+        UnavailableCause::Stopped => &format!("{was} down"),
+        UnavailableCause::Unreachable => &format!("{was} cut off from the clients"),
     };
     format!("{who} {predicate}")
 }
@@ -288,7 +297,7 @@ fn sides(record: &ServiceRecord, names: &Names) -> Vec<String> {
 pub(super) fn state_name(access: Access) -> &'static str {
     match access {
         Access::Served => "Served",
-        Access::WritesHeld(_) => "Writes held",
+        Access::WritesPostponed(_) => "Writes held",
         Access::WritesRefused(_) => "Writes refused",
         Access::Down(_) => "Down",
     }

@@ -148,20 +148,24 @@ fn of_fault(fault: &Fault) -> Changes {
 fn of_notice(before: &View, node: NodeNo, notice: Notice) -> Changes {
     let change = |change, about| Measurable::NodeChange(change, node, about);
     match notice {
-        Notice::Pfail { about, .. } => smallvec![change(NodeChange::Pfail, Some(about))],
+        Notice::Pfail { peer, .. } => smallvec![change(NodeChange::Pfail, Some(peer))],
         // If a peer is marked as FAIL without being flagged as PFAIL first, report both changes.
-        Notice::Fail { about, .. } if !before.node(node).suspects(about) => {
-            smallvec![change(NodeChange::Pfail, Some(about)), change(NodeChange::Fail, Some(about))]
+        Notice::Fail { peer, .. } if !before.node(node).suspects(peer) => {
+            smallvec![change(NodeChange::Pfail, Some(peer)), change(NodeChange::Fail, Some(peer))]
         }
-        Notice::Fail { about, .. } => smallvec![change(NodeChange::Fail, Some(about))],
+        Notice::Fail { peer, .. } => smallvec![change(NodeChange::Fail, Some(peer))],
         Notice::FailCleared(about) => smallvec![change(NodeChange::Cleared, Some(about))],
         Notice::State { ok, .. } => {
             smallvec![change(if ok { NodeChange::Ok } else { NodeChange::Down }, None)]
         }
         Notice::Election { .. } => smallvec![change(NodeChange::Election, None)],
         Notice::Promoted { .. } => smallvec![change(NodeChange::Promotion, None)],
-        Notice::Ordered(_) => smallvec![Measurable::Action(MeasuredAction::Command, None)],
-        Notice::Myself(_) | Notice::Known(_) | Notice::Forgotten(_) => smallvec![Measurable::Other],
+        Notice::AdminCommandReceived(_) => {
+            smallvec![Measurable::Action(MeasuredAction::Command, None)]
+        }
+        Notice::OwnId(_) | Notice::NodeAdded(_) | Notice::Forgotten(_) => {
+            smallvec![Measurable::Other]
+        }
         _ => Changes::new(),
     }
 }

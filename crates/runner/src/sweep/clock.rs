@@ -44,9 +44,10 @@ impl Observer for Clocks {
                 clock.observe(change, &self.view, record.at);
             }
         }
-        if let RecordPayload::Notice { node, notice: Notice::Pfail { about, why } } = record.what {
+        if let RecordPayload::Notice { node, notice: Notice::Pfail { peer, reason } } = record.what
+        {
             for clock in &mut self.clocks {
-                clock.observe_flag(node, about, &self.view, silent_since(record.at, why));
+                clock.observe_flag(node, peer, &self.view, silent_since(record.at, reason));
             }
         }
 

@@ -12,7 +12,7 @@ use sim_engine::world::{
     Formation, NodeNo, NodeSetup, Observer, Record, RecordPayload, Setup, Site, Wants,
 };
 use sim_node::config::Config;
-use sim_node::effect::notice::{Coverage, FailEvidence, Notice, PromotionBasis, Suspicion};
+use sim_node::effect::notice::{Coverage, FailEvidence, Notice, PfailReason, PromotionBasis};
 use sim_store::id::{Ids, NodeIx};
 use sim_store::rng::Seed;
 use sim_store::text::log::Level;
@@ -45,9 +45,12 @@ impl Observer for Records {
         let kept = match record.what {
             RecordPayload::Notice { node, notice } => {
                 if let Notice::Fail {
-                    by: FailEvidence::Majority { reporters: group, .. }, ..
+                    evidence: FailEvidence::Majority { reporters: group, .. },
+                    ..
                 }
-                | Notice::Promoted { by: PromotionBasis::Votes { from: group, .. }, .. } = notice
+                | Notice::Promoted {
+                    basis: PromotionBasis::Votes { from: group, .. }, ..
+                } = notice
                 {
                     self.groups.insert(group.0, ids.group(group).to_vec());
                 }
@@ -139,11 +142,11 @@ fn records_hold_evidence_for_fail_and_promotion() {
     advance(&mut stage, Span::secs(10));
     let records = records.borrow();
 
-    let fails = |notice| matches!(notice, Notice::Fail { about, .. } if about == names[0]);
+    let fails = |notice| matches!(notice, Notice::Fail { peer, .. } if peer == names[0]);
     for no in (1..6).map(NodeNo) {
         let (mut event, mut notice) =
             records.first(no, fails).expect("every node should mark the master as FAIL");
-        if let Notice::Fail { by: FailEvidence::Message(from), .. } = notice {
+        if let Notice::Fail { evidence: FailEvidence::Message(from), .. } = notice {
             // Follow the FAIL message back to the node that reached the quorum.
             let (cause, kept) = &records.events[&event];
             assert!(kept.contains(&RecordSummary::Delivered { from: node(&from), to: no }));
@@ -153,7 +156,8 @@ fn records_hold_evidence_for_fail_and_promotion() {
             assert!(records.descends_from(*cause, counted.0));
             (event, notice) = counted;
         }
-        let Notice::Fail { by: FailEvidence::Majority { reporters, needed }, .. } = notice else {
+        let Notice::Fail { evidence: FailEvidence::Majority { reporters, needed }, .. } = notice
+        else {
             panic!("{notice:?}");
         };
         let reporters = &records.groups[&reporters.0];
@@ -164,22 +168,24 @@ fn records_hold_evidence_for_fail_and_promotion() {
                 .first(node(reporter), suspects)
                 .expect("a reporter should have flagged PFAIL");
             assert!(before < event);
-            let Notice::Pfail { why: Suspicion::Silent { unanswered, allowed }, .. } = notice
+            let Notice::Pfail { reason: PfailReason::PingTimeout { elapsed, timeout }, .. } =
+                notice
             else {
                 panic!("{notice:?}");
             };
-            assert!(allowed == Millis(2_000) && unanswered > allowed && unanswered < Millis(2_200));
+            assert!(timeout == Millis(2_000) && elapsed > timeout && elapsed < Millis(2_200));
         }
     }
 
     let promoted = |notice| matches!(notice, Notice::Promoted { .. });
     let (event, notice) =
         records.first(NodeNo(3), promoted).expect("the replica should be promoted");
-    let Notice::Promoted { over, epoch, by: PromotionBasis::Votes { from, needed } } = notice
+    let Notice::Promoted { old_master, epoch, basis: PromotionBasis::Votes { from, needed } } =
+        notice
     else {
         panic!("{notice:?}");
     };
-    assert_eq!((over, needed), (names[0], 2));
+    assert_eq!((old_master, needed), (names[0], 2));
     let voters = &records.groups[&from.0];
     assert!(voters.len() >= 2);
     for voter in voters {
@@ -191,7 +197,7 @@ fn records_hold_evidence_for_fail_and_promotion() {
     }
     let down = |notice| matches!(notice, Notice::State { ok: false, .. });
     let (_, notice) = records.first(NodeNo(1), down).expect("the cluster should have been down");
-    assert_eq!(notice, Notice::State { ok: false, why: Coverage::OwnerFailed(names[0]) });
+    assert_eq!(notice, Notice::State { ok: false, reason: Coverage::OwnerFailed(names[0]) });
 }
 
 #[test]

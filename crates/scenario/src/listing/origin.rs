@@ -83,7 +83,7 @@ impl Origin {
             .lines()
             .filter_map(|line| line.split_whitespace().next())
             .filter(|name| !name.starts_with('#'))
-            .filter_map(config::later)
+            .filter_map(config::newer_directive)
             .any(|directive| !directive.since.is_in(newest_redis));
         needs_valkey.then_some(Origin::Valkey)
     }

@@ -88,5 +88,5 @@ pub(crate) fn is_quit(input: &str) -> bool {
 
 /// Returns true if `word` is a command in any supported Redis version, ignoring case.
 pub(crate) fn is_redis_command(word: &str) -> bool {
-    command::spec_of(&args([word])).is_some() || command::later(&[word]).is_some()
+    command::spec_of(&args([word])).is_some() || command::find_newer(&[word]).is_some()
 }

@@ -72,7 +72,7 @@ fn upgrades_to_protected_bus(plan: &Plan, planned: &PlannedStep) -> bool {
 }
 
 fn lacks_bus_waiver(config: &Config) -> bool {
-    let is_waived = config.kept.get(BUS_PROTECTION).is_some_and(|value| value == "no");
+    let is_waived = config.untyped.get(BUS_PROTECTION).is_some_and(|value| value == "no");
     config.mode == Mode::Cluster && !is_waived
 }
 

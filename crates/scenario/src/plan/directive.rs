@@ -39,7 +39,7 @@ pub fn bad_directive(directive: &Directive, error: &ConfigError, version: Versio
     let server = format!("{} {version}", version.product());
     match error {
         ConfigError::Unknown(_) => {
-            if let Some(later) = config::later(&name.value) {
+            if let Some(later) = config::newer_directive(&name.value) {
                 let message = format!("{server} does not support the directive `{}`", later.name);
                 let label = match later.backports() {
                     Some(backports) => format!(

@@ -9,7 +9,7 @@ use crate::units::{self, InvalidValue, SpanRange};
 use sim_engine::network::NetworkConfig;
 use sim_engine::world::disk::DiskConfig;
 use sim_node::effect::memory::DEFAULT_MEMORY_BUDGET;
-use sim_node::process::Host;
+use sim_node::process::HostProperties;
 use sim_store::rng::Seed;
 use sim_store::text::number::parse_bytes;
 use sim_store::time::{Span, Wall};
@@ -167,10 +167,10 @@ fn check_unused_disk_settings(table: &DiskTable, disks: DiskConfig, reader: &mut
     }
 }
 
-fn machine(file: &ScenarioFile) -> Host {
-    let default = Host::default();
+fn machine(file: &ScenarioFile) -> HostProperties {
+    let default = HostProperties::default();
     let Some(host) = &file.host else { return default };
-    Host {
+    HostProperties {
         open_files: host.open_files.as_ref().map(|limit| limit.value).or(default.open_files),
         somaxconn: value_or(&host.somaxconn, default.somaxconn),
         first_pid: value_or(&host.first_pid, default.first_pid),

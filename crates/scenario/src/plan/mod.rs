@@ -56,7 +56,7 @@ use sim_engine::workload::Settings;
 use sim_engine::world::disk::DiskConfig;
 use sim_engine::world::{FormedMaster, Start};
 use sim_node::config::Config;
-use sim_node::process::Host;
+use sim_node::process::HostProperties;
 use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeId;
 use sim_store::rng::Seed;
@@ -151,7 +151,7 @@ pub struct Header {
     /// The start of the range from which new pods get their addresses.
     pub pod_network: Ipv4Addr,
     pub disks: DiskConfig,
-    pub host: Host,
+    pub host: HostProperties,
     /// The time that a crashing server spends writing its crash report.
     pub crash_report: Span,
     /// The time that a server takes to process each queued message.

@@ -44,18 +44,19 @@ impl Plan {
 
     fn directive_warnings(&self) -> Vec<Diagnostic> {
         let configs = self.distinct_versions();
-        let would_evict = self.nodes.iter().any(|node| node.config.evicts());
+        let would_evict = self.nodes.iter().any(|node| node.config.has_eviction_policy());
 
         let mut warnings = Vec::new();
         for Setting { name, value, span } in self.settings_of_file().chain(self.settings_of_steps())
         {
-            let behaviour = match configs.iter().find_map(|config| config.ignores(&name, &value)) {
-                Some(behaviour) => behaviour,
-                None if would_evict && name.eq_ignore_ascii_case("maxmemory") => {
-                    "keys are never evicted"
-                }
-                None => continue,
-            };
+            let behaviour =
+                match configs.iter().find_map(|config| config.ignored_behaviour(&name, &value)) {
+                    Some(behaviour) => behaviour,
+                    None if would_evict && name.eq_ignore_ascii_case("maxmemory") => {
+                        "keys are never evicted"
+                    }
+                    None => continue,
+                };
 
             let name = name.to_ascii_lowercase();
             if self.test.unmodelled.iter().any(|listed| listed.value.eq_ignore_ascii_case(&name)) {
@@ -81,7 +82,7 @@ impl Plan {
         let configs = self.distinct_versions();
         let mut ignored = BTreeSet::new();
         for Setting { name, value, .. } in settings {
-            if configs.iter().any(|config| config.ignores(&name, &value).is_some()) {
+            if configs.iter().any(|config| config.ignored_behaviour(&name, &value).is_some()) {
                 ignored.insert(name);
             }
         }
@@ -164,7 +165,7 @@ impl Plan {
         let mut configs: Vec<Config> = Vec::new();
         for version in self.nodes.iter().map(|node| node.config.version).chain(upgrades) {
             if configs.iter().all(|config| config.version.release() != version.release()) {
-                configs.push(Config::of(version));
+                configs.push(Config::for_version(version));
             }
         }
         configs

@@ -10,7 +10,7 @@ use crate::roster::Roster;
 use crate::step::{CliRunMode, Command, ProcessAction, Step};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
-use sim_node::clients::command::{is_later_and_not_modelled, later};
+use sim_node::clients::command::{find_newer, is_unmodelled_newer};
 use sim_store::rules::{Since, Version};
 
 /// The diagnostics about a script's newer commands.
@@ -31,13 +31,13 @@ pub(super) fn check_support(plan: &Plan) -> Support {
     for (index, step) in steps.iter().enumerate() {
         errors.extend(unresolved_meet(plan, &steps[..index], step));
         for (node, words) in sent_commands(&step.step, roster) {
-            let Some((since, name)) = later(&words) else { continue };
+            let Some((since, name)) = find_newer(&words) else { continue };
             let Some(NodePlan { config, .. }) = nodes.get(node.index()) else { continue };
             // The command table names a subcommand as `command|subcommand`.
             let name = name.replace('|', " ");
 
             if since.is_in(config.version.release()) {
-                if is_later_and_not_modelled(&words) {
+                if is_unmodelled_newer(&words) {
                     errors.push(not_modelled(&name, step.span.clone()));
                 }
                 continue;
@@ -60,7 +60,7 @@ pub(super) fn check_support(plan: &Plan) -> Support {
                         error = error.hint("an upgrade takes effect when the node restarts");
                     }
                     errors.push(error);
-                } else if is_later_and_not_modelled(&words) {
+                } else if is_unmodelled_newer(&words) {
                     errors.push(not_modelled(&name, step.span.clone()));
                 }
                 continue;

@@ -144,7 +144,7 @@ impl<'a, 's> Builder<'a, 's> {
 
     /// Validates the shared directives, so that each error is reported once rather than per node.
     fn check_directives(&mut self, directives: &Directives) {
-        let mut config = Config::of(self.version);
+        let mut config = Config::for_version(self.version);
         for directive in directives.0.iter().filter(|directive| !directive.is("port")) {
             self.set(&mut config, directive, 0);
         }
@@ -584,7 +584,7 @@ impl<'a, 's> Builder<'a, 's> {
     /// Builds a node's configuration from the shared directives and the node's own directives. The
     /// node's own directives take precedence.
     fn configure(&mut self, port: u16, overrides: &Directives, version: Version) -> Config {
-        let mut config = Config { port, defects: self.defects, ..Config::of(version) };
+        let mut config = Config { port, defects: self.defects, ..Config::for_version(version) };
         // The names and values in the node's redis.conf.
         let mut lines = vec![("port".to_owned(), port.to_string())];
 

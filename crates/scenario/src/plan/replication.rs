@@ -74,7 +74,7 @@ fn incompatible_rdb(
 fn refused_login(plan: &Plan, replica: NodeNo, master: NodeNo) -> Option<Diagnostic> {
     let replica_config = &plan.nodes.get(replica.index())?.config;
     let master_config = &plan.nodes.get(master.index())?.config;
-    if replica_config.can_log_in_to(master_config) {
+    if replica_config.can_authenticate_to(master_config) {
         return None;
     }
 

@@ -2,7 +2,7 @@
 
 use crate::virtual_time::{NodeSnapshot, ObservedService};
 use sim_node::effect::admission::{
-    Access, AskTarget, DownReason, Obstacle, PauseReason, SlotRoute,
+    Access, AskTarget, DownReason, PauseReason, SlotRoute, UnavailableCause,
 };
 use sim_scenario::hash_tag::hash_tag;
 use sim_store::id::Ids;
@@ -67,27 +67,27 @@ fn access(
     Ok(match (obstacle(read)?, obstacle(write)?) {
         (Some(to_reads), _) => Access::Down(to_reads),
         (None, None) if !holds_writes => Access::Served,
-        (None, None | Some(Obstacle::Pause(_))) => {
-            Access::WritesHeld(Obstacle::Pause(PauseReason::Unknown))
+        (None, None | Some(UnavailableCause::Pause(_))) => {
+            Access::WritesPostponed(UnavailableCause::Pause(PauseReason::Unknown))
         }
         (None, Some(to_writes)) => Access::WritesRefused(to_writes),
     })
 }
 
-fn obstacle(reply: Option<&Reply>) -> Result<Option<Obstacle>, UnknownError> {
-    let Some(reply) = reply else { return Ok(Some(Obstacle::Pause(PauseReason::Unknown))) };
+fn obstacle(reply: Option<&Reply>) -> Result<Option<UnavailableCause>, UnknownError> {
+    let Some(reply) = reply else { return Ok(Some(UnavailableCause::Pause(PauseReason::Unknown))) };
     let Some(error) = reply.error() else { return Ok(None) };
     Ok(Some(match error.split(' ').next().unwrap_or_default() {
         // Routing is read from CLUSTER NODES.
         "MOVED" | "ASK" => return Ok(None),
         "CLUSTERDOWN" if error.contains("Hash slot not served") => return Ok(None),
-        "CLUSTERDOWN" => Obstacle::ClusterDown(DownReason::Unknown),
-        "NOREPLICAS" => Obstacle::NoReplicas,
-        "OOM" => Obstacle::OutOfMemory,
-        "READONLY" => Obstacle::ReadOnly,
-        "MASTERDOWN" => Obstacle::MasterDown,
-        "LOADING" => Obstacle::Loading,
-        "BUSY" => Obstacle::BusyScript,
+        "CLUSTERDOWN" => UnavailableCause::ClusterDown(DownReason::Unknown),
+        "NOREPLICAS" => UnavailableCause::NoReplicas,
+        "OOM" => UnavailableCause::OutOfMemory,
+        "READONLY" => UnavailableCause::ReadOnly,
+        "MASTERDOWN" => UnavailableCause::MasterDown,
+        "LOADING" => UnavailableCause::Loading,
+        "BUSY" => UnavailableCause::BusyScript,
         _ => return Err(UnknownError),
     }))
 }

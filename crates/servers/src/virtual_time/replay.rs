@@ -122,7 +122,8 @@ impl EventSink for StoryEvents<'_, '_> {
 
     fn push(&mut self, act: Act, is_initial_state: bool, ids: &Ids) {
         // A timeline begins with the first action, and setting up the cluster does not count.
-        let is_action = matches!(act, Act::Fault(_) | Act::Notice(_, Notice::Ordered(_)));
+        let is_action =
+            matches!(act, Act::Fault(_) | Act::Notice(_, Notice::AdminCommandReceived(_)));
         if is_action && !self.is_in_script {
             return;
         }
@@ -131,9 +132,9 @@ impl EventSink for StoryEvents<'_, '_> {
             act,
             Act::Notice(
                 _,
-                Notice::Obeyed(_)
+                Notice::AdminCommandSucceeded(_)
                     | Notice::MasterLink { .. }
-                    | Notice::Imported { .. }
+                    | Notice::SlotsImported { .. }
                     | Notice::Stalled(_)
                     | Notice::Serving
             )

@@ -11,7 +11,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
 use sim_engine::world::ProcessStatus;
 use sim_node::config::{Config, Mode};
-use sim_node::effect::admission::{Access, Admission, DownReason, Obstacle, PauseReason};
+use sim_node::effect::admission::{Access, Admission, DownReason, PauseReason, UnavailableCause};
 use sim_runner::runner::interpreter::{ClusterView, KeyValue, PeerEntry, info_field};
 use sim_scenario::files::NodeFile;
 use sim_scenario::listing::NodeLine;
@@ -212,15 +212,20 @@ impl ClusterView for RealView<'_> {
         let mut ids = self.ids.get_or_init(|| RefCell::new(Ids::new())).borrow_mut();
         let name = ids.intern(snapshot.myself()?.id);
 
-        let (access, holds_writes) = match self.source.service(node, snapshot) {
-            ObservedService::Tested { access, holds_writes } => (access, holds_writes),
+        let (access, has_postponed_writes) = match self.source.service(node, snapshot) {
+            ObservedService::Tested { access, holds_writes: has_postponed_writes } => {
+                (access, has_postponed_writes)
+            }
             ObservedService::Unknown if self.is_loading(node) => {
-                (Access::Down(Obstacle::Loading), false)
+                (Access::Down(UnavailableCause::Loading), false)
             }
             _ if snapshot.state_ok() => (Access::Served, false),
-            _ => (Access::Down(Obstacle::ClusterDown(DownReason::Unknown)), false),
+            _ => (Access::Down(UnavailableCause::ClusterDown(DownReason::Unknown)), false),
         };
-        Some((name, Admission { access, holds_writes, open_slots: snapshot.slot_routes(&mut ids) }))
+        Some((
+            name,
+            Admission { access, has_postponed_writes, open_slots: snapshot.slot_routes(&mut ids) },
+        ))
     }
 
     fn client_pause(&self, node: NodeNo) -> Option<(PauseReason, Span)> {

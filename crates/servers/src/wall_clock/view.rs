@@ -13,7 +13,7 @@ use crate::virtual_time::view::{NodeSource, cluster_node_timeout, own_id};
 use crate::wall_clock::cluster::RealCluster;
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
-use sim_engine::service::{Access, Obstacle};
+use sim_engine::service::{Access, UnavailableCause};
 use sim_engine::world::ProcessStatus;
 use sim_scenario::files::NodeFile;
 use sim_scenario::listing::NodeLine;
@@ -71,7 +71,7 @@ impl NodeSource for RealCluster<'_> {
             Some(replies) => test_result(&commands, &replies),
             // The commands have really waited, so the pause or stall is a long one.
             None => ObservedService::Tested {
-                access: Access::Down(Obstacle::Blocked),
+                access: Access::Down(UnavailableCause::Blocked),
                 holds_writes: true,
             },
         }

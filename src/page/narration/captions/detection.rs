@@ -167,10 +167,10 @@ impl CaptionWriter<'_> {
     /// Returns the recorded reason for the cluster state `fail`.
     fn coverage(&self, event: &PageEvent) -> Option<Coverage> {
         match *self.run.act(event)? {
-            Act::Notice(_, Notice::State { why, .. })
-                if !matches!(why, Coverage::Served { .. }) =>
+            Act::Notice(_, Notice::State { reason, .. })
+                if !matches!(reason, Coverage::Served { .. }) =>
             {
-                Some(why)
+                Some(reason)
             }
             _ => None,
         }

@@ -98,14 +98,14 @@ impl CaptionWriter<'_> {
 
     fn denial(&mut self, node: NodeNo, to: NodeNo) {
         match self.run.act(self.first) {
-            Some(&Act::Notice(_, Notice::VoteRefused { epoch, why, .. }))
+            Some(&Act::Notice(_, Notice::VoteRefused { epoch, reason, .. }))
                 if self.peers.len() == 1 =>
             {
                 self.headline(&RowContent::Denies {
                     to,
                     epoch,
                     from: vec![node],
-                    why,
+                    why: reason,
                     rival: None,
                 });
             }

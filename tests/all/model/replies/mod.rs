@@ -15,7 +15,7 @@ use sim_engine::codec::write_frame;
 use sim_node::Node;
 use sim_node::config::{Config, Mode};
 use sim_node::effect::{CallError, CallResult, Ctx, Effect, Exit, Input, LinkId, Outbox};
-use sim_node::process::{Boot, Disk, Host};
+use sim_node::process::{Boot, Disk, HostProperties};
 use sim_store::id::Ids;
 use sim_store::resp::{Args, args};
 use sim_store::rng::Seed;
@@ -41,7 +41,7 @@ struct ReplyHarness {
 
 impl ReplyHarness {
     fn new(mode: Mode, version: Version) -> ReplyHarness {
-        let mut config = Config { mode, ..Config::of(version) };
+        let mut config = Config { mode, ..Config::for_version(version) };
         config.set("port", "17400").unwrap();
         config.set("cluster-node-timeout", "3000").unwrap();
         let boot = Boot {
@@ -50,10 +50,10 @@ impl ReplyHarness {
             pid: 1,
             id: None,
             seed: Seed(1),
-            subject: 0,
+            node_index: 0,
             incarnation: 0,
             disk: Disk::default(),
-            host: Host::default(),
+            host: HostProperties::default(),
         };
         let (mut ids, mut out) = (Ids::new(), Outbox::default());
         let now = Wall(1_800_000_000_000_000);
@@ -93,9 +93,9 @@ impl ReplyHarness {
                     self.connected.remove(&client);
                     self.replies.push((client, None));
                 }
-                Effect::Fork { pid, runs } => self.children.push((self.now + runs, pid)),
+                Effect::Fork { pid, duration } => self.children.push((self.now + duration, pid)),
                 Effect::Sleep(span) => self.now = self.now + span,
-                Effect::Call { .. } => {
+                Effect::BlockingCall { .. } => {
                     let error = Some(CallError::Refused);
                     self.input(Input::CallDone(CallResult { replies: Vec::new(), error }));
                 }

@@ -67,7 +67,7 @@ impl Session {
     fn new(version: Version, ports: &Ports, seed: Seed, cli_seed: u64) -> Session {
         let first_port = *ports.values().min().unwrap();
         let setup = |port: u16| {
-            let mut config = Config { port, ..Config::of(version) };
+            let mut config = Config { port, ..Config::for_version(version) };
             config.set("cluster-node-timeout", "2000").unwrap();
             let id = ports.iter().find(|(_, node_port)| **node_port == port);
             let mut setup = NodeSetup::new([127, 0, 0, 1].into(), config);
@@ -429,7 +429,7 @@ fn resp3_output_matches_each_cli_version() {
         let path = common::path(&format!("tests/data/recorded_clusters/versions/{name}/resp3.txt"));
         let Ok(recording) = std::fs::read_to_string(path) else { continue };
         recordings += 1;
-        let config = Config { port: PORT, mode: Mode::Standalone, ..Config::of(version) };
+        let config = Config { port: PORT, mode: Mode::Standalone, ..Config::for_version(version) };
         let node = NodeSetup::new([127, 0, 0, 1].into(), config);
         let mut world: World = World::new(Setup::new(Seed(1), vec![node]));
         world.start(NodeNo(0)).unwrap();

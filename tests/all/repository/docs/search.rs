@@ -79,7 +79,7 @@ fn every_verdict_can_be_looked_up() {
 #[test]
 fn every_modelled_directive_can_be_looked_up() {
     let original = config::directives().map(|directive| (directive.name, directive.support));
-    let later = config::later_directives().map(|directive| (directive.name, directive.support));
+    let later = config::all_newer_directives().map(|directive| (directive.name, directive.support));
     let modelled = original.chain(later).filter(|(_, support)| *support == Support::Modelled);
     for (name, _) in sample(2, modelled) {
         help(name).assert(0, &[&format!("`{name}` takes effect in the model")]);

@@ -37,7 +37,7 @@ fn main_cause(downtime: &Downtime) -> String {
     format!(
         "{} {} {} slots {}s{}",
         access.name(),
-        cause.service.setting().unwrap_or(access.obstacle().unwrap().name()),
+        cause.service.setting().unwrap_or(access.cause().unwrap().name()),
         cause.downtime.slots().len(),
         (cause.downtime.total().as_millis() + 500) / 1_000,
         if cause.downtime.lasts() { " ongoing" } else { "" }

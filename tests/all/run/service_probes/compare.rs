@@ -97,7 +97,7 @@ impl Comparison {
                 };
                 self.count(
                     service.access.name(),
-                    service.access.obstacle().map_or("", |it| it.name()),
+                    service.access.cause().map_or("", |it| it.name()),
                 );
                 if side.is_some() {
                     self.count("~ of these,", "on a side");
@@ -172,7 +172,7 @@ fn changes_of(history: &ServiceHistory, slot: Slot) -> Vec<(Time, SlotService)> 
 fn state(service: &SlotService) -> State {
     match service.access {
         Access::Served => State::Served,
-        Access::WritesHeld(_) => State::Held,
+        Access::WritesPostponed(_) => State::Held,
         Access::WritesRefused(_) => State::Refused,
         Access::Down(_) => State::Down,
     }

@@ -44,7 +44,7 @@ fn saves_and_changes(version: &str, settings: &str, step: &str) -> (u32, u64) {
     let finished = runner::run_watched(&plan, &Options::default(), &mut Silence, Some(observer));
 
     let buses = plan.roster.all().map(|node| finished.world.node(node).unwrap().cluster().unwrap());
-    let changes = buses.map(|bus| bus.table.revision() + bus.slots.changes()).sum();
+    let changes = buses.map(|bus| bus.table.revision() + bus.slots.revision()).sum();
     (saves.borrow().0, changes)
 }
 

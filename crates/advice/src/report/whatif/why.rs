@@ -12,7 +12,7 @@ use crate::report::whatif::{WhatifReport, display_names, sides};
 use crate::trial::Run;
 use crate::whatif::{Answer, FaultOutcome, Reason, names, roles_at, roles_at_end};
 use sim_engine::network::NodeNo;
-use sim_engine::service::{Access, DownReason, Obstacle};
+use sim_engine::service::{Access, DownReason, UnavailableCause};
 use sim_runner::report::shell;
 use sim_runner::report::width::Width;
 use sim_runner::story::narration::capitalize;
@@ -107,8 +107,8 @@ impl WhatifReport<'_> {
             discarded when the partition heals."
             .to_owned();
 
-        let obstacle = self.main_cause(run).and_then(Access::obstacle);
-        if obstacle == Some(Obstacle::ClusterDown(DownReason::Minority)) {
+        let cause = self.main_cause(run).and_then(Access::cause);
+        if cause == Some(UnavailableCause::ClusterDown(DownReason::Minority)) {
             text += " The old master replies CLUSTERDOWN, not MOVED, so its clients stay with it.";
         }
         wrapped(out, "Why", &text)
@@ -126,15 +126,14 @@ impl WhatifReport<'_> {
         if !run.has_recovered() || run.shards.iter().all(|shard| shard.outages.is_empty()) {
             return Ok(());
         }
-        let Some(Access::WritesHeld(obstacle) | Access::WritesRefused(obstacle)) =
+        let Some(Access::WritesPostponed(cause) | Access::WritesRefused(cause)) =
             self.main_cause(run)
         else {
             return Ok(());
         };
 
-        let reason = service_text::obstacle_clause(obstacle, "the master", "was");
-        let setting =
-            obstacle.setting().map(|name| format!(" because of {name}")).unwrap_or_default();
+        let reason = service_text::obstacle_clause(cause, "the master", "was");
+        let setting = cause.setting().map(|name| format!(" because of {name}")).unwrap_or_default();
         wrapped(out, "Note", &format!("Reads still worked while {reason}{setting}."))
     }
 

@@ -5,7 +5,7 @@ use crate::network::NodeNo;
 use crate::world::{ClientOwner, Program, Setup, World};
 use sim_node::config::Config;
 use sim_node::effect::{Ctx, Effect, Input};
-use sim_node::process::{Boot, Death};
+use sim_node::process::{Boot, Termination};
 use sim_store::keys::keyspace::Keyspace;
 use sim_store::resp::Reply;
 use sim_store::time::Span;
@@ -38,7 +38,7 @@ impl Program for EchoServer {
         Span::millis(100)
     }
 
-    fn surviving_keys(self, _: Death) -> Option<Keyspace> {
+    fn surviving_keys(self, _: Termination) -> Option<Keyspace> {
         None
     }
 }

@@ -59,7 +59,7 @@ impl<P: Program> ToolTransport for World<P> {
 
     fn cluster_databases(&self) -> u32 {
         let setups = (0..self.node_count() as u32).filter_map(|node| self.node_setup(NodeNo(node)));
-        let counts = setups.filter_map(|setup| setup.config.kept.get("cluster-databases"));
+        let counts = setups.filter_map(|setup| setup.config.untyped.get("cluster-databases"));
         counts.filter_map(|count| count.parse().ok()).max().unwrap_or(1)
     }
 

@@ -54,7 +54,7 @@ pub(super) fn write(extensions: &Extensions, ids: &Ids) -> EncodedExtensions {
     let mut out = EncodedExtensions::default();
 
     if let Some(names) = &extensions.names {
-        for (kind, name) in [(HOST_NAME, &names.host), (HUMAN_NAME, &names.human)] {
+        for (kind, name) in [(HOST_NAME, &names.host), (HUMAN_NAME, &names.human_nodename)] {
             if !name.is_empty() {
                 out.push(kind, &[name.as_bytes(), b"\0"].concat());
             }
@@ -94,7 +94,7 @@ pub(super) fn read(
         let mut fields = FieldReader(content);
         match kind {
             HOST_NAME => names.host = text(content),
-            HUMAN_NAME => names.human = text(content),
+            HUMAN_NAME => names.human_nodename = text(content),
             FORGOTTEN => {
                 let node = fields.required_name(ids)?;
                 let seconds = i64::try_from(fields.u64()?).unwrap_or(i64::MAX);
@@ -110,7 +110,7 @@ pub(super) fn read(
         }
     }
 
-    if !names.host.is_empty() || !names.human.is_empty() {
+    if !names.host.is_empty() || !names.human_nodename.is_empty() {
         extensions.names = Some(Arc::new(names));
     }
     Ok(extensions)

@@ -82,16 +82,18 @@ impl FailoverLog {
                 }
             }
             RecordPayload::Notice { node, notice } => match notice {
-                Notice::Promoted { over: old_id, by: basis, .. } => {
+                Notice::Promoted { old_master: old_id, basis, .. } => {
                     self.record_promotion(at, node, old_id, basis, state, report)
                 }
-                // `Ordered` reports the receipt of a command, and `Obeyed` its execution.
-                Notice::Ordered(
+                // `AdminCommandReceived` reports the receipt of a command, and `AdminCommandSucceeded` its execution.
+                Notice::AdminCommandReceived(
                     command @ (AdminCommand::FailOver
                     | AdminCommand::ForceFailOver
                     | AdminCommand::TakeOver),
                 ) => *self.commands.of(node) = Some(command),
-                Notice::Obeyed(command) => self.record_command(at, node, command, state),
+                Notice::AdminCommandSucceeded(command) => {
+                    self.record_command(at, node, command, state)
+                }
                 _ => {}
             },
             _ => {}
@@ -104,7 +106,10 @@ impl FailoverLog {
         // Any disturbance except CLUSTER FAILOVER itself may abort a manual failover.
         let is_failover_command = matches!(
             payload,
-            RecordPayload::Notice { notice: Notice::Ordered(AdminCommand::FailOver), .. }
+            RecordPayload::Notice {
+                notice: Notice::AdminCommandReceived(AdminCommand::FailOver),
+                ..
+            }
         );
         if !is_failover_command {
             self.accepted.clear();
@@ -126,7 +131,7 @@ impl FailoverLog {
                 self.reassignments.push((at, node));
                 self.record_reconfiguration(node, state);
             }
-            AdminCommand::Reset | AdminCommand::ChangeSlots | AdminCommand::GiveSlot(..) => {
+            AdminCommand::Reset | AdminCommand::ChangeSlots | AdminCommand::SetSlotNode(..) => {
                 self.record_reconfiguration(node, state)
             }
             _ => {}
@@ -201,7 +206,7 @@ impl FailoverLog {
 
         // An election against a failed master is automatic even if a command is pending.
         let command = self.commands.of(node).take();
-        let is_elected = basis != PromotionBasis::Nobody;
+        let is_elected = basis != PromotionBasis::Takeover;
         let is_automatic = is_elected && view.marks_failed(old_id);
         let is_manual = !is_automatic && command.is_some();
         let is_coordinated =

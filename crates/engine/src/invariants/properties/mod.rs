@@ -101,7 +101,7 @@ impl PropertyChecker {
         }
     }
 
-    /// Processes a record. Each batch of a node's notices must end with [`Notice::AllTold`].
+    /// Processes a record. Each batch of a node's notices must end with [`Notice::EndOfBatch`].
     pub fn record(&mut self, at: Time, payload: &RecordPayload<'_>) {
         self.service_log.absorb(at, payload);
         if let RecordPayload::Service(..) = payload {
@@ -166,15 +166,15 @@ impl PropertyChecker {
 
         match notice {
             Notice::Role { .. } | Notice::Slots { .. } => self.last_change = at,
-            Notice::Known(_) => self.last_introduction = at,
-            Notice::Asleep(span) => {
+            Notice::NodeAdded(_) => self.last_introduction = at,
+            Notice::DebugSleep(span) => {
                 self.quiet_since = self.quiet_since.max(at + span);
                 self.service.reset_overlap_timers(node, at + span);
             }
             // These events test an invariant even if the final state shows no trace of them.
             Notice::Fail { .. } => self.history.checked(Invariant::DeadNodesAreDetected),
-            Notice::Migrated { .. } => self.history.checked(Invariant::OrphansGetReplicas),
-            Notice::State { ok: false, why: Coverage::Minority { .. } } => {
+            Notice::ReplicaMigrated { .. } => self.history.checked(Invariant::OrphansGetReplicas),
+            Notice::State { ok: false, reason: Coverage::Minority { .. } } => {
                 self.history.checked(Invariant::MinoritiesStopServing);
             }
             _ => {}

@@ -32,7 +32,7 @@ impl CandidateChecks {
     pub(super) fn record(&mut self, ctx: &EventContext<'_>, report: &mut Report) {
         let RecordPayload::Notice { node, notice } = ctx.record.what else { return };
         match notice {
-            Notice::Candidate { delay, offset, .. } => {
+            Notice::ElectionScheduled { delay, offset, .. } => {
                 self.schedule_election(ctx, node, delay, offset)
             }
             Notice::Election { delay, offset, .. } => self.start_election(ctx, node, delay, offset),
@@ -44,8 +44,8 @@ impl CandidateChecks {
                     scheduled.offset = 0;
                 }
             }
-            Notice::Promoted { over, by: PromotionBasis::Votes { .. }, .. } => {
-                self.check_winner(ctx, report, node, over)
+            Notice::Promoted { old_master, basis: PromotionBasis::Votes { .. }, .. } => {
+                self.check_winner(ctx, report, node, old_master)
             }
             _ => {}
         }
@@ -153,15 +153,15 @@ mod tests {
             (false, 20, Some("winner-lacked-data")),
         ] {
             let mut mock = MockCluster::new();
-            let (over, epoch, delay) = (NodeIx(0), Epoch(9), Millis(700));
-            let role = Notice::Role { of: NodeIx(4), role: NodeRole::Replica(Some(over)) };
+            let (old_master, epoch, delay) = (NodeIx(0), Epoch(9), Millis(700));
+            let role = Notice::Role { node: NodeIx(4), role: NodeRole::Replica(Some(old_master)) };
             mock.emit(4, [role, Notice::MasterLink { up: has_synced }]);
-            mock.emit(4, [Notice::Fail { about: over, by: FailEvidence::Inherited }]);
-            mock.emit(3, [Notice::Candidate { delay, rank: 0, offset: 10 }]);
-            mock.emit(4, [Notice::Candidate { delay, rank: 0, offset }]);
+            mock.emit(4, [Notice::Fail { peer: old_master, evidence: FailEvidence::Inherited }]);
+            mock.emit(3, [Notice::ElectionScheduled { delay, rank: 0, offset: 10 }]);
+            mock.emit(4, [Notice::ElectionScheduled { delay, rank: 0, offset }]);
             mock.emit(4, [Notice::Election { epoch, rank: 0, delay, offset }]);
-            let by = PromotionBasis::Votes { from: mock.group(&[1, 2]), needed: 2 };
-            mock.emit(4, [Notice::Promoted { over, epoch, by }]);
+            let basis = PromotionBasis::Votes { from: mock.group(&[1, 2]), needed: 2 };
+            mock.emit(4, [Notice::Promoted { old_master, epoch, basis }]);
             assert_eq!(mock.violations_of(Invariant::BestReplicaWins), Vec::from_iter(expected));
         }
     }

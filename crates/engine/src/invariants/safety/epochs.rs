@@ -58,7 +58,7 @@ impl KnownEpochs {
 /// Returns the epoch that a record is about to replace.
 pub(crate) fn epoch_before(view: &View, payload: &RecordPayload<'_>) -> Epoch {
     match *payload {
-        RecordPayload::Notice { node, notice: Notice::ConfigEpoch { of, .. } } => {
+        RecordPayload::Notice { node, notice: Notice::ConfigEpoch { node: of, .. } } => {
             view.node(node).config_epoch_of(of)
         }
         RecordPayload::Notice { node, notice: Notice::CurrentEpoch(_) } => {
@@ -112,9 +112,9 @@ impl EpochChecks {
     ) {
         let is_start = ctx.state.trigger.is_start;
         match notice {
-            Notice::Myself(id) => self.0.of(node).on_start(id),
+            Notice::OwnId(id) => self.0.of(node).on_start(id),
             Notice::CurrentEpoch(epoch) => check_current_epoch(ctx, report, node, epoch),
-            Notice::ConfigEpoch { of, epoch } => {
+            Notice::ConfigEpoch { node: of, epoch } => {
                 if ctx.view(node).id() == Some(of) {
                     self.check_own_config_epoch(ctx, report, node, epoch);
                 } else if !is_start {
@@ -129,7 +129,7 @@ impl EpochChecks {
             }
             Notice::VoteReceived { from, epoch, .. } => self.check_vote(ctx, report, from, epoch),
             // The node has now reported all the state that it loaded at startup.
-            Notice::AllTold if is_start => self.check_restart(ctx, report, node),
+            Notice::EndOfBatch if is_start => self.check_restart(ctx, report, node),
             _ => {}
         }
     }
@@ -257,7 +257,7 @@ mod tests {
     use sim_store::time::{Millis, Span};
 
     fn learn(of: u32, epoch: u64) -> Notice {
-        Notice::ConfigEpoch { of: NodeIx(of), epoch: Epoch(epoch) }
+        Notice::ConfigEpoch { node: NodeIx(of), epoch: Epoch(epoch) }
     }
 
     #[test]
@@ -266,7 +266,10 @@ mod tests {
         for (notices, expected) in [
             ([learn(0, 2), Notice::CurrentEpoch(Epoch(7))], None),
             ([learn(1, 2), Notice::CurrentEpoch(Epoch(5))], Some("current-epoch-decreased")),
-            ([Notice::Ordered(AdminCommand::Reset), Notice::CurrentEpoch(Epoch(0))], None),
+            (
+                [Notice::AdminCommandReceived(AdminCommand::Reset), Notice::CurrentEpoch(Epoch(0))],
+                None,
+            ),
             ([learn(1, 1), learn(0, 1)], Some("config-epoch-decreased")),
             ([learn(2, 2), learn(0, 1)], Some("peer-epoch-decreased")),
         ] {

@@ -51,7 +51,7 @@ impl FailureChecks {
             }
             RecordPayload::Fault(Fault::Move(..)) => self.has_address_changed = true,
             RecordPayload::Notice { node, notice } => match notice {
-                Notice::State { ok: false, why: Coverage::Minority { .. } } => {
+                Notice::State { ok: false, reason: Coverage::Minority { .. } } => {
                     self.nodes.of(node).entered_minority = Some(at);
                 }
                 // A formed cluster is already serving when the run begins.
@@ -62,9 +62,9 @@ impl FailureChecks {
                 // The node was still a replica when it resumed, and replicas do not wait (§6.6.6).
                 Notice::Promoted { .. } => self.nodes.of(node).resumed = None,
                 // This ends a batch of notices, so the node's role is up to date.
-                Notice::AllTold => self.check_delays(ctx, report, node),
-                Notice::Fail { about, by: FailEvidence::Majority { reporters, needed } } => {
-                    self.check_quorum(ctx, report, node, about, ctx.ids.group(reporters), needed);
+                Notice::EndOfBatch => self.check_delays(ctx, report, node),
+                Notice::Fail { peer, evidence: FailEvidence::Majority { reporters, needed } } => {
+                    self.check_quorum(ctx, report, node, peer, ctx.ids.group(reporters), needed);
                 }
                 _ => {}
             },
@@ -196,8 +196,8 @@ mod tests {
             let mut mock = MockCluster::new();
             mock.emit(2, [Notice::PfailCleared(NodeIx(0))]);
             mock.advance(Span::secs(age));
-            let by = FailEvidence::Majority { reporters: mock.group(reporters), needed: 2 };
-            mock.emit(1, [Notice::Fail { about: NodeIx(0), by }]);
+            let evidence = FailEvidence::Majority { reporters: mock.group(reporters), needed: 2 };
+            mock.emit(1, [Notice::Fail { peer: NodeIx(0), evidence }]);
             assert_eq!(mock.violations(), Vec::from_iter(expected));
         }
     }
@@ -205,7 +205,7 @@ mod tests {
     #[test]
     fn master_waits_after_starting_or_leaving_a_minority() {
         let minority =
-            Notice::State { ok: false, why: Coverage::Minority { reachable: 1, masters: 3 } };
+            Notice::State { ok: false, reason: Coverage::Minority { reachable: 1, masters: 3 } };
         for (node, restarts, millis, expected) in [
             (0, true, 1_000, Some("served-early-after-start")),
             (0, true, 2_000, None),

@@ -36,18 +36,18 @@ impl MembershipChecks {
                 });
             }
             RecordPayload::Notice { node, notice } => match notice {
-                Notice::Obeyed(AdminCommand::Meet) => {
+                Notice::AdminCommandSucceeded(AdminCommand::Meet) => {
                     self.meet_senders.insert(node);
                     self.meet_sender_ids.extend(ctx.view(node).id());
                 }
-                Notice::Obeyed(AdminCommand::Forget(peer)) => {
+                Notice::AdminCommandSucceeded(AdminCommand::Forget(peer)) => {
                     report.checked(Invariant::ForgottenNodesStayAway);
                     self.forgotten.insert((node, peer), at);
                 }
-                Notice::Obeyed(AdminCommand::Reset) => {
+                Notice::AdminCommandSucceeded(AdminCommand::Reset) => {
                     self.forgotten.retain(|&(forgetter, _), _| forgetter != node)
                 }
-                Notice::Known(peer) => self.check_new_peer(ctx, report, node, peer),
+                Notice::NodeAdded(peer) => self.check_new_peer(ctx, report, node, peer),
                 _ => {}
             },
             _ => {}
@@ -124,10 +124,10 @@ mod tests {
     fn stranger_joins_only_after_meet() {
         for (meets, expected) in [(true, None), (false, Some("handshake-without-meet"))] {
             let mut mock = MockCluster::new();
-            mock.emit(0, meets.then_some(Notice::Obeyed(AdminCommand::Meet)));
-            mock.emit(0, [Notice::Known(NodeIx(9))]);
+            mock.emit(0, meets.then_some(Notice::AdminCommandSucceeded(AdminCommand::Meet)));
+            mock.emit(0, [Notice::NodeAdded(NodeIx(9))]);
             // Gossip may spread a node that has been introduced.
-            mock.emit(1, [Notice::Known(NodeIx(9))]);
+            mock.emit(1, [Notice::NodeAdded(NodeIx(9))]);
             assert_eq!(mock.violations(), Vec::from_iter(expected));
         }
     }
@@ -137,13 +137,16 @@ mod tests {
         let mut mock = MockCluster::new();
         // The mock's nodes.conf does not list this peer.
         let peer = NodeIx(9);
-        mock.emit(1, [Notice::Obeyed(AdminCommand::Meet), Notice::Known(peer)]);
-        mock.emit(0, [Notice::Known(peer)]);
-        mock.emit(0, [Notice::Obeyed(AdminCommand::Forget(peer)), Notice::Forgotten(peer)]);
+        mock.emit(1, [Notice::AdminCommandSucceeded(AdminCommand::Meet), Notice::NodeAdded(peer)]);
+        mock.emit(0, [Notice::NodeAdded(peer)]);
+        mock.emit(
+            0,
+            [Notice::AdminCommandSucceeded(AdminCommand::Forget(peer)), Notice::Forgotten(peer)],
+        );
 
         mock.advance(Span::secs(30));
         mock.start(0);
-        mock.emit(0, [Notice::Known(peer)]);
+        mock.emit(0, [Notice::NodeAdded(peer)]);
 
         assert_eq!(mock.violations(), ["blacklist-lost-in-restart"]);
     }
@@ -156,12 +159,18 @@ mod tests {
             (60, false, None),
         ] {
             let (mut mock, peer) = (MockCluster::new(), NodeIx(5));
-            mock.emit(0, [Notice::Obeyed(AdminCommand::Forget(peer)), Notice::Forgotten(peer)]);
+            mock.emit(
+                0,
+                [
+                    Notice::AdminCommandSucceeded(AdminCommand::Forget(peer)),
+                    Notice::Forgotten(peer),
+                ],
+            );
             mock.advance(Span::secs(seconds));
             if restarts {
                 mock.start(0);
             } else {
-                mock.emit(0, [Notice::Known(peer)]);
+                mock.emit(0, [Notice::NodeAdded(peer)]);
             }
             assert_eq!(mock.violations(), Vec::from_iter(expected));
         }

@@ -6,7 +6,7 @@ use crate::world::observe::{Observer as _, Record, RecordPayload};
 use crate::world::{Setup, World};
 use sim_node::config::{Config, Mode};
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{Coverage, NodeRole, Settings};
+use sim_node::effect::notice::{ClusterSettings, Coverage, NodeRole};
 use sim_node::wire::packet::Epoch;
 use sim_store::id::{GroupIx, Ids, NodeIx};
 use sim_store::rng::Seed;
@@ -26,7 +26,7 @@ fn slot_range(master: u32) -> (Slot, Slot) {
 }
 
 pub(super) fn state(ok: bool) -> Notice {
-    Notice::State { ok, why: Coverage::Served { reachable: 3, masters: 3 } }
+    Notice::State { ok, reason: Coverage::Served { reachable: 3, masters: 3 } }
 }
 
 /// Returns a notice that reassigns the initial slots of `master`.
@@ -60,13 +60,14 @@ impl MockCluster {
         let mode = Mode::Cluster;
         self.feed(RecordPayload::Started { node: NodeNo(node), mode, pid: 1, incarnation: 0 });
         let mut notices =
-            vec![Notice::Myself(NodeIx(node)), Notice::Settings(Settings::from(&config()))];
+            vec![Notice::OwnId(NodeIx(node)), Notice::Settings(ClusterSettings::from(&config()))];
         for of in (0..6).map(NodeIx) {
             let master = of.0.checked_sub(3).map(NodeIx);
             let role = master.map_or(NodeRole::Master, |it| NodeRole::Replica(Some(it)));
             let epoch = Epoch(u64::from(of.0) + 1);
-            notices.extend((node != of.0).then_some(Notice::Known(of)));
-            notices.extend([Notice::Role { of, role }, Notice::ConfigEpoch { of, epoch }]);
+            notices.extend((node != of.0).then_some(Notice::NodeAdded(of)));
+            notices
+                .extend([Notice::Role { node: of, role }, Notice::ConfigEpoch { node: of, epoch }]);
         }
         notices.extend((0..3).map(|master| moved(master, Some(master))));
         notices.extend([
@@ -83,7 +84,7 @@ impl MockCluster {
 
     /// Emits one batch of notices.
     pub(super) fn emit(&mut self, node: u32, notices: impl IntoIterator<Item = Notice>) {
-        for notice in notices.into_iter().chain([Notice::AllTold]) {
+        for notice in notices.into_iter().chain([Notice::EndOfBatch]) {
             self.feed(RecordPayload::Notice { node: NodeNo(node), notice });
         }
     }

@@ -41,17 +41,19 @@ impl ReportHistory {
             RecordPayload::Notice { node, notice } => {
                 let Some(id) = ctx.view(node).id() else { return };
                 match notice {
-                    Notice::PfailCleared(about) | Notice::FailCleared(about) => {
-                        self.cleared.insert((id, about), at);
+                    Notice::PfailCleared(suspect) | Notice::FailCleared(suspect) => {
+                        self.cleared.insert((id, suspect), at);
                     }
                     // Otherwise the reporter can only clear its flag later, and that time is used.
-                    Notice::Reported { about, by } if self.cleared.contains_key(&(by, about)) => {
-                        self.filed.entry(node).or_default().insert((by, about), at);
+                    Notice::ReportAdded { suspect, reporter }
+                        if self.cleared.contains_key(&(reporter, suspect)) =>
+                    {
+                        self.filed.entry(node).or_default().insert((reporter, suspect), at);
                     }
                     Notice::Slots { from: Some(owner), .. } => {
                         self.lost_slots.insert((id, owner), at);
                     }
-                    Notice::Asleep(span) => *self.read_backlog.of(node) = Some(at + span),
+                    Notice::DebugSleep(span) => *self.read_backlog.of(node) = Some(at + span),
                     _ => {}
                 }
             }

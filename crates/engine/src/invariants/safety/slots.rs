@@ -42,16 +42,18 @@ impl SlotChecks {
         }
 
         match notice {
-            Notice::Role { of, role: NodeRole::Replica(_) } => {
+            Notice::Role { node: of, role: NodeRole::Replica(_) } => {
                 self.changed.of(node).push((of, SlotChange::BecomesReplica));
             }
             // The command exercises the invariant even if the node refuses it.
-            Notice::Ordered(AdminCommand::GiveSlot(..) | AdminCommand::ChangeSlots) => {
+            Notice::AdminCommandReceived(
+                AdminCommand::SetSlotNode(..) | AdminCommand::ChangeSlots,
+            ) => {
                 report.checked(Invariant::OnlyMastersOwnSlots);
             }
             // After an atomic migration, some versions let the source give up the slots whatever
             // the epochs.
-            Notice::Imported { from, first, last } => {
+            Notice::SlotsImported { from, first, last } => {
                 if let Some(source) = ctx.state.view.named(from)
                     && ctx.view(source).settings().version.has(Rule::GrantedSlotsIgnoreEpochs)
                 {
@@ -65,7 +67,7 @@ impl SlotChecks {
                 }
             }
             // Roles and slots only have to be consistent at the end of a batch of notices.
-            Notice::AllTold => {
+            Notice::EndOfBatch => {
                 for (peer, change) in self.changed.of(node).drain(..) {
                     check_role(ctx, report, node, peer, change);
                 }
@@ -261,16 +263,16 @@ mod tests {
     use sim_node::effect::notice::AdminCommand;
     use sim_node::wire::packet::Epoch;
 
-    const DEMOTED: Notice = Notice::Role { of: NodeIx(1), role: NodeRole::Replica(None) };
+    const DEMOTED: Notice = Notice::Role { node: NodeIx(1), role: NodeRole::Replica(None) };
 
     #[test]
     fn slots_change_owner_by_epoch_or_command() {
         // The current owner has epoch 2.
-        let learn = |epoch| Notice::ConfigEpoch { of: NodeIx(0), epoch: Epoch(epoch) };
+        let learn = |epoch| Notice::ConfigEpoch { node: NodeIx(0), epoch: Epoch(epoch) };
         for (before, expected) in [
             (learn(3), None),
             (learn(2), Some("claim-without-higher-epoch")),
-            (Notice::Ordered(AdminCommand::ChangeSlots), None),
+            (Notice::AdminCommandReceived(AdminCommand::ChangeSlots), None),
         ] {
             let mut mock = MockCluster::new();
             mock.emit(2, [before, moved(1, Some(0))]);
@@ -280,7 +282,7 @@ mod tests {
 
     #[test]
     fn owned_slots_stay_assigned() {
-        let forget = Notice::Ordered(AdminCommand::Forget(NodeIx(1)));
+        let forget = Notice::AdminCommandReceived(AdminCommand::Forget(NodeIx(1)));
         for (is_replaced, before, expected) in [
             (true, Some(DEMOTED), Some("unassigned-before-new-claim")),
             (false, Some(DEMOTED), Some("unassigned-by-stale-message")),
@@ -292,7 +294,7 @@ mod tests {
                 mock.kill(1);
                 mock.emit(
                     4,
-                    [Notice::Role { of: NodeIx(4), role: NodeRole::Master }, moved(1, Some(4))],
+                    [Notice::Role { node: NodeIx(4), role: NodeRole::Master }, moved(1, Some(4))],
                 );
             }
             mock.emit(2, before.into_iter().chain([moved(1, None)]));

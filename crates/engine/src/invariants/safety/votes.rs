@@ -49,16 +49,16 @@ impl VoteChecks {
                 Notice::VoteReceived { from, epoch, .. } => {
                     self.check_vote(ctx, report, node, from, epoch);
                 }
-                Notice::ConfigEpoch { of, .. } if ctx.view(node).id() == Some(of) => {
+                Notice::ConfigEpoch { node: of, .. } if ctx.view(node).id() == Some(of) => {
                     self.bumped.insert(of, at);
                 }
-                Notice::Promoted { over: old_master, epoch, by: basis } => {
+                Notice::Promoted { old_master, epoch, basis } => {
                     let is_legitimate = match basis {
                         PromotionBasis::Votes { from, .. } => {
                             self.check_winner(ctx, report, node, ctx.ids.group(from))
                         }
                         // CLUSTER FAILOVER TAKEOVER needs no votes.
-                        PromotionBasis::Nobody => true,
+                        PromotionBasis::Takeover => true,
                     };
                     if is_legitimate {
                         self.check_epoch(ctx, report, node, old_master, epoch, basis);
@@ -185,7 +185,7 @@ impl VoteChecks {
         basis: PromotionBasis,
     ) {
         report.checked(Invariant::WinnerIsNewest);
-        let is_elected = basis != PromotionBasis::Nobody;
+        let is_elected = basis != PromotionBasis::Takeover;
 
         // The winner's view still lists the slots that it takes under the old master.
         let winner_slots = ctx.view(winner).slots();
@@ -253,10 +253,10 @@ mod tests {
     }
 
     fn win(mock: &mut MockCluster, replica: u32, epoch: u64, voters: &[u32]) {
-        let by = PromotionBasis::Votes { from: mock.group(voters), needed: 2 };
+        let basis = PromotionBasis::Votes { from: mock.group(voters), needed: 2 };
         mock.emit(
             replica,
-            [Notice::Promoted { over: NodeIx(replica - 3), epoch: Epoch(epoch), by }],
+            [Notice::Promoted { old_master: NodeIx(replica - 3), epoch: Epoch(epoch), basis }],
         );
     }
 
@@ -336,7 +336,7 @@ mod tests {
             (1, 8, Some("winner-not-above-owner")),
         ] {
             let mut mock = MockCluster::new();
-            let epoch = Notice::ConfigEpoch { of: NodeIx(owner), epoch: Epoch(listed_epoch) };
+            let epoch = Notice::ConfigEpoch { node: NodeIx(owner), epoch: Epoch(listed_epoch) };
             mock.emit(2, [epoch]);
             mock.emit(2, (owner == 1).then(|| moved(0, Some(1))));
             elect(&mut mock, 3, 8, &[1, 2]);
@@ -348,7 +348,7 @@ mod tests {
     fn slot_may_get_a_newer_owner_during_an_election() {
         let mut mock = MockCluster::new();
         request(&mut mock, 3, 8);
-        mock.emit(1, [Notice::ConfigEpoch { of: NodeIx(1), epoch: Epoch(9) }, moved(0, Some(1))]);
+        mock.emit(1, [Notice::ConfigEpoch { node: NodeIx(1), epoch: Epoch(9) }, moved(0, Some(1))]);
         for by in [1, 2] {
             vote(&mut mock, by, 3, 8);
         }

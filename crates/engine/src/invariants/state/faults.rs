@@ -62,7 +62,10 @@ impl ActiveFaults {
             | RecordPayload::Trapped(..) => true,
             RecordPayload::Notice { notice, .. } => matches!(
                 notice,
-                Notice::Ordered(_) | Notice::Settings(_) | Notice::Serving | Notice::Asleep(_)
+                Notice::AdminCommandReceived(_)
+                    | Notice::Settings(_)
+                    | Notice::Serving
+                    | Notice::DebugSleep(_)
             ),
             _ => false,
         }
@@ -115,7 +118,7 @@ impl ActiveFaults {
             RecordPayload::Started { node, .. } => self.machines.of(node).is_loading = true,
             RecordPayload::Notice { node, notice } => match notice {
                 Notice::Serving => self.machines.of(node).is_loading = false,
-                Notice::Asleep(span) => self.machines.of(node).last_time_skip = Some(at + span),
+                Notice::DebugSleep(span) => self.machines.of(node).last_time_skip = Some(at + span),
                 Notice::Settings(settings) => {
                     self.timeout = self.timeout.max(settings.node_timeout.span())
                 }

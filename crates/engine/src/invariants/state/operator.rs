@@ -54,9 +54,9 @@ impl OperatorActions {
     fn apply_notice(&mut self, node: NodeNo, notice: Notice, view: &View) {
         let own_id = view.node(node).id();
         match notice {
-            Notice::Obeyed(command) => self.apply_command(node, command, view),
+            Notice::AdminCommandSucceeded(command) => self.apply_command(node, command, view),
             // An atomic migration needs no further confirmation.
-            Notice::Imported { from, first, last } => {
+            Notice::SlotsImported { from, first, last } => {
                 let Some(to) = own_id else { return };
                 let confirmed_move = SlotMove {
                     from: Some(from),
@@ -66,10 +66,10 @@ impl OperatorActions {
                 };
                 self.moves.extend(first.up_to(last).map(|slot| (slot, confirmed_move)));
             }
-            Notice::SlotMigration { from, to, begins: false, .. } => {
+            Notice::SlotMigration { from, to, is_start: false, .. } => {
                 self.drop_confirmed_moves(from, to)
             }
-            Notice::Role { of, role: NodeRole::Replica(_) } if own_id == Some(of) => {
+            Notice::Role { node: of, role: NodeRole::Replica(_) } if own_id == Some(of) => {
                 self.close_slots(node)
             }
             _ => {}
@@ -79,14 +79,14 @@ impl OperatorActions {
     /// Applies an administrative command that `node` has executed.
     fn apply_command(&mut self, node: NodeNo, command: AdminCommand, view: &View) {
         match command {
-            AdminCommand::GiveSlot(slot, to) => {
+            AdminCommand::SetSlotNode(slot, to) => {
                 self.open.remove(&(slot, node));
                 self.record_move(node, slot, to, view);
             }
             AdminCommand::Import(slot) | AdminCommand::Migrate(slot) => {
                 self.open.insert((slot, node));
             }
-            AdminCommand::Close(slot) => {
+            AdminCommand::SetSlotStable(slot) => {
                 self.open.remove(&(slot, node));
             }
             // A manual change of slots may undo a completed move, so those are no longer tracked.

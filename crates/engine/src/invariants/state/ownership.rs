@@ -112,7 +112,7 @@ impl Ownership {
     }
 
     /// Applies a notice. Returns true if it has refreshed the node's claim (its slots and config
-    /// epoch). A refresh normally waits for `AllTold`, which ends a batch of notices.
+    /// epoch). A refresh normally waits for `EndOfBatch`, which ends a batch of notices.
     fn apply_notice(
         &mut self,
         at: Time,
@@ -132,21 +132,23 @@ impl Ownership {
         }
 
         match notice {
-            Notice::AllTold if self.nodes.get(node).is_dirty => {
+            Notice::EndOfBatch if self.nodes.get(node).is_dirty => {
                 self.nodes.of(node).is_dirty = false;
                 self.refresh(at, node, id, trigger, view);
                 return true;
             }
-            Notice::Known(peer) => self.merge_clusters(id, peer),
-            Notice::Promoted { over: old_master, .. } => {
+            Notice::NodeAdded(peer) => self.merge_clusters(id, peer),
+            Notice::Promoted { old_master, .. } => {
                 let shard = self.get_or_create_shard(old_master);
                 self.shards.insert(id, shard);
             }
-            Notice::Obeyed(AdminCommand::Reset) => {
+            Notice::AdminCommandSucceeded(AdminCommand::Reset) => {
                 self.shards.remove(&id);
                 self.nodes.of(node).copy = None;
             }
-            Notice::Obeyed(AdminCommand::Replicate) => self.nodes.of(node).is_reassigned = true,
+            Notice::AdminCommandSucceeded(AdminCommand::Replicate) => {
+                self.nodes.of(node).is_reassigned = true
+            }
             _ => {}
         }
         false
@@ -370,12 +372,12 @@ impl Ownership {
 fn changes_own_state(notice: Notice, id: NodeIx) -> bool {
     match notice {
         Notice::Slots { from, to, .. } => from == Some(id) || to == Some(id),
-        Notice::Role { of, .. } | Notice::ConfigEpoch { of, .. } => of == id,
-        Notice::Myself(_)
+        Notice::Role { node, .. } | Notice::ConfigEpoch { node, .. } => node == id,
+        Notice::OwnId(_)
         | Notice::State { .. }
         | Notice::MasterLink { .. }
         | Notice::Promoted { .. }
-        | Notice::Obeyed(AdminCommand::Reset) => true,
+        | Notice::AdminCommandSucceeded(AdminCommand::Reset) => true,
         _ => false,
     }
 }

@@ -30,10 +30,10 @@ impl NoticeTriggers {
 
         let current = self.0.of(node);
         match notice {
-            Notice::Ordered(order) => current.order = Some(order),
-            Notice::Myself(_) if current.order.is_none() => current.is_start = true,
+            Notice::AdminCommandReceived(order) => current.order = Some(order),
+            Notice::OwnId(_) if current.order.is_none() => current.is_start = true,
             // This notice ends the batch, but still belongs to it.
-            Notice::AllTold => return std::mem::take(current),
+            Notice::EndOfBatch => return std::mem::take(current),
             _ => {}
         }
         *current

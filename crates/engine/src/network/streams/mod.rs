@@ -284,7 +284,7 @@ impl Streams {
 
         self.flow(link).last_received = now;
         // The message may carry the ACK that Nagle's algorithm is waiting for.
-        if link.is_opener() {
+        if link.is_initiator() {
             self.flush_acknowledged(now, link);
         }
 
@@ -363,7 +363,7 @@ impl Streams {
 
         self.network.connection_mut(link).end_mut(link).state = EndState::Closed;
         // Closing flushes any data delayed by Nagle's algorithm.
-        if link.is_opener() {
+        if link.is_initiator() {
             self.network.connection_mut(link).nagle.acknowledge(now);
             self.flush_acknowledged(now, link);
         }
@@ -401,7 +401,7 @@ impl Streams {
         connection.references -= 1;
         if connection.is_finished() {
             connection.retired = true;
-            self.free.push(if link.is_opener() { link } else { link.other() });
+            self.free.push(if link.is_initiator() { link } else { link.other() });
         }
     }
 }

@@ -47,7 +47,7 @@ impl Streams {
     /// Disables Nagle's algorithm, as TCP_NODELAY does.
     pub fn set_no_delay(&mut self, link: LinkId) {
         let connection = self.network.connection_mut(link);
-        if link.is_opener() && connection.uses_nagle() {
+        if link.is_initiator() && connection.uses_nagle() {
             connection.segments = Segments::One;
         }
     }

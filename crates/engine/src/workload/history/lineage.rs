@@ -177,7 +177,7 @@ impl DatasetLineages {
 
     /// Returns the lineage that a replica belonged to before its promotion.
     pub(super) fn former(&self, node: &Node) -> Option<LineageNo> {
-        let (id, _) = node.replication.history.former?;
+        let (id, _) = node.replication.history.replid2?;
         self.by_id.get(&(id, node.keys.flush_count)).copied()
     }
 }

@@ -193,12 +193,12 @@ impl<P: Program> World<P> {
     /// Passes the key events that `node` has just reported to the ledger.
     #[inline]
     pub(in crate::world) fn record_key_events(&mut self, node: NodeNo) {
-        if self.out.keys.events.is_empty() {
+        if self.out.key_log.events.is_empty() {
             return;
         }
-        let mut events = std::mem::take(&mut self.out.keys.events);
+        let mut events = std::mem::take(&mut self.out.key_log.events);
         self.update_ledger(|ledger, world| ledger.apply(world, node, events.drain(..)));
-        self.out.keys.events = events;
+        self.out.key_log.events = events;
     }
 
     /// Returns the keys that only `node` has. A fault that replaces the node's copy calls this
@@ -226,7 +226,7 @@ impl<P: Program> World<P> {
     fn update_ledger(&mut self, update: impl FnOnce(&mut KeyLedger, &World<P>)) {
         let Some(mut ledger) = self.observers.ledger.take() else { return };
         update(&mut ledger, self);
-        self.out.keys.wants_writes = !ledger.missing.is_empty() || !ledger.deleted.is_empty();
+        self.out.key_log.wants_writes = !ledger.missing.is_empty() || !ledger.deleted.is_empty();
         self.observers.ledger = Some(ledger);
     }
 

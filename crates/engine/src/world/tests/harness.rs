@@ -8,7 +8,7 @@ use crate::world::program::Program;
 use crate::world::{ClientEvent, ClientNo, FaultError, NodeSetup, Setup, World};
 use sim_node::config::Config;
 use sim_node::effect::{CallError, Ctx, Effect, Exit, Input, LinkId, LinkLoss, Outbox};
-use sim_node::process::{Boot, Death};
+use sim_node::process::{Boot, Termination};
 use sim_node::table::PeerIx;
 use sim_node::wire::packet::{Epoch, MessageType};
 use sim_node::wire::replication::ReplMessage;
@@ -94,8 +94,8 @@ impl ScriptedProgram {
             }
             b"unfollow" => out.effects.push(Effect::ReplClose(require_link(self.opened.take()))),
             b"fork" => {
-                let runs = Span::millis(value(1));
-                out.effects.push(Effect::Fork { pid: 77, runs });
+                let duration = Span::millis(value(1));
+                out.effects.push(Effect::Fork { pid: 77, duration });
             }
             b"send" => send(out, require_link(self.opened), value(1)),
             b"back" => send(out, require_link(self.accepted), value(1)),
@@ -104,10 +104,10 @@ impl ScriptedProgram {
                 out.effects.push(Effect::Close(require_link(self.accepted.take())))
             }
             b"sleep" => out.effects.push(Effect::Sleep(Span::millis(value(1)))),
-            b"load" => out.effects.push(Effect::LoadFor(Span::millis(value(1)))),
+            b"load" => out.effects.push(Effect::BlockOnLoad(Span::millis(value(1)))),
             b"read" => {
                 let limit = Span::millis(value(1));
-                out.effects.push(Effect::ReadFrom(require_link(self.opened), limit));
+                out.effects.push(Effect::BlockOnRead(require_link(self.opened), limit));
             }
             b"save" => {
                 let text = String::from_utf8_lossy(&words[1]).into_owned();
@@ -121,7 +121,7 @@ impl ScriptedProgram {
                 self.caller = Some(client);
                 let to = Endpoint { ip: Some(LOCALHOST), port: port(1), cport: 0, pport: 0 };
                 let requests = words[2..].iter().map(|word| args([word])).collect();
-                out.effects.push(Effect::Call { to, requests, timeout: Span::millis(100) });
+                out.effects.push(Effect::BlockingCall { to, requests, timeout: Span::millis(100) });
                 return;
             }
             b"ping" => {}
@@ -133,7 +133,7 @@ impl ScriptedProgram {
 
 impl Program for ScriptedProgram {
     fn start(boot: Boot, ctx: &mut Ctx<'_>) -> ScriptedProgram {
-        ctx.out.effects.push(Effect::BootStepIn(Span::millis(2)));
+        ctx.out.effects.push(Effect::ScheduleBootStep(Span::millis(2)));
         ScriptedProgram {
             started: ctx.now,
             pid: boot.pid,
@@ -150,7 +150,7 @@ impl Program for ScriptedProgram {
     fn handle(&mut self, input: Input<'_>, ctx: &mut Ctx<'_>) {
         let seen = match input {
             Input::BootStep => return ctx.out.effects.push(Effect::Listen),
-            Input::PassEnds => return,
+            Input::EndOfIteration => return,
             Input::Tick => {
                 self.seen_before_tick = self.seen.len();
                 return self.ticks.push(ctx.now);
@@ -180,7 +180,7 @@ impl Program for ScriptedProgram {
                 Seen::Accepted
             }
             Input::Packet(_, packet) => Seen::Packet(packet.current_epoch.0),
-            Input::ClientGone(_) => Seen::ClientGone,
+            Input::ClientClosed(_) => Seen::ClientGone,
             Input::Terminate => Seen::Terminate,
             Input::CallDone(result) => {
                 let caller = self.caller.take().expect("a call should be in progress");
@@ -198,7 +198,7 @@ impl Program for ScriptedProgram {
         Span::millis(100)
     }
 
-    fn surviving_keys(self, _: Death) -> Option<Keyspace> {
+    fn surviving_keys(self, _: Termination) -> Option<Keyspace> {
         None
     }
 }

@@ -179,8 +179,8 @@ fn call_fails_on_refusal_timeout_or_close() {
         [
             Seen::CallFailed(CallError::Refused, 0),
             Seen::CallFailed(CallError::Timeout, 0),
-            Seen::CallFailed(CallError::Lost, 0),
-            Seen::CallFailed(CallError::Lost, 1)
+            Seen::CallFailed(CallError::ConnectionLost, 0),
+            Seen::CallFailed(CallError::ConnectionLost, 1)
         ]
     );
 }

@@ -121,7 +121,7 @@ fn agrees(world: &World, view: &View, no: NodeNo) -> bool {
     }
     assert_eq!(node_view.known().len(), known, "the view should have no extra peers");
     let mut slots = Owners::default();
-    for (first, last, owner) in bus.slots.runs() {
+    for (first, last, owner) in bus.slots.ranges() {
         slots.assign(first, last, Some(table.node(owner)));
     }
     assert_eq!(*node_view.slots(), slots);

@@ -198,7 +198,7 @@ impl Script {
         let mut values = values.to_vec();
         values.dedup();
         let value = self.one_of(&values);
-        let config = Config::of(Version::named(self.version).unwrap_or_default());
+        let config = Config::for_version(Version::named(self.version).unwrap_or_default());
         if config.get(name).is_none() || self.one_in(6) {
             let timeout = self.timeout.as_millis() * self.one_of(&[1, 4]) / 2;
             self.send(node, &format!("config set cluster-node-timeout {timeout}"));

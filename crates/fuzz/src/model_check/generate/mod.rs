@@ -111,7 +111,7 @@ pub(super) fn with_overrides(
     let mut changed = sim_scenario::parse("the generated scenario", text.as_bytes(), overrides)?;
     let version = changed.cluster.as_ref().and_then(|cluster| cluster.value.version.as_ref());
     if let Some(resolved) = version.and_then(|name| Version::resolve(&name.value).ok()) {
-        let config = Config::of(resolved.version);
+        let config = Config::for_version(resolved.version);
         let is_generated = |name: &str| file.config.0.iter().any(|it| it.is(name));
         let is_lacking = |name: &str| is_generated(name) && config.get(name).is_none();
         changed.config.0.retain(|directive| !is_lacking(&directive.name.value));

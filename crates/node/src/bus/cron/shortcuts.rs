@@ -4,7 +4,7 @@
 //! and `process::idle_cron` shortens or skips the runs of an idle node. A property test checks that
 //! the result is the same.
 
-use super::RANDOM_PING_CRONS;
+use super::RANDOM_PING_INTERVAL_TICKS;
 use crate::bus::{Bus, BusCtx};
 use crate::config::Config;
 use crate::table::PeerIx;
@@ -15,11 +15,11 @@ impl Bus {
     /// due (§7.1-§7.4).
     pub(crate) fn peers_only_cron(&mut self, ctx: &mut BusCtx<'_>) {
         self.cron_iteration += 1;
-        let old_topology = self.table.topology();
+        let old_topology = self.table.topology_revision();
         self.pfail_nodes = self.table.counts().pfail;
 
         let new_pfail = self.probe_peers(ctx);
-        if new_pfail || self.table.topology() != old_topology {
+        if new_pfail || self.table.topology_revision() != old_topology {
             self.end_cluster_cron(ctx, new_pfail);
         }
     }
@@ -36,8 +36,8 @@ impl Bus {
         let pong_cutoff = now - Bus::ping_interval(ctx.config);
 
         // The list is borrowed from the outbox, so that the cron does not allocate.
-        let mut due_peers = std::mem::take(&mut ctx.out.silent);
-        self.table.silent_since(pong_cutoff, &mut due_peers);
+        let mut due_peers = std::mem::take(&mut ctx.out.cron_scratch);
+        self.table.collect_silent_peers(pong_cutoff, &mut due_peers);
         if let Some(replica) = self.manual_failover_replica() {
             self.table.insert_in_order(&mut due_peers, replica);
         }
@@ -51,7 +51,7 @@ impl Bus {
             new_pfail |= self.check_peer(ctx, peer, now);
         }
 
-        ctx.out.silent = due_peers;
+        ctx.out.cron_scratch = due_peers;
         self.table.refresh_earliest_pong(pong_cutoff);
         new_pfail
     }
@@ -73,7 +73,7 @@ impl Bus {
     /// Returns true if the next cron run pings a random peer (§7.3).
     #[inline]
     pub(crate) fn is_random_ping_next(&self) -> bool {
-        (self.cron_iteration + 1).is_multiple_of(RANDOM_PING_CRONS)
+        (self.cron_iteration + 1).is_multiple_of(RANDOM_PING_INTERVAL_TICKS)
     }
 
     /// Increments the iteration counter for a cron run that had no work to do.

@@ -27,14 +27,14 @@ const LOGS_VOTE_COUNT: Since = Since::redis(7, 2);
 impl Bus {
     /// Records why the failover cannot proceed and logs the reason, subject to rate limiting
     /// (`clusterLogCantFailover`, §8.3b).
-    pub(super) fn cannot_fail_over(
+    pub(super) fn log_cant_failover(
         &mut self,
         ctx: &mut BusCtx<'_>,
         master: PeerIx,
         reason: CantFailoverReason,
     ) {
-        if self.election.obstacle != Some(reason) {
-            self.election.obstacle = Some(reason);
+        if self.election.cant_failover_reason != Some(reason) {
+            self.election.cant_failover_reason = Some(reason);
             observe::failover_blocked(self, ctx, reason);
         } else if self.was_logged_recently(ctx, reason) {
             return;
@@ -43,7 +43,7 @@ impl Bus {
             return;
         }
 
-        self.election.obstacle_logged = ctx.now.secs();
+        self.election.reason_logged_at = ctx.now.secs();
         self.log(ctx, BusLine::NoFailover { why: reason });
 
         let lacks_votes =
@@ -57,7 +57,7 @@ impl Bus {
     fn was_logged_recently(&self, ctx: &BusCtx<'_>, reason: CantFailoverReason) -> bool {
         let period =
             if reason == CantFailoverReason::DataAge { DATA_AGE_LOG_PERIOD } else { LOG_PERIOD };
-        ctx.now.secs() - self.election.obstacle_logged < period.get(ctx.config.version.release())
+        ctx.now.secs() - self.election.reason_logged_at < period.get(ctx.config.version.release())
     }
 
     fn is_too_early_to_log(&self, ctx: &BusCtx<'_>, master: PeerIx) -> bool {

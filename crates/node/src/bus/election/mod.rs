@@ -28,7 +28,9 @@ mod logging;
 
 use std::sync::Arc;
 
-use crate::bus::{Bus, BusCtx, BusLine, Decision, PongTo, Todo, defect, later, observe, proposed};
+use crate::bus::{
+    BroadcastTarget, Bus, BusCtx, BusLine, Decision, Todo, defect, later, observe, proposed,
+};
 use crate::config::Config;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
@@ -48,13 +50,13 @@ pub(super) enum PromotedBy {
 #[derive(Debug, Clone)]
 pub struct Election {
     /// The time at which the election starts or started (`failover_auth_time`).
-    pub time: Millis,
+    pub auth_time: Millis,
     /// The total delay between scheduling the election and its start.
     pub delay: Millis,
     /// The masters whose votes have been counted.
     pub votes: Vec<NodeIx>,
     /// True once the vote request has been sent (`failover_auth_sent`).
-    pub asked: bool,
+    pub auth_sent: bool,
     /// The time at which the request was last sent. Only proposed fixes use this.
     pub(super) request_time: Millis,
     /// The number of sibling replicas known to have a higher replication offset (§8.3).
@@ -64,15 +66,15 @@ pub struct Election {
     pub shard_rank: u32,
     /// True if the request has the FORCEACK flag although the failover is automatic. Always false
     /// in Redis 6.2.
-    pub forces: bool,
+    pub force_ack: bool,
     /// The epoch in which votes were requested (`failover_auth_epoch`).
     pub epoch: Epoch,
     /// Why the last failover attempt could not proceed. Redis calls this `cant_failover_reason`.
-    pub obstacle: Option<CantFailoverReason>,
+    pub cant_failover_reason: Option<CantFailoverReason>,
     /// The Unix time, in seconds, at which the reason was last logged.
-    pub obstacle_logged: i64,
+    pub reason_logged_at: i64,
     /// The random stream for the election delay's jitter.
-    pub draws: RngStream,
+    pub rng: RngStream,
 }
 
 /// The reason why a replica cannot fail over, matching `CLUSTER_CANT_FAILOVER_*` (§8.3b).
@@ -93,18 +95,18 @@ impl Election {
     #[must_use]
     pub fn new(rng: RngStream) -> Election {
         Election {
-            time: Millis::NEVER,
+            auth_time: Millis::NEVER,
             delay: Millis(0),
             votes: Vec::new(),
-            asked: false,
+            auth_sent: false,
             request_time: Millis::NEVER,
             rank: 0,
             shard_rank: 0,
-            forces: false,
+            force_ack: false,
             epoch: Epoch(0),
-            obstacle: None,
-            obstacle_logged: 0,
-            draws: rng,
+            cant_failover_reason: None,
+            reason_logged_at: 0,
+            rng,
         }
     }
 
@@ -115,7 +117,7 @@ impl Election {
 
     /// Adds to the delay before the election starts.
     pub(super) fn postpone(&mut self, added: Millis) {
-        self.time = self.time + added;
+        self.auth_time = self.auth_time + added;
         self.delay = self.delay + added;
     }
 }
@@ -125,40 +127,40 @@ impl Bus {
     pub(super) fn failover_step(&mut self, ctx: &mut BusCtx<'_>) {
         self.todo.clear(Todo::FAILOVER);
         let Some(master) = self.master_to_replace(ctx.config) else {
-            self.election.obstacle = None;
+            self.election.cant_failover_reason = None;
             return;
         };
-        if self.data_is_too_old(ctx) || proposed::awaits_first_sync(self, ctx) {
-            return self.cannot_fail_over(ctx, master, CantFailoverReason::DataAge);
+        if self.is_data_too_old(ctx) || proposed::awaits_first_sync(self, ctx) {
+            return self.log_cant_failover(ctx, master, CantFailoverReason::DataAge);
         }
 
         // Schedule an election if there has been none, or if the last one may be retried.
         let now = ctx.now.millis();
         let timing = ctx.config.timing();
-        let mut election_age = now - self.election.time;
+        let mut election_age = now - self.election.auth_time;
         if election_age > timing.election_retry() {
             self.schedule_election(ctx, master);
-            if !later::starts_election_at_once(self, now) {
+            if !later::starts_election_immediately(self, now) {
                 return;
             }
             election_age = Millis(0);
         }
 
         // Siblings may have announced higher offsets since the election was scheduled.
-        if !self.election.asked && !self.manual_failover.in_progress() {
+        if !self.election.auth_sent && !self.manual_failover.in_progress() {
             self.update_rank(ctx, master);
         }
 
-        if now < self.election.time {
-            self.cannot_fail_over(ctx, master, CantFailoverReason::WaitingDelay);
+        if now < self.election.auth_time {
+            self.log_cant_failover(ctx, master, CantFailoverReason::WaitingDelay);
         } else if election_age > timing.election_timeout() {
-            self.cannot_fail_over(ctx, master, CantFailoverReason::Expired);
-        } else if !self.election.asked {
+            self.log_cant_failover(ctx, master, CantFailoverReason::Expired);
+        } else if !self.election.auth_sent {
             self.request_votes(ctx);
         } else if self.election.vote_count() < self.quorum() {
             self.wait_for_votes(ctx, master);
         } else {
-            self.election_won(ctx);
+            self.handle_election_win(ctx);
         }
     }
 
@@ -181,7 +183,7 @@ impl Bus {
 
     /// Returns true if the replica has been out of contact with its master for too long to be
     /// promoted (§8.2.2, §8.2.3).
-    fn data_is_too_old(&self, ctx: &BusCtx<'_>) -> bool {
+    fn is_data_too_old(&self, ctx: &BusCtx<'_>) -> bool {
         if ctx.config.replica_validity_factor == 0 || self.manual_failover.is_ready() {
             return false;
         }
@@ -210,25 +212,25 @@ impl Bus {
 
         let now = ctx.now.millis();
         let timing = ctx.config.timing();
-        let jitter = Millis(self.election.draws.below(timing.election_jitter().0 as u32).into());
+        let jitter = Millis(self.election.rng.below(timing.election_jitter().0 as u32).into());
         self.election.votes.clear();
-        self.election.asked = false;
+        self.election.auth_sent = false;
 
         if self.manual_failover.in_progress() {
             // A manual failover has no delay.
             self.election.rank = 0;
             self.election.shard_rank = 0;
-            self.election.time = now;
+            self.election.auth_time = now;
             self.todo.add(Todo::FAILOVER);
         } else {
             // The fixed delay lets the FAIL message spread, the jitter separates replicas of equal
             // rank, and the rank lets the replica with the most data go first.
             self.election.rank = self.rank(ctx, master);
             let rank_delay = timing.rank_delay().times(self.election.rank.into());
-            self.election.time = now + timing.election_delay() + jitter + rank_delay;
+            self.election.auth_time = now + timing.election_delay() + jitter + rank_delay;
             later::adjust_election_delay(self, ctx, master);
         }
-        self.election.delay = self.election.time - now;
+        self.election.delay = self.election.auth_time - now;
 
         observe::election_scheduled(self, ctx);
         let Election { delay, rank, shard_rank, .. } = self.election;
@@ -236,7 +238,7 @@ impl Bus {
         self.log(ctx, BusLine::ElectionDelayed { delay, rank, shard_rank, offset });
 
         // The siblings need this replica's offset to compute their own ranks.
-        self.broadcast_pong(ctx, PongTo::LocalReplicas);
+        self.broadcast_pong(ctx, BroadcastTarget::LocalReplicas);
     }
 
     /// Returns the number of sibling replicas with a higher replication offset, including failed
@@ -264,9 +266,9 @@ impl Bus {
     fn update_rank(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
         if later::staggers_elections(self) {
             let now = ctx.now.millis();
-            let planned = self.election.time.max(now);
+            let planned = self.election.auth_time.max(now);
             later::update_staggered_election(self, ctx, master);
-            if self.election.time.max(now) != planned {
+            if self.election.auth_time.max(now) != planned {
                 observe::election_scheduled(self, ctx);
             }
             return;
@@ -287,7 +289,7 @@ impl Bus {
     /// Increments `currentEpoch` and broadcasts the vote request (§8.2.8, §4.6).
     pub(super) fn request_votes(&mut self, ctx: &mut BusCtx<'_>) {
         assert!(!self.is_master(), "only a replica requests votes");
-        assert!(!self.election.asked, "an election has one epoch");
+        assert!(!self.election.auth_sent, "an election has one epoch");
 
         proposed::skip_missed_epochs(self, ctx);
         if !defect::reuses_epoch_for_election(self) {
@@ -295,10 +297,10 @@ impl Bus {
         }
 
         self.election.epoch = self.current_epoch;
-        self.election.asked = true;
+        self.election.auth_sent = true;
         self.election.request_time = ctx.now.millis();
-        self.election.forces = later::forces_votes(self, ctx);
-        proposed::spend_own_vote(self);
+        self.election.force_ack = later::sets_force_ack(self, ctx);
+        proposed::record_self_vote(self);
 
         // The new epoch reaches the disk before the request is sent (§0.1.2).
         if !defect::skips_saving_election(self) {
@@ -320,13 +322,13 @@ impl Bus {
             return proposed::restart_manual_election(self, ctx, master);
         }
         proposed::resend_vote_request(self, ctx);
-        self.cannot_fail_over(ctx, master, CantFailoverReason::WaitingVotes);
+        self.log_cant_failover(ctx, master, CantFailoverReason::WaitingVotes);
     }
 
     /// Adopts the election's epoch as the config epoch and replaces the master (§8.2.9).
-    fn election_won(&mut self, ctx: &mut BusCtx<'_>) {
+    fn handle_election_win(&mut self, ctx: &mut BusCtx<'_>) {
         assert!(!self.is_master(), "only a replica wins an election");
-        assert!(self.election.asked, "the winner must have requested votes");
+        assert!(self.election.auth_sent, "the winner must have requested votes");
         assert!(self.election.vote_count() >= self.quorum(), "the winner needs a majority");
 
         self.log(ctx, BusLine::ElectionWon);
@@ -351,16 +353,16 @@ impl Bus {
         self.log(ctx, BusLine::NewMaster { shard, old: self.id_of(ctx.ids, old_master) });
         self.make_master(ctx, self.myself);
         observe::promotion(self, ctx, old_master, by == PromotedBy::Election);
-        ctx.decide(Decision::BecomeMaster);
+        ctx.push_decision(Decision::BecomeMaster);
 
         // Once the node has applied that decision, take over the old master's slots.
-        self.then(ctx, move |bus, ctx| {
+        self.after_decisions(ctx, move |bus, ctx| {
             let slots = Arc::clone(&bus.table.peer(old_master).slots);
             bus.take_slots(&slots, bus.myself);
             bus.update_state(ctx);
             later::abort_inherited_migrations(ctx);
         });
-        self.then(ctx, Bus::finish_promotion);
+        self.after_decisions(ctx, Bus::finish_promotion);
     }
 
     /// Saves and broadcasts the new configuration, and ends any manual failover (§8.6).
@@ -369,7 +371,7 @@ impl Bus {
         if later::defers_promotion_broadcast(self) {
             self.todo.add(Todo::TELL_ALL);
         } else {
-            self.broadcast_pong(ctx, PongTo::All);
+            self.broadcast_pong(ctx, BroadcastTarget::All);
         }
         self.reset_manual_failover(ctx);
 

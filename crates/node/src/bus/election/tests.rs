@@ -71,7 +71,7 @@ fn check_election_delays(seeds: u64) {
     let mut delays = Vec::new();
     for seed in 0..seeds {
         let mut lab = converged(3, 1_000);
-        lab.node(3).bus.election.draws =
+        lab.node(3).bus.election.rng =
             sim_store::rng::Seed(seed).stream(sim_store::rng::RngPurpose::Election, 3, 0);
         lab.kill(0);
         lab.run(5_000);
@@ -137,11 +137,12 @@ fn defect_disables_ranks_8_3() {
 
 /// Overrides the replication offset that a replica has processed.
 fn set_offset(lab: &mut Lab, replica: usize, offset: u64) {
-    use crate::replication::upstream::Upstream;
-    let Upstream::Connected { known, .. } = &mut lab.node(replica).replication.upstream else {
+    use crate::replication::upstream::MasterLinkState;
+    let MasterLinkState::Connected { position, .. } = &mut lab.node(replica).replication.upstream
+    else {
         panic!("the replica is not connected")
     };
-    known.offset = offset;
+    position.offset = offset;
 }
 
 #[test]
@@ -175,18 +176,18 @@ fn rank_update_only_adds_delay_8_2_5() {
     lab.kill(0);
     lab.run_until(4_000, |lab| {
         let now = lab.now.millis();
-        lab.node(3).bus.election.time > now
+        lab.node(3).bus.election.auth_time > now
     });
-    let before = lab.node(3).bus.election.time;
+    let before = lab.node(3).bus.election.auth_time;
     let other = lab.peer(3, 6);
     lab.node(3).bus.table.peer_mut(other).repl_offset = 1_000;
     lab.on_bus(3, Bus::failover_step);
-    assert_eq!(lab.node(3).bus.election.time, before + Millis(1_000));
+    assert_eq!(lab.node(3).bus.election.auth_time, before + Millis(1_000));
     let text = "Replica rank updated to #1, added 1000 milliseconds of delay.";
     assert_eq!(starting_with(&log_since(&lab, 3, from), text).len(), 1);
     lab.node(3).bus.table.peer_mut(other).repl_offset = 0;
     lab.on_bus(3, Bus::failover_step);
-    assert_eq!(lab.node(3).bus.election.time, before + Millis(1_000));
+    assert_eq!(lab.node(3).bus.election.auth_time, before + Millis(1_000));
 }
 
 #[test]
@@ -194,15 +195,15 @@ fn a_replica_that_was_never_connected_does_not_fail_over_15_14() {
     let mut lab = Lab::formed(3, 3, 1_000);
     lab.run(4_000);
     lab.node(3).replication.down_since = 0;
-    lab.node(3).replication.upstream = crate::replication::upstream::Upstream::Waiting;
+    lab.node(3).replication.upstream = crate::replication::upstream::MasterLinkState::Waiting;
     lab.kill(0);
     let from = lab.lines.len();
     lab.run(12_000);
     let lines = log_since(&lab, 3, from);
     assert!(starting_with(&lines, "Start of election").is_empty());
-    let why = "Currently unable to failover: Disconnected from master for longer than allowed. \
+    let reason = "Currently unable to failover: Disconnected from master for longer than allowed. \
                Please check the 'cluster-replica-validity-factor' configuration option.";
-    assert_eq!(starting_with(&lines, why).len(), 1, "{lines:#?}");
+    assert_eq!(starting_with(&lines, reason).len(), 1, "{lines:#?}");
     lab.node(3).config.replica_validity_factor = 0;
     lab.run(2_000);
     assert_eq!(starting_with(&log_since(&lab, 3, from), "Start of election").len(), 1);
@@ -219,7 +220,7 @@ fn epoch_is_saved_before_vote_request_8_2_8() {
             lab.node(3).bus.table.flags(master).any(Flags::FAIL)
         });
         lab.isolate(3);
-        lab.run_until(2_000, |lab| lab.node(3).bus.election.asked);
+        lab.run_until(2_000, |lab| lab.node(3).bus.election.auth_sent);
         lab.kill(3);
         lab.boot(3);
         assert_eq!(lab.node(3).bus.current_epoch, remembered);
@@ -230,7 +231,7 @@ fn epoch_is_saved_before_vote_request_8_2_8() {
 fn cant_failover_log_is_delayed_8_3b() {
     let mut lab = converged(3, 2_000);
     lab.node(3).replication.down_since = 0;
-    lab.node(3).replication.upstream = crate::replication::upstream::Upstream::Waiting;
+    lab.node(3).replication.upstream = crate::replication::upstream::MasterLinkState::Waiting;
     lab.kill(0);
     let start = "Currently unable to failover: Disconnected";
     lab.run_until(20_000, |lab| lab.lines.iter().any(|line| line.text.starts_with(start)));
@@ -245,7 +246,7 @@ fn cant_failover_log_is_delayed_8_3b() {
 fn cant_failover_log_repeats_every_300_s_8_3b() {
     let mut lab = converged(3, 1_000);
     lab.node(3).replication.down_since = 0;
-    lab.node(3).replication.upstream = crate::replication::upstream::Upstream::Waiting;
+    lab.node(3).replication.upstream = crate::replication::upstream::MasterLinkState::Waiting;
     lab.kill(0);
     lab.run(330_000);
     let start = "Currently unable to failover";
@@ -264,7 +265,7 @@ fn no_failover_option_prevents_election_8_2_1() {
     let from = lab.lines.len();
     lab.run(8_000);
     assert!(starting_with(&log_since(&lab, 3, from), "Start of election").is_empty());
-    assert_eq!(lab.node(3).bus.election.obstacle, None);
+    assert_eq!(lab.node(3).bus.election.cant_failover_reason, None);
     let replica = lab.peer(1, 3);
     assert!(
         lab.node(1).bus.table.flags(replica).any(Flags::NOFAILOVER),
@@ -323,7 +324,7 @@ fn stale_votes_win_next_election_15_11() {
     let mut lab = converged(3, 1_000);
     lab.kill(0);
     lab.run_until(5_000, |lab| lab.node(3).bus.is_master());
-    let won = lab.node(3).bus.election.time;
+    let won = lab.node(3).bus.election.auth_time;
     // Make the winner a replica of another master, and fail that master within two node timeouts of
     // the election.
     let other = lab.peer(3, 1);

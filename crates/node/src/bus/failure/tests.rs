@@ -384,7 +384,7 @@ fn recently_isolated_node_gossips_no_pfail() {
         lab.set_version(version);
         let (suspect, other) = (lab.peer(0, 1), lab.peer(0, 2));
         lab.node(0).bus.table.set_flags(suspect, Flags::PFAIL);
-        (lab.node(0).bus.pfail_nodes, lab.node(0).bus.among_minority) = (1, lab.now.millis());
+        (lab.node(0).bus.pfail_nodes, lab.node(0).bus.among_minority_time) = (1, lab.now.millis());
         lab.clear_records();
         let link = lab.node(0).bus.table.link(other).unwrap();
         lab.on_bus(0, |bus, ctx| bus.send_heartbeat(ctx, link, Some(other), MessageType::Ping));

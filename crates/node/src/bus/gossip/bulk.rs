@@ -23,7 +23,7 @@ impl Bus {
         // In a healthy cluster, the compact entries are usually all there is.
         let section = &packet.gossip;
         let max_pong_secs = max_pong_secs(ctx);
-        let unmerged = &mut ctx.out.drawn.unmerged;
+        let unmerged = &mut ctx.out.gossip_scratch.unmerged;
         unmerged.reserve(section.len());
         self.table.merge_compact(section, max_pong_secs, unmerged);
         if unmerged.is_empty() && section.is_all_compact() {
@@ -34,9 +34,9 @@ impl Bus {
         let mut unmerged = std::mem::take(unmerged);
         self.merge_in_order(ctx, packet, &unmerged, max_pong_secs, merge_entry);
         unmerged.clear();
-        ctx.out.drawn.unmerged = unmerged;
+        ctx.out.gossip_scratch.unmerged = unmerged;
 
-        self.merge_in_order(ctx, packet, section.own_entries(), max_pong_secs, merge_entry);
+        self.merge_in_order(ctx, packet, section.unshared_entries(), max_pong_secs, merge_entry);
         section.prefetch_shared();
         for block in section.shared_blocks() {
             self.merge_in_order(ctx, packet, block, max_pong_secs, merge_entry);
@@ -54,9 +54,9 @@ impl Bus {
     ) {
         while !entries.is_empty() {
             // If an earlier entry led to a decision, continue after the node has applied it.
-            if ctx.is_waiting() {
+            if ctx.has_pending_decision() {
                 let remaining = entries.to_vec();
-                self.then_with(ctx, packet, move |bus, ctx, packet| {
+                self.after_decisions_with(ctx, packet, move |bus, ctx, packet| {
                     bus.merge_in_order(ctx, packet, &remaining, max_pong_secs, merge_entry)
                 });
                 return;
@@ -190,7 +190,7 @@ mod tests {
     fn heartbeat(lab: &mut Lab, case: &Case) -> Box<Packet> {
         let mut packet = lab.message(case.sender, MessageType::Ping);
         let mut table = changed(lab, case, case.sender, &case.at_sender).bus.table;
-        table.open_section(&mut packet.gossip, NODES);
+        table.prepare_section(&mut packet.gossip, NODES);
         for &peer in table.order() {
             if case.sample[peer.index()] && table.is_eligible(peer) {
                 table.add_to_gossip(peer, &mut packet.gossip);
@@ -208,7 +208,8 @@ mod tests {
         merge: impl FnOnce(&mut Bus, &mut BusCtx<'_>),
     ) -> Vec<String> {
         let mut ids: Ids = lab.ids.clone();
-        let mut out = Outbox { log_level: Some(Level::Verbose), notices: true, ..lab.out.clone() };
+        let mut out =
+            Outbox { log_level: Some(Level::Verbose), wants_notices: true, ..lab.out.clone() };
         node.with_bus(&mut Ctx { now: lab.now, ids: &mut ids, out: &mut out }, merge);
 
         let mut lines: Vec<String> =
@@ -243,7 +244,7 @@ mod tests {
 
             let plain = outcome(lab, receiver.clone(), |bus, ctx| {
                 for gossip in packet.gossip.iter() {
-                    bus.then_with(ctx, &*packet, move |bus, ctx, packet| {
+                    bus.after_decisions_with(ctx, &*packet, move |bus, ctx, packet| {
                         bus.merge_entry(ctx, sender, packet, &gossip)
                     });
                 }

@@ -10,7 +10,7 @@
 
 use super::Suitability;
 use crate::bus::Bus;
-use crate::table::{GossipScratch, PeerIx, Quota};
+use crate::table::{GossipScratch, PeerIx, SampleBudget};
 use crate::wire::section::GossipSection;
 
 /// With this many gossip entries or more, it is faster to sample in a single pass over all nodes.
@@ -22,20 +22,20 @@ impl Bus {
     pub(super) fn draw_sample(
         &mut self,
         scratch: &mut GossipScratch,
-        mut quota: Quota,
+        mut budget: SampleBudget,
         skipped: Option<PeerIx>,
         section: &mut GossipSection,
     ) {
-        let max_entries = quota.wanted;
+        let max_entries = budget.nodes_needed;
         let mut fresh_nodes = self.fresh_nodes();
         section.reserve(max_entries);
-        let is_compact = self.table.open_section(section, max_entries);
+        let is_compact = self.table.prepare_section(section, max_entries);
 
         // A small table is sampled in one call.
         let small_sample =
-            self.table.sample_small(&mut self.gossip_draws, quota, fresh_nodes, skipped);
+            self.table.sample_small(&mut self.gossip_rng, budget, fresh_nodes, skipped);
         if let Some(sample) = small_sample {
-            for &peer in sample.drawn() {
+            for &peer in sample.peers() {
                 self.table.add_to_gossip(peer, section);
             }
             return;
@@ -44,9 +44,9 @@ impl Bus {
         // In a large table, a single pass over all nodes fills most of the quota.
         scratch.seen.reset(self.table.capacity());
         scratch.slow.clear();
-        let mut sampler = self.table.sampler(&mut self.gossip_draws);
+        let mut sampler = self.table.sampler(&mut self.gossip_rng);
         if is_compact && max_entries >= BULK_SAMPLE_THRESHOLD {
-            sampler.sample_bulk(&mut section.compact, &mut quota, &mut scratch.slow);
+            sampler.sample_bulk(&mut section.compact, &mut budget, &mut scratch.slow);
         }
 
         // Draw until the quota is used up. The sampler adds compact entries itself, and returns
@@ -54,8 +54,8 @@ impl Bus {
         loop {
             let drawn = match scratch.slow.pop() {
                 Some(peer) => Some(peer),
-                None if is_compact => sampler.sample_fast_path(&mut section.compact, &mut quota),
-                None => sampler.draw_any(&mut quota),
+                None if is_compact => sampler.sample_fast_path(&mut section.compact, &mut budget),
+                None => sampler.draw_within_budget(&mut budget),
             };
             let Some(peer) = drawn else { return };
 
@@ -64,12 +64,13 @@ impl Bus {
                     let is_new = scratch.seen.insert(peer);
                     if is_new {
                         section.push(self.table.gossip_entry(peer));
-                        quota.wanted = quota.wanted.saturating_sub(1);
+                        budget.nodes_needed = budget.nodes_needed.saturating_sub(1);
                     }
                 }
-                Suitability::Useless => {
+                Suitability::Unusable => {
                     fresh_nodes = fresh_nodes.saturating_sub(1);
-                    quota.wanted = max_entries.min(fresh_nodes).saturating_sub(section.len());
+                    budget.nodes_needed =
+                        max_entries.min(fresh_nodes).saturating_sub(section.len());
                 }
                 Suitability::Usable | Suitability::Skipped => {}
             }
@@ -102,7 +103,7 @@ mod tests {
                 }
 
                 let suitability = bus.suitability(peer);
-                let is_skipped = bus.table.flags(peer).any(Flags::PASSED_OVER);
+                let is_skipped = bus.table.flags(peer).any(Flags::GOSSIP_EXCLUDED);
                 assert_eq!(suitability == Suitability::Usable, bus.table.is_eligible(peer));
                 assert_eq!(suitability == Suitability::Skipped, is_skipped);
             }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 fn chosen(lab: &mut Lab, at: usize) -> Vec<PeerIx> {
     let mut gossip = GossipSection::default();
-    lab.act(at, |node, ctx| node.bus.select_gossip(&mut ctx.out.drawn, None, &mut gossip));
+    lab.act(at, |node, ctx| node.bus.select_gossip(&mut ctx.out.gossip_scratch, None, &mut gossip));
     let table = &lab.node(at).bus.table;
     gossip.iter().filter_map(|entry| table.find(entry.node)).collect()
 }
@@ -22,7 +22,7 @@ fn later_versions_do_not_gossip_about_the_receiver() {
         for _ in 0..100 {
             let mut gossip = GossipSection::default();
             lab.act(0, |node, ctx| {
-                node.bus.select_gossip(&mut ctx.out.drawn, receiver, &mut gossip)
+                node.bus.select_gossip(&mut ctx.out.gossip_scratch, receiver, &mut gossip)
             });
             seen.extend(gossip.iter().map(|entry| lab.node(0).bus.table.find(entry.node)));
         }
@@ -90,9 +90,9 @@ fn there_are_three_draws_for_each_wanted_entry_4_4() {
     let table = &lab.node(0).bus.table;
     let mut stream = sim_store::rng::Seed(1).stream(sim_store::rng::RngPurpose::Gossip, 9, 9);
     let mut lottery = table.sampler(&mut stream);
-    let draws = 40_000_u64;
-    let self_hits = (0..draws).filter(|_| lottery.draw() == me).count() as u64;
-    let expected = (4_000 * self_hits.pow(3) / draws.pow(3)) as usize;
+    let rng = 40_000_u64;
+    let self_hits = (0..rng).filter(|_| lottery.draw() == me).count() as u64;
+    let expected = (4_000 * self_hits.pow(3) / rng.pow(3)) as usize;
     assert!(misses.abs_diff(expected) < 60, "{misses} of {expected}");
 }
 

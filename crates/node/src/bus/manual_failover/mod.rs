@@ -35,7 +35,7 @@ pub struct ManualFailover {
 pub enum FailoverMode {
     /// A coordinated failover, which is the default. The master takes part, so that no writes are
     /// lost.
-    Agreed,
+    Coordinated,
     /// `FORCE`: holds an election without contacting the master.
     Force,
     /// `FORCE`, requested by a master that is shutting down (since Valkey 9.0).
@@ -49,7 +49,7 @@ enum FailoverStart {
     TakeOver,
     Force,
     /// Sends MFSTART to the master on this link.
-    Ask(LinkId),
+    SendMfstart(LinkId),
 }
 
 impl ManualFailover {
@@ -92,24 +92,24 @@ impl Bus {
         if proposed::awaits_first_sync(self, ctx) {
             return Reply::err("I do not have the data of my master yet");
         }
-        let Some(start) = self.failover_start(mode, master) else {
+        let Some(start) = self.first_failover_step(mode, master) else {
             return Reply::err("Master is down or failed, please use CLUSTER FAILOVER FORCE");
         };
 
         // The request replaces any manual failover in progress (§8.5.8).
         self.reset_manual_failover(ctx);
-        self.then_with(ctx, client, move |bus, ctx, client| {
+        self.after_decisions_with(ctx, client, move |bus, ctx, client| {
             bus.begin_failover(ctx, mode, start, client)
         });
         Reply::ok()
     }
 
     /// Returns the first step for `mode`, or `None` if it needs the master and the master is down.
-    fn failover_start(&self, mode: FailoverMode, master: PeerIx) -> Option<FailoverStart> {
+    fn first_failover_step(&self, mode: FailoverMode, master: PeerIx) -> Option<FailoverStart> {
         match mode {
             FailoverMode::Takeover => Some(FailoverStart::TakeOver),
             FailoverMode::Force | FailoverMode::ForcedByMaster => Some(FailoverStart::Force),
-            FailoverMode::Agreed => {
+            FailoverMode::Coordinated => {
                 let link = self.table.link(master)?;
                 if self.table.flags(master).any(Flags::FAIL) {
                     return None;
@@ -117,7 +117,7 @@ impl Bus {
                 if defect::forces_manual_failover(self) {
                     return Some(FailoverStart::Force);
                 }
-                Some(FailoverStart::Ask(link))
+                Some(FailoverStart::SendMfstart(link))
             }
         }
     }
@@ -134,7 +134,7 @@ impl Bus {
 
         let line = match start {
             FailoverStart::TakeOver => BusLine::TakesOver { client },
-            FailoverStart::Ask(_) => BusLine::FailoverAccepted { client },
+            FailoverStart::SendMfstart(_) => BusLine::FailoverAccepted { client },
             FailoverStart::Force if mode == FailoverMode::ForcedByMaster => {
                 BusLine::ForceAcceptedFromMaster { client }
             }
@@ -149,7 +149,7 @@ impl Bus {
                 self.bump_epoch_without_consensus(ctx);
                 self.replace_my_master(ctx, PromotedBy::Takeover);
             }
-            FailoverStart::Ask(link) => {
+            FailoverStart::SendMfstart(link) => {
                 let request = self.message(ctx, MessageType::MfStart);
                 self.queue(ctx, link, request);
             }
@@ -174,13 +174,13 @@ impl Bus {
             return;
         }
         let now = ctx.now.millis();
-        ctx.decide(Decision::CancelMigration("manual failover"));
+        ctx.push_decision(Decision::CancelMigration("manual failover"));
         self.reset_manual_failover(ctx);
         self.manual_failover.end = now + ctx.config.timing().manual_failover();
         self.manual_failover.replica = Some(from);
-        ctx.decide(Decision::PauseWrites(now + ctx.config.timing().failover_pause()));
-        self.then(ctx, move |bus, ctx| {
-            ctx.out.notice(Notice::Yields(bus.table.node(from)));
+        ctx.push_decision(Decision::PauseWrites(now + ctx.config.timing().failover_pause()));
+        self.after_decisions(ctx, move |bus, ctx| {
+            ctx.out.notice(Notice::WritesPaused(bus.table.node(from)));
             bus.log(ctx, BusLine::FailoverRequested { by: bus.id_of(ctx.ids, from) });
             // Pass `None` as the peer. This is an inbound link, so the peer's pending ping time
             // must not be overwritten.
@@ -244,10 +244,10 @@ impl Bus {
     /// pause expires.
     pub(super) fn reset_manual_failover(&mut self, ctx: &mut BusCtx<'_>) {
         if self.manual_failover.in_progress() {
-            ctx.decide(Decision::ExpirePause);
+            ctx.push_decision(Decision::ExpirePause);
         }
         if self.manual_failover.replica.is_some() && later::unpauses_after_failover(self) {
-            ctx.decide(Decision::EndPause);
+            ctx.push_decision(Decision::EndPause);
         }
         self.manual_failover = ManualFailover::default();
     }

@@ -51,7 +51,7 @@ fn lagging_replica_delays_failover_8_5_6() {
         let mut lab = converged();
         lab.inject_defects(inject.then_some(Defect::ManualFailoversDoNotWait));
         lab.node(1).replication.history.offset += 100;
-        fail_over(&mut lab, 4, FailoverMode::Agreed);
+        fail_over(&mut lab, 4, FailoverMode::Coordinated);
         assert_eq!(lab.node(1).clients_paused(), !inject);
         lab.run(300);
         assert_eq!(lab.node(4).bus.is_master(), inject);
@@ -62,7 +62,7 @@ fn lagging_replica_delays_failover_8_5_6() {
 fn manual_failover_completes_between_crons_8_5_7() {
     let mut lab = converged();
     let (from, start) = (lab.lines.len(), lab.now);
-    assert_eq!(fail_over(&mut lab, 4, FailoverMode::Agreed), Reply::ok());
+    assert_eq!(fail_over(&mut lab, 4, FailoverMode::Coordinated), Reply::ok());
     assert_eq!(lab.now, start, "the failover should complete between two cron runs");
     assert_eq!(
         log_since(&lab, 4, from),
@@ -112,7 +112,7 @@ fn only_a_replica_that_knows_its_master_can_fail_over_9_15() {
     );
     lab.node(4).bus.table.set_flags(master, Flags::FAIL);
     assert_eq!(
-        error(fail_over(&mut lab, 4, FailoverMode::Agreed)),
+        error(fail_over(&mut lab, 4, FailoverMode::Coordinated)),
         "ERR Master is down or failed, please use CLUSTER FAILOVER FORCE"
     );
     let me = lab.node(4).bus.myself;
@@ -161,7 +161,7 @@ fn takeover_skips_election_and_bumps_epoch_15_31() {
 fn a_replica_that_lags_waits_for_the_end_of_the_stream_8_5_6() {
     let mut lab = converged();
     lab.node(1).replication.history.offset += 100;
-    lab.on_bus(4, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Agreed, ""));
+    lab.on_bus(4, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Coordinated, ""));
     assert_eq!(lab.node(4).bus.manual_failover.master_offset, Some(114));
     lab.run(3_000);
     assert!(!lab.node(4).bus.is_master());
@@ -182,7 +182,7 @@ fn paused_master_sends_no_replication_pings_8_5_3() {
     let mut lab = converged();
     lab.node(1).replication.history.offset += 100;
     let offset = lab.node(1).replication.history.offset;
-    fail_over(&mut lab, 4, FailoverMode::Agreed);
+    fail_over(&mut lab, 4, FailoverMode::Coordinated);
     lab.node(1).replication.cron_loops = 0;
     lab.run(1_500);
     assert_eq!(lab.node(1).replication.history.offset, offset);
@@ -192,7 +192,7 @@ fn paused_master_sends_no_replication_pings_8_5_3() {
 fn a_paused_master_pings_its_successor_at_every_cron_7_4_4() {
     let mut lab = converged();
     lab.node(1).replication.history.offset += 100;
-    fail_over(&mut lab, 4, FailoverMode::Agreed);
+    fail_over(&mut lab, 4, FailoverMode::Coordinated);
     let before = lab.count(1, 4, MessageType::Ping);
     lab.run(1_000);
     assert_eq!(lab.count(1, 4, MessageType::Ping) - before, 10);
@@ -202,13 +202,13 @@ fn a_paused_master_pings_its_successor_at_every_cron_7_4_4() {
 #[test]
 fn quick_second_failover_reuses_stale_votes_15_12() {
     let mut lab = converged();
-    fail_over(&mut lab, 4, FailoverMode::Agreed);
+    fail_over(&mut lab, 4, FailoverMode::Coordinated);
     lab.run(600);
-    fail_over(&mut lab, 1, FailoverMode::Agreed);
+    fail_over(&mut lab, 1, FailoverMode::Coordinated);
     lab.run(1_500);
     assert_eq!(lab.node(4).bus.my_master(), lab.find(4, 1));
     let (from, requests) = (lab.lines.len(), lab.count(4, 0, MessageType::AuthRequest));
-    fail_over(&mut lab, 4, FailoverMode::Agreed);
+    fail_over(&mut lab, 4, FailoverMode::Coordinated);
     let lines = log_since(&lab, 4, from);
     assert_eq!(
         lines[..4],
@@ -234,13 +234,13 @@ fn quick_second_failover_reuses_stale_votes_15_12() {
 #[test]
 fn second_failover_before_retry_time_expires_15_12() {
     let mut lab = converged();
-    fail_over(&mut lab, 4, FailoverMode::Agreed);
+    fail_over(&mut lab, 4, FailoverMode::Coordinated);
     lab.run(600);
-    fail_over(&mut lab, 1, FailoverMode::Agreed);
+    fail_over(&mut lab, 1, FailoverMode::Coordinated);
     // The previous election is now between two and four node timeouts (4 to 8 s) old.
     lab.run(3_500);
     let from = lab.lines.len();
-    fail_over(&mut lab, 4, FailoverMode::Agreed);
+    fail_over(&mut lab, 4, FailoverMode::Coordinated);
     assert_eq!(
         log_since(&lab, 4, from).last().unwrap(),
         "Currently unable to failover: Failover attempt expired."
@@ -251,7 +251,7 @@ fn second_failover_before_retry_time_expires_15_12() {
 #[test]
 fn each_failover_mode_starts_differently_8_5_1() {
     for (mode, line, requests) in [
-        (FailoverMode::Agreed, "Manual failover user request accepted.", 1),
+        (FailoverMode::Coordinated, "Manual failover user request accepted.", 1),
         (FailoverMode::Force, "Forced failover user request accepted.", 0),
         (FailoverMode::Takeover, "Taking over the master (user request).", 0),
     ] {
@@ -270,7 +270,7 @@ fn mfstart_pauses_writes_and_sends_ping_8_5_2() {
     let mut lab = converged();
     lab.cut.insert((1, 4));
     lab.clear_records();
-    fail_over(&mut lab, 4, FailoverMode::Agreed);
+    fail_over(&mut lab, 4, FailoverMode::Coordinated);
     assert!(lab.logged(1, &format!("Manual failover requested by replica {}.", id(4))));
     assert_eq!(lab.node(1).clients.pause, Some(Pause::Writes));
     let pings: Vec<bool> = lab
@@ -297,7 +297,7 @@ fn paused_flag_on_winner_pong_depends_on_version_8_5_8() {
         // Some versions log every slot that moves.
         lab.out.log_level = None;
         lab.clear_records();
-        fail_over(&mut lab, 4, FailoverMode::Agreed);
+        fail_over(&mut lab, 4, FailoverMode::Coordinated);
         lab.run(200);
         let announced = lab.sent.iter().find(|sent| {
             (sent.from, sent.packet.kind) == (4, MessageType::Pong) && sent.packet.flags.is_master()
@@ -310,7 +310,7 @@ fn paused_flag_on_winner_pong_depends_on_version_8_5_8() {
 fn a_manual_failover_is_given_up_after_five_seconds_7_6() {
     let mut lab = converged();
     lab.cut.extend([(1, 4), (4, 1)]);
-    fail_over(&mut lab, 4, FailoverMode::Agreed);
+    fail_over(&mut lab, 4, FailoverMode::Coordinated);
     lab.run(4_990);
     assert!(lab.node(4).bus.manual_failover.in_progress());
     lab.run(120);
@@ -321,7 +321,7 @@ fn a_manual_failover_is_given_up_after_five_seconds_7_6() {
 #[test]
 fn the_pause_outlives_the_failover_8_5_4() {
     let mut lab = converged();
-    fail_over(&mut lab, 4, FailoverMode::Agreed);
+    fail_over(&mut lab, 4, FailoverMode::Coordinated);
     assert!(!lab.node(1).bus.is_master() && !lab.node(1).bus.manual_failover.in_progress());
     lab.run(9_900);
     assert_eq!(lab.node(1).clients.pause, Some(Pause::Writes));
@@ -343,7 +343,7 @@ fn mfstart_from_foreign_replica_is_ignored_5_10() {
 fn only_the_first_paused_offset_counts_8_5_5() {
     let mut lab = converged();
     lab.node(1).replication.history.offset += 100;
-    fail_over(&mut lab, 4, FailoverMode::Agreed);
+    fail_over(&mut lab, 4, FailoverMode::Coordinated);
     lab.node(1).replication.history.offset += 100;
     lab.run(1_000);
     assert_eq!(lab.node(4).bus.manual_failover.master_offset, Some(114));
@@ -353,11 +353,11 @@ fn only_the_first_paused_offset_counts_8_5_5() {
 fn a_second_request_starts_all_over_8_5_8() {
     let mut lab = converged();
     lab.node(1).replication.history.offset += 100;
-    fail_over(&mut lab, 4, FailoverMode::Agreed);
+    fail_over(&mut lab, 4, FailoverMode::Coordinated);
     let end = lab.node(4).bus.manual_failover.end;
     lab.run(1_000);
     lab.node(1).replication.history.offset += 100;
-    fail_over(&mut lab, 4, FailoverMode::Agreed);
+    fail_over(&mut lab, 4, FailoverMode::Coordinated);
     let manual = lab.node(4).bus.manual_failover;
     assert_eq!(manual.end, end + Millis(1_000));
     assert_eq!(manual.master_offset, Some(214), "the offset should be requested again");
@@ -368,7 +368,7 @@ fn timeout_is_logged_only_where_in_progress_8_5_9() {
     let mut lab = converged();
     lab.cut.extend([(1, 4), (4, 1)]);
     let from = lab.lines.len();
-    fail_over(&mut lab, 4, FailoverMode::Agreed);
+    fail_over(&mut lab, 4, FailoverMode::Coordinated);
     lab.run(5_200);
     let text = "Manual failover timed out.";
     assert!(log_since(&lab, 4, from).contains(&text.to_owned()));
@@ -382,14 +382,17 @@ fn timeout_is_logged_only_where_in_progress_8_5_9() {
 fn rejected_failover_emits_no_success_notice_8_5_1() {
     for reaches_master in [true, false] {
         let mut lab = converged();
-        lab.out.beliefs = true;
+        lab.out.wants_views = true;
         let master = lab.peer(4, 1);
         if !reaches_master {
             lab.act(4, |node, ctx| node.bus.close_link(ctx, master));
         }
         lab.ask(4, "CLUSTER FAILOVER");
         let has_notice = |notice| lab.notices.contains(&(4, notice));
-        assert!(has_notice(Notice::Ordered(AdminCommand::FailOver)));
-        assert_eq!(has_notice(Notice::Obeyed(AdminCommand::FailOver)), reaches_master);
+        assert!(has_notice(Notice::AdminCommandReceived(AdminCommand::FailOver)));
+        assert_eq!(
+            has_notice(Notice::AdminCommandSucceeded(AdminCommand::FailOver)),
+            reaches_master
+        );
     }
 }

@@ -66,7 +66,7 @@ impl Bus {
                     self.shards.join(peer, Some(shard));
                 }
             } else if LISTS_MASTERS_WITHOUT_ID.is_in(release) {
-                self.list_in_shard(peer);
+                self.add_to_shard_list(peer);
             }
         }
         Ok(())
@@ -75,7 +75,7 @@ impl Bus {
     /// Moves a replica to its master's shard, once the lines of both have been read.
     fn reconcile_replica(&mut self, replica: PeerIx) -> Result<(), NodesConfError> {
         let Some(master) = self.table.peer(replica).replica_of() else { return Ok(()) };
-        let is_read = |ix| self.shards.member(ix).arrival.is_some() && self.shard(ix).is_some();
+        let is_read = |ix| self.shards.member(ix).join_order.is_some() && self.shard(ix).is_some();
         if !is_read(replica) || !is_read(master) || self.same_shard(replica, master) {
             return Ok(());
         }
@@ -85,7 +85,7 @@ impl Bus {
             return Err(NodesConfError::Corrupted);
         }
         if MOVES_WHOLE_SHARD.is_in(release) && !UNLISTS_MOVED_REPLICAS.is_in(release) {
-            self.shards.leftovers.push((replica, self.shards.member(replica)));
+            self.shards.stale_members.push((replica, self.shards.member(replica)));
         }
         self.shards.join(replica, self.shard(master));
         Ok(())

@@ -23,22 +23,22 @@ use sim_store::id::{Ids, NodeId, NodeIx};
 #[derive(Debug, Clone, Default)]
 pub struct Shards {
     /// Indexed by `PeerIx`.
-    members: Vec<Member>,
+    members: Vec<ShardMembership>,
     /// Nodes that remain in the list of a shard that they have left.
-    leftovers: Vec<(PeerIx, Member)>,
-    arrivals: u32,
+    stale_members: Vec<(PeerIx, ShardMembership)>,
+    join_count: u32,
     /// The seed of this process's random shard IDs.
     seed: u64,
     origins: RefCell<OriginCache>,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
-struct Member {
+struct ShardMembership {
     /// `None` is a random ID that no other node shares. Most are replaced soon, so they are only
     /// interned on demand.
     founder: Option<NodeIx>,
     /// Orders the members of a shard. It is `None` if the shard's list omits the node.
-    arrival: Option<NonZeroU32>,
+    join_order: Option<NonZeroU32>,
 }
 
 /// The source of a node's shard ID.
@@ -70,42 +70,43 @@ impl Shards {
     }
 
     #[inline]
-    fn member(&self, ix: PeerIx) -> Member {
+    fn member(&self, ix: PeerIx) -> ShardMembership {
         self.members.get(ix.index()).copied().unwrap_or_default()
     }
 
-    fn member_mut(&mut self, ix: PeerIx) -> &mut Member {
+    fn member_mut(&mut self, ix: PeerIx) -> &mut ShardMembership {
         let cache = self.origins.get_mut();
         if ix.index() < cache.origins.len() {
             cache.stale.push(ix);
         }
 
         if self.members.len() <= ix.index() {
-            self.members.resize(ix.index() + 1, Member::default());
+            self.members.resize(ix.index() + 1, ShardMembership::default());
         }
         &mut self.members[ix.index()]
     }
 
     fn origin(&self, ids: &Ids, ix: PeerIx) -> ShardOrigin {
-        let Member { founder, arrival } = self.member(ix);
+        let ShardMembership { founder, join_order } = self.member(ix);
         if let Some(founder) = founder {
             return ShardOrigin::Founder(ids.id(founder));
         }
         // A node that is forgotten and added again gets another ID.
-        ShardOrigin::Random { seed: self.seed ^ u64::from(arrival.map_or(0, NonZeroU32::get)) }
+        ShardOrigin::Random { seed: self.seed ^ u64::from(join_order.map_or(0, NonZeroU32::get)) }
     }
 
     /// Sets a node's shard, and appends the node to that shard's list.
     pub(super) fn join(&mut self, ix: PeerIx, founder: Option<NodeIx>) {
-        self.leftovers.retain(|&(node, old)| node != ix || old.founder != founder);
-        self.arrivals += 1;
-        *self.member_mut(ix) = Member { founder, arrival: NonZeroU32::new(self.arrivals) };
+        self.stale_members.retain(|&(node, old)| node != ix || old.founder != founder);
+        self.join_count += 1;
+        *self.member_mut(ix) =
+            ShardMembership { founder, join_order: NonZeroU32::new(self.join_count) };
     }
 
     pub(super) fn remove(&mut self, ix: PeerIx) {
-        self.leftovers.retain(|&(node, _)| node != ix);
+        self.stale_members.retain(|&(node, _)| node != ix);
         if ix.index() < self.members.len() {
-            *self.member_mut(ix) = Member::default();
+            *self.member_mut(ix) = ShardMembership::default();
         }
     }
 }
@@ -170,9 +171,9 @@ impl Bus {
     }
 
     /// Adds a node to the list of its shard (`clusterAddNodeToShard`).
-    pub(super) fn list_in_shard(&mut self, ix: PeerIx) {
-        let Member { founder, arrival } = self.shards.member(ix);
-        if arrival.is_none() {
+    pub(super) fn add_to_shard_list(&mut self, ix: PeerIx) {
+        let ShardMembership { founder, join_order } = self.shards.member(ix);
+        if join_order.is_none() {
             self.shards.join(ix, founder);
         }
     }
@@ -183,10 +184,10 @@ impl Bus {
         let mut lists: Vec<(NodeId, BTreeMap<NonZeroU32, PeerIx>)> = Vec::new();
         let mut positions = BTreeMap::new();
         let mut has_stray_replica = false;
-        for (ix, Member { founder, arrival }) in
-            current.chain(self.shards.leftovers.iter().copied())
+        for (ix, ShardMembership { founder, join_order }) in
+            current.chain(self.shards.stale_members.iter().copied())
         {
-            let Some(arrival) = arrival else { continue };
+            let Some(arrival) = join_order else { continue };
             let shard = founder.map_or_else(|| self.shard_id(ids, ix).0, |founder| ids.id(founder));
             let position = *positions.entry(shard).or_insert(lists.len());
             if position == lists.len() {

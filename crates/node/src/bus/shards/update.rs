@@ -22,7 +22,7 @@ const DETECTS_OWN_CYCLE: Since = Since::valkey(8, 0);
 impl Bus {
     /// Returns true if a real server would never find the end of a node's chain of masters.
     #[inline]
-    pub(crate) fn hangs_on_chain(&self, ix: PeerIx) -> bool {
+    pub(crate) fn hangs_on_replica_cycle(&self, ix: PeerIx) -> bool {
         let top = self.top_master(ix);
         let is_cycle = self.table.peer(top).replica_of().is_some();
         is_cycle && !(top == ix && DETECTS_OWN_CYCLE.is_in(self.rules.version.release()))
@@ -42,8 +42,8 @@ impl Bus {
         let release = self.rules.version.release();
         let announced = packet.gossip.extensions.shard;
         let follows_chain = announced.is_none() || COMPARES_WITH_TOP_MASTER.is_in(release);
-        if follows_chain && self.hangs_on_chain(sender) {
-            ctx.out.differences.note(KnownDifference::HangInReplicaCycle);
+        if follows_chain && self.hangs_on_replica_cycle(sender) {
+            ctx.out.known_differences.note(KnownDifference::HangInReplicaCycle);
         }
 
         let is_my_master = self.my_master() == Some(sender);
@@ -56,7 +56,7 @@ impl Bus {
 
         // See redis#12507, redis#12603 and redis#12695.
         if matches!(release, Release::Redis(7, 2, ..4)) {
-            ctx.out.differences.note(KnownDifference::CrashInMixedCluster);
+            ctx.out.known_differences.note(KnownDifference::CrashInMixedCluster);
         }
         let master = self.top_master(sender);
         if is_my_master || !self.same_shard(sender, master) {
@@ -88,13 +88,15 @@ impl Bus {
             }
         }
 
-        let mut amendment = self.move_to_shard(ctx.ids, node, shard, Todo::SAVE);
+        let mut todo_flags = self.move_to_shard(ctx.ids, node, shard, Todo::SAVE);
         for follower in followers {
-            amendment |= self.move_to_shard(ctx.ids, follower, shard, Todo::SAVE | Todo::FSYNC);
+            todo_flags |= self.move_to_shard(ctx.ids, follower, shard, Todo::SAVE | Todo::FSYNC);
         }
-        if amendment.any(Todo::SAVE) {
+        if todo_flags.any(Todo::SAVE) {
             let text = self.text_to_save(ctx.ids);
-            ctx.out.effects.push(Effect::AmendConfig { text, fsync: amendment.any(Todo::FSYNC) });
+            ctx.out
+                .effects
+                .push(Effect::SaveConfigInstantly { text, fsync: todo_flags.any(Todo::FSYNC) });
         }
     }
 

@@ -4,7 +4,7 @@ use crate::bus::Bus;
 use sim_store::rules::Defect;
 
 // Failure detection and cluster state (§6).
-questions! {
+rule_predicates! {
     /// PFAIL becomes FAIL immediately.
     marks_fail_without_quorum = Defect::PfailIsFail;
     /// Gossip from a replica counts as a failure report.
@@ -33,7 +33,7 @@ pub(crate) fn lowered_quorum(bus: &Bus) -> Option<u32> {
 }
 
 // Elections and votes (§8).
-questions! {
+rule_predicates! {
     /// Every replica has rank 0.
     ignores_rank = Defect::NoRanks;
     /// A candidate does not increment `currentEpoch`.
@@ -49,7 +49,7 @@ questions! {
 }
 
 // Epochs and slot claims (§2.8, §5).
-questions! {
+rule_predicates! {
     /// A higher `currentEpoch` in a packet is not adopted.
     ignores_current_epoch = Defect::EpochsAreNotLearned;
     /// A delayed packet lowers its sender's config epoch.
@@ -74,7 +74,7 @@ pub(crate) fn refuses_demotion(bus: &Bus) -> bool {
 }
 
 // Membership (§2.9, §3.8).
-questions! {
+rule_predicates! {
     /// The receiver of a MEET does not add the sender.
     ignores_meet = Defect::MeetingsAreOneSided;
     /// A PING from an unknown node starts a handshake.

@@ -14,7 +14,7 @@
 //! one is in the right module.
 
 /// Defines questions whose answer depends on a single rule, defect or range of releases.
-macro_rules! questions {
+macro_rules! rule_predicates {
     (@ask $bus:ident, Rule, $rule:expr) => { $bus.rules.version.has($rule) };
     (@ask $bus:ident, Defect, $defect:expr) => { $bus.rules.defects.has($defect) };
     (@ask $bus:ident, Since, $since:expr) => {
@@ -24,7 +24,7 @@ macro_rules! questions {
         $(#[$doc])*
         #[inline(always)]
         pub(crate) fn $name(bus: &Bus) -> bool {
-            questions!(@ask bus, $kind, $kind::$item $(($($arg),+))?)
+            rule_predicates!(@ask bus, $kind, $kind::$item $(($($arg),+))?)
         }
     )+};
 }

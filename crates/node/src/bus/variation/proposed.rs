@@ -31,26 +31,30 @@ pub(crate) struct ProposedState {
     /// (`no-epoch-bump-during-election`).
     replica_vote_request: Option<(NodeIx, Millis)>,
     /// The time at which this node last resumed after a stall (`no-fail-reports-after-rejoin`).
-    stalled: Millis,
+    last_stall_end: Millis,
 }
 
 // Failure detection and gossip (§4.4, §6).
 
 /// Records the end of a stall, for [`was_recently_isolated`].
 pub(crate) fn note_stall(bus: &mut Bus, now: Millis) {
-    bus.proposed.stalled = now;
+    bus.proposed_fixes.last_stall_end = now;
 }
 
 /// Returns true if a ping has been pending for so long that its link is reconnected, even if the
 /// peer's own packets still arrive.
 #[inline]
-pub(crate) fn gives_up_on_ping(bus: &Bus, ping_age: Millis, node_timeout: Millis) -> bool {
+pub(crate) fn reconnects_on_ping_timeout(
+    bus: &Bus,
+    ping_age: Millis,
+    node_timeout: Millis,
+) -> bool {
     bus.rules.version.has(Rule::ReconnectOnPingTimeout) && ping_age > node_timeout
 }
 
 /// Returns true if this node must not mark peers as FAIL, because it is new to the cluster or was
 /// recently isolated.
-pub(crate) fn distrusts_own_view(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
+pub(crate) fn suppresses_fail_marking(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
     let is_newcomer =
         bus.rules.version.has(Rule::NoFailBeforeSlotCoverage) && bus.has_incomplete_view();
     is_newcomer || was_recently_isolated(bus, ctx)
@@ -58,7 +62,7 @@ pub(crate) fn distrusts_own_view(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
 
 /// Removes the PFAIL entries from outgoing gossip if this node was recently isolated.
 #[inline]
-pub(crate) fn withhold_doubtful_reports(bus: &Bus, ctx: &BusCtx<'_>, section: &mut GossipSection) {
+pub(crate) fn omit_pfail_after_isolation(bus: &Bus, ctx: &BusCtx<'_>, section: &mut GossipSection) {
     if was_recently_isolated(bus, ctx) {
         section.remove_pfail_entries();
     }
@@ -71,7 +75,7 @@ fn was_recently_isolated(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
     if !bus.rules.version.has(Rule::NoFailReportsAfterRejoin) {
         return false;
     }
-    let last_isolated = bus.among_minority.max(bus.proposed.stalled);
+    let last_isolated = bus.among_minority_time.max(bus.proposed_fixes.last_stall_end);
     let grace_period = Millis(ctx.config.node_timeout.0 / 2);
     ctx.now.millis() - last_isolated < grace_period
 }
@@ -137,7 +141,7 @@ pub(crate) fn skip_missed_epochs(bus: &mut Bus, ctx: &mut BusCtx<'_>) {
 }
 
 /// Uses up a candidate's own vote, so that after winning it cannot vote for a rival in that epoch.
-pub(crate) fn spend_own_vote(bus: &mut Bus) {
+pub(crate) fn record_self_vote(bus: &mut Bus) {
     if bus.rules.version.has(Rule::CandidateSetsLastVoteEpoch) {
         bus.last_vote_epoch = bus.current_epoch;
     }
@@ -145,7 +149,7 @@ pub(crate) fn spend_own_vote(bus: &mut Bus) {
 
 /// Returns true if votes are ignored because this node has not requested any.
 pub(crate) fn ignores_unrequested_vote(bus: &Bus) -> bool {
-    bus.rules.version.has(Rule::IgnoreUnrequestedVotes) && !bus.election.asked
+    bus.rules.version.has(Rule::IgnoreUnrequestedVotes) && !bus.election.auth_sent
 }
 
 /// Returns true if the election of a manual failover has waited long enough to be restarted.
@@ -159,12 +163,12 @@ pub(crate) fn is_manual_election_overdue(bus: &Bus, now: Millis) -> bool {
 /// replica in another shard retries at the same time.
 pub(crate) fn restart_manual_election(bus: &mut Bus, ctx: &mut BusCtx<'_>, master: PeerIx) {
     bus.schedule_election(ctx, master);
-    let jitter = bus.election.draws.below(REQUEST_RETRY_INTERVAL.0 as u32);
-    bus.election.time = ctx.now.millis() + Millis(jitter.into());
+    let jitter = bus.election.rng.below(REQUEST_RETRY_INTERVAL.0 as u32);
+    bus.election.auth_time = ctx.now.millis() + Millis(jitter.into());
 }
 
 /// Returns true if a recent vote does not block `request`, so that a restarted election can win.
-pub(crate) fn waives_vote_spacing(bus: &Bus, request: &Packet) -> bool {
+pub(crate) fn skips_vote_rate_limit(bus: &Bus, request: &Packet) -> bool {
     bus.rules.version.has(Rule::RetryManualElection) && request.force_ack
 }
 
@@ -190,7 +194,8 @@ pub(crate) fn resend_vote_request(bus: &mut Bus, ctx: &mut BusCtx<'_>) {
 /// Records a vote request from one of this node's replicas, for [`awaits_replica_election`].
 pub(crate) fn note_vote_request(bus: &mut Bus, ctx: &BusCtx<'_>, candidate: PeerIx) {
     if bus.table.peer(candidate).replica_of() == Some(bus.myself) {
-        bus.proposed.replica_vote_request = Some((bus.table.node(candidate), ctx.now.millis()));
+        bus.proposed_fixes.replica_vote_request =
+            Some((bus.table.node(candidate), ctx.now.millis()));
     }
 }
 
@@ -200,7 +205,9 @@ pub(crate) fn awaits_replica_election(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
     if !bus.rules.version.has(Rule::NoEpochBumpDuringElection) || !bus.is_master() {
         return false;
     }
-    let Some((replica, requested_at)) = bus.proposed.replica_vote_request else { return false };
+    let Some((replica, requested_at)) = bus.proposed_fixes.replica_vote_request else {
+        return false;
+    };
 
     let expiry = requested_at + ctx.config.timing().election_timeout();
     if ctx.now.millis() < expiry {
@@ -213,7 +220,7 @@ pub(crate) fn awaits_replica_election(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
 
 // Packets (§5.1).
 
-questions! {
+rule_predicates! {
     /// A packet is ignored if [`track_packet_order`] finds it to be stale.
     drops_stale_packets = Rule::IgnoreStaleMessages;
 }
@@ -228,17 +235,18 @@ pub(crate) fn track_packet_order(bus: &mut Bus, sender: PeerIx, packet: &Packet)
 
     // A replica's header carries its master's config epoch.
     if let Some(master) = packet.replica_of {
-        let reported = bus.proposed.reported_epochs.entry(master).or_default();
+        let reported = bus.proposed_fixes.reported_epochs.entry(master).or_default();
         *reported = packet.config_epoch.max(*reported);
     }
 
     let reported_epoch =
-        bus.proposed.reported_epochs.get(&packet.sender).copied().unwrap_or_default();
+        bus.proposed_fixes.reported_epochs.get(&packet.sender).copied().unwrap_or_default();
     let known_epoch = bus.table.peer(sender).config_epoch.max(reported_epoch);
     let mut is_stale = packet.current_epoch < known_epoch;
 
     for entry in packet.gossip.iter().filter(|entry| entry.pong_received > 0) {
-        let newest_pong = bus.proposed.newest_pongs.entry((packet.sender, entry.node)).or_default();
+        let newest_pong =
+            bus.proposed_fixes.newest_pongs.entry((packet.sender, entry.node)).or_default();
         if entry.pong_received < *newest_pong {
             is_stale = true;
         } else {
@@ -256,7 +264,7 @@ pub(crate) fn ignores_own_heartbeat(bus: &Bus, sender: PeerIx) -> bool {
 
 // Slot claims and roles (§5.6, §5.8).
 
-questions! {
+rule_predicates! {
     /// A master that becomes a replica in another shard keeps its slots until they are claimed.
     keeps_slots_on_shard_change = Rule::KeepSlotsOnShardChange;
     /// `CLUSTER SETSLOT NODE` fsyncs `nodes.conf`.
@@ -288,7 +296,7 @@ pub(crate) fn tied_failed_owner(
         return None;
     }
 
-    slots.runs().flat_map(|run| bus.slots.parts(run)).filter_map(|(_, owner)| owner).find(
+    slots.runs().flat_map(|run| bus.slots.split_by_owner(run)).filter_map(|(_, owner)| owner).find(
         |&owner| table.flags(owner).any(Flags::FAIL) && table.peer(owner).config_epoch == epoch,
     )
 }
@@ -332,13 +340,13 @@ pub(crate) fn unassign_unadvertised_slots(bus: &mut Bus, demoted: PeerIx, packet
 }
 
 /// Returns true if this node claims no slots for the keys on its disk, because it knows no peers.
-pub(crate) fn claims_no_slots_alone(bus: &Bus) -> bool {
+pub(crate) fn skips_claims_without_peers(bus: &Bus) -> bool {
     bus.rules.version.has(Rule::NoSlotClaimsWithoutPeers) && bus.table.len() == 1
 }
 
 // Membership and replica migration (§2.9, §8.7).
 
-questions! {
+rule_predicates! {
     /// If the first candidate for a replica migration does not move, the next one does.
     migrates_as_fallback = Rule::ReplicaMigrationFallback;
     /// A replica migrates only while it is in contact with its master.
@@ -347,7 +355,7 @@ questions! {
 
 /// Returns true if a gossiped FORGET is ignored because `peer` owns slots, or may be about to win
 /// an election in which this node has voted.
-pub(crate) fn refuses_to_forget(bus: &Bus, ctx: &BusCtx<'_>, peer: PeerIx) -> bool {
+pub(crate) fn ignores_gossiped_forget(bus: &Bus, ctx: &BusCtx<'_>, peer: PeerIx) -> bool {
     if !bus.rules.version.has(Rule::RejectForgetOfSlotOwner) {
         return false;
     }

@@ -11,13 +11,13 @@ pub(crate) use log::DenialReason;
 use std::collections::BTreeMap;
 
 use log::{AclLog, DeniedRequest};
-use permissions::Forbidden;
+use permissions::DeniedResource;
 use user::AclUser;
 
 use crate::Node;
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
-use crate::clients::command::{CommandCall, CommandError, CommandFlags, Spec, state};
+use crate::clients::command::{CommandCall, CommandError, CommandFlags, Spec, client_state};
 use crate::effect::{Ctx, LinkId};
 use sim_store::resp3::Reply;
 use sim_store::rules::Since;
@@ -27,7 +27,7 @@ use sim_store::rules::version::Release;
 const DETAILED_DENIALS: Since = Since::redis(7, 2);
 
 /// The user that new connections are initially authenticated as.
-pub(crate) const DEFAULT: &[u8] = b"default";
+pub(crate) const DEFAULT_USER: &[u8] = b"default";
 
 #[derive(Debug, Clone)]
 pub(crate) struct AclUsers {
@@ -36,7 +36,7 @@ pub(crate) struct AclUsers {
     is_unrestricted: bool,
     log: AclLog,
     /// The number of hashes generated for ACL GENPASS.
-    passwords_made: u64,
+    genpass_count: u64,
 }
 
 impl Default for AclUsers {
@@ -48,34 +48,35 @@ impl Default for AclUsers {
 impl AclUsers {
     /// Creates the default user. An empty password means that none is required.
     pub(crate) fn new(release: Release, password: &str) -> AclUsers {
-        let users = BTreeMap::from([(DEFAULT.to_vec(), AclUser::default_user(release))]);
+        let users = BTreeMap::from([(DEFAULT_USER.to_vec(), AclUser::default_user(release))]);
         let mut all =
-            AclUsers { users, is_unrestricted: true, log: AclLog::default(), passwords_made: 0 };
+            AclUsers { users, is_unrestricted: true, log: AclLog::default(), genpass_count: 0 };
         all.set_password(password);
         all
     }
 
     /// Sets the default user's password, as `CONFIG SET requirepass` does.
     pub(crate) fn set_password(&mut self, password: &str) {
-        if let Some(first) = self.users.get_mut(DEFAULT) {
+        if let Some(first) = self.users.get_mut(DEFAULT_USER) {
             first.set_password(password);
         }
-        self.changed();
+        self.refresh_unrestricted();
     }
 
-    fn changed(&mut self) {
-        self.is_unrestricted =
-            self.is_open() && self.users.len() == 1 && self.users[DEFAULT].is_unrestricted();
+    fn refresh_unrestricted(&mut self) {
+        self.is_unrestricted = self.allows_anonymous()
+            && self.users.len() == 1
+            && self.users[DEFAULT_USER].is_unrestricted();
     }
 
     /// Returns true if clients can connect without authenticating.
-    pub(crate) fn is_open(&self) -> bool {
-        self.users.get(DEFAULT).is_some_and(|first| first.is_on && first.needs_no_password)
+    pub(crate) fn allows_anonymous(&self) -> bool {
+        self.users.get(DEFAULT_USER).is_some_and(|first| first.is_enabled && first.nopass)
     }
 
     /// Returns true if the default user has `nopass`, even if that user is disabled.
     pub(crate) fn lacks_default_password(&self) -> bool {
-        self.users.get(DEFAULT).is_some_and(|user| user.needs_no_password)
+        self.users.get(DEFAULT_USER).is_some_and(|user| user.nopass)
     }
 
     /// Returns the number of denied requests since startup.
@@ -83,7 +84,7 @@ impl AclUsers {
         self.log.totals[reason as usize]
     }
 
-    pub(super) fn has(&self, name: &[u8]) -> bool {
+    pub(super) fn has_user(&self, name: &[u8]) -> bool {
         self.users.contains_key(name)
     }
 
@@ -102,7 +103,7 @@ impl AclUsers {
 /// Returns true if the client must authenticate before running commands.
 pub(super) fn needs_auth(node: &Node, client: LinkId) -> bool {
     let user = node.clients.get(client).and_then(|client| client.user.as_ref());
-    user.is_none() && !node.clients.acl.is_open()
+    user.is_none() && !node.clients.acl.allows_anonymous()
 }
 
 /// Checks that the client is authenticated and has permission to run the command.
@@ -137,7 +138,7 @@ fn restricted_user(node: &Node, client: LinkId) -> Option<(&[u8], &AclUser)> {
     if acl.is_unrestricted {
         return None;
     }
-    let name = node.clients.get(client)?.user.as_deref().unwrap_or(DEFAULT);
+    let name = node.clients.get(client)?.user.as_deref().unwrap_or(DEFAULT_USER);
     Some((name, acl.users.get(name)?))
 }
 
@@ -166,7 +167,7 @@ fn denial(
     client: LinkId,
     spec: &Spec,
     args: &[Vec<u8>],
-) -> Option<(Vec<u8>, Forbidden)> {
+) -> Option<(Vec<u8>, DeniedResource)> {
     let (name, user) = restricted_user(node, client)?;
     let denial = user.check(spec, args, node.config.version.release()).err()?;
     Some((name.to_vec(), denial))
@@ -184,9 +185,9 @@ pub(super) fn check_in_exec(
     log_denial(node, client, denied_request(node, "multi", &user, &denial, spec, args), ctx);
 
     let action = match denial {
-        Forbidden::Command => "execute the command or subcommand",
-        Forbidden::Key(_) => "touch the specified keys",
-        Forbidden::Channel(_) => "access one of the channels used as arguments",
+        DeniedResource::Command => "execute the command or subcommand",
+        DeniedResource::Key(_) => "touch the specified keys",
+        DeniedResource::Channel(_) => "access one of the channels used as arguments",
     };
     Err(CommandError::with_code(format_args!(
         "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC \
@@ -214,16 +215,18 @@ pub(super) fn check_in_script(
     }
 
     let action = match denial {
-        Forbidden::Command => "run this command or subcommand",
-        Forbidden::Key(_) => "access at least one of the keys mentioned in the command arguments",
-        Forbidden::Channel(_) => "publish to the channel mentioned in the command",
+        DeniedResource::Command => "run this command or subcommand",
+        DeniedResource::Key(_) => {
+            "access at least one of the keys mentioned in the command arguments"
+        }
+        DeniedResource::Channel(_) => "publish to the channel mentioned in the command",
     };
     Err(format!("The user executing the script can't {action}"))
 }
 
 /// Returns the text of a NOPERM error in the wording of `release`.
 fn describe(
-    denial: &Forbidden,
+    denial: &DeniedResource,
     user: &[u8],
     spec: &Spec,
     args: &[Vec<u8>],
@@ -232,21 +235,21 @@ fn describe(
     let name = spec.full_name(args, release);
     if DETAILED_DENIALS.is_in(release) {
         return match denial {
-            Forbidden::Command => {
+            DeniedResource::Command => {
                 format!("User {} has no permissions to run the '{name}' command", text(user))
             }
-            Forbidden::Key(_) => "No permissions to access a key".to_owned(),
-            Forbidden::Channel(_) => "No permissions to access a channel".to_owned(),
+            DeniedResource::Key(_) => "No permissions to access a key".to_owned(),
+            DeniedResource::Channel(_) => "No permissions to access a channel".to_owned(),
         };
     }
 
     let action = match denial {
-        Forbidden::Command if SUBCOMMANDS_ARE_COMMANDS.is_in(release) => {
+        DeniedResource::Command if SUBCOMMANDS_ARE_COMMANDS.is_in(release) => {
             format!("run the '{name}' command")
         }
-        Forbidden::Command => format!("run the '{name}' command or its subcommand"),
-        Forbidden::Key(_) => "access one of the keys used as arguments".to_owned(),
-        Forbidden::Channel(_) => "access one of the channels used as arguments".to_owned(),
+        DeniedResource::Command => format!("run the '{name}' command or its subcommand"),
+        DeniedResource::Key(_) => "access one of the keys used as arguments".to_owned(),
+        DeniedResource::Channel(_) => "access one of the channels used as arguments".to_owned(),
     };
     format!("this user has no permissions to {action}")
 }
@@ -255,15 +258,15 @@ fn denied_request(
     node: &Node,
     context: &'static str,
     user: &[u8],
-    denial: &Forbidden,
+    denial: &DeniedResource,
     spec: &Spec,
     args: &[Vec<u8>],
 ) -> DeniedRequest {
     let release = node.config.version.release();
     let (reason, object) = match denial {
-        Forbidden::Command => (DenialReason::Command, spec.full_name(args, release).into()),
-        Forbidden::Key(key) => (DenialReason::Key, key.clone()),
-        Forbidden::Channel(channel) => (DenialReason::Channel, channel.clone()),
+        DeniedResource::Command => (DenialReason::Command, spec.full_name(args, release).into()),
+        DeniedResource::Key(key) => (DenialReason::Key, key.clone()),
+        DeniedResource::Channel(channel) => (DenialReason::Channel, channel.clone()),
     };
     DeniedRequest { reason, context, object, user: user.to_vec() }
 }
@@ -274,7 +277,7 @@ fn log_denial(node: &mut Node, client: LinkId, request: DeniedRequest, ctx: &Ctx
 }
 
 /// Authenticates a client, recording a failed attempt in the ACL log.
-pub(super) fn log_in(
+pub(super) fn authenticate_client(
     call: &mut CommandCall<'_, '_>,
     user: &[u8],
     password: &[u8],
@@ -289,7 +292,7 @@ pub(super) fn log_in(
         log_denial(call.node, call.client, request, call.ctx);
         return Err(CommandError::BAD_PASSWORD);
     }
-    state(call.node, call.client, call.ctx).user = Some(user.to_vec());
+    client_state(call.node, call.client, call.ctx).user = Some(user.to_vec());
     Ok(())
 }
 
@@ -299,10 +302,10 @@ pub(super) fn auth(call: &mut CommandCall<'_, '_>) -> CommandResult {
         [_, _] if call.node.clients.acl.lacks_default_password() => {
             return Err(CommandError::from_static(super::NO_PASSWORD_CONFIGURED));
         }
-        [_, password] => (DEFAULT, password),
+        [_, password] => (DEFAULT_USER, password),
         [_, user, password] => (user.as_slice(), password),
         _ => return Err(CommandError::SYNTAX),
     };
-    log_in(call, user, password)?;
+    authenticate_client(call, user, password)?;
     Ok(Reply::ok())
 }

@@ -23,21 +23,21 @@ const MIN_CLIENTS_PER_TICK: usize = 5;
 /// Serves clients blocked on keys that the last command modified.
 #[inline]
 pub(crate) fn serve(node: &mut Node, ctx: &mut Ctx<'_>) {
-    if !node.clients.ready.is_empty() {
+    if !node.clients.ready_keys.is_empty() {
         serve_all(node, ctx);
     }
 }
 
 fn serve_all(node: &mut Node, ctx: &mut Ctx<'_>) {
-    while !node.clients.ready.is_empty() {
-        for key in std::mem::take(&mut node.clients.ready) {
+    while !node.clients.ready_keys.is_empty() {
+        for key in std::mem::take(&mut node.clients.ready_keys) {
             for client in node.clients.blocked_on(&key) {
                 // Keys are ready by name, so this is a no-op for a client in another database.
                 let database = node.clients.get(client).map_or(0, |state| state.database);
                 let selected = node.select_database(database);
-                let outer = node.clients.tracked.writer.replace(client);
+                let outer = node.clients.tracked_keys.writer.replace(client);
                 serve_one(node, client, &key, ctx);
-                node.clients.tracked.writer = outer;
+                node.clients.tracked_keys.writer = outer;
                 node.send_invalidations(ctx);
                 node.select_database(selected);
             }
@@ -48,7 +48,7 @@ fn serve_all(node: &mut Node, ctx: &mut Ctx<'_>) {
 /// Serves the blocked XREADGROUP commands that depend on time: their stream has expired, or an entry
 /// has become idle enough for their CLAIM option.
 #[inline]
-pub(super) fn serve_group_readers(node: &mut Node, ctx: &mut Ctx<'_>) {
+pub(super) fn serve_group_consumers(node: &mut Node, ctx: &mut Ctx<'_>) {
     // Serving a reader is a write, which has to wait for the end of a pause.
     if !node.clients.any_blocked_on_keys() || node.clients.effective_pause().is_some() {
         return;
@@ -56,7 +56,7 @@ pub(super) fn serve_group_readers(node: &mut Node, ctx: &mut Ctx<'_>) {
 
     let now = ctx.now.millis();
     let release = node.config.version.release();
-    node.signal_group_readers(|keys, request, index| {
+    node.signal_group_consumers(|keys, request, index| {
         keys.get(&request.keys[index]).is_none()
             || stream::is_claim_due(keys, request, index, now, release)
     });
@@ -67,7 +67,7 @@ impl Node {
     /// Marks a stream that an XREADGROUP is blocked on as ready if `should_wake` returns true for
     /// it, or if its database is gone. `should_wake` receives the stream's index among the
     /// request's keys.
-    pub(crate) fn signal_group_readers(
+    pub(crate) fn signal_group_consumers(
         &mut self,
         should_wake: impl Fn(&Keyspace, &StreamReadRequest, usize) -> bool,
     ) {
@@ -94,7 +94,7 @@ impl Node {
 
 /// Repeats the checks of a blocked command whose key is ready. The user may have lost a permission,
 /// or the key may have been migrated.
-fn check_again(
+fn recheck_command(
     node: &mut Node,
     client: LinkId,
     spec: &'static Spec,
@@ -114,7 +114,7 @@ fn check_again(
 }
 
 /// Returns true if a key with this value, or its absence, wakes a blocked client.
-fn wakes(block: &Block, value: Option<&Value>) -> bool {
+fn unblocks_client(block: &Block, value: Option<&Value>) -> bool {
     matches!(
         (block, value),
         (Block::List(_), Some(Value::List(_)))
@@ -132,8 +132,8 @@ fn serve_one(node: &mut Node, client: LinkId, key: &[u8], ctx: &mut Ctx<'_>) {
 
     // Some releases execute the whole command again, including its ACL and routing checks.
     let is_retried = stream::RETRIES_WHOLE_COMMAND.is_in(node.config.version.release())
-        && wakes(&block, node.keys.get(key).map(|entry| &entry.value));
-    if is_retried && let Err(error) = check_again(node, client, spec, ctx) {
+        && unblocks_client(&block, node.keys.get(key).map(|entry| &entry.value));
+    if is_retried && let Err(error) = recheck_command(node, client, spec, ctx) {
         end_wait(node, client, error.into(), ctx);
         return;
     }
@@ -165,11 +165,11 @@ fn serve_one(node: &mut Node, client: LinkId, key: &[u8], ctx: &mut Ctx<'_>) {
     match served {
         Ok(None) if writes.is_empty() => {}
         // A reader that keeps waiting may have recreated its consumer.
-        Ok(None) => propagate::atomically(node, ctx, None, writes),
+        Ok(None) => propagate::propagate_atomically(node, ctx, None, writes),
         Ok(Some(reply)) => {
             let is_write = !writes.is_empty();
-            let has_write_observer = ctx.out.writes;
-            propagate::atomically(node, ctx, None, writes);
+            let has_write_observer = ctx.out.wants_writes;
+            propagate::propagate_atomically(node, ctx, None, writes);
             if is_write && has_write_observer {
                 super::observed::note_write(node, client, ctx);
             }
@@ -187,17 +187,17 @@ pub(super) fn redirect(node: &mut Node, ctx: &mut Ctx<'_>) {
         return;
     }
     let batch = next_cron_batch(node);
-    redirect_clients(node, ctx, batch);
+    redirect_blocked_clients(node, ctx, batch);
 }
 
 /// Redirects those of `clients` that are blocked on a key that this node no longer serves.
-pub(crate) fn redirect_clients(node: &mut Node, ctx: &mut Ctx<'_>, clients: Vec<LinkId>) {
+pub(crate) fn redirect_blocked_clients(node: &mut Node, ctx: &mut Ctx<'_>, clients: Vec<LinkId>) {
     for client in clients {
         let Some(state) = node.clients.get(client) else { continue };
         let Some(block) = &state.block else { continue };
         let Some(key) = block.keys().first() else { continue };
         let reads = state.readonly && matches!(block, Block::Stream(_));
-        if let Some(redirect) = redirect::for_blocked_client(node, key, reads) {
+        if let Some(redirect) = redirect::redirect_for_blocked_client(node, key, reads) {
             let text = redirect.text(node, ctx);
             end_wait(node, client, Reply::Error(text), ctx);
         }

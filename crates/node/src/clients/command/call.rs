@@ -44,7 +44,7 @@ impl<'a> CommandCall<'a, '_> {
     }
 
     /// Returns true if the argument at index `at` equals `keyword`, ignoring case.
-    pub(crate) fn is(&self, at: usize, keyword: &str) -> bool {
+    pub(crate) fn arg_equals(&self, at: usize, keyword: &str) -> bool {
         error::is_keyword(&self.args[at], keyword)
     }
 
@@ -65,7 +65,7 @@ impl<'a> CommandCall<'a, '_> {
 
     /// Returns true if the subcommand is newer than the release that this node runs.
     pub(crate) fn is_from_later_release(&self) -> bool {
-        lookup::later(self.args).is_some_and(|(since, _)| !since.is_in(self.release()))
+        lookup::find_newer(self.args).is_some_and(|(since, _)| !since.is_in(self.release()))
     }
 
     /// Returns the error for a variadic subcommand with invalid arguments.
@@ -177,7 +177,7 @@ impl Node {
                 }
                 if hash.fields.is_empty() {
                     self.keys.remove(&key);
-                    ctx.out.keys.changed(&self.keys, &key, WriteOrigin::Client);
+                    ctx.out.key_log.record_change(&self.keys, &key, WriteOrigin::Client);
                     self.notify(ctx, EventClass::GENERIC, "del", &key);
                 }
             }
@@ -200,7 +200,7 @@ impl Node {
     /// Deletes an expired key and propagates the deletion.
     pub(crate) fn expire(&mut self, ctx: &mut Ctx<'_>, key: &[u8]) {
         self.keys.remove(key);
-        ctx.out.keys.changed(&self.keys, key, WriteOrigin::Client);
+        ctx.out.key_log.record_change(&self.keys, key, WriteOrigin::Client);
         self.clients.signal_change(key, KeyChange::Expiry);
         self.server.stats.expired += 1;
         self.notify(ctx, EventClass::EXPIRED, "expired", key);

@@ -23,7 +23,11 @@ const IS_RECORDED: Since = Since::redis(7, 0);
 
 /// Returns the recorded properties of a command, or of the subcommand in `args`. Later releases
 /// have changed some flags and categories, and give each subcommand its own.
-pub(super) fn recorded(release: Release, spec: &Spec, args: &[Vec<u8>]) -> Option<RecordedCommand> {
+pub(super) fn recorded_command(
+    release: Release,
+    spec: &Spec,
+    args: &[Vec<u8>],
+) -> Option<RecordedCommand> {
     if !IS_RECORDED.is_in(release) {
         return None;
     }
@@ -38,7 +42,7 @@ pub(super) fn has_flag(
     flag: CommandFlags,
 ) -> bool {
     let name = CommandFlags::NAMES.iter().find(|(known, _)| *known == flag);
-    match (recorded(release, spec, args), name) {
+    match (recorded_command(release, spec, args), name) {
         (Some(recorded), Some((_, name))) => recorded.has_flag(name),
         _ => spec.flags.any(flag),
     }
@@ -51,16 +55,17 @@ pub(super) fn is_in_category(
     args: &[Vec<u8>],
     category: &str,
 ) -> bool {
-    match recorded(release, spec, args) {
+    match recorded_command(release, spec, args) {
         Some(recorded) => recorded.is_in_category(category),
         None => server::is_in_category(spec, category),
     }
 }
 
 /// Returns the names of the commands and subcommands in an ACL category.
-pub(super) fn members_of(release: Release, category: &str) -> Vec<&'static str> {
+pub(super) fn commands_in_category(release: Release, category: &str) -> Vec<&'static str> {
     if !IS_RECORDED.is_in(release) {
-        let specs = lookup::baseline().filter(|spec| server::is_in_category(spec, category));
+        let specs =
+            lookup::baseline_commands().filter(|spec| server::is_in_category(spec, category));
         return specs.map(|spec| spec.name).collect();
     }
     let is_member = |name: &&str| {
@@ -73,22 +78,22 @@ pub(super) fn count(release: Release) -> Reply {
     let count = if IS_RECORDED.is_in(release) {
         recorded_info::names(release).filter(|name| !name.contains('|')).count()
     } else {
-        lookup::baseline().count()
+        lookup::baseline_commands().count()
     };
     Reply::Int(count as i64)
 }
 
 /// Describes every command, for COMMAND and for COMMAND INFO without arguments.
-pub(super) fn all(release: Release) -> Reply {
+pub(super) fn describe_all(release: Release) -> Reply {
     /// This reply is cached because every interactive redis-cli session requests it, and a sweep
     /// repeats those sessions in every run.
-    static BEFORE_7: LazyLock<Vec<Reply>> =
-        LazyLock::new(|| lookup::baseline().map(describe).collect());
+    static REDIS_6_REPLY: LazyLock<Vec<Reply>> =
+        LazyLock::new(|| lookup::baseline_commands().map(describe).collect());
 
     if IS_RECORDED.is_in(release) {
         return Reply::Array(recorded_info::describe_all(release));
     }
-    Reply::Array(BEFORE_7.clone())
+    Reply::Array(REDIS_6_REPLY.clone())
 }
 
 /// Implements `COMMAND INFO [name …]`.
@@ -96,7 +101,7 @@ pub(super) fn info(call: &CommandCall<'_, '_>) -> Reply {
     let release = call.release();
     let names = &call.args[2..];
     if names.is_empty() && IS_RECORDED.is_in(release) {
-        return all(release);
+        return describe_all(release);
     }
 
     let entries = names.iter().map(|name| describe_by_name(release, name).unwrap_or(Reply::Nil));
@@ -133,7 +138,7 @@ fn filtered_names(
         let names = recorded_info::names(release);
         Ok(names.filter(|name| glob::matches_ignoring_case(value, name.as_bytes())).collect())
     } else if is_keyword(filter, "aclcat") {
-        Ok(members_of(release, &text(value).to_lowercase()))
+        Ok(commands_in_category(release, &text(value).to_lowercase()))
     } else if is_keyword(filter, "module") {
         Ok(Vec::new())
     } else {
@@ -159,7 +164,9 @@ pub(super) fn key_flags<'a>(
 ) -> Vec<(&'a [u8], Vec<Reply>)> {
     let flags_by_key_spec = match option_dependent_key_flags(spec, args) {
         Some(flags) => vec![flags.iter().map(|flag| Reply::Status((*flag).to_owned())).collect()],
-        None => recorded(release, spec, args).map(RecordedCommand::key_flags).unwrap_or_default(),
+        None => recorded_command(release, spec, args)
+            .map(RecordedCommand::key_flags)
+            .unwrap_or_default(),
     };
 
     let positions: BTreeSet<usize> = spec.key_positions(args).collect();

@@ -43,14 +43,14 @@ enum ClientCriterion<'a> {
     Capabilities(&'a [u8]),
     Database(i64),
     /// The connection was made at or before this Unix time.
-    ConnectedBy(i64),
+    ConnectedNoLaterThan(i64),
     /// The connection has been idle since this Unix time or longer.
     IdleSince(i64),
 }
 
 impl ClientCriterion<'_> {
     /// Returns true if the connection that `line` describes meets this criterion.
-    fn holds(&self, line: &ClientLine<'_>) -> bool {
+    fn matches(&self, line: &ClientLine<'_>) -> bool {
         // A replication link has no client state.
         let client = line.client;
         let name = client.and_then(|client| client.name.as_deref());
@@ -75,7 +75,7 @@ impl ClientCriterion<'_> {
                 capabilities.is_empty() || client.is_some_and(|client| client.follows_redirects)
             }
             Self::Database(number) => number == client.map_or(0, |client| client.database.into()),
-            Self::ConnectedBy(time) => line.registration.since <= time,
+            Self::ConnectedNoLaterThan(time) => line.registration.connected_at <= time,
             Self::IdleSince(time) => line.last_seen <= time,
         }
     }
@@ -92,7 +92,7 @@ pub(super) struct ClientFilter<'a> {
 
 impl<'a> ClientFilter<'a> {
     /// Creates the filter of the old form of CLIENT KILL.
-    pub(super) fn of_address(address: &'a [u8]) -> ClientFilter<'a> {
+    pub(super) fn for_address(address: &'a [u8]) -> ClientFilter<'a> {
         let options = vec![("addr".to_owned(), ClientCriterion::Address(address))];
         ClientFilter { options, skips_caller: false }
     }
@@ -143,7 +143,7 @@ impl<'a> ClientFilter<'a> {
                 0 => return Ok(consumed),
                 id => ClientCriterion::Ids(vec![id as u64]),
             },
-            _ => criterion(call, &option, name, value)?,
+            _ => parse_criterion(call, &option, name, value)?,
         };
         self.add(option, criterion, takes_list);
         Ok(consumed)
@@ -166,7 +166,7 @@ impl<'a> ClientFilter<'a> {
         }
         self.options.iter().all(|(option, criterion)| {
             let is_negated = option.starts_with("not-");
-            criterion.holds(line) != is_negated
+            criterion.matches(line) != is_negated
         })
     }
 }
@@ -203,7 +203,7 @@ fn parse_ids(words: &[Vec<u8>]) -> Result<Vec<u64>, CommandError> {
 }
 
 /// Parses a filter with one value. `name` is `option` without its `not-`.
-fn criterion<'a>(
+fn parse_criterion<'a>(
     call: &CommandCall<'_, '_>,
     option: &str,
     name: &str,
@@ -214,10 +214,10 @@ fn criterion<'a>(
         "type" => ClientCriterion::Kind(PeerKind::parse(value, release)?),
         "addr" => ClientCriterion::Address(value),
         "laddr" => ClientCriterion::LocalAddress(value),
-        "user" if call.node.clients.acl.has(value) => ClientCriterion::User(value),
+        "user" if call.node.clients.acl.has_user(value) => ClientCriterion::User(value),
         "user" => return Err(CommandError::err(format_args!("No such user '{}'", text(value)))),
         "maxage" if HAS_MAXAGE.is_in(release) => {
-            ClientCriterion::ConnectedBy(parse_seconds_ago(call, name, value)?)
+            ClientCriterion::ConnectedNoLaterThan(parse_seconds_ago(call, name, value)?)
         }
 
         // The remaining filters were added in Valkey 9.0.
@@ -236,7 +236,7 @@ fn criterion<'a>(
     })
 }
 
-fn parse_integer(name: &str, value: &[u8]) -> Result<i64, CommandError> {
+fn parse_filter_integer(name: &str, value: &[u8]) -> Result<i64, CommandError> {
     number::parse(value)
         .ok_or_else(|| CommandError::err(format_args!("{name} is not an integer or out of range")))
 }
@@ -247,7 +247,7 @@ fn parse_seconds_ago(
     name: &str,
     value: &[u8],
 ) -> Result<i64, CommandError> {
-    let seconds = parse_integer(name, value)?;
+    let seconds = parse_filter_integer(name, value)?;
     if seconds <= 0 {
         return Err(CommandError::err(format_args!("{name} should be greater than 0")));
     }
@@ -277,7 +277,7 @@ fn parse_database(
     value: &[u8],
 ) -> Result<i64, CommandError> {
     let option = option.to_uppercase();
-    let database = parse_integer(&option, value)?;
+    let database = parse_filter_integer(&option, value)?;
     let last = i64::from(call.node.config.databases()) - 1;
     if !(0..=last).contains(&database) {
         return Err(CommandError::err(format_args!(

@@ -87,9 +87,9 @@ impl ClientLine<'_> {
             (self.queued.is_some(), 'x'),
             (self.is_blocked, 'b'),
             (tracking.is_some(), 't'),
-            (tracking.is_some_and(|tracking| tracking.is_broken), 'R'),
+            (tracking.is_some_and(|tracking| tracking.has_broken_redirect), 'R'),
             (tracking.is_some_and(|tracking| tracking.prefixes.is_some()), 'B'),
-            (client.touched, 'd'),
+            (client.dirty_cas, 'd'),
             (client.readonly, 'r'),
             (client.no_evict, 'e'),
             (client.no_touch, 'T'),
@@ -118,10 +118,10 @@ impl ClientLine<'_> {
     }
 
     fn write_identity(&self, out: &mut String, client: &Client, now: i64) -> fmt::Result {
-        let Registration { id, since, .. } = self.registration;
+        let Registration { id, connected_at, .. } = self.registration;
         write!(out, "id={id} addr={} laddr={} fd=8", self.address, self.local_address)?;
         write!(out, " name={}", text(client.name.as_deref().unwrap_or_default()))?;
-        write!(out, " age={} idle={}", now - since, now - self.last_seen)
+        write!(out, " age={} idle={}", now - connected_at, now - self.last_seen)
     }
 
     /// Writes the flags, the database, the subscriptions and the transaction state.
@@ -171,7 +171,7 @@ impl ClientLine<'_> {
         write!(out, " events=r cmd={command} user={user} redir={redirect}")?;
 
         if SHOWS_PROTOCOL.is_in(release) {
-            out.push_str(if client.speaks_resp3 { " resp=3" } else { " resp=2" });
+            out.push_str(if client.uses_resp3 { " resp=3" } else { " resp=2" });
         }
         if SHOWS_LIBRARY.is_in(release) {
             let name = text(client.library_name.as_deref().unwrap_or_default());

@@ -13,20 +13,20 @@ use sim_store::resp3::Reply;
 /// this is derived from the link ID.
 pub(crate) fn ephemeral_port(link: LinkId) -> usize {
     /// The start of Linux's default ephemeral port range.
-    const EPHEMERAL: usize = 32_768;
-    const PORTS: usize = 28_232;
-    EPHEMERAL + link.connection() % PORTS
+    const FIRST_EPHEMERAL_PORT: usize = 32_768;
+    const EPHEMERAL_PORT_COUNT: usize = 28_232;
+    FIRST_EPHEMERAL_PORT + link.connection() % EPHEMERAL_PORT_COUNT
 }
 
 /// Returns a client's address, using its real port if it has one.
 pub(crate) fn client_address(node: &Node, link: LinkId) -> String {
-    let known = node.clients.ports.get(&link).map(|port| usize::from(*port));
+    let known = node.clients.source_ports.get(&link).map(|port| usize::from(*port));
     format!("127.0.0.1:{}", known.unwrap_or_else(|| ephemeral_port(link)))
 }
 
 /// Returns all connections, oldest first.
 fn lines(node: &Node) -> Vec<ClientLine<'_>> {
-    let clients = node.clients.iter().map(|(link, client)| of_client(node, link, client));
+    let clients = node.clients.iter().map(|(link, client)| client_entry(node, link, client));
     let mut lines: Vec<ClientLine<'_>> = clients.chain(node.replication_lines()).collect();
     lines.sort_by_key(|line| line.registration.id);
     lines
@@ -36,7 +36,7 @@ pub(crate) fn own_address(node: &Node) -> String {
     format!("{}:{}", node.process.ip, node.config.port)
 }
 
-fn of_client<'n>(node: &Node, link: LinkId, client: &'n Client) -> ClientLine<'n> {
+fn client_entry<'n>(node: &Node, link: LinkId, client: &'n Client) -> ClientLine<'n> {
     let kind = if node.replication.replica(link).is_some() {
         PeerKind::Replica
     } else if client.is_subscribed() {
@@ -57,7 +57,7 @@ fn of_client<'n>(node: &Node, link: LinkId, client: &'n Client) -> ClientLine<'n
     }
 }
 
-fn text_of_all(call: &CommandCall<'_, '_>, wanted: impl Fn(&ClientLine<'_>) -> bool) -> String {
+fn format_list(call: &CommandCall<'_, '_>, wanted: impl Fn(&ClientLine<'_>) -> bool) -> String {
     let now = call.ctx.now.secs();
     let release = call.node.config.version.release();
     let wanted = lines(call.node).into_iter().filter(wanted);
@@ -65,16 +65,16 @@ fn text_of_all(call: &CommandCall<'_, '_>, wanted: impl Fn(&ClientLine<'_>) -> b
 }
 
 fn describe_all(call: &CommandCall<'_, '_>, wanted: impl Fn(&ClientLine<'_>) -> bool) -> Reply {
-    Reply::verbatim(text_of_all(call, wanted))
+    Reply::verbatim(format_list(call, wanted))
 }
 
 /// Returns the CLIENT LIST line of the calling client.
 pub(super) fn own_line(call: &CommandCall<'_, '_>) -> String {
-    text_of_all(call, |line| line.link == call.client)
+    format_list(call, |line| line.link == call.client)
 }
 
 pub(super) fn line_of(node: &Node, link: LinkId, now: i64) -> String {
-    let client = node.clients.get(link).map(|client| of_client(node, link, client));
+    let client = node.clients.get(link).map(|client| client_entry(node, link, client));
     client.map_or_else(String::new, |line| line.describe(now, node.config.version.release()))
 }
 
@@ -110,7 +110,7 @@ pub(super) fn kill(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let options = &call.args[2..];
     let filter = match options {
         [] => return Err(CommandError::SYNTAX),
-        [address] => ClientFilter::of_address(address),
+        [address] => ClientFilter::for_address(address),
         _ => ClientFilter::parse(call, SkipMe::Yes)?,
     };
     let targets: Vec<KillTarget> = lines(call.node)
@@ -162,7 +162,7 @@ impl KillTarget {
             call.node.drop_master(call.ctx);
         } else if self.is_client {
             call.node.clients.remove(self.link);
-            call.node.replica_gone(call.ctx, self.link);
+            call.node.handle_replica_closed(call.ctx, self.link);
             call.ctx.out.effects.push(Effect::CloseClient(self.link));
         } else if call.node.slot_migration.has_link(self.link) {
             call.node.kill_migration_link(call.ctx, self.link);

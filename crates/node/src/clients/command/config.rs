@@ -14,10 +14,10 @@ use sim_store::text::log::Level;
 /// Redis 7.0 rewrote CONFIG GET and CONFIG SET. They take several directives, and have new errors.
 const TAKES_SEVERAL_DIRECTIVES: Since = Since::redis(7, 0);
 const RESIZE_KEEPS_BACKLOG: Since = Since::redis(7, 0);
-const ANNOUNCES_CHANGES_AT_ONCE: Since = Since::redis(7, 0);
+const ANNOUNCES_CHANGES_IMMEDIATELY: Since = Since::redis(7, 0);
 
 /// The minimum backlog size that CONFIG SET allows, in bytes.
-const SMALLEST_BACKLOG: u64 = 16 << 10;
+const MIN_BACKLOG_SIZE: u64 = 16 << 10;
 
 /// Implements `CONFIG GET|SET|RESETSTAT|REWRITE`.
 pub(super) fn config(call: &mut CommandCall<'_, '_>) -> CommandResult {
@@ -30,7 +30,7 @@ pub(super) fn config(call: &mut CommandCall<'_, '_>) -> CommandResult {
         ("set", 2) => set(call, arguments),
         ("set", 3..) if takes_several => set(call, arguments),
         ("resetstat", 0) => {
-            call.node.server.stats = ServerCounters::since(call.now());
+            call.node.server.stats = ServerCounters::starting_at(call.now());
             call.node.clients.slot_traffic.clear();
             Ok(Reply::ok())
         }
@@ -51,7 +51,7 @@ fn get(call: &CommandCall<'_, '_>, patterns: &[Vec<u8>]) -> Reply {
     let mut seen = Vec::new();
     let mut reply = Vec::new();
     for pattern in patterns {
-        for (name, value) in call.node.config.matching(pattern) {
+        for (name, value) in call.node.config.matching_directives(pattern) {
             // Redis 6.2 lists this directive under only one of its names.
             let is_shadowed = name == "replicaof"
                 && !is_since_7
@@ -90,7 +90,8 @@ fn set(call: &mut CommandCall<'_, '_>, words: &[Vec<u8>]) -> CommandResult {
     let settings: Vec<(&str, &str)> =
         pairs.iter().map(|[name, value]| (&**name, &**value)).collect();
 
-    let changed = call.node.config.changed(&settings).map_err(|error| refusal(call, error))?;
+    let changed =
+        call.node.config.with_changes(&settings).map_err(|error| config_set_error(call, error))?;
     call.node.reconfigure(call.ctx, changed);
     if settings.iter().any(|(name, _)| name.eq_ignore_ascii_case("requirepass")) {
         let password = call.node.config.get("requirepass").unwrap_or_default();
@@ -100,7 +101,7 @@ fn set(call: &mut CommandCall<'_, '_>, words: &[Vec<u8>]) -> CommandResult {
 }
 
 /// Returns the error of a failed CONFIG SET. Redis 7.0 changed the wording.
-fn refusal(call: &CommandCall<'_, '_>, error: ChangeError<'_>) -> CommandError {
+fn config_set_error(call: &CommandCall<'_, '_>, error: ChangeError<'_>) -> CommandError {
     let has_new_wording = TAKES_SEVERAL_DIRECTIVES.is_in(call.release());
     let message = match error {
         ChangeError::NotModelled(name) => {
@@ -139,7 +140,7 @@ impl Node {
 
         if self.config.repl_backlog_size != old.repl_backlog_size {
             // Only CONFIG SET enforces the minimum; the config file may set a smaller size (§1.2).
-            self.config.repl_backlog_size = self.config.repl_backlog_size.max(SMALLEST_BACKLOG);
+            self.config.repl_backlog_size = self.config.repl_backlog_size.max(MIN_BACKLOG_SIZE);
         }
         let backlog_size = self.config.repl_backlog_size;
         if backlog_size != old.repl_backlog_size {
@@ -147,14 +148,14 @@ impl Node {
                 self.replication.history.set_backlog_size(backlog_size);
             } else {
                 // This discards the contents of the backlog.
-                self.replication.history.resize(backlog_size);
+                self.replication.history.resize_backlog(backlog_size);
             }
         }
 
         if self.config.maxmemory == 0 {
             self.clients.memory_limit = None;
         }
-        if self.in_cluster_mode() && ANNOUNCES_CHANGES_AT_ONCE.is_in(release) {
+        if self.in_cluster_mode() && ANNOUNCES_CHANGES_IMMEDIATELY.is_in(release) {
             self.with_bus(ctx, |bus, ctx| bus.sync_announcements(ctx, &old));
         }
         self.raise_open_files(ctx);

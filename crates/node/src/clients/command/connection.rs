@@ -3,8 +3,8 @@
 use crate::clients::client::{Block, Client, ReplyMode};
 use crate::clients::command::error::{CommandResult, is_keyword, keyword, parse_integer, text};
 use crate::clients::command::{
-    CommandCall, CommandError, CommandOutcome, ControlResult, acl, client_list, module, state,
-    tracking, transaction, wait,
+    CommandCall, CommandError, CommandOutcome, ControlResult, acl, client_list, client_state,
+    module, tracking, transaction, wait,
 };
 use sim_store::resp3::Reply;
 use sim_store::rules::{ByRelease, Since};
@@ -20,8 +20,8 @@ pub(super) fn ping(call: &mut CommandCall<'_, '_>) -> CommandResult {
         [_, message] => Some(message),
         _ => return Err(CommandError::wrong_arity("ping")),
     };
-    let client = state(call.node, call.client, call.ctx);
-    if client.is_subscribed() && !client.speaks_resp3 {
+    let client = client_state(call.node, call.client, call.ctx);
+    if client.is_subscribed() && !client.uses_resp3 {
         let message = message.map(Vec::as_slice).unwrap_or_default();
         return Ok(Reply::Array(vec![Reply::bulk("pong"), Reply::bulk(message)]));
     }
@@ -34,7 +34,7 @@ pub(super) fn echo(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 /// The HELLO error for an unauthenticated client. Redis 7.2 added `<proto>` to the text.
-const NOT_AUTHENTICATED_YET: ByRelease<&str> = ByRelease(
+const HELLO_NOAUTH_ERROR: ByRelease<&str> = ByRelease(
     "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option \
      can be used to authenticate the client and select the RESP protocol version at the same time",
     &[(
@@ -48,22 +48,22 @@ const NOT_AUTHENTICATED_YET: ByRelease<&str> = ByRelease(
 pub(super) fn hello(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let uses_resp3 = match call.args.get(1) {
         Some(version) => parse_protocol_version(version)? == 3,
-        None => state(call.node, call.client, call.ctx).speaks_resp3,
+        None => client_state(call.node, call.client, call.ctx).uses_resp3,
     };
     let options = HelloOptions::parse(call.args.get(2..).unwrap_or_default())?;
 
     if let Some((user, password)) = options.credentials {
-        acl::log_in(call, user, password)?;
+        acl::authenticate_client(call, user, password)?;
     }
-    let is_authenticated = state(call.node, call.client, call.ctx).user.is_some();
-    if !is_authenticated && !call.node.clients.acl.is_open() {
-        return Err(CommandError::from_static(NOT_AUTHENTICATED_YET.get(call.release())));
+    let is_authenticated = client_state(call.node, call.client, call.ctx).user.is_some();
+    if !is_authenticated && !call.node.clients.acl.allows_anonymous() {
+        return Err(CommandError::from_static(HELLO_NOAUTH_ERROR.get(call.release())));
     }
 
     if let Some(name) = options.name {
         set_name(call, name)?;
     }
-    state(call.node, call.client, call.ctx).speaks_resp3 = uses_resp3;
+    client_state(call.node, call.client, call.ctx).uses_resp3 = uses_resp3;
     Ok(hello_reply(call, uses_resp3))
 }
 
@@ -114,7 +114,7 @@ impl<'a> HelloOptions<'a> {
 /// Describes the server and the connection.
 fn hello_reply(call: &mut CommandCall<'_, '_>, uses_resp3: bool) -> Reply {
     let role = if call.node.replication.master.is_some() { "replica" } else { "master" };
-    let id = state(call.node, call.client, call.ctx).registration.id;
+    let id = client_state(call.node, call.client, call.ctx).registration.id;
     let version = call.node.config.version;
     let fields = [
         ("server", Reply::bulk(version.product().to_lowercase())),
@@ -125,7 +125,7 @@ fn hello_reply(call: &mut CommandCall<'_, '_>, uses_resp3: bool) -> Reply {
         ("role", Reply::bulk(role)),
         ("modules", module::list(call.release())),
     ];
-    let zone = call.node.config.kept.get("availability-zone").filter(|zone| !zone.is_empty());
+    let zone = call.node.config.untyped.get("availability-zone").filter(|zone| !zone.is_empty());
     let zone = zone.map(|zone| ("availability_zone", Reply::bulk(zone)));
     Reply::map(fields.into_iter().chain(zone))
 }
@@ -138,7 +138,7 @@ pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> ControlResult {
     }
 
     let user = call.node.clients.initial_user();
-    let client = state(call.node, call.client, call.ctx);
+    let client = client_state(call.node, call.client, call.ctx);
     *client = Client {
         user,
         registration: client.registration,
@@ -152,19 +152,19 @@ pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> ControlResult {
 
 /// Implements `ASKING` (§11.11).
 pub(super) fn asking(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    state(call.node, call.client, call.ctx).asking = true;
+    client_state(call.node, call.client, call.ctx).asking = true;
     Ok(Reply::ok())
 }
 
 /// Implements `READONLY` (§11.7).
 pub(super) fn readonly(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    state(call.node, call.client, call.ctx).readonly = true;
+    client_state(call.node, call.client, call.ctx).readonly = true;
     Ok(Reply::ok())
 }
 
 /// Implements `READWRITE` (§11.11).
 pub(super) fn readwrite(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    state(call.node, call.client, call.ctx).readonly = false;
+    client_state(call.node, call.client, call.ctx).readonly = false;
     Ok(Reply::ok())
 }
 
@@ -173,31 +173,33 @@ pub(super) fn client(call: &mut CommandCall<'_, '_>) -> ControlResult {
     match (subcommand.as_str(), call.args.len()) {
         ("reply", 3) => reply(call),
         ("kill", _) => client_list::kill(call),
-        _ => client_answer(call, &subcommand).map(CommandOutcome::Reply),
+        _ => run_client_subcommand(call, &subcommand).map(CommandOutcome::Reply),
     }
 }
 
 /// Executes a CLIENT subcommand that sends exactly one reply.
-fn client_answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
+fn run_client_subcommand(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
     let argc = call.args.len();
     match (subcommand, argc) {
         _ if call.is_from_later_release() => Err(call.unknown_subcommand()),
         ("help", 2) => Ok(call.help()),
-        ("id", 2) => Ok(Reply::Int(state(call.node, call.client, call.ctx).registration.id as i64)),
+        ("id", 2) => {
+            Ok(Reply::Int(client_state(call.node, call.client, call.ctx).registration.id as i64))
+        }
         ("getname", 2) => {
-            let name = &state(call.node, call.client, call.ctx).name;
+            let name = &client_state(call.node, call.client, call.ctx).name;
             Ok(name.as_ref().map_or(Reply::Nil, Reply::bulk))
         }
         ("setname", 3) => set_name(call, call.arg(2)),
         ("setinfo", 4) => set_info(call),
         ("no-evict", 3) => {
-            let on = on_or_off(call)?;
-            state(call.node, call.client, call.ctx).no_evict = on;
+            let on = parse_on_off(call)?;
+            client_state(call.node, call.client, call.ctx).no_evict = on;
             Ok(Reply::ok())
         }
         ("no-touch", 3) => {
-            let on = on_or_off(call)?;
-            state(call.node, call.client, call.ctx).no_touch = on;
+            let on = parse_on_off(call)?;
+            client_state(call.node, call.client, call.ctx).no_touch = on;
             Ok(Reply::ok())
         }
         ("capa", 3..) => Ok(capabilities(call)),
@@ -216,7 +218,7 @@ fn client_answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandRes
             Ok(Reply::ok())
         }
         ("unblock", 3..) => unblock(call),
-        ("getredir", 2) => Ok(tracking::redirection(call)),
+        ("getredir", 2) => Ok(tracking::getredir(call)),
         ("tracking", 3..) => tracking::tracking(call),
         ("caching", 3..) => tracking::caching(call),
         ("trackinginfo", 2) => Ok(tracking::info(call)),
@@ -235,7 +237,7 @@ fn check_name(name: &[u8]) -> Result<(), CommandError> {
 
 fn set_name(call: &mut CommandCall<'_, '_>, name: &[u8]) -> CommandResult {
     check_name(name)?;
-    let client = state(call.node, call.client, call.ctx);
+    let client = client_state(call.node, call.client, call.ctx);
     client.name = if name.is_empty() { None } else { Some(name.to_vec()) };
     Ok(Reply::ok())
 }
@@ -244,8 +246,8 @@ fn set_name(call: &mut CommandCall<'_, '_>, name: &[u8]) -> CommandResult {
 fn set_info(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let option = text(call.arg(2));
     let value = call.arg(3);
-    let is_name = call.is(2, "lib-name");
-    if !is_name && !call.is(2, "lib-ver") {
+    let is_name = call.arg_equals(2, "lib-name");
+    if !is_name && !call.arg_equals(2, "lib-ver") {
         return Err(CommandError::err(format_args!("Unrecognized option '{option}'")));
     }
     if !value.iter().all(u8::is_ascii_graphic) {
@@ -253,13 +255,13 @@ fn set_info(call: &mut CommandCall<'_, '_>) -> CommandResult {
             "{option} cannot contain spaces, newlines or special characters."
         )));
     }
-    let client = state(call.node, call.client, call.ctx);
+    let client = client_state(call.node, call.client, call.ctx);
     let field = if is_name { &mut client.library_name } else { &mut client.library_version };
     *field = Some(value.to_vec());
     Ok(Reply::ok())
 }
 
-fn on_or_off(call: &CommandCall<'_, '_>) -> Result<bool, CommandError> {
+fn parse_on_off(call: &CommandCall<'_, '_>) -> Result<bool, CommandError> {
     match keyword(call.arg(2)).as_str() {
         "on" => Ok(true),
         "off" => Ok(false),
@@ -269,8 +271,8 @@ fn on_or_off(call: &CommandCall<'_, '_>) -> Result<bool, CommandError> {
 
 /// Implements CLIENT CAPA. Unknown capabilities are ignored.
 fn capabilities(call: &mut CommandCall<'_, '_>) -> Reply {
-    if (2..call.args.len()).any(|at| call.is(at, "redirect")) {
-        state(call.node, call.client, call.ctx).follows_redirects = true;
+    if (2..call.args.len()).any(|at| call.arg_equals(at, "redirect")) {
+        client_state(call.node, call.client, call.ctx).follows_redirects = true;
     }
     Reply::ok()
 }
@@ -278,7 +280,7 @@ fn capabilities(call: &mut CommandCall<'_, '_>) -> Reply {
 /// Implements `CLIENT REPLY ON|OFF|SKIP`.
 fn reply(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let mode = keyword(call.arg(2));
-    let client = state(call.node, call.client, call.ctx);
+    let client = client_state(call.node, call.client, call.ctx);
     match mode.as_str() {
         "on" => {
             client.replies = ReplyMode::On;

@@ -112,9 +112,9 @@ pub(super) fn swapdb(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let node = &mut *call.node;
     let swapped = [first, second];
     touch_watched_keys_in(node, &swapped);
-    call.ctx.out.keys.all_changed(&node.keys, |database| swapped.contains(&database));
+    call.ctx.out.key_log.record_all_changed(&node.keys, |database| swapped.contains(&database));
     node.keys.swap_databases(first, second);
-    call.ctx.out.keys.all_changed(&node.keys, |database| swapped.contains(&database));
+    call.ctx.out.key_log.record_all_changed(&node.keys, |database| swapped.contains(&database));
     touch_watched_keys_in(node, &swapped);
 
     node.clients.signal_all_ready();
@@ -127,7 +127,7 @@ pub(super) fn swapdb(call: &mut CommandCall<'_, '_>) -> CommandResult {
 fn touch_watched_keys_in(node: &mut Node, databases: &[u32]) {
     for &number in databases {
         let selected = node.select_database(number);
-        node.touch_watched_keys_of_selected();
+        node.touch_watched_keys_in_db();
         node.select_database(selected);
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::clients::client::KeyChange;
 use crate::clients::command::{CommandCall, CommandError};
-use crate::effect::end::Bug;
+use crate::effect::end::CrashCause;
 use crate::effect::key_log::WriteOrigin;
 use sim_store::commands::{Db, DbHost, EventClass};
 use sim_store::keys::keyspace::{Key, Keyspace, StoredValue};
@@ -31,7 +31,7 @@ impl CommandCall<'_, '_> {
     pub(super) fn report_change(&mut self, key: &[u8]) {
         let is_copy = CommandCall::is_from_master(self) || self.spec.name == "restore-asking";
         let origin = if is_copy { WriteOrigin::Peer } else { WriteOrigin::Client };
-        self.ctx.out.keys.changed(&self.node.keys, key, origin);
+        self.ctx.out.key_log.record_change(&self.node.keys, key, origin);
     }
 }
 
@@ -77,7 +77,7 @@ impl DbHost for CommandCall<'_, '_> {
     }
 
     fn touch(&mut self, key: &[u8], changes: usize) {
-        if self.ctx.out.keys.wants_writes {
+        if self.ctx.out.key_log.wants_writes {
             self.report_change(key);
         }
         self.node.clients.touch(key);
@@ -90,7 +90,7 @@ impl DbHost for CommandCall<'_, '_> {
     }
 
     fn key_removed(&mut self, key: &[u8]) {
-        if self.ctx.out.keys.is_enabled {
+        if self.ctx.out.key_log.is_enabled {
             self.report_change(key);
         }
     }
@@ -128,15 +128,15 @@ impl DbHost for CommandCall<'_, '_> {
     }
 
     fn rng(&mut self) -> &mut RngStream {
-        &mut self.node.server.draws
+        &mut self.node.server.rng
     }
 
     fn fail_assertion(&mut self, condition: &'static str, location: &'static str) {
-        self.node.crash(self.ctx, Bug::Assertion(condition, location));
+        self.node.crash(self.ctx, CrashCause::Assertion(condition, location));
     }
 
     fn stream_settings(&self) -> StreamSettings {
-        let number = |name: &str| self.node.config.kept.get(name)?.parse::<u64>().ok();
+        let number = |name: &str| self.node.config.untyped.get(name)?.parse::<u64>().ok();
         let size =
             |name: &str| number(name).map(|size| usize::try_from(size).unwrap_or(usize::MAX));
         let default = StreamSettings::default();
@@ -153,7 +153,7 @@ impl DbHost for CommandCall<'_, '_> {
     }
 
     fn uses_resp3(&self) -> bool {
-        self.node.clients.get(self.client).is_some_and(|client| client.speaks_resp3)
+        self.node.clients.get(self.client).is_some_and(|client| client.uses_resp3)
     }
 
     fn is_replica(&self) -> bool {

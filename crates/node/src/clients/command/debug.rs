@@ -1,9 +1,11 @@
 //! The DEBUG subcommands that tests and scenarios need.
 
 use crate::clients::command::error::{CommandResult, keyword, text};
-use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult, state};
+use crate::clients::command::{
+    CommandCall, CommandError, CommandOutcome, ControlResult, client_state,
+};
 use crate::config::setting::AppendFsync;
-use crate::effect::end::Bug;
+use crate::effect::end::CrashCause;
 use crate::effect::{Effect, KnownDifference, Notice};
 use sim_store::commands::key;
 use sim_store::keys::digest;
@@ -51,18 +53,18 @@ const LATER_NOT_MODELLED: &str = "asm-failpoint asm-trim-method client-enforce-r
 pub(super) fn debug(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let subcommand = keyword(call.arg(1));
     let fault = match subcommand.as_str() {
-        "segfault" => Bug::Segfault(u64::MAX),
-        "assert" => Bug::Assertion("1 == 2", "debug.c:496"),
+        "segfault" => CrashCause::Segfault(u64::MAX),
+        "assert" => CrashCause::Assertion("1 == 2", "debug.c:496"),
         "panic" => {
             let now = call.ctx.now.secs();
             let text = format!("DEBUG PANIC called at Unix time {now}");
-            Bug::Panic(text.into(), "debug.c:476")
+            CrashCause::Panic(text.into(), "debug.c:476")
         }
-        "protocol" if call.args.len() == 3 && call.is(2, "attrib") => {
+        "protocol" if call.args.len() == 3 && call.arg_equals(2, "attrib") => {
             return Err(CommandError::not_modelled("debug protocol attrib"));
         }
         "protocol" if call.args.len() == 3 => return Ok(protocol(call)),
-        _ => return answer(call, &subcommand).map(CommandOutcome::Reply),
+        _ => return run_subcommand(call, &subcommand).map(CommandOutcome::Reply),
     };
     // The process crashes without sending a reply (Appendix B.3).
     call.node.crash(call.ctx, fault);
@@ -71,7 +73,7 @@ pub(super) fn debug(call: &mut CommandCall<'_, '_>) -> ControlResult {
 
 /// Implements `DEBUG PROTOCOL type`, which returns a sample reply of the given type.
 fn protocol(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
-    let uses_resp3 = state(call.node, call.client, call.ctx).speaks_resp3;
+    let uses_resp3 = client_state(call.node, call.client, call.ctx).uses_resp3;
     let reply = match keyword(call.arg(2)).as_str() {
         "string" => Reply::bulk("Hello World"),
         "integer" => Reply::Int(12_345),
@@ -115,16 +117,16 @@ fn is_not_modelled(call: &CommandCall<'_, '_>, subcommand: &str) -> bool {
 }
 
 /// Executes a DEBUG subcommand that returns exactly one reply.
-fn answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
+fn run_subcommand(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
     match (subcommand, call.args.len()) {
         ("help", 2) => Ok(call.help()),
         ("oom", _) => {
-            call.node.die_out_of_memory(call.ctx, u64::MAX);
+            call.node.crash_out_of_memory(call.ctx, u64::MAX);
             Ok(Reply::ok())
         }
         ("sleep", 3) => {
             let span = Span::micros(number::parse_seconds_as_micros(call.arg(2)));
-            call.ctx.out.view_notice(|| Notice::Asleep(span));
+            call.ctx.out.view_notice(|| Notice::DebugSleep(span));
             call.ctx.out.effects.push(Effect::Sleep(span));
             Ok(Reply::ok())
         }
@@ -154,7 +156,7 @@ fn answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
             let text = format_args!("Changing replication IDs after receiving change-repl-id");
             call.node.log(call.ctx, Level::Notice, text);
             let replication = &mut call.node.replication;
-            replication.history.restart(&mut replication.draws);
+            replication.history.reset_replid(&mut replication.rng);
             Ok(Reply::ok())
         }
         ("reload", _) => reload(call),
@@ -185,7 +187,7 @@ fn reload(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
     let CommandCall { node, ctx, .. } = call;
     if node.config.appendonly && node.config.append_fsync != AppendFsync::Always {
-        ctx.out.differences.note(KnownDifference::ReloadSyncsAof);
+        ctx.out.known_differences.note(KnownDifference::ReloadSyncsAof);
     }
     if saves {
         node.save(ctx);
@@ -224,7 +226,7 @@ fn object(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 /// The logical size of a generated key and its value, excluding the prefix and the padding.
-const BYTES_OF_KEY: u64 = 3 * ELEMENT_BYTES + 32;
+const POPULATED_KEY_BYTES: u64 = 3 * ELEMENT_BYTES + 32;
 
 /// Implements `DEBUG POPULATE count [prefix] [size]`. The keys are not replicated.
 fn populate(call: &mut CommandCall<'_, '_>) -> CommandResult {
@@ -238,7 +240,7 @@ fn populate(call: &mut CommandCall<'_, '_>) -> CommandResult {
     };
     let prefix = call.args.get(3).map_or("key".into(), |prefix| text(prefix));
 
-    let bytes_per_key = (size as u64).saturating_add(BYTES_OF_KEY + prefix.len() as u64);
+    let bytes_per_key = (size as u64).saturating_add(POPULATED_KEY_BYTES + prefix.len() as u64);
     call.node.reserve_memory(call.ctx, bytes_per_key.saturating_mul(count))?;
 
     for number in 0..count {
@@ -253,7 +255,7 @@ fn populate(call: &mut CommandCall<'_, '_>) -> CommandResult {
         }
         call.node.keys.insert_string(key.as_bytes(), &value);
         call.node.clients.touch(key.as_bytes());
-        if call.ctx.out.keys.wants_writes {
+        if call.ctx.out.key_log.wants_writes {
             call.report_change(key.as_bytes());
         }
     }

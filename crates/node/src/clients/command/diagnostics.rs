@@ -84,7 +84,7 @@ fn statistics(call: &CommandCall<'_, '_>) -> Reply {
 fn usage(call: &mut CommandCall<'_, '_>) -> CommandResult {
     // The sample count is validated, but not used.
     for index in (3..call.args.len()).step_by(2) {
-        if !call.is(index, "samples") || index + 1 == call.args.len() {
+        if !call.arg_equals(index, "samples") || index + 1 == call.args.len() {
             return Err(CommandError::SYNTAX);
         }
         if call.integer(index + 1)? < 0 {
@@ -93,16 +93,16 @@ fn usage(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 
     let key = call.arg(2);
-    let size = call.db().read(key).map(|value| memory_of(key, value));
+    let size = call.db().read(key).map(|value| key_memory_usage(key, value));
     Ok(size.map_or(Reply::Nil, |size| Reply::Int(size as i64)))
 }
 
 /// Estimates the memory used by a key and its value, in bytes.
-pub(super) fn memory_of(key: &[u8], value: &Value) -> usize {
+pub(super) fn key_memory_usage(key: &[u8], value: &Value) -> usize {
     /// The per-key overhead, on top of the key name and the DUMP payload.
     const OVERHEAD: usize = 49;
     /// Like a real server, a larger collection is estimated from a sample of its elements.
-    const MEASURED_MAX: usize = 512;
+    const MAX_MEASURED_ELEMENTS: usize = 512;
     let len = match value {
         Value::String(_) => 0,
         Value::List(list) => list.len(),
@@ -112,7 +112,7 @@ pub(super) fn memory_of(key: &[u8], value: &Value) -> usize {
         Value::Stream(stream) => stream.len(),
     };
     let bytes = match len {
-        ..=MEASURED_MAX => rdb::dump(value).len(),
+        ..=MAX_MEASURED_ELEMENTS => rdb::dump(value).len(),
         _ => allocated::value_bytes(value) as usize,
     };
     OVERHEAD + key.len() + bytes
@@ -139,7 +139,7 @@ pub(super) fn latency(call: &mut CommandCall<'_, '_>) -> CommandResult {
 fn histograms(call: &CommandCall<'_, '_>) -> Reply {
     let wanted: Vec<String> = call.args[2..].iter().map(|name| keyword(name)).collect();
     let mut histograms = Vec::new();
-    for (name, stats) in call.node.server.stats.of_commands() {
+    for (name, stats) in call.node.server.stats.all_command_stats() {
         // The name of a command also selects its subcommands.
         let parent = name.split_once('|').map_or(name, |(parent, _)| parent);
         let is_wanted =
@@ -157,7 +157,7 @@ fn histograms(call: &CommandCall<'_, '_>) -> Reply {
 
 /// Implements LOLWUT, without the artwork.
 pub(super) fn lolwut(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    if call.args.len() >= 3 && call.is(1, "version") {
+    if call.args.len() >= 3 && call.arg_equals(1, "version") {
         call.integer(2)?;
     }
     let version = call.node.config.version;

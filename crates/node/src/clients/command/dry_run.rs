@@ -8,9 +8,11 @@ use crate::Node;
 use crate::clients::client::ClientFlags;
 use crate::clients::command::gate::{self, GateRefusal};
 use crate::clients::command::maxmemory::MeasuredMemory;
-use crate::clients::command::{Spec, known};
+use crate::clients::command::{Spec, expect_command};
 use crate::clients::redirect::{self, Redirect};
-use crate::effect::admission::{Access, Admission, AskTarget, Obstacle, PauseReason, SlotRoute};
+use crate::effect::admission::{
+    Access, Admission, AskTarget, PauseReason, SlotRoute, UnavailableCause,
+};
 use crate::effect::{Ctx, Effect, LinkId};
 use sim_store::id::Ids;
 use sim_store::resp::{Args, args};
@@ -24,15 +26,17 @@ struct SampleCommand {
 }
 
 static READ: LazyLock<SampleCommand> =
-    LazyLock::new(|| SampleCommand { spec: known("get"), args: args(["GET", "key"]) });
-static WRITE: LazyLock<SampleCommand> =
-    LazyLock::new(|| SampleCommand { spec: known("set"), args: args(["SET", "key", "value"]) });
+    LazyLock::new(|| SampleCommand { spec: expect_command("get"), args: args(["GET", "key"]) });
+static WRITE: LazyLock<SampleCommand> = LazyLock::new(|| SampleCommand {
+    spec: expect_command("set"),
+    args: args(["SET", "key", "value"]),
+});
 
 /// The admission that observers last received.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PublishedAdmission {
     last: Option<Admission>,
-    audience: u32,
+    observer_generation: u32,
     /// True if an input may have changed the admission.
     pub(crate) is_stale: bool,
     memory: MeasuredMemory,
@@ -56,14 +60,14 @@ impl Node {
     pub fn client_pause(&self, now: Millis) -> Option<(PauseReason, Span)> {
         self.clients.effective_pause()?;
         let reason = self.clients.pause_reason();
-        let lasts_until_deadline = match reason {
+        let ends_at_deadline = match reason {
             PauseReason::Command => true,
             PauseReason::Failover => !self.bus.rules.version.has(Rule::UnpauseAfterFailover),
             PauseReason::Migration | PauseReason::Shutdown | PauseReason::Unknown => false,
         };
 
         let (since, deadline) = self.clients.pause_period();
-        let end = if lasts_until_deadline { deadline } else { now };
+        let end = if ends_at_deadline { deadline } else { now };
         // The clock may have been set back.
         let millis = u64::try_from(end.0.saturating_sub(since.0)).unwrap_or(0);
         Some((reason, Span::micros(millis.saturating_mul(1_000))))
@@ -71,7 +75,7 @@ impl Node {
 
     /// Publishes the admission of a node that starts settled, and so serves before its first input.
     pub fn publish_initial_admission(&mut self, ctx: &mut Ctx<'_>) {
-        if ctx.out.beliefs {
+        if ctx.out.wants_views {
             self.publish_admission(ctx);
         }
     }
@@ -87,17 +91,20 @@ impl Node {
         let mut memory = self.clients.admission.memory;
         let admission = self.admission(ctx.ids, &mut memory);
         // In these states, even a heartbeat or a simple write can change the admission.
-        let is_volatile =
-            admission.holds_writes || self.config.maxmemory != 0 || !self.slot_migration.is_idle();
+        let is_volatile = admission.has_postponed_writes
+            || self.config.maxmemory != 0
+            || !self.slot_migration.is_idle();
 
         let published = &mut self.clients.admission;
         published.memory = memory;
         published.is_stale = is_volatile;
 
-        if published.audience == ctx.out.audience && published.last.as_ref() == Some(&admission) {
+        if published.observer_generation == ctx.out.view_observers
+            && published.last.as_ref() == Some(&admission)
+        {
             return;
         }
-        published.audience = ctx.out.audience;
+        published.observer_generation = ctx.out.view_observers;
         published.last = Some(admission.clone());
         ctx.out.effects.push(Effect::Admission(Box::new(admission)));
     }
@@ -117,36 +124,42 @@ impl Node {
     fn admission(&self, ids: &Ids, memory: &mut MeasuredMemory) -> Admission {
         let is_full = self.config.maxmemory != 0 && self.would_exceed_maxmemory(memory);
         let access = self.client_access(is_full);
-        let holds_writes = self.clients.effective_pause().is_some();
+        let has_postponed_writes = self.clients.effective_pause().is_some();
 
         let slots = &self.bus.slots;
         let is_stable = slots.migrating.is_empty()
             && slots.importing.is_empty()
             && self.slot_migration.is_idle();
         let open_slots = if is_stable { Vec::new() } else { self.slot_routes(ids) };
-        Admission { access, holds_writes, open_slots }
+        Admission { access, has_postponed_writes, open_slots }
     }
 
     /// Determines whether this node would serve reads and writes of its own keys.
     #[inline(always)]
     fn client_access(&self, is_full: bool) -> Access {
-        let Some(write_obstacle) = self.obstacle_to(&WRITE, is_full) else { return Access::Served };
-        if let Some(read_obstacle) = self.obstacle_to(&READ, is_full) {
-            return Access::Down(read_obstacle);
+        let Some(write_cause) = self.unavailable_cause(&WRITE, is_full) else {
+            return Access::Served;
+        };
+        if let Some(read_cause) = self.unavailable_cause(&READ, is_full) {
+            return Access::Down(read_cause);
         }
-        match write_obstacle {
-            Obstacle::Pause(_) => Access::WritesHeld(write_obstacle),
-            _ => Access::WritesRefused(write_obstacle),
+        match write_cause {
+            UnavailableCause::Pause(_) => Access::WritesPostponed(write_cause),
+            _ => Access::WritesRefused(write_cause),
         }
     }
 
     /// Returns the reason why a command would fail even if this node owned its key.
     #[inline(always)]
-    fn obstacle_to(&self, command: &SampleCommand, is_out_of_memory: bool) -> Option<Obstacle> {
+    fn unavailable_cause(
+        &self,
+        command: &SampleCommand,
+        is_out_of_memory: bool,
+    ) -> Option<UnavailableCause> {
         let SampleCommand { spec, args } = command;
         let is_write = || spec.flags.any(super::CommandFlags::WRITE);
         if redirect::check_state_for_keys(self, is_write).is_err() {
-            return Some(Obstacle::ClusterDown(self.bus.down_reason));
+            return Some(UnavailableCause::ClusterDown(self.bus.down_reason));
         }
 
         // The remaining checks run for a placeholder client in the default state.
@@ -154,13 +167,13 @@ impl Node {
             gate::check(self, LinkId::ENDED, ClientFlags::default(), spec, args, is_out_of_memory)
                 .err()?;
         Some(match refusal {
-            GateRefusal::OutOfMemory => Obstacle::OutOfMemory,
-            GateRefusal::NoReplicas => Obstacle::NoReplicas,
-            GateRefusal::ReadOnly => Obstacle::ReadOnly,
-            GateRefusal::MasterDown => Obstacle::MasterDown,
-            GateRefusal::Loading => Obstacle::Loading,
-            GateRefusal::BusyScript(_) => Obstacle::BusyScript,
-            GateRefusal::Paused => Obstacle::Pause(self.clients.pause_reason()),
+            GateRefusal::OutOfMemory => UnavailableCause::OutOfMemory,
+            GateRefusal::NoReplicas => UnavailableCause::NoReplicas,
+            GateRefusal::ReadOnly => UnavailableCause::ReadOnly,
+            GateRefusal::MasterDown => UnavailableCause::MasterDown,
+            GateRefusal::Loading => UnavailableCause::Loading,
+            GateRefusal::BusyScript(_) => UnavailableCause::BusyScript,
+            GateRefusal::Paused => UnavailableCause::Pause(self.clients.pause_reason()),
             GateRefusal::Subscribed => unreachable!("the default client has no subscriptions"),
         })
     }
@@ -178,7 +191,7 @@ impl Node {
         let mut routes = Vec::new();
         for slot in candidates {
             let read_with_asking =
-                |asking| redirect::for_missing_key(self, READ.spec, slot, asking);
+                |asking| redirect::redirect_for_missing_key(self, READ.spec, slot, asking);
             let route = match read_with_asking(false) {
                 Err(Redirect::Ask(_, target)) => {
                     let endpoint = ids.endpoint(self.bus.table.endpoint(target));

@@ -14,17 +14,20 @@ pub(super) fn flushdb(call: &mut CommandCall<'_, '_>) -> CommandResult {
 fn flush(call: &mut CommandCall<'_, '_>, all: bool) -> CommandResult {
     match call.args {
         [_] => {}
-        [_, _] if call.is(1, "sync") || call.is(1, "async") => {}
+        [_, _] if call.arg_equals(1, "sync") || call.arg_equals(1, "async") => {}
         _ => return Err(CommandError::SYNTAX),
     }
 
-    call.node.flush_ends_migrations(call.ctx);
+    call.node.abort_migrations_on_flush(call.ctx);
     if !call.is_from_master() {
         let keys = &call.node.keys;
-        call.ctx.out.keys.all_changed(keys, |database| all || database == keys.selected());
+        call.ctx
+            .out
+            .key_log
+            .record_all_changed(keys, |database| all || database == keys.selected());
     }
 
-    let flushed = if all { call.node.empty_keys() } else { call.node.empty_selected() };
+    let flushed = if all { call.node.empty_databases() } else { call.node.empty_selected_db() };
     call.ctx.out.memory.note_bulk_change();
     // Observers only follow database 0.
     if all || call.node.keys.selected() == 0 {

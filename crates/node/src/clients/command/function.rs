@@ -16,21 +16,23 @@ pub(super) fn function(call: &mut CommandCall<'_, '_>) -> CommandResult {
         ("help", 2) => Ok(call.help()),
         ("list", _) => list(call),
         ("flush", 2) => Ok(flush(call)),
-        ("flush", 3) if call.is(2, "sync") || call.is(2, "async") => Ok(flush(call)),
+        ("flush", 3) if call.arg_equals(2, "sync") || call.arg_equals(2, "async") => {
+            Ok(flush(call))
+        }
         ("flush", 3) => {
             Err(CommandError::from_static("ERR FUNCTION FLUSH only supports SYNC|ASYNC option"))
         }
         ("delete", 3) => delete(call),
         ("kill", 2) => script::kill(call),
         ("restore", 3..) => restore(call),
-        ("stats", 2) => Ok(stats(&call.node.keys.libraries, script::running(call))),
+        ("stats", 2) => Ok(stats(&call.node.keys.libraries, script::running_script(call))),
         ("load", 3..) => load(call),
         _ => Err(call.unknown_subcommand()),
     }
 }
 
 /// Replaces the loaded libraries and marks the dataset dirty so that the command is replicated.
-fn set(call: &mut CommandCall<'_, '_>, libraries: Libraries) {
+fn set_libraries(call: &mut CommandCall<'_, '_>, libraries: Libraries) {
     call.node.keys.libraries = Arc::new(libraries);
     call.node.server.storage.dirty += 1;
 }
@@ -38,7 +40,7 @@ fn set(call: &mut CommandCall<'_, '_>, libraries: Libraries) {
 /// Implements `FUNCTION LOAD [REPLACE] code`.
 fn load(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let last = call.args.len() - 1;
-    if let Some(unknown) = (2..last).find(|at| !call.is(*at, "replace")) {
+    if let Some(unknown) = (2..last).find(|at| !call.arg_equals(*at, "replace")) {
         let unknown = text(call.arg(unknown));
         return Err(CommandError::err(format_args!("Unknown option given: {unknown}")));
     }
@@ -49,7 +51,7 @@ fn load(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Err(CommandError::err(format_args!("Library '{name}' already exists")));
     }
     libraries.insert(name.clone(), library).map_err(|taken| duplicate_function(&taken))?;
-    set(call, libraries);
+    set_libraries(call, libraries);
     Ok(Reply::bulk(name))
 }
 
@@ -63,12 +65,12 @@ fn delete(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if libraries.0.remove(&*text(call.arg(2))).is_none() {
         return Err(CommandError::from_static("ERR Library not found"));
     }
-    set(call, libraries);
+    set_libraries(call, libraries);
     Ok(Reply::ok())
 }
 
 fn flush(call: &mut CommandCall<'_, '_>) -> Reply {
-    set(call, Libraries::default());
+    set_libraries(call, Libraries::default());
     Reply::ok()
 }
 
@@ -106,7 +108,7 @@ fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
         }
         libraries.insert(name, library).map_err(|taken| duplicate_function(&taken))?;
     }
-    set(call, libraries);
+    set_libraries(call, libraries);
     Ok(Reply::ok())
 }
 
@@ -248,7 +250,7 @@ mod tests {
     fn functions_are_saved_in_the_rdb() {
         let mut lab = cluster();
         assert_eq!(lab.ask(0, "SAVE"), Reply::ok());
-        let saved = lab.node(0).server.storage.file.as_ref().unwrap();
+        let saved = lab.node(0).server.storage.rdb_file.as_ref().unwrap();
         assert_eq!(saved.keys.after_load().libraries.function_count(), 1);
     }
 }

@@ -53,7 +53,7 @@ pub(super) fn check(
     }
 
     // While the dataset is stale or loading, only commands with the matching flag may run.
-    let has_flag = |flag| transaction::all_have(node, client, spec, args, flag);
+    let has_flag = |flag| transaction::all_have_flag(node, client, spec, args, flag);
     if node.refuses_stale_reads() && !has_flag(CommandFlags::STALE) {
         return Err(GateRefusal::MasterDown);
     }
@@ -61,7 +61,7 @@ pub(super) fn check(
         return Err(GateRefusal::Loading);
     }
 
-    if let Some(error) = script::refusal(node, spec, args) {
+    if let Some(error) = script::busy_error(node, spec, args) {
         return Err(GateRefusal::BusyScript(error));
     }
     if node.clients.effective_pause().is_some() && wait::is_paused(node, client, spec, args) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use crate::clients::command::spec::{Action, CommandFlags, Spec, V6_2};
+use crate::clients::command::spec::{CommandFlags, CommandHandler, Spec, V6_2};
 use crate::clients::command::table::COMMANDS;
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
@@ -33,7 +33,7 @@ static INDEX: NameIndex = {
 
 /// Looks up a name in the command table, ignoring case. Also finds `NameOnly` entries.
 #[inline]
-pub(super) fn row(name: &[u8]) -> Option<&'static Spec> {
+pub(super) fn find_entry(name: &[u8]) -> Option<&'static Spec> {
     let letter = name.first()?.to_ascii_lowercase().checked_sub(b'a')?;
     let mut at = usize::from(*INDEX.first.get(usize::from(letter))?.get(name.len())?);
     loop {
@@ -48,7 +48,7 @@ pub(super) fn row(name: &[u8]) -> Option<&'static Spec> {
 /// Looks up a command by name, ignoring case and regardless of release. `NameOnly` entries are
 /// skipped.
 pub(crate) fn find(name: &[u8]) -> Option<&'static Spec> {
-    row(name).filter(|spec| !matches!(spec.action, Action::NameOnly))
+    find_entry(name).filter(|spec| !matches!(spec.handler, CommandHandler::NameOnly))
 }
 
 /// Looks up a command by name. Returns `None` if the command does not exist in `release`.
@@ -62,15 +62,16 @@ pub fn spec_of(args: &[Vec<u8>]) -> Option<&'static Spec> {
 }
 
 /// Returns the command for a name that is known to be in the table.
-pub(crate) fn known(name: &str) -> &'static Spec {
+pub(crate) fn expect_command(name: &str) -> &'static Spec {
     find(name.as_bytes()).expect("the name is in the command table")
 }
 
 /// Returns the commands in the order in which they are listed. Redis 6.2 commands come before newer
 /// commands, and both groups are sorted by name.
-pub(crate) fn sorted() -> impl Iterator<Item = &'static Spec> {
+pub(crate) fn sorted_commands() -> impl Iterator<Item = &'static Spec> {
     static SORTED: LazyLock<Vec<&Spec>> = LazyLock::new(|| {
-        let specs = COMMANDS.iter().filter(|spec| !matches!(spec.action, Action::NameOnly));
+        let specs =
+            COMMANDS.iter().filter(|spec| !matches!(spec.handler, CommandHandler::NameOnly));
         let by_name: BTreeMap<_, _> =
             specs.map(|spec| ((spec.since != V6_2, spec.name), spec)).collect();
         by_name.into_values().collect()
@@ -79,13 +80,13 @@ pub(crate) fn sorted() -> impl Iterator<Item = &'static Spec> {
 }
 
 /// Returns the Redis 6.2 commands, sorted by name.
-pub(crate) fn baseline() -> impl Iterator<Item = &'static Spec> {
-    sorted().take_while(|spec| spec.since == V6_2)
+pub(crate) fn baseline_commands() -> impl Iterator<Item = &'static Spec> {
+    sorted_commands().take_while(|spec| spec.since == V6_2)
 }
 
 /// Returns the names of the Redis 6.2 commands in alphabetical order.
 pub fn names() -> impl Iterator<Item = &'static str> {
-    baseline().map(|spec| spec.name)
+    baseline_commands().map(|spec| spec.name)
 }
 
 /// Returns true if `name` is a Redis 6.2 command that clients can run on a virtual node.
@@ -95,7 +96,7 @@ pub fn is_modelled(name: &str) -> bool {
     let partly_modelled = ["module", "psync", "sync"];
     find(name.as_bytes()).is_some_and(|spec| {
         spec.since == V6_2
-            && !matches!(spec.action, Action::NotModelled)
+            && !matches!(spec.handler, CommandHandler::NotModelled)
             && !partly_modelled.contains(&spec.name)
     })
 }
@@ -103,8 +104,8 @@ pub fn is_modelled(name: &str) -> bool {
 /// Looks up a command or subcommand that was added after Redis 6.2. Returns its first release and
 /// its name.
 #[must_use]
-pub fn later<W: AsRef<[u8]>>(words: &[W]) -> Option<(Since, &'static str)> {
-    let spec = row(words.first()?.as_ref())?;
+pub fn find_newer<W: AsRef<[u8]>>(words: &[W]) -> Option<(Since, &'static str)> {
+    let spec = find_entry(words.first()?.as_ref())?;
     if spec.since != V6_2 {
         return Some((spec.since, spec.name));
     }
@@ -114,10 +115,10 @@ pub fn later<W: AsRef<[u8]>>(words: &[W]) -> Option<(Since, &'static str)> {
 
 /// Returns true if the command or subcommand in `words` was added after Redis 6.2 and is not modelled.
 #[must_use]
-pub fn is_later_and_not_modelled<W: AsRef<[u8]>>(words: &[W]) -> bool {
-    let Some(spec) = words.first().and_then(|name| row(name.as_ref())) else { return false };
+pub fn is_unmodelled_newer<W: AsRef<[u8]>>(words: &[W]) -> bool {
+    let Some(spec) = words.first().and_then(|name| find_entry(name.as_ref())) else { return false };
     let subcommand = words.get(1).and_then(|word| spec.find_subcommand(word.as_ref()));
-    matches!(spec.action, Action::NameOnly)
+    matches!(spec.handler, CommandHandler::NameOnly)
         || subcommand.is_some_and(|(group, _)| !group.is_modelled)
 }
 
@@ -147,12 +148,12 @@ mod tests {
     fn commands_are_sorted_and_numbered() {
         assert!(names().is_sorted_by(|a, b| a < b));
         assert_eq!(names().count(), 224);
-        assert!(COMMANDS.iter().enumerate().all(|(number, spec)| spec.number == number));
+        assert!(COMMANDS.iter().enumerate().all(|(number, spec)| spec.index == number));
     }
 
     #[test]
     fn later_commands_are_listed_after_those_of_redis_6_2() {
-        let later: Vec<&Spec> = sorted().skip(names().count()).collect();
+        let later: Vec<&Spec> = sorted_commands().skip(names().count()).collect();
         assert!(later.is_sorted_by(|a, b| a.name < b.name));
         assert!(!later.is_empty() && later.iter().all(|spec| spec.since != V6_2));
     }
@@ -169,7 +170,7 @@ mod tests {
     #[test]
     fn names_are_unique_and_lowercase() {
         for spec in &COMMANDS {
-            assert_eq!(row(spec.name.as_bytes()).map(|found| found.number), Some(spec.number));
+            assert_eq!(find_entry(spec.name.as_bytes()).map(|found| found.index), Some(spec.index));
             for group in spec.subcommands {
                 for name in group.names {
                     let word = name.strip_prefix(&format!("{}|", spec.name)).expect(name);

@@ -14,10 +14,10 @@ use sim_store::keys::keyspace::Keyspace;
 use sim_store::rules::Since;
 
 /// Before Redis 7.2, a server at its limit does not queue any command of a transaction.
-const QUEUES_WHEN_FULL: Since = Since::redis(7, 2);
+const QUEUES_WHEN_OOM: Since = Since::redis(7, 2);
 
 /// The `used_memory` of a server without keys, in bytes.
-const EMPTY_SERVER: u64 = 2_624_000;
+const BASE_MEMORY_BYTES: u64 = 2_624_000;
 
 /// The error for a command that may allocate memory, in the form that scripts use.
 pub(super) const OUT_OF_MEMORY: &str = "-OOM command not allowed when used memory > 'maxmemory'.";
@@ -46,7 +46,7 @@ pub(super) struct MeasuredMemory {
 impl MemoryLimit {
     /// Records a modified key. If no command ever checks the limit, as on a replica, the sizes are
     /// eventually dropped instead, so that the list stays bounded.
-    pub(crate) fn note(&mut self, database: u32, key: &[u8]) {
+    pub(crate) fn mark_modified(&mut self, database: u32, key: &[u8]) {
         const BACKLOG: usize = 1_024;
         if self.modified.len() > self.sizes.len() + BACKLOG {
             *self = MemoryLimit { is_exceeded: self.is_exceeded, ..MemoryLimit::default() };
@@ -57,7 +57,7 @@ impl MemoryLimit {
     }
 
     /// Returns the total that `measure` would find, unless it would have to measure all keys.
-    fn predict(&self, keys: &Keyspace) -> Option<u64> {
+    fn predict_total(&self, keys: &Keyspace) -> Option<u64> {
         let mut total = self.total;
         let mut count = self.sizes.len();
         for key in BTreeSet::from_iter(&self.modified) {
@@ -110,7 +110,7 @@ impl Node {
 
     /// Returns `used_memory`. This takes linear time.
     pub(crate) fn used_memory(&self) -> u64 {
-        EMPTY_SERVER + self.dataset_memory()
+        BASE_MEMORY_BYTES + self.dataset_memory()
     }
 
     /// Returns true if `maxmemory` was exceeded when the current command started.
@@ -122,7 +122,7 @@ impl Node {
     /// Returns true if `maxmemory` is in force. Eviction is not modelled, so a limit with an
     /// eviction policy is ignored.
     fn enforces_maxmemory(&self) -> bool {
-        if self.config.evicts() || self.is_loading() {
+        if self.config.has_eviction_policy() || self.is_loading() {
             return false;
         }
         let is_master = self.replication.master.is_none();
@@ -154,7 +154,7 @@ impl Node {
         }
         let version = Some((self.server.storage.dirty, self.keys.total_len()));
         let predicted =
-            self.clients.memory_limit.as_ref().and_then(|limit| limit.predict(&self.keys));
+            self.clients.memory_limit.as_ref().and_then(|limit| limit.predict_total(&self.keys));
         if let Some(bytes) = predicted {
             *cache = MeasuredMemory { version, bytes };
         } else if cache.version != version {
@@ -165,7 +165,8 @@ impl Node {
 
     fn exceeds_maxmemory(&self, dataset: u64) -> bool {
         // As in Redis, a paused command is postponed rather than rejected.
-        EMPTY_SERVER + dataset > self.config.maxmemory && self.clients.effective_pause().is_none()
+        BASE_MEMORY_BYTES + dataset > self.config.maxmemory
+            && self.clients.effective_pause().is_none()
     }
 }
 
@@ -179,11 +180,10 @@ pub(super) fn is_denied(
 ) -> bool {
     let release = node.config.version.release();
     match spec.name {
-        "exec" => {
-            transaction::queued(node, client).any(|(spec, args)| may_allocate(node, spec, args))
-        }
+        "exec" => transaction::queued_commands(node, client)
+            .any(|(spec, args)| may_allocate(node, spec, args)),
         "discard" | "reset" => false,
-        _ if flags.in_transaction && !QUEUES_WHEN_FULL.is_in(release) => true,
+        _ if flags.in_transaction && !QUEUES_WHEN_OOM.is_in(release) => true,
         _ => may_allocate(node, spec, args),
     }
 }

@@ -34,12 +34,12 @@ fn temporary_copies(spec: &Spec, args: &[Vec<u8>]) -> u64 {
 }
 
 /// Returns the total size of the values stored at a command's keys. Stops counting once the total
-/// exceeds `enough`.
-fn values_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>], enough: u64) -> u64 {
+/// exceeds `max_bytes`.
+fn values_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>], max_bytes: u64) -> u64 {
     let mut bytes = 0;
     for at in spec.key_positions(args) {
         bytes += node.keys.get(&args[at]).map_or(0, Footprint::footprint);
-        if bytes > enough {
+        if bytes > max_bytes {
             break;
         }
     }
@@ -111,7 +111,7 @@ impl CommandCall<'_, '_> {
             self.ctx.out.memory.note_write();
         } else if spec.flags.any(CommandFlags::ADMIN) && spec.name == "save" {
             // The new snapshot replaces the old one, so only the growth is reserved.
-            let old_file = self.node.server.storage.file.as_ref();
+            let old_file = self.node.server.storage.rdb_file.as_ref();
             let old_size = old_file.map_or(0, |file| file.keys.footprint());
             let growth = self.node.keys.footprint().saturating_sub(old_size);
             self.node.reserve_memory(self.ctx, growth)?;
@@ -119,7 +119,7 @@ impl CommandCall<'_, '_> {
             && matches!(spec.name, "publish" | "spublish")
         {
             // Each local subscriber and each node may get a copy of the message.
-            let subscribers = self.node.clients.subscriptions.audience(self.arg(1));
+            let subscribers = self.node.clients.subscriptions.max_receivers(self.arg(1));
             let copies = subscribers + self.node.bus.table.len();
             bytes_to_charge = bytes_to_charge.saturating_mul(1 + copies as u64);
             self.check_buffer(bytes_to_charge)?;
@@ -213,7 +213,7 @@ impl CommandCall<'_, '_> {
         self.node.recount_memory(self.ctx);
         match decoder(limit(&self.ctx.out.memory)) {
             Some(decoded) => Ok(decoded),
-            None => Err(self.ctx.out.memory.refuse().into()),
+            None => Err(self.ctx.out.memory.record_refusal().into()),
         }
     }
 

@@ -2,9 +2,9 @@
 
 use crate::Node;
 use crate::clients::command::error::{CommandResult, parse_integer, text};
-use crate::clients::command::outcome::{AskingFlag, CommandOutcome, conclude};
-use crate::clients::command::transaction::{self, Execution};
-use crate::clients::command::{CommandCall, CommandError, ControlResult, known, wait};
+use crate::clients::command::outcome::{AskingFlag, CommandOutcome, deliver_outcome};
+use crate::clients::command::transaction::{self, ExecProgress};
+use crate::clients::command::{CommandCall, CommandError, ControlResult, expect_command, wait};
 use crate::effect::key_log::WriteOrigin;
 use crate::effect::{CallError, CallResult, Ctx, Effect, LinkId};
 use sim_store::commands::EventClass;
@@ -36,7 +36,7 @@ pub(super) fn dump(call: &mut CommandCall<'_, '_>) -> CommandResult {
 #[derive(Debug, Default)]
 struct RestoreOptions {
     replace: bool,
-    absolute: bool,
+    absolute_ttl: bool,
 }
 
 /// Parses the options of RESTORE. IDLETIME and FREQ exclude each other, and are only validated.
@@ -49,7 +49,7 @@ fn restore_options(words: &[Vec<u8>]) -> Result<RestoreOptions, CommandError> {
     while let Some(word) = words.next() {
         match text(word).to_ascii_lowercase().as_str() {
             "replace" => options.replace = true,
-            "absttl" => options.absolute = true,
+            "absttl" => options.absolute_ttl = true,
             "idletime" if frequency.is_none() => {
                 let value = parse_integer(words.next().ok_or(CommandError::SYNTAX)?)?;
                 if value < 0 {
@@ -88,7 +88,7 @@ pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
         call.node.expire_if_needed(call.ctx, key);
     }
 
-    let base = if options.absolute { Millis(0) } else { call.now() };
+    let base = if options.absolute_ttl { Millis(0) } else { call.now() };
     // Real servers do not check for overflow, so a huge TTL gives a deadline in the past.
     let deadline = (ttl != 0).then(|| Millis(base.0.wrapping_add(ttl)));
     if deadline.is_some_and(|deadline| call.db().is_already_expired(deadline)) {
@@ -103,7 +103,7 @@ pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
     // Propagate a relative TTL as a deadline, so that replication lag does not extend it.
     if let Some(deadline) = deadline
-        && !options.absolute
+        && !options.absolute_ttl
         && PROPAGATES_ABSOLUTE_TTL.is_in(call.release())
     {
         let mut words = call.args.to_vec();
@@ -131,7 +131,7 @@ fn decode_value(call: &mut CommandCall<'_, '_>, payload: &[u8]) -> Result<Value,
 pub(crate) struct PendingMigrate {
     client: LinkId,
     /// The payload to resend if the first connection fails before any key is acknowledged.
-    retry: Option<MigratePayload>,
+    retry_payload: Option<MigratePayload>,
     /// The database that the keys are in.
     database: u32,
     /// True if the keys go to a database with another number.
@@ -143,7 +143,7 @@ pub(crate) struct PendingMigrate {
     /// The COPY option: keep the local keys.
     copy: bool,
     /// The enclosing transaction, if MIGRATE was called from EXEC.
-    pub(crate) execution: Option<Execution>,
+    pub(crate) transaction: Option<ExecProgress>,
 }
 
 /// The commands to send to the target, and the timeout for each I/O step.
@@ -156,7 +156,7 @@ struct MigratePayload {
 
 impl MigratePayload {
     fn into_effect(self) -> Effect {
-        Effect::Call { to: self.to, requests: self.requests, timeout: self.timeout }
+        Effect::BlockingCall { to: self.to, requests: self.requests, timeout: self.timeout }
     }
 }
 
@@ -244,13 +244,13 @@ pub(super) fn migrate(call: &mut CommandCall<'_, '_>) -> ControlResult {
 
     Ok(CommandOutcome::Migrating(Box::new(PendingMigrate {
         client: call.client,
-        retry: Some(payload),
+        retry_payload: Some(payload),
         database: call.node.keys.selected(),
         changes_database: options.database != i64::from(call.node.keys.selected()),
         keys: existing_keys,
         preamble_len,
         copy: options.copy,
-        execution: None,
+        transaction: None,
     })))
 }
 
@@ -272,16 +272,16 @@ fn connect_error() -> CommandError {
 }
 
 /// Resumes a pending MIGRATE once the call to the target has completed (§11.16).
-pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
+pub fn handle_call_result(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
     let Some(mut pending) = node.clients.pending_migrate.take() else { return };
     let CallResult { replies, error } = result;
 
     // Retry once if the connection broke before the target replied for any key.
-    let is_broken = matches!(error, Some(CallError::Refused | CallError::Lost));
+    let is_broken = matches!(error, Some(CallError::Refused | CallError::ConnectionLost));
     let has_key_replies = replies.len() > pending.preamble_len;
     if is_broken
         && !has_key_replies
-        && let Some(payload) = pending.retry.take()
+        && let Some(payload) = pending.retry_payload.take()
     {
         ctx.out.effects.push(payload.into_effect());
         node.clients.pending_migrate = Some(pending);
@@ -293,33 +293,35 @@ pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
     let reply = match (target_result, error) {
         // An error reply from the target takes precedence over an I/O error.
         (Err(refusal), _) => refusal.into(),
-        (Ok(_), Some(io_error)) => failure(io_error, node.config.version.release()).into(),
+        (Ok(_), Some(io_error)) => migrate_error(io_error, node.config.version.release()).into(),
         (Ok(reply), None) => reply,
     };
     if reply.error().is_some() {
-        node.server.stats.of_command(known("migrate")).failed += 1;
+        node.server.stats.command_stats_mut(expect_command("migrate")).failed += 1;
     }
 
     // Continue with the enclosing transaction, if any, and then with the client's next commands.
-    let PendingMigrate { client, execution, .. } = *pending;
-    let outcome = match execution {
-        Some(execution) => transaction::resume(node, client, execution, reply, ctx),
+    let PendingMigrate { client, transaction, .. } = *pending;
+    let outcome = match transaction {
+        Some(transaction) => transaction::resume(node, client, transaction, reply, ctx),
         None => CommandOutcome::Reply(reply),
     };
     node.select_database(0);
-    conclude(node, client, outcome, AskingFlag::Clear, ctx);
+    deliver_outcome(node, client, outcome, AskingFlag::Clear, ctx);
     wait::process_pending(node, client, ctx);
 }
 
 /// Converts a `CallError` to the error that MIGRATE returns. Redis uses a non-blocking connect, so
 /// it reports a refused connection as a write error.
-fn failure(error: CallError, release: Release) -> CommandError {
+fn migrate_error(error: CallError, release: Release) -> CommandError {
     CommandError::from_static(match error {
         CallError::Connect if REPORTS_CONNECT_TIMEOUT.is_in(release) => return connect_error(),
         CallError::Refused | CallError::Connect => {
             "IOERR error or timeout writing to target instance"
         }
-        CallError::Timeout | CallError::Lost => "IOERR error or timeout reading to target instance",
+        CallError::Timeout | CallError::ConnectionLost => {
+            "IOERR error or timeout reading to target instance"
+        }
     })
 }
 
@@ -359,9 +361,9 @@ fn delete_migrated_key(node: &mut Node, ctx: &mut Ctx<'_>, key: &[u8], changes_d
     node.keys.remove(key);
     if changes_database {
         // As with MOVE, the key lives on under another identity.
-        ctx.out.keys.changed(&node.keys, key, WriteOrigin::Client);
+        ctx.out.key_log.record_change(&node.keys, key, WriteOrigin::Client);
     } else {
-        ctx.out.keys.migrated(&node.keys, key);
+        ctx.out.key_log.record_migration(&node.keys, key);
     }
     node.clients.touch(key);
     node.notify(ctx, EventClass::GENERIC, "del", key);

@@ -51,27 +51,27 @@ mod unknown;
 mod wait;
 mod wait_aof;
 
-pub(crate) use acl::{AclUsers, DEFAULT as DEFAULT_USER, DenialReason, may_read_key};
-pub(crate) use blocking::redirect_clients as redirect_blocked_clients;
+pub(crate) use acl::{AclUsers, DEFAULT_USER, DenialReason, may_read_key};
+pub(crate) use blocking::redirect_blocked_clients;
 pub(crate) use call::CommandCall;
 pub(crate) use client_list::{client_address, ephemeral_port};
 pub use dry_run::AdmissionCache;
 pub(crate) use dry_run::PublishedAdmission;
 pub(crate) use error::{BAD_PASSWORD, CommandError, NO_PASSWORD_CONFIGURED, NOT_AUTHENTICATED};
+pub(crate) use lookup::{expect_command, sorted_commands};
 pub use lookup::{
-    has_valid_arity, is_later_and_not_modelled, is_modelled, is_query, later, names, spec_of,
+    find_newer, has_valid_arity, is_modelled, is_query, is_unmodelled_newer, names, spec_of,
 };
-pub(crate) use lookup::{known, sorted};
 pub(crate) use maxmemory::MemoryLimit;
-pub use migrate::{REPORTS_CONNECT_TIMEOUT, call_done};
+pub use migrate::{REPORTS_CONNECT_TIMEOUT, handle_call_result};
 pub use observed::{
-    holds_client_command, keys_of_write, may_block, may_write, migrates_atomically, name_and_key,
+    has_postponed_command, keys_of_write, may_block, may_write, migrates_atomically, name_and_key,
     next_client_timeout, pauses_writes,
 };
 pub(crate) use outcome::{CommandOutcome, ControlResult};
-pub(crate) use script::{ScriptCache, declares_writes as script_declares_writes};
-pub(crate) use shard_channels::is_shard_channel_command as is_about_shard_channels;
-pub(crate) use shutdown::{ShutdownState, fail_blocked as fail_blocked_shutdowns};
+pub(crate) use script::{ScriptCache, script_declares_writes};
+pub(crate) use shard_channels::is_shard_channel_command;
+pub(crate) use shutdown::{ShutdownState, fail_blocked_shutdowns};
 pub(crate) use spec::{CommandFlags, Spec};
 pub(crate) use unknown::check_replicated;
 pub(crate) use wait::pause_flags;
@@ -82,7 +82,7 @@ use crate::Node;
 use crate::clients::client::{Block, Client, ClientFlags};
 use crate::clients::command::monitor::MonitorSource;
 use crate::clients::command::outcome::AskingFlag;
-use crate::clients::command::spec::Action;
+use crate::clients::command::spec::CommandHandler;
 use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
 use crate::clients::redirect;
 use crate::clients::slot_traffic::CommandCost;
@@ -139,14 +139,14 @@ pub fn client_disconnected(node: &mut Node, client: LinkId, ctx: &mut Ctx<'_>) {
         node.log(ctx, Level::Verbose, format_args!("Client closed connection"));
     }
     node.clients.remove(client);
-    node.replica_gone(ctx, client);
+    node.handle_replica_closed(ctx, client);
 }
 
 /// Executes a command for a client that is not blocked and sends the reply. Then serves any clients
 /// that the command unblocked.
 fn process(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>) {
-    if ctx.out.writes && ctx.out.rehearsals.contains(args) {
-        rehearsal::report(node, client, args, ctx);
+    if ctx.out.wants_writes && ctx.out.predictions.contains(args) {
+        rehearsal::report_prediction(node, client, args, ctx);
     }
 
     let start = ctx.out.effects.len();
@@ -154,7 +154,7 @@ fn process(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>)
     node.select_database(0);
     let is_asking = args[0].eq_ignore_ascii_case(b"asking");
     let asking = if is_asking { AskingFlag::Keep } else { AskingFlag::Clear };
-    outcome::conclude(node, client, outcome, asking, ctx);
+    outcome::deliver_outcome(node, client, outcome, asking, ctx);
 
     node.send_invalidations(ctx);
     if ctx.out.effects.len() > start + 1 {
@@ -184,13 +184,16 @@ fn dispatch(
         Err(outcome) => {
             // A postponed command has no reply yet, and does not count as rejected.
             if matches!(outcome, CommandOutcome::Reply(_)) {
-                node.server.stats.of_call(spec, args, node.config.version.release()).rejected += 1;
+                node.server
+                    .stats
+                    .call_stats_mut(spec, args, node.config.version.release())
+                    .rejected += 1;
             }
             return outcome;
         }
     };
 
-    let outcome = if flags.in_transaction && !transaction::runs_at_once(spec) {
+    let outcome = if flags.in_transaction && !transaction::bypasses_queue(spec) {
         if let Err(cause) = node.reserve_memory(ctx, args.footprint()) {
             return reject(node, client, Some(spec), cause.into());
         }
@@ -202,9 +205,9 @@ fn dispatch(
 
     // A blocked command only counts towards its slot's statistics once it is served.
     if matches!(outcome, CommandOutcome::Blocked(_)) {
-        state(node, client, ctx).blocked_command = Some(Arc::clone(args));
+        client_state(node, client, ctx).blocked_command = Some(Arc::clone(args));
         if slot.is_some() {
-            node.note_waiting(client, args);
+            node.note_blocked_command(client, args);
         }
     } else if let Some(slot) = slot {
         node.count_slot_input(spec, args, slot);
@@ -232,7 +235,7 @@ fn look_up_command(
 
     let Some(spec) = spec else {
         let error = unknown::command(args, release);
-        ctx.out.unmodelled.note(&error);
+        ctx.out.unmodelled.record(&error);
         return Err(reject(node, client, None, error));
     };
     if unknown::has_unknown_subcommand(spec, args, release) {
@@ -276,13 +279,13 @@ fn check(
         return Err(reject(node, client, Some(spec), error));
     }
     if flags.in_transaction
-        && let Some(error) = transaction::refusal(spec, args, release)
+        && let Some(error) = transaction::not_allowed_error(spec, args, release)
     {
         return Err(reject(node, client, Some(spec), error));
     }
-    if matches!(spec.action, Action::NotModelled) {
+    if matches!(spec.handler, CommandHandler::NotModelled) {
         let error = CommandError::not_modelled(spec.name);
-        ctx.out.unmodelled.note(&error);
+        ctx.out.unmodelled.record(&error);
         return Err(reject(node, client, Some(spec), error));
     }
 
@@ -293,7 +296,7 @@ fn check(
             Ok(key_slot) => slot = key_slot,
             Err(redirect) => {
                 let error = CommandError::with_code(redirect.text(node, ctx));
-                return Err(transaction::redirected(node, client, spec, error));
+                return Err(transaction::abort_on_redirect(node, client, spec, error));
             }
         }
     }
@@ -360,9 +363,9 @@ fn call(
     if node.server.storage.dirty > dirty_before {
         // EXEC and scripts propagate each of their commands individually.
         if spec.name != "exec" && !is_script {
-            propagate::changed(node, ctx, slot, args, rewritten);
+            propagate::propagate_write(node, ctx, slot, args, rewritten);
         }
-        let has_write_observer = ctx.out.writes;
+        let has_write_observer = ctx.out.wants_writes;
         if has_write_observer {
             observed::note_write(node, client, ctx);
         }
@@ -374,7 +377,7 @@ fn call(
     node.server.stats.count_call(spec, args, node.config.version.release(), failed);
     let effects = &ctx.out.effects[first_effect..];
     // Only simulated sleeps count towards a command's duration.
-    let duration = slowlog::slept(effects);
+    let duration = slowlog::total_sleep_time(effects);
     slowlog::record(node, client, spec, args, duration, ctx);
     if !in_exec && let Some(slot) = slot {
         let replicated_bytes = offset_after.saturating_sub(offset_before);
@@ -386,7 +389,7 @@ fn call(
     let advances_wait = offset_after != offset_before
         || !wait::AWAITS_OWN_WRITES.is_in(node.config.version.release());
     if advances_wait && let Some(state) = node.clients.get_mut(client) {
-        state.written = offset_after;
+        state.write_offset = offset_after;
     }
     outcome
 }
@@ -394,18 +397,18 @@ fn call(
 /// Runs a command, and attributes its reads and writes to its client for client-side caching.
 #[inline(always)]
 fn run_tracked(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
-    let outer_writer = call.node.clients.tracked.writer.replace(call.client);
+    let outer_writer = call.node.clients.tracked_keys.writer.replace(call.client);
     let mut outcome = match run_handler(call) {
         Ok(outcome) => outcome,
         Err(error) => {
-            call.ctx.out.unmodelled.note(&error);
+            call.ctx.out.unmodelled.record(&error);
             error.into()
         }
     };
     call.check_reply(&mut outcome);
-    call.node.clients.tracked.writer = outer_writer;
+    call.node.clients.tracked_keys.writer = outer_writer;
 
-    if call.node.clients.tracked.is_used() && call.spec.flags.any(CommandFlags::READONLY) {
+    if call.node.clients.tracked_keys.is_used() && call.spec.flags.any(CommandFlags::READONLY) {
         tracking::note_reads(call.node, call.client, call.spec, call.args);
     }
     outcome
@@ -415,18 +418,22 @@ fn run_tracked(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
 #[inline(always)]
 fn run_handler(call: &mut CommandCall<'_, '_>) -> ControlResult {
     call.admit()?;
-    match call.spec.action {
-        Action::Data(handler) => handler(&mut call.db()).map(CommandOutcome::Reply),
-        Action::Blocking(handler) => handler(&mut call.db()).map(CommandOutcome::from),
-        Action::Answer(handler) => handler(call).map(CommandOutcome::Reply),
-        Action::InCluster(_) if !call.node.in_cluster_mode() => Err(CommandError::NO_CLUSTER),
-        Action::InCluster(handler) => match cluster::replicate_setslot_first(call) {
+    match call.spec.handler {
+        CommandHandler::Data(handler) => handler(&mut call.db()).map(CommandOutcome::Reply),
+        CommandHandler::Blocking(handler) => handler(&mut call.db()).map(CommandOutcome::from),
+        CommandHandler::Immediate(handler) => handler(call).map(CommandOutcome::Reply),
+        CommandHandler::ClusterOnly(_) if !call.node.in_cluster_mode() => {
+            Err(CommandError::NO_CLUSTER)
+        }
+        CommandHandler::ClusterOnly(handler) => match cluster::replicate_setslot_first(call) {
             Some(outcome) => Ok(outcome),
             None => handler(call).map(CommandOutcome::Reply),
         },
-        Action::Control(handler) => handler(call),
+        CommandHandler::Control(handler) => handler(call),
         // `check` has already rejected these commands.
-        Action::NotModelled | Action::NameOnly => Ok(CommandOutcome::Replies(Vec::new())),
+        CommandHandler::NotModelled | CommandHandler::NameOnly => {
+            Ok(CommandOutcome::Replies(Vec::new()))
+        }
     }
 }
 
@@ -437,11 +444,11 @@ fn reject(
     spec: Option<&'static Spec>,
     error: CommandError,
 ) -> CommandOutcome {
-    CommandOutcome::Reply(transaction::rejected(node, client, spec, error).into())
+    CommandOutcome::Reply(transaction::abort_on_rejection(node, client, spec, error).into())
 }
 
 /// Returns the state of the client that sent the current command.
-fn state<'n>(node: &'n mut Node, client: LinkId, ctx: &Ctx<'_>) -> &'n mut Client {
+fn client_state<'n>(node: &'n mut Node, client: LinkId, ctx: &Ctx<'_>) -> &'n mut Client {
     node.clients.get_or_insert(client, ctx.now.secs())
 }
 
@@ -459,7 +466,7 @@ pub fn cron(node: &mut Node, ctx: &mut Ctx<'_>) {
     }
     blocking::redirect(node, ctx);
     node.active_expire(ctx);
-    blocking::serve_group_readers(node, ctx);
+    blocking::serve_group_consumers(node, ctx);
     node.storage_cron(ctx);
 
     // This clears a pause that has expired.
@@ -470,7 +477,7 @@ pub fn cron(node: &mut Node, ctx: &mut Ctx<'_>) {
 /// postponed by a pause (§0.2).
 #[inline(always)]
 pub fn before_sleep(node: &mut Node, ctx: &mut Ctx<'_>) {
-    if !node.clients.waiting.is_empty() {
+    if !node.clients.blocked_order.is_empty() {
         wait::unblock_ready(node, ctx);
         // In all real releases, nodes.conf has already been saved by this point. Changes made by
         // these commands are not saved until the next event loop iteration, unless this rule is on.
@@ -481,7 +488,7 @@ pub fn before_sleep(node: &mut Node, ctx: &mut Ctx<'_>) {
 
     node.broadcast_invalidations(ctx);
     if node.replication.acks_wanted {
-        node.ask_for_acks(ctx);
+        node.request_acks(ctx);
     }
 
     // Drop the subscriptions and counters of slots that have left this shard.

@@ -3,7 +3,7 @@
 use crate::Node;
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{
-    CommandCall, CommandError, CommandFlags, Spec, catalog, client_address, state,
+    CommandCall, CommandError, CommandFlags, Spec, catalog, client_address, client_state,
 };
 use crate::effect::{Ctx, LinkId};
 use sim_store::resp3::Reply;
@@ -13,7 +13,7 @@ pub(super) fn monitor(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.in_exec {
         return Err(CommandError::err("MONITOR isn't allowed for DENY BLOCKING client"));
     }
-    state(call.node, call.client, call.ctx).monitors = true;
+    client_state(call.node, call.client, call.ctx).monitors = true;
     if !call.node.clients.monitors.contains(&call.client) {
         call.node.clients.monitors.push(call.client);
     }

@@ -1,7 +1,7 @@
 //! Supports the audit of client traffic.
 
 use crate::Node;
-use crate::clients::command::spec::{Action, CommandFlags};
+use crate::clients::command::spec::{CommandFlags, CommandHandler};
 use crate::clients::command::{script, spec_of};
 use crate::effect::{Ctx, Effect, LinkId};
 use sim_store::time::{Millis, Span};
@@ -47,7 +47,7 @@ pub fn may_block(args: &[Vec<u8>]) -> bool {
     if matches!(spec.name, "xread" | "xreadgroup") {
         return args.iter().any(|word| word.eq_ignore_ascii_case(b"block"));
     }
-    matches!(spec.action, Action::Blocking(_)) && spec.categories.contains(&"blocking")
+    matches!(spec.handler, CommandHandler::Blocking(_)) && spec.categories.contains(&"blocking")
 }
 
 /// Returns true while the node postpones the writes of its clients.
@@ -73,7 +73,7 @@ pub fn migrates_atomically(node: &Node) -> bool {
 
 /// Returns true if a pause has postponed the command of a client, other than the node's master.
 #[must_use]
-pub fn holds_client_command(node: &Node) -> bool {
+pub fn has_postponed_command(node: &Node) -> bool {
     let master_link = node.replication.upstream.link();
     node.clients.paused_links().any(|link| Some(link) != master_link)
 }
@@ -82,5 +82,5 @@ pub fn holds_client_command(node: &Node) -> bool {
 /// has been propagated, so that the offset covers it.
 #[cold]
 pub(super) fn note_write(node: &Node, client: LinkId, ctx: &mut Ctx<'_>) {
-    ctx.out.effects.push(Effect::Wrote { client, offset: node.replication.history.offset });
+    ctx.out.effects.push(Effect::WriteApplied { client, offset: node.replication.history.offset });
 }

@@ -53,7 +53,7 @@ impl From<CommandError> for CommandOutcome {
 
 /// Replies to the client or blocks it, depending on the command's outcome. Per-command flags such
 /// as ASKING stay set while the client is blocked.
-pub(super) fn conclude(
+pub(super) fn deliver_outcome(
     node: &mut Node,
     client: LinkId,
     outcome: CommandOutcome,
@@ -64,7 +64,7 @@ pub(super) fn conclude(
     match outcome {
         CommandOutcome::Reply(reply) if stays_open => {
             let wants_reply = finish_command(node, client, asking);
-            send_reply(node, client, reply, wants_reply, ReplyKind::Completing, ctx);
+            send_reply(node, client, reply, wants_reply, ReplyKind::Final, ctx);
         }
         CommandOutcome::Replies(replies) => {
             let wants_reply = finish_command(node, client, asking);
@@ -72,7 +72,7 @@ pub(super) fn conclude(
         }
         CommandOutcome::Reply(reply) | CommandOutcome::ReplyAndClose(reply) => {
             let wants_reply = finish_command(node, client, asking);
-            send_reply(node, client, reply, wants_reply, ReplyKind::Completing, ctx);
+            send_reply(node, client, reply, wants_reply, ReplyKind::Final, ctx);
             node.clients.remove(client);
             ctx.out.effects.push(Effect::CloseClient(client));
         }
@@ -126,8 +126,7 @@ fn send_replies(
     let forces_pushes = PUSHES_IGNORE_REPLY_MODE.is_in(node.config.version.release());
     for (index, reply) in replies.into_iter().enumerate() {
         let is_forced = forces_pushes && matches!(reply, Reply::Push(_));
-        let kind =
-            if index == completing_index { ReplyKind::Completing } else { ReplyKind::Additional };
+        let kind = if index == completing_index { ReplyKind::Final } else { ReplyKind::Additional };
         send_reply(node, client, reply, wants_reply || is_forced, kind, ctx);
     }
 }

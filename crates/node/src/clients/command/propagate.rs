@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::Node;
 use crate::clients::command::error::CommandResult;
-use crate::clients::command::spec::Action;
+use crate::clients::command::spec::CommandHandler;
 use crate::clients::command::{CommandCall, CommandError, Spec, blocking};
 use crate::effect::{Ctx, LinkId};
 use crate::wire::replication::Write;
@@ -21,41 +21,42 @@ use sim_store::slot::Slot;
 pub(crate) enum MultiState {
     /// Not in a transaction.
     #[default]
-    No,
+    Outside,
     /// In a transaction that has not written anything yet.
     Begun,
     /// In a transaction whose MULTI has already been propagated.
-    Announced,
+    Propagated,
 }
 
 /// Propagates a command that modified the dataset, or its rewritten form if there is one.
-pub(super) fn changed(
+pub(super) fn propagate_write(
     node: &mut Node,
     ctx: &mut Ctx<'_>,
     slot: Option<Slot>,
     args: &Arc<Args>,
     rewritten: Vec<Args>,
 ) {
-    if !node.records_writes() || node.clients.scripts.is_unreplicated {
+    if !node.must_propagate() || node.clients.scripts.is_unreplicated {
         return;
     }
     if rewritten.is_empty() {
         node.propagate_in(ctx, slot, Arc::clone(args));
     } else {
-        atomically(node, ctx, slot, rewritten);
+        propagate_atomically(node, ctx, slot, rewritten);
     }
 }
 
 /// Propagates a list of commands. Two or more commands are wrapped in a transaction.
-pub(super) fn atomically(
+pub(super) fn propagate_atomically(
     node: &mut Node,
     ctx: &mut Ctx<'_>,
     slot: Option<Slot>,
     commands: Vec<Args>,
 ) {
-    let opens_transaction = commands.len() > 1 && node.replication.transacting == MultiState::No;
+    let opens_transaction =
+        commands.len() > 1 && node.replication.multi_state == MultiState::Outside;
     if opens_transaction {
-        begin(node);
+        begin_multi(node);
     }
     for command in commands {
         node.propagate_in(ctx, slot, command);
@@ -66,17 +67,17 @@ pub(super) fn atomically(
 }
 
 /// Starts wrapping propagated commands in a transaction. Returns the previous state.
-pub(super) fn begin(node: &mut Node) -> MultiState {
-    let before = node.replication.transacting;
-    if before == MultiState::No {
-        node.replication.transacting = MultiState::Begun;
+pub(super) fn begin_multi(node: &mut Node) -> MultiState {
+    let before = node.replication.multi_state;
+    if before == MultiState::Outside {
+        node.replication.multi_state = MultiState::Begun;
     }
     before
 }
 
 /// Ends the transaction, propagating EXEC if MULTI was propagated.
 pub(super) fn end(node: &mut Node, ctx: &mut Ctx<'_>) {
-    if std::mem::take(&mut node.replication.transacting) == MultiState::Announced {
+    if std::mem::take(&mut node.replication.multi_state) == MultiState::Propagated {
         node.propagate(ctx, args(["EXEC"]));
     }
 }
@@ -85,9 +86,9 @@ pub(super) fn end(node: &mut Node, ctx: &mut Ctx<'_>) {
 #[inline(always)]
 fn run_replicated(call: &mut CommandCall<'_, '_>) -> CommandResult {
     call.admit()?;
-    match call.spec.action {
-        Action::Data(handler) => handler(&mut call.db()),
-        Action::Answer(handler) | Action::InCluster(handler) => handler(call),
+    match call.spec.handler {
+        CommandHandler::Data(handler) => handler(&mut call.db()),
+        CommandHandler::Immediate(handler) | CommandHandler::ClusterOnly(handler) => handler(call),
         _ => Ok(Reply::Nil),
     }
 }
@@ -115,13 +116,16 @@ impl Node {
         };
 
         let mut error = None;
-        if matches!(spec.action, Action::Data(_) | Action::Answer(_) | Action::InCluster(_)) {
+        if matches!(
+            spec.handler,
+            CommandHandler::Data(_) | CommandHandler::Immediate(_) | CommandHandler::ClusterOnly(_)
+        ) {
             let refusals_before = call.ctx.out.memory.refusals();
             error = run_replicated(&mut call).err();
 
             // A replica cannot skip a write, so exceeding the memory budget is fatal.
             if ctx.out.memory.refusals() > refusals_before {
-                self.die_of_memory_budget(ctx, write.wire_bytes());
+                self.crash_over_budget(ctx, write.wire_bytes());
                 return None;
             }
         }

@@ -1,7 +1,7 @@
 //! Pub/sub commands, such as PUBLISH and SUBSCRIBE (§4.7).
 
 use crate::clients::command::error::{CommandResult, keyword};
-use crate::clients::command::{CommandCall, CommandOutcome, ControlResult, Spec, state};
+use crate::clients::command::{CommandCall, CommandOutcome, ControlResult, Spec, client_state};
 use crate::clients::pubsub::{self, Subscribers};
 use sim_store::resp3::Reply;
 use sim_store::text::glob;
@@ -23,10 +23,10 @@ pub(super) fn is_allowed_in_subscriber_mode(spec: &Spec) -> bool {
 
 /// Builds a subscribe or unsubscribe confirmation with the client's current subscription count.
 fn confirmation(call: &mut CommandCall<'_, '_>, kind: &str, name: Option<&[u8]>) -> Reply {
-    confirmed(kind, name, state(call.node, call.client, call.ctx).subscriptions())
+    confirmation_reply(kind, name, client_state(call.node, call.client, call.ctx).subscriptions())
 }
 
-pub(super) fn confirmed(kind: &str, name: Option<&[u8]>, count: usize) -> Reply {
+pub(super) fn confirmation_reply(kind: &str, name: Option<&[u8]>, count: usize) -> Reply {
     let name = name.map_or(Reply::Nil, Reply::bulk);
     Reply::Push(vec![Reply::bulk(kind), name, Reply::Int(count as i64)])
 }
@@ -35,7 +35,7 @@ pub(super) fn confirmed(kind: &str, name: Option<&[u8]>, count: usize) -> Reply 
 pub(super) fn subscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let mut replies = Vec::new();
     for channel in &call.args[1..] {
-        if state(call.node, call.client, call.ctx).channels.insert(channel.clone()) {
+        if client_state(call.node, call.client, call.ctx).channels.insert(channel.clone()) {
             let channels = &mut call.node.clients.subscriptions.channels;
             pubsub::add(channels, channel, call.client);
         }
@@ -48,7 +48,7 @@ pub(super) fn subscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
 pub(super) fn psubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let mut replies = Vec::new();
     for pattern in &call.args[1..] {
-        let patterns = &mut state(call.node, call.client, call.ctx).patterns;
+        let patterns = &mut client_state(call.node, call.client, call.ctx).patterns;
         if !patterns.contains(pattern) {
             patterns.push(pattern.clone());
             let patterns = &mut call.node.clients.subscriptions.patterns;
@@ -62,12 +62,12 @@ pub(super) fn psubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
 /// Implements `UNSUBSCRIBE [channel …]`.
 pub(super) fn unsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let channels: Vec<Vec<u8>> = match &call.args[1..] {
-        [] => state(call.node, call.client, call.ctx).channels.iter().cloned().collect(),
+        [] => client_state(call.node, call.client, call.ctx).channels.iter().cloned().collect(),
         channels => channels.to_vec(),
     };
     let mut replies = Vec::new();
     for channel in &channels {
-        state(call.node, call.client, call.ctx).channels.remove(channel);
+        client_state(call.node, call.client, call.ctx).channels.remove(channel);
         pubsub::remove(&mut call.node.clients.subscriptions.channels, channel, call.client);
         replies.push(confirmation(call, "unsubscribe", Some(channel)));
     }
@@ -80,12 +80,12 @@ pub(super) fn unsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
 /// Implements `PUNSUBSCRIBE [pattern …]`.
 pub(super) fn punsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let patterns = match &call.args[1..] {
-        [] => state(call.node, call.client, call.ctx).patterns.clone(),
+        [] => client_state(call.node, call.client, call.ctx).patterns.clone(),
         patterns => patterns.to_vec(),
     };
     let mut replies = Vec::new();
     for pattern in &patterns {
-        state(call.node, call.client, call.ctx).patterns.retain(|other| other != pattern);
+        client_state(call.node, call.client, call.ctx).patterns.retain(|other| other != pattern);
         pubsub::remove(&mut call.node.clients.subscriptions.patterns, pattern, call.client);
         replies.push(confirmation(call, "punsubscribe", Some(pattern)));
     }
@@ -119,24 +119,24 @@ pub(super) fn pubsub(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let arguments = &call.args[2..];
     match (keyword(call.arg(1)).as_str(), arguments.len()) {
         ("help", 0) => Ok(call.help()),
-        ("channels", 0 | 1) => Ok(matching(&subscriptions.channels, arguments)),
-        ("shardchannels", 0 | 1) => Ok(matching(&subscriptions.shard_channels, arguments)),
+        ("channels", 0 | 1) => Ok(matching_channels(&subscriptions.channels, arguments)),
+        ("shardchannels", 0 | 1) => Ok(matching_channels(&subscriptions.shard_channels, arguments)),
         ("channels" | "shardchannels", _) => Err(call.subcommand_syntax_error()),
-        ("numsub", _) => Ok(counts(&subscriptions.channels, arguments)),
-        ("shardnumsub", _) => Ok(counts(&subscriptions.shard_channels, arguments)),
+        ("numsub", _) => Ok(subscriber_counts(&subscriptions.channels, arguments)),
+        ("shardnumsub", _) => Ok(subscriber_counts(&subscriptions.shard_channels, arguments)),
         ("numpat", 0) => Ok(Reply::Int(subscriptions.patterns.len() as i64)),
         _ => Err(call.unknown_subcommand()),
     }
 }
 
-fn matching(channels: &Subscribers, pattern: &[Vec<u8>]) -> Reply {
+fn matching_channels(channels: &Subscribers, pattern: &[Vec<u8>]) -> Reply {
     let pattern = pattern.first().map_or(b"*".as_slice(), Vec::as_slice);
     let matching = channels.keys().filter(|channel| glob::matches(pattern, channel));
     Reply::Array(matching.map(Reply::bulk).collect())
 }
 
 /// Returns each channel name followed by its subscriber count.
-fn counts(channels: &Subscribers, names: &[Vec<u8>]) -> Reply {
+fn subscriber_counts(channels: &Subscribers, names: &[Vec<u8>]) -> Reply {
     let counts = names.iter().flat_map(|name| {
         let count = channels.get(name).map_or(0, Vec::len);
         [Reply::bulk(name), Reply::Int(count as i64)]

@@ -10,65 +10,70 @@ use std::sync::Arc;
 
 use crate::Node;
 use crate::clients::command::{CommandOutcome, dispatch, pauses_writes};
-use crate::effect::rehearsal::{DataChange, Rehearsal};
+use crate::effect::rehearsal::{PredictedChange, PredictedWrite};
 use crate::effect::{Ctx, Effect, LinkId};
 use sim_store::keys::keyspace::{StoredValue, Value};
 use sim_store::resp::Args;
 
 /// Reports the effect that a command is about to have. Neither the node nor the run is changed.
 #[cold]
-pub(super) fn report(node: &Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>) {
+pub(super) fn report_prediction(node: &Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>) {
     // A paused command comes back here when the pause ends.
     if !pauses_writes(node) {
-        ctx.out.rehearsals.remove(args);
+        ctx.out.predictions.remove(args);
     }
 
     let mut ids = ctx.ids.clone();
     let mut out = ctx.out.clone();
     let mut scratch = Ctx { now: ctx.now, ids: &mut ids, out: &mut out };
-    if let Some(rehearsal) = rehearse(node, client, args, &mut scratch) {
-        ctx.out.effects.push(Effect::Rehearsed(client, Box::new(rehearsal)));
+    if let Some(prediction) = predict_write(node, client, args, &mut scratch) {
+        ctx.out.effects.push(Effect::WritePredicted(client, Box::new(prediction)));
     }
 }
 
 /// Executes a command twice on a copy of the node, and classifies its effect on the data.
-fn rehearse(node: &Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>) -> Option<Rehearsal> {
+fn predict_write(
+    node: &Node,
+    client: LinkId,
+    args: &Arc<Args>,
+    ctx: &mut Ctx<'_>,
+) -> Option<PredictedWrite> {
     let transaction = node.clients.get(client)?.transaction.clone();
     let mut copy = node.clone();
 
     let first_run = execute(&mut copy, client, args, ctx)?;
-    let mut rehearsal = Rehearsal {
-        change: DataChange::Nothing,
-        adds_data: first_run.after.adds_to(&first_run.before),
-        difference: first_run.after.digest.wrapping_sub(first_run.before.digest),
-        compared: first_run.before.elements.len() + first_run.after.elements.len(),
+    let mut prediction = PredictedWrite {
+        change: PredictedChange::None,
+        adds_data: first_run.after.has_additions_over(&first_run.before),
+        change_checksum: first_run.after.digest.wrapping_sub(first_run.before.digest),
+        elements_compared: first_run.before.elements.len() + first_run.after.elements.len(),
     };
-    if rehearsal.difference == 0 {
-        return Some(rehearsal);
+    if prediction.change_checksum == 0 {
+        return Some(prediction);
     }
 
     // The second execution shows whether a retry would change the data again. EXEC has consumed
     // its queued commands, so they are restored first.
     copy.clients.get_mut(client)?.transaction = transaction;
     let retry = execute(&mut copy, client, args, ctx)?;
-    rehearsal.change = if retry.before.digest != retry.after.digest {
-        DataChange::Cumulative
-    } else if retry.is_read_only && first_run.updates_key_among_others {
+    prediction.change = if retry.before.digest != retry.after.digest {
+        PredictedChange::Cumulative
+    } else if retry.is_read_only && first_run.is_multi_key_update {
         // The retry declined to write, so one of the keys may be a lock or a marker.
-        DataChange::Guarded
+        PredictedChange::Guarded
     } else {
-        DataChange::Idempotent
+        PredictedChange::Idempotent
     };
-    Some(rehearsal)
+    Some(prediction)
 }
 
 /// The keys that one execution accessed for writing.
 #[derive(Default)]
-struct Execution {
-    before: Contents,
-    after: Contents,
+struct TrialExecution {
+    before: KeyContents,
+    after: KeyContents,
     /// True if an existing key changed, and another key changed too.
-    updates_key_among_others: bool,
+    is_multi_key_update: bool,
     is_read_only: bool,
 }
 
@@ -79,7 +84,7 @@ fn execute(
     client: LinkId,
     args: &Arc<Args>,
     ctx: &mut Ctx<'_>,
-) -> Option<Execution> {
+) -> Option<TrialExecution> {
     node.keys.begin_journal();
     let dirty_before = node.server.storage.dirty;
     let outcome = dispatch(node, client, args, ctx);
@@ -89,7 +94,7 @@ fn execute(
     }
 
     // The journal holds the previous value of each key that was accessed for writing.
-    let mut execution = Execution { is_read_only, ..Execution::default() };
+    let mut execution = TrialExecution { is_read_only, ..TrialExecution::default() };
     let is_live = |entry: &&StoredValue| !entry.has_expired(ctx.now.millis());
     let mut key_count = 0;
     let mut has_existing_key = false;
@@ -105,13 +110,13 @@ fn execute(
             }
         }
     }
-    execution.updates_key_among_others = has_existing_key && key_count > 1;
+    execution.is_multi_key_update = has_existing_key && key_count > 1;
     Some(execution)
 }
 
 /// The contents of some keys, without TTLs, delivery times and the order of lists.
 #[derive(Default)]
-struct Contents {
+struct KeyContents {
     /// The number of occurrences of each element in all keys together.
     elements: BTreeMap<u64, usize>,
     /// The value or score of each element, by key and element.
@@ -120,7 +125,7 @@ struct Contents {
     digest: u64,
 }
 
-impl Contents {
+impl KeyContents {
     /// Adds each element of a value to the digest, together with its score or a hash of its
     /// content. Elements that are compared by identity alone pass 0.
     fn add(&mut self, key: &[u8], value: &Value) {
@@ -167,7 +172,7 @@ impl Contents {
     }
 
     /// Returns true if an element is new or has a new value, rather than just being in another key.
-    fn adds_to(&self, before: &Contents) -> bool {
+    fn has_additions_over(&self, before: &KeyContents) -> bool {
         let has_new_element = self.elements.iter().any(|(element, count)| {
             before.elements.get(element).is_none_or(|old_count| count > old_count)
         });

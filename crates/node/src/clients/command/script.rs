@@ -14,8 +14,8 @@ mod shebang;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-pub(super) use busy::{kill, refusal, running};
-pub(super) use library::{fcall, load as load_library};
+pub(super) use busy::{busy_error, kill, running_script};
+pub(super) use library::{fcall, load_library};
 
 #[cfg(feature = "scripts")]
 use host::{functions_of, run};
@@ -39,7 +39,7 @@ const NO_SCRIPT: ByRelease<&str> = ByRelease(
     "NOSCRIPT No matching script. Please use EVAL.",
     &[(Since::valkey(8, 0), "NOSCRIPT No matching script.")],
 );
-const EXISTS_NEEDS_A_DIGEST: Since = Since::redis(7, 0);
+const EXISTS_REQUIRES_DIGEST: Since = Since::redis(7, 0);
 /// Since Redis 7.0, SCRIPT LOAD and SCRIPT FLUSH are not replicated.
 const SCRIPT_CACHE_IS_LOCAL: Since = Since::redis(7, 0);
 /// Only the 500 most recently used scripts that EVAL has added stay in the cache.
@@ -52,7 +52,7 @@ const LOAD_PREVENTS_EVICTION: Since = Since::valkey(8, 0);
 #[derive(Debug, Clone)]
 pub(crate) struct ScriptCache {
     /// Script sources, keyed by SHA1 digest.
-    texts: BTreeMap<String, Arc<[u8]>>,
+    sources: BTreeMap<String, Arc<[u8]>>,
     /// The digests of the scripts that can be evicted, least recently used first.
     evictable: VecDeque<String>,
     /// The number of scripts evicted so far.
@@ -70,7 +70,7 @@ pub(crate) struct ScriptCache {
 
 impl ScriptCache {
     pub(crate) fn count(&self) -> usize {
-        self.texts.len()
+        self.sources.len()
     }
 
     /// Makes a new script evictable, and evicts the least recently used one if there are too many.
@@ -79,7 +79,7 @@ impl ScriptCache {
         if self.evictable.len() > EVAL_SCRIPTS_MAX
             && let Some(oldest) = self.evictable.pop_front()
         {
-            self.texts.remove(&oldest);
+            self.sources.remove(&oldest);
             self.evicted += 1;
         }
     }
@@ -107,7 +107,7 @@ impl ScriptCache {
 
 impl Footprint for ScriptCache {
     fn add_usage_to(&self, usage: &mut MemoryUsage) {
-        usage.add_all(self.texts.values());
+        usage.add_all(self.sources.values());
     }
 }
 
@@ -115,7 +115,7 @@ impl Footprint for ScriptCache {
 impl Default for ScriptCache {
     fn default() -> ScriptCache {
         ScriptCache {
-            texts: BTreeMap::new(),
+            sources: BTreeMap::new(),
             evictable: VecDeque::new(),
             evicted: 0,
             // The default `rand48` seed.
@@ -169,22 +169,22 @@ fn run_eval(
     }
     let keys = key_count(call, parse_integer(call.arg(2))?)?;
 
-    let cached = call.node.clients.scripts.texts.get(&digest).cloned();
+    let cached = call.node.clients.scripts.sources.get(&digest).cloned();
     let is_cached = cached.is_some();
     let text = cached.or(text).ok_or_else(|| no_such_script(call.release()))?;
-    let mut flags = shebang::read(&text, call.release())?;
+    let mut flags = shebang::parse_flags(&text, call.release())?;
     if is_cached {
         call.node.clients.scripts.mark_used(&digest);
     } else {
         compile(call, &text)?;
-        call.node.clients.scripts.texts.insert(digest.clone(), Arc::clone(&text));
+        call.node.clients.scripts.sources.insert(digest.clone(), Arc::clone(&text));
         if EVICTS_EVAL_SCRIPTS.is_in(call.release()) {
             call.node.clients.scripts.track(&digest);
         }
     }
 
     let is_read_only = call.spec.name.ends_with("_ro");
-    let declares_writes = flags.are_declared && !flags.no_writes;
+    let declares_writes = flags.has_shebang && !flags.no_writes;
     if is_read_only && declares_writes {
         return Err(CommandError::err(
             "Can not execute a script with write flag using *_ro command.",
@@ -198,7 +198,7 @@ fn run_eval(
 
 /// Returns true if the command runs a script whose declared flags allow writes. Such a command is
 /// redirected like any other write (`getCommandFlags`).
-pub(crate) fn declares_writes(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> bool {
+pub(crate) fn script_declares_writes(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> bool {
     declared_flags(node, spec, args).is_some_and(|flags| !flags.no_writes)
 }
 
@@ -217,19 +217,19 @@ pub(super) fn declared_flags(
     let argument = args.get(1)?;
     let release = node.config.version.release();
     let flags = match spec.name.trim_end_matches("_ro") {
-        "eval" => shebang::read(argument, release).ok()?,
+        "eval" => shebang::parse_flags(argument, release).ok()?,
         "evalsha" => {
             let digest = String::from_utf8_lossy(argument).to_ascii_lowercase();
-            let script = node.clients.scripts.texts.get(&digest)?;
-            shebang::read(script, release).ok()?
+            let script = node.clients.scripts.sources.get(&digest)?;
+            shebang::parse_flags(script, release).ok()?
         }
         "fcall" => {
             let (_, function) = node.keys.libraries.find(&String::from_utf8_lossy(argument))?;
-            shebang::of_function(function)
+            shebang::function_flags(function)
         }
         _ => return None,
     };
-    flags.are_declared.then_some(flags)
+    flags.has_shebang.then_some(flags)
 }
 
 fn no_such_script(release: Release) -> CommandError {
@@ -251,21 +251,21 @@ pub(super) fn script(call: &mut CommandCall<'_, '_>) -> CommandResult {
         ("help", 2) => Ok(call.help()),
         ("load", 3) => load(call),
         ("exists", 3..) => Ok(exists(call)),
-        ("exists", 2) if !EXISTS_NEEDS_A_DIGEST.is_in(call.release()) => {
+        ("exists", 2) if !EXISTS_REQUIRES_DIGEST.is_in(call.release()) => {
             Ok(Reply::Array(Vec::new()))
         }
         ("flush", _) => flush(call),
         ("kill", 2) => kill(call),
         ("show", 3) => {
             let digest = text(call.arg(2)).to_ascii_lowercase();
-            let script = call.node.clients.scripts.texts.get(&digest);
+            let script = call.node.clients.scripts.sources.get(&digest);
             script.map(Reply::bulk).ok_or_else(|| no_such_script(call.release()))
         }
         ("debug", 4) if DEBUG_TAKES_ENGINE.is_in(call.release()) => {
             Err(CommandError::not_modelled("script debug"))
         }
-        ("debug", 3) if call.is(2, "no") => Ok(Reply::ok()),
-        ("debug", 3) if call.is(2, "yes") || call.is(2, "sync") => {
+        ("debug", 3) if call.arg_equals(2, "no") => Ok(Reply::ok()),
+        ("debug", 3) if call.arg_equals(2, "yes") || call.arg_equals(2, "sync") => {
             Err(CommandError::not_modelled("script debug"))
         }
         ("debug", 3) => Err(CommandError::err("Use SCRIPT DEBUG YES/SYNC/NO")),
@@ -275,10 +275,10 @@ pub(super) fn script(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 fn load(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let text = call.arg(2);
-    shebang::read(text, call.release())?;
+    shebang::parse_flags(text, call.release())?;
     compile(call, text)?;
     let digest = of_script(text);
-    call.node.clients.scripts.texts.insert(digest.clone(), text.into());
+    call.node.clients.scripts.sources.insert(digest.clone(), text.into());
     if LOAD_PREVENTS_EVICTION.is_in(call.release()) {
         call.node.clients.scripts.untrack(&digest);
     }
@@ -287,7 +287,7 @@ fn load(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 fn exists(call: &CommandCall<'_, '_>) -> Reply {
-    let texts = &call.node.clients.scripts.texts;
+    let texts = &call.node.clients.scripts.sources;
     let known = |digest: &Vec<u8>| texts.contains_key(&text(digest).to_ascii_lowercase());
     Reply::Array(call.args[2..].iter().map(|digest| Reply::Int(known(digest).into())).collect())
 }
@@ -295,10 +295,10 @@ fn exists(call: &CommandCall<'_, '_>) -> Reply {
 fn flush(call: &mut CommandCall<'_, '_>) -> CommandResult {
     match call.args.len() {
         2 => {}
-        3 if call.is(2, "sync") || call.is(2, "async") => {}
+        3 if call.arg_equals(2, "sync") || call.arg_equals(2, "async") => {}
         _ => return Err(CommandError::err("SCRIPT FLUSH only support SYNC|ASYNC option")),
     }
-    call.node.clients.scripts.texts.clear();
+    call.node.clients.scripts.sources.clear();
     call.node.clients.scripts.evictable.clear();
     replicate_cache_change(call);
     Ok(Reply::ok())

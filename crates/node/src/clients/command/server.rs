@@ -3,10 +3,10 @@
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::spec::CommandFlags;
 use crate::clients::command::{
-    CommandCall, CommandError, Spec, catalog, is_about_shard_channels, lookup, unknown,
+    CommandCall, CommandError, Spec, catalog, is_shard_channel_command, lookup, unknown,
 };
 use crate::clients::info;
-use crate::persistence::child::Started;
+use crate::persistence::child::StartOutcome;
 use sim_store::resp3::Reply;
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
@@ -31,7 +31,7 @@ pub(super) fn info(call: &mut CommandCall<'_, '_>) -> CommandResult {
         [_, sections @ ..] if INFO_TAKES_SEVERAL_SECTIONS.is_in(call.release()) => {
             let sections: Vec<_> = sections.iter().map(|section| text(section)).collect();
             let sections: Vec<&str> = sections.iter().map(AsRef::as_ref).collect();
-            Ok(Reply::verbatim(info::text_of(call.node, call.ctx, &sections)))
+            Ok(Reply::verbatim(info::format_sections(call.node, call.ctx, &sections)))
         }
         _ => Err(CommandError::SYNTAX),
     }
@@ -40,17 +40,19 @@ pub(super) fn info(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// Implements `COMMAND [COUNT|INFO name …|GETKEYS command …]`.
 pub(super) fn command(call: &mut CommandCall<'_, '_>) -> CommandResult {
     match call.args {
-        [_] => Ok(catalog::all(call.release())),
-        [_, _] if call.is(1, "help") => Ok(call.help()),
-        [_, _] if call.is(1, "count") => Ok(catalog::count(call.release())),
+        [_] => Ok(catalog::describe_all(call.release())),
+        [_, _] if call.arg_equals(1, "help") => Ok(call.help()),
+        [_, _] if call.arg_equals(1, "count") => Ok(catalog::count(call.release())),
         _ if call.is_from_later_release() => Err(call.unknown_subcommand()),
-        [_, _, ..] if call.is(1, "list") => catalog::list(call),
-        [_, _, ..] if call.is(1, "info") => Ok(catalog::info(call)),
-        [_, _, ..] if call.is(1, "docs") => Ok(catalog::docs(call.release(), &call.args[2..])),
-        [_, _, command @ ..] if call.is(1, "getkeysandflags") && !command.is_empty() => {
+        [_, _, ..] if call.arg_equals(1, "list") => catalog::list(call),
+        [_, _, ..] if call.arg_equals(1, "info") => Ok(catalog::info(call)),
+        [_, _, ..] if call.arg_equals(1, "docs") => {
+            Ok(catalog::docs(call.release(), &call.args[2..]))
+        }
+        [_, _, command @ ..] if call.arg_equals(1, "getkeysandflags") && !command.is_empty() => {
             catalog::keys_and_flags(call.release(), command)
         }
-        [_, _, command @ ..] if call.is(1, "getkeys") && !command.is_empty() => {
+        [_, _, command @ ..] if call.arg_equals(1, "getkeys") && !command.is_empty() => {
             keys_of(call.release(), command)
         }
         _ => Err(call.unknown_subcommand()),
@@ -131,7 +133,7 @@ pub(super) fn keys_of(release: Release, command: &[Vec<u8>]) -> CommandResult {
         let invalid = CommandError::from_static("ERR Invalid command specified");
         return Err(unknown::not_modelled(command, release).unwrap_or(invalid));
     };
-    if !spec.may_have_keys() || is_about_shard_channels(spec) || spec.is_routed_by_cursor() {
+    if !spec.may_have_keys() || is_shard_channel_command(spec) || spec.is_routed_by_cursor() {
         return Err(CommandError::from_static("ERR The command has no key arguments"));
     }
     if unknown::check_arity(spec, command, release).is_err() {
@@ -141,7 +143,7 @@ pub(super) fn keys_of(release: Release, command: &[Vec<u8>]) -> CommandResult {
     }
 
     let mut positions: Vec<usize> = spec.key_positions(command).collect();
-    let recorded = catalog::recorded(release, spec, command);
+    let recorded = catalog::recorded_command(release, spec, command);
     let keys_are_optional = recorded.is_some_and(|info| info.has_flag("no_mandatory_keys"));
     if positions.is_empty() && !keys_are_optional {
         return Err(CommandError::from_static("ERR Invalid arguments specified for command"));
@@ -166,8 +168,8 @@ pub(super) fn save(call: &mut CommandCall<'_, '_>) -> CommandResult {
 pub(super) fn bgsave(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let schedule = match call.args {
         [_] => false,
-        [_, _] if call.is(1, "schedule") => true,
-        [_, _] if call.is(1, "cancel") && CANCELS_SAVES.is_in(call.release()) => {
+        [_, _] if call.arg_equals(1, "schedule") => true,
+        [_, _] if call.arg_equals(1, "cancel") && CANCELS_SAVES.is_in(call.release()) => {
             return cancel_bgsave(call);
         }
         _ => return Err(CommandError::SYNTAX),
@@ -176,18 +178,18 @@ pub(super) fn bgsave(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Err(CommandError::from_static("ERR Background save already in progress"));
     }
 
-    let started = if call.in_exec && EXEC_SCHEDULES_SAVES.is_in(call.release()) {
+    let outcome = if call.in_exec && EXEC_SCHEDULES_SAVES.is_in(call.release()) {
         call.node.server.storage.save_scheduled = true;
-        Started::Later
+        StartOutcome::Scheduled
     } else if schedule {
         call.node.save_or_schedule(call.ctx)
     } else {
         call.node.save_in_background(call.ctx)
     };
-    let status = match started {
-        Started::Now => "Background saving started",
-        Started::Later => "Background saving scheduled",
-        Started::Not => {
+    let status = match outcome {
+        StartOutcome::Started => "Background saving started",
+        StartOutcome::Scheduled => "Background saving scheduled",
+        StartOutcome::Rejected => {
             return Err(CommandError::from_static(
                 "ERR Another child process is active (AOF?): can't BGSAVE right now. Use BGSAVE \
                  SCHEDULE in order to schedule a BGSAVE whenever possible.",
@@ -208,9 +210,9 @@ fn cancel_bgsave(call: &CommandCall<'_, '_>) -> CommandResult {
 
 pub(super) fn bgrewriteaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let status = match call.node.rewrite_append_only_file(call.ctx) {
-        Started::Now => "Background append only file rewriting started",
-        Started::Later => "Background append only file rewriting scheduled",
-        Started::Not => {
+        StartOutcome::Started => "Background append only file rewriting started",
+        StartOutcome::Scheduled => "Background append only file rewriting scheduled",
+        StartOutcome::Rejected => {
             return Err(CommandError::from_static(
                 "ERR Background append only file rewriting already in progress",
             ));

@@ -3,9 +3,9 @@
 
 use crate::Node;
 use crate::clients::command::error::CommandResult;
-use crate::clients::command::publish::confirmed;
+use crate::clients::command::publish::confirmation_reply;
 use crate::clients::command::{
-    CommandCall, CommandError, CommandOutcome, ControlResult, Spec, state,
+    CommandCall, CommandError, CommandOutcome, ControlResult, Spec, client_state,
 };
 use crate::clients::pubsub;
 use crate::effect::{Ctx, LinkId};
@@ -29,13 +29,13 @@ pub(super) fn ssubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     }
     let mut replies = Vec::new();
     for channel in &call.args[1..] {
-        let channels = &mut state(call.node, call.client, call.ctx).shard_channels;
+        let channels = &mut client_state(call.node, call.client, call.ctx).shard_channels;
         if channels.insert(channel.clone()) {
             let channels = &mut call.node.clients.subscriptions.shard_channels;
             pubsub::add(channels, channel, call.client);
         }
-        let count = state(call.node, call.client, call.ctx).shard_channels.len();
-        replies.push(confirmed("ssubscribe", Some(channel), count));
+        let count = client_state(call.node, call.client, call.ctx).shard_channels.len();
+        replies.push(confirmation_reply("ssubscribe", Some(channel), count));
     }
     Ok(CommandOutcome::Replies(replies))
 }
@@ -43,7 +43,9 @@ pub(super) fn ssubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
 /// Implements `SUNSUBSCRIBE [channel …]`.
 pub(super) fn sunsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let channels: Vec<Vec<u8>> = match &call.args[1..] {
-        [] => state(call.node, call.client, call.ctx).shard_channels.iter().cloned().collect(),
+        [] => {
+            client_state(call.node, call.client, call.ctx).shard_channels.iter().cloned().collect()
+        }
         channels => channels.to_vec(),
     };
     let mut replies = Vec::new();
@@ -51,7 +53,7 @@ pub(super) fn sunsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
         replies.push(call.node.leave_channel(call.client, channel));
     }
     if replies.is_empty() {
-        replies.push(confirmed("sunsubscribe", None, 0));
+        replies.push(confirmation_reply("sunsubscribe", None, 0));
     }
     Ok(CommandOutcome::Replies(replies))
 }
@@ -79,7 +81,7 @@ impl Node {
             client.shard_channels.remove(channel);
             remaining = client.shard_channels.len();
         }
-        confirmed("sunsubscribe", Some(channel), remaining)
+        confirmation_reply("sunsubscribe", Some(channel), remaining)
     }
 
     fn has_lost_slot(&self, slot: Slot) -> bool {

@@ -11,7 +11,7 @@ use sim_store::rules::Since;
 
 /// Since Redis 7.0, SHUTDOWN takes several options, including ABORT.
 const HAS_ABORT: Since = Since::redis(7, 0);
-const FAILED: &str = "ERR Errors trying to SHUTDOWN. Check logs.";
+const SHUTDOWN_ERROR: &str = "ERR Errors trying to SHUTDOWN. Check logs.";
 
 /// The state of a shutdown after one of its steps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,16 +48,16 @@ pub(super) fn shutdown(call: &mut CommandCall<'_, '_>) -> ControlResult {
     match call.node.prepare_for_shutdown(call.ctx, flags) {
         ShutdownState::Done => Ok(CommandOutcome::Replies(Vec::new())),
         ShutdownState::Waiting => Ok(CommandOutcome::Blocked(Block::Shutdown)),
-        ShutdownState::Failed => Err(CommandError::from_static(FAILED)),
+        ShutdownState::Failed => Err(CommandError::from_static(SHUTDOWN_ERROR)),
     }
 }
 
 /// Sends an error to the clients that are waiting for a shutdown that has been cancelled.
-pub(crate) fn fail_blocked(node: &mut Node, ctx: &mut Ctx<'_>) {
-    for link in node.clients.waiting.clone() {
+pub(crate) fn fail_blocked_shutdowns(node: &mut Node, ctx: &mut Ctx<'_>) {
+    for link in node.clients.blocked_order.clone() {
         let Some(client) = node.clients.get(link) else { continue };
         if matches!(client.block, Some(Block::Shutdown)) {
-            wait::end_wait(node, link, CommandError::from_static(FAILED).into(), ctx);
+            wait::end_wait(node, link, CommandError::from_static(SHUTDOWN_ERROR).into(), ctx);
         }
     }
 }

@@ -28,11 +28,11 @@ pub struct Slowlog {
 
 #[derive(Debug, Clone)]
 struct SlowCommand {
-    number: i64,
+    id: i64,
     /// The time the command finished, in Unix seconds.
     time: i64,
-    took: Span,
-    words: Vec<Vec<u8>>,
+    duration: Span,
+    args: Vec<Vec<u8>>,
     client: String,
     name: Vec<u8>,
 }
@@ -40,10 +40,10 @@ struct SlowCommand {
 impl SlowCommand {
     fn describe(&self) -> Reply {
         Reply::Array(vec![
-            Reply::Int(self.number),
+            Reply::Int(self.id),
             Reply::Int(self.time),
-            Reply::Int(self.took.as_micros() as i64),
-            Reply::Array(self.words.iter().map(Reply::bulk).collect()),
+            Reply::Int(self.duration.as_micros() as i64),
+            Reply::Array(self.args.iter().map(Reply::bulk).collect()),
             Reply::bulk(&self.client),
             Reply::bulk(&self.name),
         ])
@@ -51,7 +51,7 @@ impl SlowCommand {
 }
 
 /// Returns the total duration of the sleeps in `effects`.
-pub(super) fn slept(effects: &[Effect]) -> Span {
+pub(super) fn total_sleep_time(effects: &[Effect]) -> Span {
     let sleeps = effects.iter().filter_map(|effect| match effect {
         Effect::Sleep(span) => Some(span.as_micros()),
         _ => None,
@@ -65,12 +65,12 @@ pub(super) fn record(
     client: LinkId,
     spec: &Spec,
     words: &[Vec<u8>],
-    took: Span,
+    duration: Span,
     ctx: &Ctx<'_>,
 ) {
     // A negative threshold disables the slow log.
     let Ok(threshold) = u64::try_from(node.config.slowlog_log_slower_than) else { return };
-    if took.as_micros() < threshold || spec.flags.any(CommandFlags::SKIP_SLOWLOG) {
+    if duration.as_micros() < threshold || spec.flags.any(CommandFlags::SKIP_SLOWLOG) {
         return;
     }
 
@@ -78,10 +78,10 @@ pub(super) fn record(
     let address = client_list::client_address(node, client);
     let log = &mut node.server.slowlog;
     log.entries.push_front(SlowCommand {
-        number: log.count,
-        time: Wall(ctx.now.0 + took.as_micros()).secs(),
-        took,
-        words: shortened(words),
+        id: log.count,
+        time: Wall(ctx.now.0 + duration.as_micros()).secs(),
+        duration,
+        args: truncate_args(words),
         client: address,
         name: name.unwrap_or_default(),
     });
@@ -90,16 +90,16 @@ pub(super) fn record(
 }
 
 /// Truncates the argument list and each argument to the slow log limits.
-fn shortened(words: &[Vec<u8>]) -> Vec<Vec<u8>> {
+fn truncate_args(words: &[Vec<u8>]) -> Vec<Vec<u8>> {
     let kept = if words.len() > MAX_ARGS { MAX_ARGS - 1 } else { words.len() };
-    let mut short: Vec<Vec<u8>> = words[..kept].iter().map(|word| shortened_word(word)).collect();
+    let mut short: Vec<Vec<u8>> = words[..kept].iter().map(|word| truncate_arg(word)).collect();
     if kept < words.len() {
         short.push(format!("... ({} more arguments)", words.len() - kept).into_bytes());
     }
     short
 }
 
-fn shortened_word(word: &[u8]) -> Vec<u8> {
+fn truncate_arg(word: &[u8]) -> Vec<u8> {
     let mut short = word[..word.len().min(MAX_ARG_BYTES)].to_vec();
     if word.len() > MAX_ARG_BYTES {
         short.extend(format!("... ({} more bytes)", word.len() - MAX_ARG_BYTES).bytes());
@@ -118,7 +118,7 @@ pub(super) fn slowlog(call: &mut CommandCall<'_, '_>) -> CommandResult {
             Ok(Reply::ok())
         }
         ("get", 2) => Ok(get(log, 10)),
-        ("get", 3) => get_counted(call),
+        ("get", 3) => get_with_count(call),
         ("get", _) => Err(call.subcommand_syntax_error()),
         _ => Err(call.unknown_subcommand()),
     }
@@ -130,8 +130,8 @@ pub(super) fn commandlog(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Err(CommandError::not_modelled("commandlog help"));
     };
     match keyword(kind).as_str() {
-        "slow" if call.is(1, "get") => get_counted(call),
-        "slow" if call.is(1, "len") => {
+        "slow" if call.arg_equals(1, "get") => get_with_count(call),
+        "slow" if call.arg_equals(1, "len") => {
             Ok(Reply::Int(call.node.server.slowlog.entries.len() as i64))
         }
         // The remaining subcommand is RESET.
@@ -149,7 +149,7 @@ pub(super) fn commandlog(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 /// Returns as many entries as the third argument requests, or all if it is negative.
-fn get_counted(call: &CommandCall<'_, '_>) -> CommandResult {
+fn get_with_count(call: &CommandCall<'_, '_>) -> CommandResult {
     let count = if CHECKS_COUNT.is_in(call.release()) {
         number::parse(call.arg(2))
             .filter(|&count| count >= -1)
@@ -228,13 +228,13 @@ mod tests {
         for words in ["MULTI", "DEBUG SLEEP 1", "PING", "DEBUG SLEEP 2", "EXEC"] {
             lab.ask(0, words);
         }
-        let took = |entry: &Vec<Reply>| entry[2].clone();
-        let found: Vec<Reply> = entries(&mut lab, "").iter().map(took).collect();
+        let duration = |entry: &Vec<Reply>| entry[2].clone();
+        let found: Vec<Reply> = entries(&mut lab, "").iter().map(duration).collect();
         assert_eq!(found, [Reply::Int(2_000_000), Reply::Int(1_000_000)]);
-        let short = shortened(&vec![vec![b'x'; 130]; 33]);
+        let short = truncate_args(&vec![vec![b'x'; 130]; 33]);
         assert_eq!(short.len(), 32);
         assert_eq!(short[0], format!("{}... (2 more bytes)", "x".repeat(128)).into_bytes());
         assert_eq!(short[31], b"... (2 more arguments)");
-        assert_eq!(shortened(&args(["x"; 32])), args(["x"; 32]));
+        assert_eq!(truncate_args(&args(["x"; 32])), args(["x"; 32]));
     }
 }

@@ -86,11 +86,11 @@ pub struct KeyPositions {
 pub(super) enum KeySearch {
     Fixed,
     /// The keys follow the `numkeys` argument at this index.
-    Counted(usize),
+    NumKeys(usize),
     /// Keys are laid out as `numkeys key value [key value …]`.
-    CountedPairs,
+    NumKeysPairs,
     /// Keys are laid out as `destination numkeys key [key …]`.
-    DestinationAndCounted,
+    DestinationAndNumKeys,
     /// An optional destination key follows one of these keywords. The search starts at the given
     /// index.
     Destination(usize, &'static [&'static str]),
@@ -102,17 +102,17 @@ pub(super) enum KeySearch {
 
 /// A command handler.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Action {
+pub(crate) enum CommandHandler {
     /// A data type command, which only has access to the database.
     Data(fn(&mut Db<'_>) -> CommandResult),
     /// A data-type command that may block on keys.
     Blocking(fn(&mut Db<'_>) -> BlockingResult),
     /// A command that needs node state and replies immediately.
-    Answer(fn(&mut CommandCall<'_, '_>) -> CommandResult),
+    Immediate(fn(&mut CommandCall<'_, '_>) -> CommandResult),
     /// A command that may reply later, several times or not at all.
     Control(fn(&mut CommandCall<'_, '_>) -> ControlResult),
-    /// Like `Answer`, but only available in cluster mode.
-    InCluster(fn(&mut CommandCall<'_, '_>) -> CommandResult),
+    /// Like `Immediate`, but only available in cluster mode.
+    ClusterOnly(fn(&mut CommandCall<'_, '_>) -> CommandResult),
     /// The command is not modelled, but its arity and ACL permissions are still checked as in
     /// Redis.
     NotModelled,
@@ -142,20 +142,20 @@ pub(super) const fn not_modelled(since: Since, names: &'static [&'static str]) -
 /// A command table entry.
 pub struct Spec {
     /// The command's index in the table.
-    pub(crate) number: usize,
+    pub(crate) index: usize,
     pub name: &'static str,
     pub(crate) since: Since,
     /// The number of arguments, including the command name. A negative value `-n` means at least
     /// `n` arguments.
     pub(crate) arity: i8,
     /// The first release in which the command accepts extra optional arguments.
-    options: Option<Since>,
+    options_since: Option<Since>,
     pub(crate) flags: CommandFlags,
     pub keys: KeyPositions,
     key_search: KeySearch,
     /// The ACL categories that are not implied by the flags.
     pub(crate) categories: &'static [&'static str],
-    pub(crate) action: Action,
+    pub(crate) handler: CommandHandler,
     pub(super) subcommands: &'static [Subcommands],
     /// The subcommands that count as [queries](CommandFlags::QUERY).
     pub(super) queries: &'static [&'static str],
@@ -168,26 +168,26 @@ pub(super) const fn command(
     flags: u32,
     [first, last, step]: [i8; 3],
     categories: &'static [&'static str],
-    action: Action,
+    handler: CommandHandler,
 ) -> Spec {
     Spec {
-        number: 0,
+        index: 0,
         name,
         since,
         arity,
-        options: None,
+        options_since: None,
         flags: CommandFlags(flags),
         keys: KeyPositions { first: first as u8, last, step: step as u8 },
         key_search: KeySearch::Fixed,
         categories,
-        action,
+        handler,
         subcommands: &[],
         queries: &[],
     }
 }
 
 pub(super) const fn name_only(name: &'static str, since: Since) -> Spec {
-    command(name, since, -1, 0, [0, 0, 0], &[], Action::NameOnly)
+    command(name, since, -1, 0, [0, 0, 0], &[], CommandHandler::NameOnly)
 }
 
 /// An iterator over the argument indices of a command's keys.
@@ -222,7 +222,7 @@ const NO_KEYS: Range<usize> = 0..0;
 
 impl Spec {
     pub(super) const fn with_options(self, since: Since) -> Spec {
-        Spec { options: Some(since), ..self }
+        Spec { options_since: Some(since), ..self }
     }
 
     pub(super) const fn with_keys(self, key_search: KeySearch) -> Spec {
@@ -246,7 +246,7 @@ impl Spec {
     /// Returns true if `argc` exceeds the arity and `release` treats the extra arguments as
     /// options.
     pub(crate) fn takes_options(&self, release: Release, argc: usize) -> bool {
-        self.options.is_some_and(|since| since.is_in(release))
+        self.options_since.is_some_and(|since| since.is_in(release))
             && argc > usize::from(self.arity.unsigned_abs())
     }
 
@@ -302,7 +302,7 @@ impl Spec {
     pub(crate) fn key_positions_in(&self, args: &[Vec<u8>], release: Release) -> Positions {
         let has_fixed_keys = self.keys.first != 0;
         if !has_fixed_keys {
-            let step = if matches!(self.key_search, KeySearch::CountedPairs) { 2 } else { 1 };
+            let step = if matches!(self.key_search, KeySearch::NumKeysPairs) { 2 } else { 1 };
             return positions_by_step(step, self.movable_keys(args, release));
         }
 
@@ -319,9 +319,9 @@ impl Spec {
         let fixed_keys =
             positions_by_step(self.keys.step, usize::from(self.keys.first)..last_key + 1);
         match self.key_search {
-            KeySearch::DestinationAndCounted => {
+            KeySearch::DestinationAndNumKeys => {
                 // The arguments are `destination numkeys key [key …]`.
-                Positions { target: Some(1), ..positions_by_step(1, counted_keys(args, 2)) }
+                Positions { target: Some(1), ..positions_by_step(1, numkeys_positions(args, 2)) }
             }
             KeySearch::Destination(first, keywords) => {
                 Positions { target: after_keyword(args, first, keywords), ..fixed_keys }
@@ -333,9 +333,9 @@ impl Spec {
     /// Finds the keys of a command whose keys are not at fixed positions.
     fn movable_keys(&self, args: &[Vec<u8>], release: Release) -> Range<usize> {
         match self.key_search {
-            KeySearch::Counted(at) => counted_keys(args, at),
-            KeySearch::CountedPairs => {
-                let end = 1 + 2 * counted_keys(args, 1).len();
+            KeySearch::NumKeys(at) => numkeys_positions(args, at),
+            KeySearch::NumKeysPairs => {
+                let end = 1 + 2 * numkeys_positions(args, 1).len();
                 if (2..=args.len()).contains(&end) { 2..end } else { NO_KEYS }
             }
             KeySearch::Migrate => migrate_keys(args),
@@ -352,7 +352,7 @@ impl Spec {
 }
 
 /// Returns the keys that follow the `numkeys` argument at `index`.
-fn counted_keys(args: &[Vec<u8>], index: usize) -> Range<usize> {
+fn numkeys_positions(args: &[Vec<u8>], index: usize) -> Range<usize> {
     // Redis uses `atoi` here, so it also finds keys for a count that the command will reject.
     let Some(count) = args.get(index).and_then(|word| leading_number(word)) else { return NO_KEYS };
     let first = index + 1;
@@ -408,7 +408,7 @@ mod tests {
 
     #[test]
     fn key_counts_are_parsed_leniently() {
-        let keys = |count| counted_keys(&args(["EVAL", "script", count, "a", "b"]), 2);
+        let keys = |count| numkeys_positions(&args(["EVAL", "script", count, "a", "b"]), 2);
         assert_eq!(keys("2"), 3..5);
         assert_eq!(keys(" +1x"), 3..4);
         for count in ["3", "-1", "18446744073709551615", "99999999999999999999"] {

@@ -16,9 +16,9 @@ pub(super) fn replicaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let client_info = client_info.trim_end();
     let term = call.node.master_term();
 
-    if call.is(1, "no") && call.is(2, "one") {
+    if call.arg_equals(1, "no") && call.arg_equals(2, "one") {
         if call.node.replication.master.is_some() {
-            call.node.unfollow(call.ctx);
+            call.node.unset_master(call.ctx);
             let line =
                 format_args!("{} MODE enabled (user request from '{client_info}')", term.upper);
             call.node.log(call.ctx, Level::Notice, line);
@@ -26,7 +26,7 @@ pub(super) fn replicaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Ok(Reply::ok());
     }
 
-    let master = master(call)?;
+    let master = parse_master(call)?;
     if call.node.replication.master == Some(master) {
         let line = format_args!(
             "REPLICAOF would result into synchronization with the {} we are already connected \
@@ -37,7 +37,7 @@ pub(super) fn replicaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Ok(Reply::Status("OK Already connected to specified master".to_owned()));
     }
 
-    call.node.follow(call.ctx, master);
+    call.node.set_master(call.ctx, master);
     let ip = master.ip_text();
     let port = master.port;
     let line = format_args!("REPLICAOF {ip}:{port} enabled (user request from '{client_info}')");
@@ -46,7 +46,7 @@ pub(super) fn replicaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 /// Parses the master's address. Hostnames are not supported.
-fn master(call: &CommandCall<'_, '_>) -> Result<Endpoint, CommandError> {
+fn parse_master(call: &CommandCall<'_, '_>) -> Result<Endpoint, CommandError> {
     let host = text(call.arg(1));
     let port = parse_integer(call.arg(2))?;
     match (host.parse(), u16::try_from(port)) {

@@ -4,11 +4,11 @@
 //! The Redis 6.2 entries match that release's COMMAND output. For later releases, the `catalog`
 //! module serves COMMAND replies recorded from real servers.
 
-use crate::clients::command::spec::Action::{
-    Answer, Blocking, Control, Data, InCluster, NotModelled,
+use crate::clients::command::spec::CommandHandler::{
+    Blocking, ClusterOnly, Control, Data, Immediate, NotModelled,
 };
 use crate::clients::command::spec::KeySearch::{
-    Counted, CountedPairs, Destination, DestinationAndCounted, MemoryUsage, Migrate, Stralgo,
+    Destination, DestinationAndNumKeys, MemoryUsage, Migrate, NumKeys, NumKeysPairs, Stralgo,
     Streams,
 };
 use crate::clients::command::spec::bits::*;
@@ -45,7 +45,7 @@ const VALKEY_9_0: Since = Since::valkey(9, 0);
 const VALKEY_9_1: Since = Since::valkey(9, 1);
 
 #[rustfmt::skip]
-pub(super) static COMMANDS: [Spec; 306] = numbered([
+pub(super) static COMMANDS: [Spec; 306] = with_indices([
     // Strings
     command("append", V6_2, 3, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], Data(string::append)),
     command("decr", V6_2, 2, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], Data(|db| string::add(db, -1))),
@@ -74,7 +74,7 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("delifeq", VALKEY_9_0, 3, WRITE | FAST, [1, 1, 1], &["string"], Data(string::delifeq)),
     command("digest", V8_4, 2, READONLY | FAST, [1, 1, 1], &["string"], Data(string::digest)),
     command("increx", V8_8, -2, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], Data(string::increx)),
-    command("msetex", V8_4.and_valkey(9, 1), -4, WRITE | DENYOOM | MOVABLEKEYS, [0, 0, 0], &["string"], Data(string::msetex)).with_keys(CountedPairs),
+    command("msetex", V8_4.and_valkey(9, 1), -4, WRITE | DENYOOM | MOVABLEKEYS, [0, 0, 0], &["string"], Data(string::msetex)).with_keys(NumKeysPairs),
 
     // Bitmaps
     command("bitcount", V6_2, -2, READONLY, [1, 1, 1], &["bitmap"], Data(bits::bitcount)),
@@ -125,7 +125,7 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
 
     // Lists
     command("blmove", V6_2, 6, WRITE | DENYOOM | NOSCRIPT, [1, 2, 1], &["list", "blocking"], Blocking(list_pop::blmove)),
-    command("blmpop", V7_0, -5, WRITE | NOSCRIPT | MOVABLEKEYS, [0, 0, 0], &["list", "blocking"], Blocking(list_pop::blmpop)).with_keys(Counted(2)),
+    command("blmpop", V7_0, -5, WRITE | NOSCRIPT | MOVABLEKEYS, [0, 0, 0], &["list", "blocking"], Blocking(list_pop::blmpop)).with_keys(NumKeys(2)),
     command("blpop", V6_2, -3, WRITE | NOSCRIPT, [1, -2, 1], &["list", "blocking"], Blocking(|db| list_pop::pop_one_or_block(db, Head))),
     command("brpop", V6_2, -3, WRITE | NOSCRIPT, [1, -2, 1], &["list", "blocking"], Blocking(|db| list_pop::pop_one_or_block(db, Tail))),
     command("brpoplpush", V6_2, 4, WRITE | DENYOOM | NOSCRIPT, [1, 2, 1], &["list", "blocking"], Blocking(|db| list_pop::move_or_block(db, Tail, Head))),
@@ -133,7 +133,7 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("linsert", V6_2, 5, WRITE | DENYOOM, [1, 1, 1], &["list"], Data(list::linsert)),
     command("llen", V6_2, 2, READONLY | FAST, [1, 1, 1], &["list"], Data(list::llen)),
     command("lmove", V6_2, 5, WRITE | DENYOOM, [1, 2, 1], &["list"], Data(list::lmove)),
-    command("lmpop", V7_0, -4, WRITE | MOVABLEKEYS, [0, 0, 0], &["list"], Data(list_pop::lmpop)).with_keys(Counted(1)),
+    command("lmpop", V7_0, -4, WRITE | MOVABLEKEYS, [0, 0, 0], &["list"], Data(list_pop::lmpop)).with_keys(NumKeys(1)),
     command("lpop", V6_2, -2, WRITE | FAST, [1, 1, 1], &["list"], Data(|db| list::pop(db, Head))),
     command("lpos", V6_2, -3, READONLY, [1, 1, 1], &["list"], Data(list::lpos)),
     command("lpush", V6_2, -3, WRITE | DENYOOM | FAST, [1, 1, 1], &["list"], Data(|db| list::push(db, Head))),
@@ -155,7 +155,7 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("sdiff", V6_2, -2, READONLY | SORT_FOR_SCRIPT, [1, -1, 1], &["set"], Data(|db| set::combine_and_reply(db, Difference))),
     command("sdiffstore", V6_2, -3, WRITE | DENYOOM, [1, -1, 1], &["set"], Data(|db| set::combine_and_store(db, Difference))),
     command("sinter", V6_2, -2, READONLY | SORT_FOR_SCRIPT, [1, -1, 1], &["set"], Data(|db| set::combine_and_reply(db, Intersection))),
-    command("sintercard", V7_0, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["set"], Data(set::sintercard)).with_keys(Counted(1)),
+    command("sintercard", V7_0, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["set"], Data(set::sintercard)).with_keys(NumKeys(1)),
     command("sinterstore", V6_2, -3, WRITE | DENYOOM, [1, -1, 1], &["set"], Data(|db| set::combine_and_store(db, Intersection))),
     command("sismember", V6_2, 3, READONLY | FAST, [1, 1, 1], &["set"], Data(set::sismember)),
     command("smembers", V6_2, 2, READONLY | SORT_FOR_SCRIPT, [1, 1, 1], &["set"], Data(set::smembers)),
@@ -167,24 +167,24 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("sscan", V6_2, -3, READONLY | RANDOM, [1, 1, 1], &["set"], Data(scan::sscan)),
     command("sunion", V6_2, -2, READONLY | SORT_FOR_SCRIPT, [1, -1, 1], &["set"], Data(|db| set::combine_and_reply(db, Union))),
     command("sunionstore", V6_2, -3, WRITE | DENYOOM, [1, -1, 1], &["set"], Data(|db| set::combine_and_store(db, Union))),
-    command("sdiffcard", V8_10, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["set"], Data(|db| set_count::count(db, Difference))).with_keys(Counted(1)),
-    command("sunioncard", V8_10, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["set"], Data(|db| set_count::count(db, Union))).with_keys(Counted(1)),
+    command("sdiffcard", V8_10, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["set"], Data(|db| set_count::count(db, Difference))).with_keys(NumKeys(1)),
+    command("sunioncard", V8_10, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["set"], Data(|db| set_count::count(db, Union))).with_keys(NumKeys(1)),
 
     // Sorted sets
-    command("bzmpop", V7_0, -5, WRITE | NOSCRIPT | MOVABLEKEYS, [0, 0, 0], &["sortedset", "blocking"], Blocking(sorted_set::bzmpop)).with_keys(Counted(2)),
+    command("bzmpop", V7_0, -5, WRITE | NOSCRIPT | MOVABLEKEYS, [0, 0, 0], &["sortedset", "blocking"], Blocking(sorted_set::bzmpop)).with_keys(NumKeys(2)),
     command("bzpopmax", V6_2, -3, WRITE | NOSCRIPT | FAST, [1, -2, 1], &["sortedset", "blocking"], Blocking(|db| sorted_set::pop_one_or_block(db, Highest))),
     command("bzpopmin", V6_2, -3, WRITE | NOSCRIPT | FAST, [1, -2, 1], &["sortedset", "blocking"], Blocking(|db| sorted_set::pop_one_or_block(db, Lowest))),
     command("zadd", V6_2, -4, WRITE | DENYOOM | FAST, [1, 1, 1], &["sortedset"], Data(sorted_set::zadd)),
     command("zcard", V6_2, 2, READONLY | FAST, [1, 1, 1], &["sortedset"], Data(sorted_set::zcard)),
     command("zcount", V6_2, 4, READONLY | FAST, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::count(db, Scores))),
-    command("zdiff", V6_2, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["sortedset"], Data(|db| sorted_set::combine_and_reply(db, Difference))).with_keys(Counted(1)),
-    command("zdiffstore", V6_2, -4, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::combine_and_store(db, Difference))).with_keys(DestinationAndCounted),
+    command("zdiff", V6_2, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["sortedset"], Data(|db| sorted_set::combine_and_reply(db, Difference))).with_keys(NumKeys(1)),
+    command("zdiffstore", V6_2, -4, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::combine_and_store(db, Difference))).with_keys(DestinationAndNumKeys),
     command("zincrby", V6_2, 4, WRITE | DENYOOM | FAST, [1, 1, 1], &["sortedset"], Data(sorted_set::zincrby)),
-    command("zinter", V6_2, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["sortedset"], Data(|db| sorted_set::combine_and_reply(db, Intersection))).with_keys(Counted(1)),
-    command("zintercard", V7_0, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["sortedset"], Data(sorted_set::zintercard)).with_keys(Counted(1)),
-    command("zinterstore", V6_2, -4, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::combine_and_store(db, Intersection))).with_keys(DestinationAndCounted),
+    command("zinter", V6_2, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["sortedset"], Data(|db| sorted_set::combine_and_reply(db, Intersection))).with_keys(NumKeys(1)),
+    command("zintercard", V7_0, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["sortedset"], Data(sorted_set::zintercard)).with_keys(NumKeys(1)),
+    command("zinterstore", V6_2, -4, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::combine_and_store(db, Intersection))).with_keys(DestinationAndNumKeys),
     command("zlexcount", V6_2, 4, READONLY | FAST, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::count(db, Lex))),
-    command("zmpop", V7_0, -4, WRITE | MOVABLEKEYS, [0, 0, 0], &["sortedset"], Data(sorted_set::zmpop)).with_keys(Counted(1)),
+    command("zmpop", V7_0, -4, WRITE | MOVABLEKEYS, [0, 0, 0], &["sortedset"], Data(sorted_set::zmpop)).with_keys(NumKeys(1)),
     command("zmscore", V6_2, -3, READONLY | FAST, [1, 1, 1], &["sortedset"], Data(sorted_set::zmscore)),
     command("zpopmax", V6_2, -2, WRITE | FAST, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::pop(db, Highest))),
     command("zpopmin", V6_2, -2, WRITE | FAST, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::pop(db, Lowest))),
@@ -204,8 +204,8 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("zrevrank", V6_2, 3, READONLY | FAST, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::rank(db, Reverse))).with_options(V7_2),
     command("zscan", V6_2, -3, READONLY | RANDOM, [1, 1, 1], &["sortedset"], Data(scan::zscan)),
     command("zscore", V6_2, 3, READONLY | FAST, [1, 1, 1], &["sortedset"], Data(sorted_set::zscore)),
-    command("zunion", V6_2, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["sortedset"], Data(|db| sorted_set::combine_and_reply(db, Union))).with_keys(Counted(1)),
-    command("zunionstore", V6_2, -4, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::combine_and_store(db, Union))).with_keys(DestinationAndCounted),
+    command("zunion", V6_2, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["sortedset"], Data(|db| sorted_set::combine_and_reply(db, Union))).with_keys(NumKeys(1)),
+    command("zunionstore", V6_2, -4, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["sortedset"], Data(|db| sorted_set::combine_and_store(db, Union))).with_keys(DestinationAndNumKeys),
 
     // Geospatial indexes
     command("geoadd", V6_2, -5, WRITE | DENYOOM, [1, 1, 1], &["geo"], Data(geo::geoadd)),
@@ -264,14 +264,14 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     // Keys of any type
     command("copy", V6_2, -3, WRITE | DENYOOM, [1, 2, 1], &["keyspace"], Data(key::copy)),
     command("del", V6_2, -2, WRITE, [1, -1, 1], &["keyspace"], Data(key::del)),
-    command("dump", V6_2, 2, READONLY | RANDOM, [1, 1, 1], &["keyspace"], Answer(migrate::dump)),
+    command("dump", V6_2, 2, READONLY | RANDOM, [1, 1, 1], &["keyspace"], Immediate(migrate::dump)),
     command("exists", V6_2, -2, READONLY | FAST, [1, -1, 1], &["keyspace"], Data(key::exists)),
     command("expire", V6_2, 3, WRITE | FAST, [1, 1, 1], &["keyspace"], Data(|db| key::expire(db, TimeUnit::EX))).with_options(V7_0),
     command("expireat", V6_2, 3, WRITE | FAST, [1, 1, 1], &["keyspace"], Data(|db| key::expire(db, TimeUnit::EXAT))).with_options(V7_0),
     command("expiretime", V7_0, 2, READONLY | FAST, [1, 1, 1], &["keyspace"], Data(|db| key::ttl(db, TimeUnit::EXAT))),
     command("keys", V6_2, 2, READONLY | SORT_FOR_SCRIPT, [0, 0, 0], &["keyspace", "dangerous"], Data(key::keys)),
     command("migrate", V6_2, -6, WRITE | RANDOM | MOVABLEKEYS, [0, 0, 0], &["keyspace", "dangerous"], Control(migrate::migrate)).with_keys(Migrate),
-    command("move", V6_2, 3, WRITE | FAST, [1, 1, 1], &["keyspace"], Answer(databases::move_key)),
+    command("move", V6_2, 3, WRITE | FAST, [1, 1, 1], &["keyspace"], Immediate(databases::move_key)),
     command("object", V6_2, -2, READONLY | RANDOM | LISTS_SUBCOMMAND, [2, 2, 1], &["keyspace"], Data(key::object))
         .with_subcommands(&[
             modelled(V6_2, &["object|encoding", "object|freq", "object|help", "object|idletime", "object|refcount"]),
@@ -284,8 +284,8 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("randomkey", V6_2, 1, READONLY | RANDOM, [0, 0, 0], &["keyspace"], Data(key::randomkey)),
     command("rename", V6_2, 3, WRITE, [1, 2, 1], &["keyspace"], Data(key::rename)),
     command("renamenx", V6_2, 3, WRITE | FAST, [1, 2, 1], &["keyspace"], Data(key::renamenx)),
-    command("restore", V6_2, -4, WRITE | DENYOOM, [1, 1, 1], &["keyspace", "dangerous"], Answer(migrate::restore)),
-    command("restore-asking", V6_2, -4, WRITE | DENYOOM | ASKING, [1, 1, 1], &["keyspace", "dangerous"], Answer(migrate::restore)),
+    command("restore", V6_2, -4, WRITE | DENYOOM, [1, 1, 1], &["keyspace", "dangerous"], Immediate(migrate::restore)),
+    command("restore-asking", V6_2, -4, WRITE | DENYOOM | ASKING, [1, 1, 1], &["keyspace", "dangerous"], Immediate(migrate::restore)),
     command("scan", V6_2, -2, READONLY | RANDOM, [0, 0, 0], &["keyspace"], Data(scan::scan)),
     command("sort", V6_2, -2, WRITE | DENYOOM | MOVABLEKEYS, [1, 1, 1], &["set", "sortedset", "list", "dangerous"], Data(sort::sort)).with_keys(Destination(2, &["store"])),
     command("sort_ro", V7_0, -2, READONLY | MOVABLEKEYS, [1, 1, 1], &["set", "sortedset", "list", "dangerous"], Data(sort::sort)),
@@ -295,7 +295,7 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("unlink", V6_2, -2, WRITE | FAST, [1, -1, 1], &["keyspace"], Data(key::del)),
 
     // Connections
-    command("auth", V6_2, -2, NOSCRIPT | LOADING | STALE | FAST | NO_AUTH | QUERY, [0, 0, 0], &["connection"], Answer(acl::auth)),
+    command("auth", V6_2, -2, NOSCRIPT | LOADING | STALE | FAST | NO_AUTH | QUERY, [0, 0, 0], &["connection"], Immediate(acl::auth)),
     command("client", V6_2, -2, ADMIN | NOSCRIPT | RANDOM | LOADING | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &["connection"], Control(connection::client))
         .with_queries(&["getname", "help", "id", "info", "list"])
         .with_subcommands(&[
@@ -309,49 +309,49 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
             modelled(VALKEY_8_0, &["client|capa"]),
             not_modelled(VALKEY_8_1, &["client|import-source"]),
         ]),
-    command("echo", V6_2, 2, FAST | QUERY, [0, 0, 0], &["connection"], Answer(connection::echo)),
-    command("hello", V6_2, -1, NOSCRIPT | LOADING | STALE | FAST | NO_AUTH | QUERY, [0, 0, 0], &["connection"], Answer(connection::hello)),
-    command("ping", V6_2, -1, STALE | FAST | QUERY, [0, 0, 0], &["connection"], Answer(connection::ping)),
+    command("echo", V6_2, 2, FAST | QUERY, [0, 0, 0], &["connection"], Immediate(connection::echo)),
+    command("hello", V6_2, -1, NOSCRIPT | LOADING | STALE | FAST | NO_AUTH | QUERY, [0, 0, 0], &["connection"], Immediate(connection::hello)),
+    command("ping", V6_2, -1, STALE | FAST | QUERY, [0, 0, 0], &["connection"], Immediate(connection::ping)),
     command("reset", V6_2, 1, NOSCRIPT | LOADING | STALE | FAST, [0, 0, 0], &["connection"], Control(connection::reset)),
-    command("select", V6_2, 2, LOADING | STALE | FAST | QUERY, [0, 0, 0], &["keyspace"], Answer(databases::select)),
+    command("select", V6_2, 2, LOADING | STALE | FAST | QUERY, [0, 0, 0], &["keyspace"], Immediate(databases::select)),
 
     // Transactions
-    command("discard", V6_2, 1, NOSCRIPT | LOADING | STALE | FAST, [0, 0, 0], &["transaction"], Answer(transaction::discard_command)),
+    command("discard", V6_2, 1, NOSCRIPT | LOADING | STALE | FAST, [0, 0, 0], &["transaction"], Immediate(transaction::discard_command)),
     command("exec", V6_2, 1, NOSCRIPT | LOADING | STALE | SKIP_SLOWLOG, [0, 0, 0], &["transaction"], Control(transaction::exec)),
-    command("multi", V6_2, 1, NOSCRIPT | LOADING | STALE | FAST, [0, 0, 0], &["transaction"], Answer(transaction::multi)),
-    command("unwatch", V6_2, 1, NOSCRIPT | LOADING | STALE | FAST, [0, 0, 0], &["transaction"], Answer(transaction::unwatch)),
-    command("watch", V6_2, -2, NOSCRIPT | LOADING | STALE | FAST, [1, -1, 1], &["transaction"], Answer(transaction::watch)),
+    command("multi", V6_2, 1, NOSCRIPT | LOADING | STALE | FAST, [0, 0, 0], &["transaction"], Immediate(transaction::multi)),
+    command("unwatch", V6_2, 1, NOSCRIPT | LOADING | STALE | FAST, [0, 0, 0], &["transaction"], Immediate(transaction::unwatch)),
+    command("watch", V6_2, -2, NOSCRIPT | LOADING | STALE | FAST, [1, -1, 1], &["transaction"], Immediate(transaction::watch)),
 
     // Pub/sub
     command("psubscribe", V6_2, -2, PUBSUB | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Control(publish::psubscribe)),
-    command("publish", V6_2, 3, PUBSUB | LOADING | STALE | FAST | MAY_REPLICATE, [0, 0, 0], &[], Answer(publish::publish)),
-    command("pubsub", V6_2, -2, PUBSUB | RANDOM | LOADING | STALE | QUERY | LISTS_SUBCOMMAND, [0, 0, 0], &[], Answer(publish::pubsub))
+    command("publish", V6_2, 3, PUBSUB | LOADING | STALE | FAST | MAY_REPLICATE, [0, 0, 0], &[], Immediate(publish::publish)),
+    command("pubsub", V6_2, -2, PUBSUB | RANDOM | LOADING | STALE | QUERY | LISTS_SUBCOMMAND, [0, 0, 0], &[], Immediate(publish::pubsub))
         .with_subcommands(&[
             modelled(V6_2, &["pubsub|channels", "pubsub|help", "pubsub|numpat", "pubsub|numsub"]),
             modelled(V7_0, &["pubsub|shardchannels", "pubsub|shardnumsub"]),
         ]),
     command("punsubscribe", V6_2, -1, PUBSUB | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Control(publish::punsubscribe)),
-    command("spublish", V7_0, 3, PUBSUB | LOADING | STALE | FAST | MAY_REPLICATE, [1, 1, 1], &[], Answer(shard_channels::spublish)),
+    command("spublish", V7_0, 3, PUBSUB | LOADING | STALE | FAST | MAY_REPLICATE, [1, 1, 1], &[], Immediate(shard_channels::spublish)),
     command("ssubscribe", V7_0, -2, PUBSUB | NOSCRIPT | LOADING | STALE, [1, -1, 1], &[], Control(shard_channels::ssubscribe)),
     command("subscribe", V6_2, -2, PUBSUB | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Control(publish::subscribe)),
     command("sunsubscribe", V7_0, -1, PUBSUB | NOSCRIPT | LOADING | STALE, [1, -1, 1], &[], Control(shard_channels::sunsubscribe)),
     command("unsubscribe", V6_2, -1, PUBSUB | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Control(publish::unsubscribe)),
 
     // Scripts and functions
-    command("eval", V6_2, -3, NOSCRIPT | SKIP_MONITOR | MAY_REPLICATE | MOVABLEKEYS, [0, 0, 0], &["scripting"], Control(script::eval)).with_keys(Counted(2)),
-    command("eval_ro", V7_0, -3, READONLY | NOSCRIPT | SKIP_MONITOR | MOVABLEKEYS, [0, 0, 0], &["scripting"], Control(script::eval)).with_keys(Counted(2)),
-    command("evalsha", V6_2, -3, NOSCRIPT | SKIP_MONITOR | MAY_REPLICATE | MOVABLEKEYS, [0, 0, 0], &["scripting"], Control(script::evalsha)).with_keys(Counted(2)),
-    command("evalsha_ro", V7_0, -3, READONLY | NOSCRIPT | SKIP_MONITOR | MOVABLEKEYS, [0, 0, 0], &["scripting"], Control(script::evalsha)).with_keys(Counted(2)),
-    command("fcall", V7_0, -3, NOSCRIPT | SKIP_MONITOR | MAY_REPLICATE | MOVABLEKEYS, [0, 0, 0], &["scripting"], Control(script::fcall)).with_keys(Counted(2)),
-    command("fcall_ro", V7_0, -3, READONLY | NOSCRIPT | SKIP_MONITOR | MOVABLEKEYS, [0, 0, 0], &["scripting"], Control(script::fcall)).with_keys(Counted(2)),
-    command("function", V7_0, -2, NOSCRIPT, [0, 0, 0], &["scripting"], Answer(function::function))
+    command("eval", V6_2, -3, NOSCRIPT | SKIP_MONITOR | MAY_REPLICATE | MOVABLEKEYS, [0, 0, 0], &["scripting"], Control(script::eval)).with_keys(NumKeys(2)),
+    command("eval_ro", V7_0, -3, READONLY | NOSCRIPT | SKIP_MONITOR | MOVABLEKEYS, [0, 0, 0], &["scripting"], Control(script::eval)).with_keys(NumKeys(2)),
+    command("evalsha", V6_2, -3, NOSCRIPT | SKIP_MONITOR | MAY_REPLICATE | MOVABLEKEYS, [0, 0, 0], &["scripting"], Control(script::evalsha)).with_keys(NumKeys(2)),
+    command("evalsha_ro", V7_0, -3, READONLY | NOSCRIPT | SKIP_MONITOR | MOVABLEKEYS, [0, 0, 0], &["scripting"], Control(script::evalsha)).with_keys(NumKeys(2)),
+    command("fcall", V7_0, -3, NOSCRIPT | SKIP_MONITOR | MAY_REPLICATE | MOVABLEKEYS, [0, 0, 0], &["scripting"], Control(script::fcall)).with_keys(NumKeys(2)),
+    command("fcall_ro", V7_0, -3, READONLY | NOSCRIPT | SKIP_MONITOR | MOVABLEKEYS, [0, 0, 0], &["scripting"], Control(script::fcall)).with_keys(NumKeys(2)),
+    command("function", V7_0, -2, NOSCRIPT, [0, 0, 0], &["scripting"], Immediate(function::function))
         .with_subcommands(&[
             modelled(V7_0, &[
                 "function|delete", "function|dump", "function|flush", "function|help", "function|kill", "function|list",
                 "function|load", "function|restore", "function|stats",
             ]),
         ]),
-    command("script", V6_2, -2, NOSCRIPT | MAY_REPLICATE, [0, 0, 0], &["scripting"], Answer(script::script))
+    command("script", V6_2, -2, NOSCRIPT | MAY_REPLICATE, [0, 0, 0], &["scripting"], Immediate(script::script))
         .with_subcommands(&[
             modelled(V6_2, &[
                 "script|debug", "script|exists", "script|flush", "script|help", "script|kill", "script|load",
@@ -360,8 +360,8 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
         ]),
 
     // Cluster
-    command("asking", V6_2, 1, FAST | QUERY, [0, 0, 0], &["keyspace"], InCluster(connection::asking)),
-    command("cluster", V6_2, -2, ADMIN | RANDOM | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &[], InCluster(cluster::cluster))
+    command("asking", V6_2, 1, FAST | QUERY, [0, 0, 0], &["keyspace"], ClusterOnly(connection::asking)),
+    command("cluster", V6_2, -2, ADMIN | RANDOM | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &[], ClusterOnly(cluster::cluster))
         .with_queries(&[
             "count-failure-reports", "countkeysinslot", "getkeysinslot", "help", "info", "keyslot", "links", "myid",
             "myshardid", "nodes", "replicas", "shards", "slaves", "slot-stats", "slots",
@@ -384,13 +384,13 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
                 "cluster|migrateslots",
             ]),
         ]),
-    command("clusterscan", VALKEY_9_1, -2, READONLY | RANDOM, [1, 1, 1], &["keyspace"], InCluster(cluster::clusterscan)),
-    command("readonly", V6_2, 1, FAST | QUERY, [0, 0, 0], &["keyspace"], InCluster(connection::readonly)),
-    command("readwrite", V6_2, 1, FAST | QUERY, [0, 0, 0], &["keyspace"], Answer(connection::readwrite)),
+    command("clusterscan", VALKEY_9_1, -2, READONLY | RANDOM, [1, 1, 1], &["keyspace"], ClusterOnly(cluster::clusterscan)),
+    command("readonly", V6_2, 1, FAST | QUERY, [0, 0, 0], &["keyspace"], ClusterOnly(connection::readonly)),
+    command("readwrite", V6_2, 1, FAST | QUERY, [0, 0, 0], &["keyspace"], Immediate(connection::readwrite)),
     name_only("trimslots", V8_4),
 
     // Server
-    command("acl", V6_2, -2, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Answer(acl::acl))
+    command("acl", V6_2, -2, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Immediate(acl::acl))
         .with_subcommands(&[
             modelled(V6_2, &[
                 "acl|cat", "acl|deluser", "acl|genpass", "acl|getuser", "acl|help", "acl|list", "acl|load", "acl|log",
@@ -398,14 +398,14 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
             ]),
             modelled(V7_0, &["acl|dryrun"]),
         ]),
-    command("bgrewriteaof", V6_2, 1, ADMIN | NOSCRIPT, [0, 0, 0], &[], Answer(server::bgrewriteaof)),
-    command("bgsave", V6_2, -1, ADMIN | NOSCRIPT, [0, 0, 0], &[], Answer(server::bgsave)),
-    command("command", V6_2, -1, RANDOM | LOADING | STALE | QUERY | LISTS_SUBCOMMAND, [0, 0, 0], &["connection"], Answer(server::command))
+    command("bgrewriteaof", V6_2, 1, ADMIN | NOSCRIPT, [0, 0, 0], &[], Immediate(server::bgrewriteaof)),
+    command("bgsave", V6_2, -1, ADMIN | NOSCRIPT, [0, 0, 0], &[], Immediate(server::bgsave)),
+    command("command", V6_2, -1, RANDOM | LOADING | STALE | QUERY | LISTS_SUBCOMMAND, [0, 0, 0], &["connection"], Immediate(server::command))
         .with_subcommands(&[
             modelled(V6_2, &["command|count", "command|getkeys", "command|help", "command|info"]),
             modelled(V7_0, &["command|docs", "command|getkeysandflags", "command|list"]),
         ]),
-    command("config", V6_2, -2, ADMIN | NOSCRIPT | LOADING | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &[], Answer(config::config))
+    command("config", V6_2, -2, ADMIN | NOSCRIPT | LOADING | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &[], Immediate(config::config))
         .with_queries(&["get", "help"])
         .with_subcommands(&[
             modelled(V6_2, &["config|get", "config|help", "config|resetstat", "config|rewrite", "config|set"]),
@@ -413,50 +413,50 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("dbsize", V6_2, 1, READONLY | FAST, [0, 0, 0], &["keyspace"], Data(key::dbsize)),
     command("debug", V6_2, -2, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Control(debug::debug))
         .with_queries(&["digest", "digest-value", "help", "object"]),
-    command("failover", V6_2, -1, ADMIN | NOSCRIPT | STALE, [0, 0, 0], &[], Answer(standalone::failover)),
-    command("flushall", V6_2, -1, WRITE, [0, 0, 0], &["keyspace", "dangerous"], Answer(flush::flushall)),
-    command("flushdb", V6_2, -1, WRITE, [0, 0, 0], &["keyspace", "dangerous"], Answer(flush::flushdb)),
+    command("failover", V6_2, -1, ADMIN | NOSCRIPT | STALE, [0, 0, 0], &[], Immediate(standalone::failover)),
+    command("flushall", V6_2, -1, WRITE, [0, 0, 0], &["keyspace", "dangerous"], Immediate(flush::flushall)),
+    command("flushdb", V6_2, -1, WRITE, [0, 0, 0], &["keyspace", "dangerous"], Immediate(flush::flushdb)),
     command("host:", V6_2, -1, READONLY | LOADING | STALE, [0, 0, 0], &[], NotModelled),
-    command("info", V6_2, -1, RANDOM | LOADING | STALE | QUERY, [0, 0, 0], &["dangerous"], Answer(server::info)),
-    command("lastsave", V6_2, 1, RANDOM | LOADING | STALE | FAST | QUERY, [0, 0, 0], &["admin", "dangerous"], Answer(server::lastsave)),
-    command("latency", V6_2, -2, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Answer(diagnostics::latency))
+    command("info", V6_2, -1, RANDOM | LOADING | STALE | QUERY, [0, 0, 0], &["dangerous"], Immediate(server::info)),
+    command("lastsave", V6_2, 1, RANDOM | LOADING | STALE | FAST | QUERY, [0, 0, 0], &["admin", "dangerous"], Immediate(server::lastsave)),
+    command("latency", V6_2, -2, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Immediate(diagnostics::latency))
         .with_subcommands(&[
             modelled(V6_2, &[
                 "latency|doctor", "latency|graph", "latency|help", "latency|history", "latency|latest", "latency|reset",
             ]),
             modelled(V7_0, &["latency|histogram"]),
         ]),
-    command("lolwut", V6_2, -1, READONLY | FAST, [0, 0, 0], &[], Answer(diagnostics::lolwut)),
-    command("memory", V6_2, -2, READONLY | RANDOM | MOVABLEKEYS, [0, 0, 0], &[], Answer(diagnostics::memory)).with_keys(MemoryUsage)
+    command("lolwut", V6_2, -1, READONLY | FAST, [0, 0, 0], &[], Immediate(diagnostics::lolwut)),
+    command("memory", V6_2, -2, READONLY | RANDOM | MOVABLEKEYS, [0, 0, 0], &[], Immediate(diagnostics::memory)).with_keys(MemoryUsage)
         .with_subcommands(&[
             modelled(V6_2, &[
                 "memory|doctor", "memory|help", "memory|malloc-stats", "memory|purge", "memory|stats", "memory|usage",
             ]),
         ]),
-    command("module", V6_2, -2, ADMIN | NOSCRIPT, [0, 0, 0], &[], Answer(module::module))
+    command("module", V6_2, -2, ADMIN | NOSCRIPT, [0, 0, 0], &[], Immediate(module::module))
         .with_subcommands(&[
             modelled(V6_2, &["module|help", "module|list", "module|load", "module|unload"]),
             not_modelled(V7_0, &["module|loadex"]),
         ]),
-    command("monitor", V6_2, 1, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Answer(monitor::monitor)),
+    command("monitor", V6_2, 1, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Immediate(monitor::monitor)),
     command("post", V6_2, -1, READONLY | LOADING | STALE, [0, 0, 0], &[], NotModelled),
-    command("psync", V6_2, -3, ADMIN | NOSCRIPT, [0, 0, 0], &[], Answer(replicate::psync)),
+    command("psync", V6_2, -3, ADMIN | NOSCRIPT, [0, 0, 0], &[], Immediate(replicate::psync)),
     command("replconf", V6_2, -1, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Control(replicate::replconf)),
-    command("replicaof", V6_2, 3, ADMIN | NOSCRIPT | STALE, [0, 0, 0], &[], Answer(standalone::replicaof)),
-    command("role", V6_2, 1, NOSCRIPT | LOADING | STALE | FAST | QUERY, [0, 0, 0], &["dangerous"], Answer(replicate::role)),
-    command("save", V6_2, 1, ADMIN | NOSCRIPT, [0, 0, 0], &[], Answer(server::save)),
+    command("replicaof", V6_2, 3, ADMIN | NOSCRIPT | STALE, [0, 0, 0], &[], Immediate(standalone::replicaof)),
+    command("role", V6_2, 1, NOSCRIPT | LOADING | STALE | FAST | QUERY, [0, 0, 0], &["dangerous"], Immediate(replicate::role)),
+    command("save", V6_2, 1, ADMIN | NOSCRIPT, [0, 0, 0], &[], Immediate(server::save)),
     command("shutdown", V6_2, -1, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Control(shutdown::shutdown)),
-    command("slaveof", V6_2, 3, ADMIN | NOSCRIPT | STALE, [0, 0, 0], &[], Answer(standalone::replicaof)),
-    command("slowlog", V6_2, -2, ADMIN | RANDOM | LOADING | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &[], Answer(slowlog::slowlog))
+    command("slaveof", V6_2, 3, ADMIN | NOSCRIPT | STALE, [0, 0, 0], &[], Immediate(standalone::replicaof)),
+    command("slowlog", V6_2, -2, ADMIN | RANDOM | LOADING | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &[], Immediate(slowlog::slowlog))
         .with_queries(&["get", "help", "len"])
         .with_subcommands(&[modelled(V6_2, &["slowlog|get", "slowlog|help", "slowlog|len", "slowlog|reset"])]),
-    command("swapdb", V6_2, 3, WRITE | FAST, [0, 0, 0], &["keyspace", "dangerous"], Answer(databases::swapdb)),
+    command("swapdb", V6_2, 3, WRITE | FAST, [0, 0, 0], &["keyspace", "dangerous"], Immediate(databases::swapdb)),
     command("sync", V6_2, 1, ADMIN | NOSCRIPT, [0, 0, 0], &[], Control(replicate::sync)),
-    command("time", V6_2, 1, RANDOM | LOADING | STALE | FAST | QUERY, [0, 0, 0], &[], Answer(server::time)),
+    command("time", V6_2, 1, RANDOM | LOADING | STALE | FAST | QUERY, [0, 0, 0], &[], Immediate(server::time)),
     command("wait", V6_2, 3, NOSCRIPT | QUERY, [0, 0, 0], &["keyspace"], Control(wait::wait)),
     command("waitaof", V7_2, 4, NOSCRIPT | QUERY, [0, 0, 0], &["keyspace"], Control(wait_aof::wait_aof)),
     name_only("hotkeys", V8_6), name_only("backup", V8_10),
-    command("commandlog", VALKEY_8_1, -2, ADMIN | LOADING | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &[], Answer(slowlog::commandlog))
+    command("commandlog", VALKEY_8_1, -2, ADMIN | LOADING | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &[], Immediate(slowlog::commandlog))
         .with_queries(&["get", "len"])
         .with_subcommands(&[
             modelled(VALKEY_8_1, &["commandlog|get", "commandlog|len", "commandlog|reset"]),
@@ -464,10 +464,10 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
         ]),
 ]);
 
-const fn numbered<const COUNT: usize>(mut specs: [Spec; COUNT]) -> [Spec; COUNT] {
+const fn with_indices<const COUNT: usize>(mut specs: [Spec; COUNT]) -> [Spec; COUNT] {
     let mut at = 0;
     while at < COUNT {
-        specs[at].number = at;
+        specs[at].index = at;
         at += 1;
     }
     specs

@@ -2,7 +2,7 @@
 
 use crate::Node;
 use crate::clients::command::error::{CommandResult, keyword, parse_integer, text};
-use crate::clients::command::{CommandCall, CommandError, Spec, script, state};
+use crate::clients::command::{CommandCall, CommandError, Spec, client_state, script};
 use crate::clients::tracking::{ClientTracking, TrackedReads};
 use crate::effect::LinkId;
 use sim_store::resp3::Reply;
@@ -27,19 +27,19 @@ pub(super) fn note_reads(node: &mut Node, client: LinkId, spec: &Spec, args: &[V
 /// Implements CLIENT TRACKING.
 pub(super) fn tracking(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let options = TrackingOptions::parse(call)?;
-    if call.is(2, "off") {
-        let previous = state(call.node, call.client, call.ctx).tracking.take();
+    if call.arg_equals(2, "off") {
+        let previous = client_state(call.node, call.client, call.ctx).tracking.take();
         if previous.is_some() {
-            call.node.clients.tracked.clients -= 1;
+            call.node.clients.tracked_keys.clients -= 1;
         }
         return Ok(Reply::ok());
     }
-    if !call.is(2, "on") {
+    if !call.arg_equals(2, "on") {
         return Err(CommandError::SYNTAX);
     }
 
     let mut tracking = options.into_tracking()?;
-    let client = state(call.node, call.client, call.ctx);
+    let client = client_state(call.node, call.client, call.ctx);
     if let Some(current) = &client.tracking {
         check_same_mode(&tracking, current)?;
         merge_prefixes(&mut tracking, current)?;
@@ -52,7 +52,7 @@ pub(super) fn tracking(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
     let previous = client.tracking.replace(tracking);
     if previous.is_none() {
-        call.node.clients.tracked.clients += 1;
+        call.node.clients.tracked_keys.clients += 1;
     }
     Ok(Reply::ok())
 }
@@ -130,13 +130,14 @@ fn parse_redirect_target(node: &Node, argument: &[u8]) -> Result<u64, CommandErr
     Ok(id)
 }
 
-fn overlap(one: &[u8], other: &[u8]) -> bool {
+fn prefixes_overlap(one: &[u8], other: &[u8]) -> bool {
     one.starts_with(other) || other.starts_with(one)
 }
 
 fn check_prefixes(prefixes: &[Vec<u8>]) -> Result<(), CommandError> {
     for (at, prefix) in prefixes.iter().enumerate() {
-        if let Some(other) = prefixes[at + 1..].iter().find(|other| overlap(prefix, other)) {
+        if let Some(other) = prefixes[at + 1..].iter().find(|other| prefixes_overlap(prefix, other))
+        {
             return Err(CommandError::err(format_args!(
                 "Prefix '{}' overlaps with another provided prefix '{}'. Prefixes for a single client must not \
                  overlap.",
@@ -176,7 +177,8 @@ fn merge_prefixes(new: &mut ClientTracking, current: &ClientTracking) -> Result<
     let Some(existing) = &current.prefixes else { return Ok(()) };
 
     for prefix in prefixes.iter() {
-        let conflict = existing.iter().find(|other| *other != prefix && overlap(prefix, other));
+        let conflict =
+            existing.iter().find(|other| *other != prefix && prefixes_overlap(prefix, other));
         if let Some(other) = conflict {
             return Err(CommandError::err(format_args!(
                 "Prefix '{}' overlaps with an existing prefix '{}'. Prefixes for a single client \
@@ -193,7 +195,7 @@ fn merge_prefixes(new: &mut ClientTracking, current: &ClientTracking) -> Result<
 /// Implements `CLIENT CACHING YES|NO`, which applies to the next command only.
 pub(super) fn caching(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let choice = keyword(call.arg(2));
-    let tracking = state(call.node, call.client, call.ctx).tracking.as_mut();
+    let tracking = client_state(call.node, call.client, call.ctx).tracking.as_mut();
     let Some(tracking) = tracking.filter(|tracking| tracking.reads != TrackedReads::All) else {
         return Err(CommandError::err(
             "CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled",
@@ -215,14 +217,14 @@ pub(super) fn caching(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
-pub(super) fn redirection(call: &mut CommandCall<'_, '_>) -> Reply {
-    let tracking = state(call.node, call.client, call.ctx).tracking.as_ref();
+pub(super) fn getredir(call: &mut CommandCall<'_, '_>) -> Reply {
+    let tracking = client_state(call.node, call.client, call.ctx).tracking.as_ref();
     Reply::Int(tracking.map_or(-1, |tracking| tracking.redirect.unwrap_or(0) as i64))
 }
 
 pub(super) fn info(call: &mut CommandCall<'_, '_>) -> Reply {
-    let redirect = redirection(call);
-    let tracking = state(call.node, call.client, call.ctx).tracking.as_ref();
+    let redirect = getredir(call);
+    let tracking = client_state(call.node, call.client, call.ctx).tracking.as_ref();
     let flags = tracking.map_or_else(|| vec!["off"], flag_names);
     let prefixes = tracking.and_then(|tracking| tracking.prefixes.as_ref());
     Reply::map([
@@ -248,7 +250,7 @@ fn flag_names(tracking: &ClientTracking) -> Vec<&'static str> {
     if tracking.no_loop {
         flags.push("noloop");
     }
-    if tracking.is_broken {
+    if tracking.has_broken_redirect {
         flags.push("broken_redirect");
     }
     flags

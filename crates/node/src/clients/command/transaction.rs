@@ -8,7 +8,7 @@ use crate::clients::client::Transaction;
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{
     CallLevel, CommandCall, CommandError, CommandFlags, CommandOutcome, ControlResult, Spec, acl,
-    call, catalog, lookup, propagate, state,
+    call, catalog, client_state, lookup, propagate,
 };
 use crate::effect::{Ctx, LinkId};
 use sim_store::keys::footprint::Footprint;
@@ -22,30 +22,34 @@ const EXEC_SEES_EXPIRY: Since = Since::redis(7, 0).and_redis_6_2(5);
 /// A key that had expired before WATCH does not count as modified.
 const WATCH_SEES_EXPIRY: Since = Since::redis(7, 0);
 /// Since Redis 7.0, commands are not queued once a watched key has been modified.
-const SKIPS_DOOMED_COMMANDS: Since = Since::redis(7, 0);
-const REFUSAL_NAMES_COMMAND: Since = Since::valkey(9, 0);
+const SKIPS_QUEUEING_AFTER_ABORT: Since = Since::redis(7, 0);
+const ERROR_INCLUDES_COMMAND_NAME: Since = Since::valkey(9, 0);
 
 pub(crate) const EXEC_ABORTED: CommandError =
     CommandError::from_static("EXECABORT Transaction discarded because of previous errors.");
 
 /// The progress of an EXEC, kept so that it can resume after a MIGRATE.
 #[derive(Debug, Clone)]
-pub(crate) struct Execution {
+pub(crate) struct ExecProgress {
     remaining: VecDeque<Arc<Args>>,
     replies: Vec<Reply>,
 }
 
 /// Returns true if the command is executed immediately instead of being queued by MULTI.
-pub(crate) fn runs_at_once(spec: &Spec) -> bool {
+pub(crate) fn bypasses_queue(spec: &Spec) -> bool {
     matches!(spec.name, "exec" | "discard" | "multi" | "watch" | "reset")
 }
 
 /// Returns the error for a command that `release` does not allow in a transaction.
-pub(super) fn refusal(spec: &Spec, args: &[Vec<u8>], release: Release) -> Option<CommandError> {
-    if !catalog::recorded(release, spec, args)?.has_flag("no_multi") {
+pub(super) fn not_allowed_error(
+    spec: &Spec,
+    args: &[Vec<u8>],
+    release: Release,
+) -> Option<CommandError> {
+    if !catalog::recorded_command(release, spec, args)?.has_flag("no_multi") {
         return None;
     }
-    if !REFUSAL_NAMES_COMMAND.is_in(release) {
+    if !ERROR_INCLUDES_COMMAND_NAME.is_in(release) {
         return Some(CommandError::from_static("ERR Command not allowed inside a transaction"));
     }
     let name = spec.full_name(args, release);
@@ -78,12 +82,12 @@ fn command_flags(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> CommandFlags {
 }
 
 fn queued_flags(node: &Node, client: LinkId) -> CommandFlags {
-    queued(node, client)
+    queued_commands(node, client)
         .fold(CommandFlags(0), |flags, (spec, args)| flags | command_flags(node, spec, args))
 }
 
 /// Returns true if the command has the flag. For EXEC, every queued command must have it too.
-pub(super) fn all_have(
+pub(super) fn all_have_flag(
     node: &Node,
     client: LinkId,
     spec: &Spec,
@@ -95,10 +99,11 @@ pub(super) fn all_have(
         return false;
     }
     spec.name != "exec"
-        || queued(node, client).all(|(spec, args)| catalog::has_flag(release, spec, args, wanted))
+        || queued_commands(node, client)
+            .all(|(spec, args)| catalog::has_flag(release, spec, args, wanted))
 }
 
-pub(super) fn queued(
+pub(super) fn queued_commands(
     node: &Node,
     client: LinkId,
 ) -> impl Iterator<Item = (&'static Spec, &Arc<Args>)> {
@@ -107,13 +112,13 @@ pub(super) fn queued(
     queue.iter().filter_map(|args| lookup::find(&args[0]).map(|spec| (spec, args)))
 }
 
-pub(crate) fn queue(node: &Node, client: LinkId) -> Vec<(&'static Spec, Arc<Args>)> {
-    queued(node, client).map(|(spec, args)| (spec, Arc::clone(args))).collect()
+pub(crate) fn clone_queue(node: &Node, client: LinkId) -> Vec<(&'static Spec, Arc<Args>)> {
+    queued_commands(node, client).map(|(spec, args)| (spec, Arc::clone(args))).collect()
 }
 
 /// Marks the open transaction as aborted after a command is rejected. If the rejected command is
 /// EXEC, discards the transaction and returns EXECABORT.
-pub(crate) fn rejected(
+pub(crate) fn abort_on_rejection(
     node: &mut Node,
     client: LinkId,
     spec: Option<&Spec>,
@@ -133,7 +138,7 @@ pub(crate) fn rejected(
 
 /// Aborts the open transaction after a redirect, or discards it if EXEC itself was redirected
 /// (§11.9).
-pub(crate) fn redirected(
+pub(crate) fn abort_on_redirect(
     node: &mut Node,
     client: LinkId,
     spec: &Spec,
@@ -150,7 +155,7 @@ pub(crate) fn redirected(
 /// Queues a command, unless the transaction has already been aborted.
 pub(super) fn enqueue(node: &mut Node, client: LinkId, args: &Arc<Args>) {
     let Some(state) = node.clients.get_mut(client) else { return };
-    if state.touched && SKIPS_DOOMED_COMMANDS.is_in(node.config.version.release()) {
+    if state.dirty_cas && SKIPS_QUEUEING_AFTER_ABORT.is_in(node.config.version.release()) {
         return;
     }
     if let Some(transaction) = &mut state.transaction
@@ -163,7 +168,7 @@ pub(super) fn enqueue(node: &mut Node, client: LinkId, args: &Arc<Args>) {
 /// Returns true if a rejected command or a modified watched key will make EXEC fail.
 pub(crate) fn is_aborted(node: &Node, client: LinkId) -> bool {
     let Some(state) = node.clients.get(client) else { return false };
-    state.transaction.as_ref().is_some_and(|transaction| transaction.aborted || state.touched)
+    state.transaction.as_ref().is_some_and(|transaction| transaction.aborted || state.dirty_cas)
 }
 
 fn abort(node: &mut Node, client: LinkId) {
@@ -182,7 +187,7 @@ pub(crate) fn discard(node: &mut Node, client: LinkId) {
 }
 
 pub(crate) fn multi(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let state = state(call.node, call.client, call.ctx);
+    let state = client_state(call.node, call.client, call.ctx);
     if state.transaction.is_some() {
         return Err(CommandError::from_static("ERR MULTI calls can not be nested"));
     }
@@ -191,7 +196,7 @@ pub(crate) fn multi(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 pub(crate) fn discard_command(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    if state(call.node, call.client, call.ctx).transaction.is_none() {
+    if client_state(call.node, call.client, call.ctx).transaction.is_none() {
         return Err(CommandError::from_static("ERR DISCARD without MULTI"));
     }
     discard(call.node, call.client);
@@ -200,7 +205,7 @@ pub(crate) fn discard_command(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Implements `WATCH key [key …]`.
 pub(crate) fn watch(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    if state(call.node, call.client, call.ctx).transaction.is_some() {
+    if client_state(call.node, call.client, call.ctx).transaction.is_some() {
         return Err(CommandError::from_static("ERR WATCH inside MULTI is not allowed"));
     }
     for key in &call.args[1..] {
@@ -223,8 +228,8 @@ fn is_expired(call: &CommandCall<'_, '_>, key: &[u8]) -> bool {
 
 /// Returns true if a key has expired since the client started to watch it.
 fn has_expired_watch(call: &mut CommandCall<'_, '_>) -> bool {
-    let state = state(call.node, call.client, call.ctx);
-    let watched = state.watched.iter().cloned().zip(state.watched_in.iter().copied());
+    let state = client_state(call.node, call.client, call.ctx);
+    let watched = state.watched.iter().cloned().zip(state.watched_databases.iter().copied());
     let live: Vec<_> = watched.filter(|(key, _)| !state.watched_expired.contains(key)).collect();
 
     for (key, database) in &live {
@@ -241,8 +246,8 @@ fn has_expired_watch(call: &mut CommandCall<'_, '_>) -> bool {
 /// Implements EXEC. The reply is nil if a watched key has changed.
 pub(crate) fn exec(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let watched_key_expired = EXEC_SEES_EXPIRY.is_in(call.release()) && has_expired_watch(call);
-    let state = state(call.node, call.client, call.ctx);
-    let watched_key_changed = state.touched || watched_key_expired;
+    let state = client_state(call.node, call.client, call.ctx);
+    let watched_key_changed = state.dirty_cas || watched_key_expired;
     let Some(transaction) = state.transaction.take() else {
         return Err(CommandError::from_static("ERR EXEC without MULTI"));
     };
@@ -255,46 +260,46 @@ pub(crate) fn exec(call: &mut CommandCall<'_, '_>) -> ControlResult {
         return Ok(CommandOutcome::Reply(Reply::NilArray));
     }
 
-    let execution = Execution { remaining: transaction.queue.into(), replies: Vec::new() };
-    Ok(run(call.node, call.client, execution, call.ctx))
+    let progress = ExecProgress { remaining: transaction.queue.into(), replies: Vec::new() };
+    Ok(run(call.node, call.client, progress, call.ctx))
 }
 
 /// Executes the remaining commands of a transaction.
 fn run(
     node: &mut Node,
     client: LinkId,
-    mut execution: Execution,
+    mut progress: ExecProgress,
     ctx: &mut Ctx<'_>,
 ) -> CommandOutcome {
-    propagate::begin(node);
-    while let Some(args) = execution.remaining.pop_front() {
+    propagate::begin_multi(node);
+    while let Some(args) = progress.remaining.pop_front() {
         let database = node.clients.get(client).map_or(0, |state| state.database);
         node.select_database(database);
 
         // The lookup already succeeded when the command was queued.
         let Some(spec) = lookup::find(&args[0]) else { continue };
         if let Err(error) = acl::check_in_exec(node, client, spec, &args, ctx) {
-            execution.push(node, ctx, error.into());
+            progress.push(node, ctx, error.into());
             continue;
         }
 
         let slot = None;
         match call(node, client, spec, &args, slot, CallLevel::Nested, ctx) {
-            CommandOutcome::Reply(reply) => execution.push(node, ctx, reply),
+            CommandOutcome::Reply(reply) => progress.push(node, ctx, reply),
             CommandOutcome::ReplyAndClose(reply) => {
-                state(node, client, ctx).closes_after_reply = true;
-                execution.push(node, ctx, reply);
+                client_state(node, client, ctx).closes_after_reply = true;
+                progress.push(node, ctx, reply);
             }
             CommandOutcome::Replies(replies) => {
                 for reply in replies {
-                    execution.push(node, ctx, reply);
+                    progress.push(node, ctx, reply);
                 }
             }
             // Blocking commands never block inside a transaction.
             CommandOutcome::Blocked(_) => {}
             CommandOutcome::Migrating(mut pending) => {
                 // Suspend the transaction until the target of MIGRATE has replied.
-                pending.execution = Some(execution);
+                pending.transaction = Some(progress);
                 ctx.out.memory.transaction_replies = 0;
                 return CommandOutcome::Migrating(pending);
             }
@@ -303,7 +308,7 @@ fn run(
 
     propagate::end(node, ctx);
     ctx.out.memory.transaction_replies = 0;
-    CommandOutcome::Reply(Reply::Array(execution.replies))
+    CommandOutcome::Reply(Reply::Array(progress.replies))
 }
 
 /// Resumes a transaction that was suspended by MIGRATE. `reply` is the reply to the MIGRATE
@@ -311,15 +316,15 @@ fn run(
 pub(crate) fn resume(
     node: &mut Node,
     client: LinkId,
-    mut execution: Execution,
+    mut progress: ExecProgress,
     reply: Reply,
     ctx: &mut Ctx<'_>,
 ) -> CommandOutcome {
-    execution.push(node, ctx, reply);
-    run(node, client, execution, ctx)
+    progress.push(node, ctx, reply);
+    run(node, client, progress, ctx)
 }
 
-impl Execution {
+impl ExecProgress {
     fn push(&mut self, node: &mut Node, ctx: &mut Ctx<'_>, reply: Reply) {
         ctx.out.memory.transaction_replies += reply.footprint();
         if let Some(error) = reply.error() {

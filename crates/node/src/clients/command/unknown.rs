@@ -1,7 +1,7 @@
 //! Errors for commands and subcommands that do not exist in a release or are not modelled.
 
 use crate::clients::command::error::{CommandError, text};
-use crate::clients::command::lookup::{is_later_and_not_modelled, later, row, spec_of};
+use crate::clients::command::lookup::{find_entry, find_newer, is_unmodelled_newer, spec_of};
 use crate::clients::command::{Spec, catalog};
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
@@ -37,7 +37,7 @@ pub(crate) fn check_replicated(
     release: Release,
 ) -> Result<(), (Option<&'static Spec>, CommandError)> {
     // `row` also finds TRIMSLOTS, which is modelled only as a replicated command.
-    let Some(spec) = row(&args[0]).filter(|spec| spec.since.is_in(release)) else {
+    let Some(spec) = find_entry(&args[0]).filter(|spec| spec.since.is_in(release)) else {
         return Err((None, command(args, release)));
     };
     if has_unknown_subcommand(spec, args, release) {
@@ -83,20 +83,22 @@ pub(super) fn check_arity(
     release: Release,
 ) -> Result<(), CommandError> {
     let fits_command = spec.accepts_argc(args.len()) || spec.takes_options(release, args.len());
-    if fits_command && (spec.subcommands.is_empty() || fits_subcommand(spec, args, release)) {
+    if fits_command
+        && (spec.subcommands.is_empty() || matches_subcommand_arity(spec, args, release))
+    {
         return Ok(());
     }
     Err(CommandError::wrong_arity(spec.full_name(args, release)))
 }
 
 /// Returns true unless the recorded arity of a subcommand rules out this many arguments.
-fn fits_subcommand(spec: &Spec, args: &[Vec<u8>], release: Release) -> bool {
-    let Some(recorded) = catalog::recorded(release, spec, args) else { return true };
-    recorded.accepts_argc(args.len()) || is_recorded_too_strictly(spec, args, release)
+fn matches_subcommand_arity(spec: &Spec, args: &[Vec<u8>], release: Release) -> bool {
+    let Some(recorded) = catalog::recorded_command(release, spec, args) else { return true };
+    recorded.accepts_argc(args.len()) || has_relaxed_arity(spec, args, release)
 }
 
 /// Redis 7.2 shares the recording of 7.0, but has lowered the arity of COMMAND GETKEYS.
-fn is_recorded_too_strictly(spec: &Spec, args: &[Vec<u8>], release: Release) -> bool {
+fn has_relaxed_arity(spec: &Spec, args: &[Vec<u8>], release: Release) -> bool {
     GETKEYS_ACCEPTS_BARE_COMMAND.is_in(release)
         && args.len() == 3
         && spec.full_name(args, release).starts_with("command|getkeys")
@@ -134,8 +136,8 @@ pub(super) fn syntax_error(args: &[Vec<u8>], release: Release) -> CommandError {
 
 /// Returns the error for a command that exists in `release` but is not modelled.
 pub(super) fn not_modelled(args: &[Vec<u8>], release: Release) -> Option<CommandError> {
-    let (since, name) = later(args)?;
-    if !is_later_and_not_modelled(args) || !since.is_in(release) {
+    let (since, name) = find_newer(args)?;
+    if !is_unmodelled_newer(args) || !since.is_in(release) {
         return None;
     }
     Some(CommandError::not_modelled(&name.replace('|', " ")))

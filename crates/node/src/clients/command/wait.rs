@@ -1,12 +1,12 @@
 //! WAIT, CLIENT PAUSE and the unblocking of clients (§0.2, §8.5.3).
 
 use crate::Node;
-use crate::clients::client::{Acknowledgements, Block, Pause};
+use crate::clients::client::{AwaitedAcks, Block, Pause};
 use crate::clients::command::error::is_keyword;
-use crate::clients::command::outcome::{AskingFlag, CommandOutcome, conclude};
+use crate::clients::command::outcome::{AskingFlag, CommandOutcome, deliver_outcome};
 use crate::clients::command::{
-    CommandCall, CommandError, CommandFlags, ControlResult, Spec, catalog, process, script, state,
-    transaction,
+    CommandCall, CommandError, CommandFlags, ControlResult, Spec, catalog, client_state, process,
+    script, transaction,
 };
 use crate::effect::admission::PauseReason;
 use crate::effect::{Ctx, LinkId};
@@ -39,7 +39,7 @@ pub(super) fn is_paused(node: &Node, client: LinkId, spec: &Spec, args: &[Vec<u8
         return true;
     }
     spec.name == "exec"
-        && transaction::queued(node, client)
+        && transaction::queued_commands(node, client)
             .any(|(spec, args)| node.is_paused_for(client, pause_flags(node, spec, args)))
 }
 
@@ -50,7 +50,9 @@ pub(crate) fn pause_flags(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> Command
     let writes = match spec.subcommand(args, release) {
         // With `replicate-setslot`, SETSLOT is replicated (§8.5.3).
         Some("cluster|setslot") => Some(node.config.version.has(Rule::ReplicateSetslot)),
-        Some(_) => catalog::recorded(release, spec, args).map(|info| info.has_flag("write")),
+        Some(_) => {
+            catalog::recorded_command(release, spec, args).map(|info| info.has_flag("write"))
+        }
         None => script::declared_flags(node, spec, args).map(|flags| !flags.no_writes),
     };
     match writes {
@@ -68,7 +70,7 @@ pub(crate) fn unblock_ready(node: &mut Node, ctx: &mut Ctx<'_>) {
     }
 
     let now = ctx.now.millis();
-    for link in std::mem::take(&mut node.clients.waiting) {
+    for link in std::mem::take(&mut node.clients.blocked_order) {
         let Some(client) = node.clients.get(link) else {
             // A replication link has no client state.
             node.resume_replication_link(ctx, link);
@@ -77,11 +79,11 @@ pub(crate) fn unblock_ready(node: &mut Node, ctx: &mut Ctx<'_>) {
         if let Some(block) = &client.block
             && !is_wait_over(node, block, now)
         {
-            node.clients.waiting.push(link);
+            node.clients.blocked_order.push(link);
             continue;
         }
 
-        state(node, link, ctx).last_seen = ctx.now.secs();
+        client_state(node, link, ctx).last_seen = ctx.now.secs();
         // The client may already have been unblocked, for example by CLIENT UNBLOCK.
         if let Some(block) = node.clients.unblock(link) {
             complete_blocked_command(node, link, block, ctx);
@@ -97,12 +99,12 @@ fn is_wait_over(node: &Node, block: &Block, now: Millis) -> bool {
         Block::Paused(_) => node.clients.effective_pause().is_none(),
         // Only SCRIPT KILL or a cancelled shutdown can unblock this client.
         Block::Script | Block::Shutdown => false,
-        Block::Wait { until: deadline, offset, replicas }
-        | Block::SetSlot(Acknowledgements { until: deadline, offset, replicas }, _) => {
-            node.acknowledged_by(*offset) >= *replicas || has_timed_out(*deadline, now)
+        Block::Wait { deadline, offset, replicas }
+        | Block::SetSlot(AwaitedAcks { deadline, offset, replicas }, _) => {
+            node.count_acks(*offset) >= *replicas || has_timed_out(*deadline, now)
         }
         Block::WaitAof(awaited, is_local) => {
-            node.ends_aof_wait(awaited, *is_local) || has_timed_out(awaited.until, now)
+            node.is_aof_wait_over(awaited, *is_local) || has_timed_out(awaited.deadline, now)
         }
         Block::List(ListPop { deadline, .. })
         | Block::SortedSet(SortedSetPop { deadline, .. })
@@ -119,7 +121,7 @@ fn complete_blocked_command(node: &mut Node, link: LinkId, block: Block, ctx: &m
     match block {
         Block::Paused(args) => process(node, link, &args, ctx),
         Block::Wait { offset, .. } => {
-            let replicas = node.acknowledged_by(offset);
+            let replicas = node.count_acks(offset);
             end_wait(node, link, Reply::Int(replicas), ctx);
         }
         Block::WaitAof(awaited, needs_local_fsync) => {
@@ -127,8 +129,8 @@ fn complete_blocked_command(node: &mut Node, link: LinkId, block: Block, ctx: &m
             end_wait(node, link, reply, ctx);
         }
         Block::SetSlot(awaited, args) => {
-            if node.acknowledged_by(awaited.offset) >= awaited.replicas {
-                state(node, link, ctx).is_acknowledged = true;
+            if node.count_acks(awaited.offset) >= awaited.replicas {
+                client_state(node, link, ctx).is_acknowledged = true;
                 process(node, link, &args, ctx);
             } else {
                 end_wait(node, link, CommandError::NO_REPLICAS.into(), ctx);
@@ -145,7 +147,7 @@ fn complete_blocked_command(node: &mut Node, link: LinkId, block: Block, ctx: &m
 /// Unblocks a client and sends it `reply`.
 pub(super) fn end_wait(node: &mut Node, link: LinkId, reply: Reply, ctx: &mut Ctx<'_>) {
     node.clients.unblock(link);
-    conclude(node, link, CommandOutcome::Reply(reply), AskingFlag::Clear, ctx);
+    deliver_outcome(node, link, CommandOutcome::Reply(reply), AskingFlag::Clear, ctx);
 }
 
 /// Executes the commands that a client sent while it was blocked, until it blocks again.
@@ -170,15 +172,15 @@ pub(crate) fn wait(call: &mut CommandCall<'_, '_>) -> ControlResult {
         )));
     }
     let replicas = call.integer(1)?;
-    let until = deadline_in_millis(call.arg(2), call.now())?;
+    let deadline = deadline_in_millis(call.arg(2), call.now())?;
 
-    let offset = call.node.clients.get(call.client).map_or(0, |client| client.written);
-    let acknowledged = call.node.acknowledged_by(offset);
+    let offset = call.node.clients.get(call.client).map_or(0, |client| client.write_offset);
+    let acknowledged = call.node.count_acks(offset);
     if acknowledged >= replicas || call.in_exec {
         return Ok(CommandOutcome::Reply(Reply::Int(acknowledged)));
     }
     call.node.replication.acks_wanted = true;
-    Ok(CommandOutcome::Blocked(Block::Wait { until, offset, replicas }))
+    Ok(CommandOutcome::Blocked(Block::Wait { deadline, offset, replicas }))
 }
 
 /// Implements `CLIENT PAUSE timeout [WRITE|ALL]`.

@@ -1,7 +1,7 @@
 //! WAITAOF, which waits until a client's writes have been fsynced on this node and its replicas.
 
 use crate::Node;
-use crate::clients::client::{Acknowledgements, Block};
+use crate::clients::client::{AwaitedAcks, Block};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult};
 use crate::config::setting::AppendFsync;
 use crate::effect::KnownDifference;
@@ -24,7 +24,7 @@ pub(super) fn wait_aof(call: &mut CommandCall<'_, '_>) -> ControlResult {
     };
     let replicas = call.integer(2).ok().filter(|&count| count >= 0);
     let replicas = replicas.ok_or(CommandError::NOT_POSITIVE)?;
-    let until = deadline_in_millis(call.arg(3), call.now())?;
+    let deadline = deadline_in_millis(call.arg(3), call.now())?;
 
     if call.node.replication.master.is_some() {
         return Err(CommandError::from_static(
@@ -33,15 +33,15 @@ pub(super) fn wait_aof(call: &mut CommandCall<'_, '_>) -> ControlResult {
         ));
     }
 
-    let offset = call.node.clients.get(call.client).map_or(0, |client| client.written);
-    let awaited = Acknowledgements { until, offset, replicas };
-    if call.node.ends_aof_wait(&awaited, needs_local_fsync) || call.in_exec {
+    let offset = call.node.clients.get(call.client).map_or(0, |client| client.write_offset);
+    let awaited = AwaitedAcks { deadline, offset, replicas };
+    if call.node.is_aof_wait_over(&awaited, needs_local_fsync) || call.in_exec {
         return Ok(CommandOutcome::Reply(call.node.aof_wait_reply(&awaited, needs_local_fsync)));
     }
     let syncs_in_background =
         call.node.config.appendonly && call.node.config.append_fsync == AppendFsync::EverySecond;
     if syncs_in_background && REPLIES_BEFORE_FSYNC.is_in(call.release()) {
-        call.ctx.out.differences.note(KnownDifference::EarlyWaitAof);
+        call.ctx.out.known_differences.note(KnownDifference::EarlyWaitAof);
     }
     call.node.replication.acks_wanted = true;
     Ok(CommandOutcome::Blocked(Block::WaitAof(awaited, needs_local_fsync)))
@@ -49,31 +49,32 @@ pub(super) fn wait_aof(call: &mut CommandCall<'_, '_>) -> ControlResult {
 
 impl Node {
     /// Returns whether this node has fsynced `offset`, and the number of replicas that have.
-    fn fsynced_by(&self, offset: u64) -> (bool, i64) {
-        let replicas = self.replication.online().filter(|replica| replica.fsynced >= offset);
+    fn fsync_counts(&self, offset: u64) -> (bool, i64) {
+        let replicas = self.replication.online().filter(|replica| replica.fsynced_offset >= offset);
         (self.fsynced_offset().is_some_and(|fsynced| fsynced >= offset), replicas.count() as i64)
     }
 
     /// Returns true if a WAITAOF is satisfied, or fails because the AOF is off.
-    pub(super) fn ends_aof_wait(&self, awaited: &Acknowledgements, is_local: bool) -> bool {
+    pub(super) fn is_aof_wait_over(&self, awaited: &AwaitedAcks, is_local: bool) -> bool {
         if is_local && !self.config.appendonly {
             return true;
         }
-        let (is_fsynced, replicas) = self.fsynced_by(awaited.offset);
+        let (is_fsynced, replicas) = self.fsync_counts(awaited.offset);
         (is_fsynced || !is_local) && replicas >= awaited.replicas
     }
 
-    pub(super) fn aof_wait_reply(&self, awaited: &Acknowledgements, is_local: bool) -> Reply {
+    pub(super) fn aof_wait_reply(&self, awaited: &AwaitedAcks, is_local: bool) -> Reply {
         if is_local && !self.config.appendonly {
             return NO_AOF.into();
         }
-        let (is_fsynced, replicas) = self.fsynced_by(awaited.offset);
+        let (is_fsynced, replicas) = self.fsync_counts(awaited.offset);
         Reply::Array(vec![Reply::Int(is_fsynced.into()), Reply::Int(replicas)])
     }
 
     /// Returns true if a client is blocked in WAITAOF.
     pub(crate) fn has_aof_waiter(&self) -> bool {
-        let mut clients = self.clients.waiting.iter().filter_map(|&link| self.clients.get(link));
+        let mut clients =
+            self.clients.blocked_order.iter().filter_map(|&link| self.clients.get(link));
         clients.any(|client| matches!(client.block, Some(Block::WaitAof(..))))
     }
 }

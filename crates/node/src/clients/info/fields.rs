@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use crate::Node;
-use crate::clients::client::{Block, Clients};
+use crate::clients::client::{Block, ClientRegistry};
 use crate::clients::command::DenialReason;
 use crate::clients::info::memory;
 use sim_store::rules::Since;
 
 const RENAMES_SERVER_FIELDS: Since = Since::valkey(8, 0);
 
-const SEVEN: Since = Since::redis(7, 0);
+const REDIS_7: Since = Since::redis(7, 0);
 const REDIS_7_4_VALKEY: Since = Since::redis(7, 4).and_valkey(7, 2);
-const EIGHT: Since = Since::redis(7, 4).and_valkey(8, 0);
+const REDIS_7_4_VALKEY_8: Since = Since::redis(7, 4).and_valkey(8, 0);
 const REDIS_8: Since = Since::redis(7, 4);
 const REDIS_8_4: Since = Since::redis(8, 4);
 const REDIS_8_6: Since = Since::redis(8, 6);
@@ -34,14 +34,14 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
     (VALKEY_8_1, "redis_git_sha1", &["valkey_release_stage"]),
     (VALKEY_8_1, "lru_clock", &["clients_hz"]),
     (VALKEY_8, "redis_version$", &["availability_zone"]),
-    (SEVEN, "multiplexing_api", &["monotonic_clock"]),
+    (REDIS_7, "multiplexing_api", &["monotonic_clock"]),
     (REDIS_7_4_VALKEY, "redis_version$", &["listener0"]),
     (REDIS_8, "used_memory_peak_perc", &["used_memory_peak_time"]),
-    (EIGHT, "total_system_memory", &["allocator_muzzy"]),
-    (SEVEN, "used_memory_lua_human", &["used_memory_vm_eval"]),
-    (SEVEN, "number_of_cached_scripts", &["used_memory_scripts_eval"]),
+    (REDIS_7_4_VALKEY_8, "total_system_memory", &["allocator_muzzy"]),
+    (REDIS_7, "used_memory_lua_human", &["used_memory_vm_eval"]),
+    (REDIS_7, "number_of_cached_scripts", &["used_memory_scripts_eval"]),
     (
-        SEVEN,
+        REDIS_7,
         "used_memory_scripts",
         &[
             "number_of_functions",
@@ -53,7 +53,7 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
         ],
     ),
     (REDIS_8_10, "used_memory_scripts", &["used_memory_hash_templates"]),
-    (SEVEN, "mem_clients_slaves", &["mem_total_replication_buffers"]),
+    (REDIS_7, "mem_clients_slaves", &["mem_total_replication_buffers"]),
     (REDIS_8, "mem_clients_slaves", &["mem_replica_full_sync_buffer"]),
     (VALKEY_9_1, "mem_clients_slaves", &["mem_replicas_repl_buffer"]),
     (REDIS_8_8, "mem_aof_buffer", &["mem_clients_normal_shared", "mem_clients_normal_unshared"]),
@@ -66,12 +66,12 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
             "mem_cluster_slot_migration_input_buffer_peak",
         ],
     ),
-    (SEVEN, "mem_aof_buffer", &["mem_cluster_links"]),
+    (REDIS_7, "mem_aof_buffer", &["mem_cluster_links"]),
     (VALKEY_9, "mem_aof_buffer", &["mem_cluster_slot_import", "mem_cluster_slot_export"]),
-    (EIGHT, "active_defrag_running", &["mem_overhead_db_hashtable_rehashing"]),
-    (EIGHT, "clients_in_timeout_table", &["pubsub_clients", "watching_clients"]),
+    (REDIS_7_4_VALKEY_8, "active_defrag_running", &["mem_overhead_db_hashtable_rehashing"]),
+    (REDIS_7_4_VALKEY_8, "clients_in_timeout_table", &["pubsub_clients", "watching_clients"]),
     (REDIS_8_8, "connected_clients$", &["active_clients"]),
-    (EIGHT, "connected_clients$", &["total_watched_keys"]),
+    (REDIS_7_4_VALKEY_8, "connected_clients$", &["total_watched_keys"]),
     (
         REDIS_7_4_VALKEY,
         "connected_clients$",
@@ -82,15 +82,15 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
         "connected_clients$",
         &["paused_reason", "paused_actions", "paused_timeout_milliseconds"],
     ),
-    (SEVEN, "current_cow_size", &["async_loading", "current_cow_peak"]),
-    (SEVEN, "rdb_last_cow_size", &["rdb_saves"]),
+    (REDIS_7, "current_cow_size", &["async_loading", "current_cow_peak"]),
+    (REDIS_7, "rdb_last_cow_size", &["rdb_saves"]),
     (REDIS_8_6, "rdb_last_cow_size", &["rdb_saves_consecutive_failures"]),
-    (SEVEN, "aof_enabled", &["rdb_last_load_keys_expired", "rdb_last_load_keys_loaded"]),
-    (SEVEN, "aof_last_write_status", &["aof_rewrites", "aof_rewrites_consecutive_failures"]),
+    (REDIS_7, "aof_enabled", &["rdb_last_load_keys_expired", "rdb_last_load_keys_loaded"]),
+    (REDIS_7, "aof_last_write_status", &["aof_rewrites", "aof_rewrites_consecutive_failures"]),
     (REDIS_8_10, "module_fork_in_progress", &["backup_in_progress"]),
     (VALKEY_9, "loading$", &["slot_migration_fork_in_progress"]),
     (
-        SEVEN,
+        REDIS_7,
         "instantaneous_input_kbps",
         &["total_net_repl_input_bytes", "total_net_repl_output_bytes"],
     ),
@@ -100,7 +100,7 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
         &["total_net_cluster_slot_import_bytes", "total_net_cluster_slot_export_bytes"],
     ),
     (
-        SEVEN,
+        REDIS_7,
         "rejected_connections",
         &["instantaneous_input_repl_kbps", "instantaneous_output_repl_kbps"],
     ),
@@ -109,16 +109,16 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
     (REDIS_8_6, "expired_stale_perc", &["expired_keys_active"]),
     (VALKEY_9, "expired_stale_perc", &["expired_fields"]),
     (VALKEY_9, "expired_time_cap_reached_count", &["expired_keys_with_volatile_items_stale_perc"]),
-    (SEVEN, "keyspace_hits", &["evicted_clients"]),
-    (EIGHT, "keyspace_hits", &["evicted_scripts"]),
-    (SEVEN, "keyspace_hits", &["total_eviction_exceeded_time", "current_eviction_exceeded_time"]),
-    (SEVEN, "latest_fork_usec", &["pubsubshard_channels"]),
-    (SEVEN, "tracking_total_keys", &["total_active_defrag_time", "current_active_defrag_time"]),
+    (REDIS_7, "keyspace_hits", &["evicted_clients"]),
+    (REDIS_7_4_VALKEY_8, "keyspace_hits", &["evicted_scripts"]),
+    (REDIS_7, "keyspace_hits", &["total_eviction_exceeded_time", "current_eviction_exceeded_time"]),
+    (REDIS_7, "latest_fork_usec", &["pubsubshard_channels"]),
+    (REDIS_7, "tracking_total_keys", &["total_active_defrag_time", "current_active_defrag_time"]),
     (VALKEY_8, "total_connections_received$", &["io_threaded_freed_objects"]),
     (VALKEY_8_1, "total_connections_received$", &["io_threaded_accept_processed"]),
     (VALKEY_8, "total_connections_received$", &["io_threaded_poll_processed"]),
     (
-        EIGHT,
+        REDIS_7_4_VALKEY_8,
         "total_connections_received$",
         &[
             "io_threaded_total_prefetch_batches",
@@ -127,7 +127,7 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
             "client_output_buffer_limit_disconnections",
         ],
     ),
-    (SEVEN, "total_connections_received$", &["reply_buffer_shrinks", "reply_buffer_expands"]),
+    (REDIS_7, "total_connections_received$", &["reply_buffer_shrinks", "reply_buffer_expands"]),
     (
         REDIS_7_4_VALKEY,
         "total_connections_received$",
@@ -172,7 +172,7 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
 
 /// Takes a Redis 6.2 INFO section and inserts the additional fields that exist in the node's
 /// release.
-pub(super) fn add(node: &Node, section: &str) -> String {
+pub(super) fn insert_newer_fields(node: &Node, section: &str) -> String {
     let renames_fields = RENAMES_SERVER_FIELDS.is_in(node.config.version.release());
     let mut out = String::new();
     for line in section.split_inclusive("\r\n") {
@@ -212,7 +212,7 @@ fn value(node: &Node, name: &str) -> String {
         "availability_zone" => node.config.get("availability-zone").unwrap_or_default(),
         "listener0" => format!("name=tcp,bind={},port={}", node.process.ip, node.config.port),
         "monotonic_clock" => "POSIX clock_gettime".to_owned(),
-        "used_memory_vm_total_human" => memory::human(2 * memory::INTERPRETER as u64),
+        "used_memory_vm_total_human" => memory::bytes_to_human(2 * memory::LUA_MEMORY_BYTES as u64),
         "paused_reason" | "paused_actions" => "none".to_owned(),
         _ => numeric_value(node, name).to_string(),
     }
@@ -223,8 +223,8 @@ fn numeric_value(node: &Node, name: &str) -> usize {
     let clients = &node.clients;
     match name {
         "used_memory_peak_time" => node.process.started.0 as usize / 1_000,
-        "used_memory_vm_eval" | "used_memory_vm_functions" => memory::INTERPRETER,
-        "used_memory_vm_total" => 2 * memory::INTERPRETER,
+        "used_memory_vm_eval" | "used_memory_vm_functions" => memory::LUA_MEMORY_BYTES,
+        "used_memory_vm_total" => 2 * memory::LUA_MEMORY_BYTES,
         "clients_hz" => node.config.hz as usize,
         "pubsub_clients" => clients.iter().filter(|(_, client)| client.is_subscribed()).count(),
         "watching_clients" => {
@@ -234,7 +234,7 @@ fn numeric_value(node: &Node, name: &str) -> usize {
         "total_watched_keys" => clients.watched_keys().len(),
         "pubsubshard_channels" => clients.subscriptions.shard_channels.len(),
         "total_blocking_keys" => clients.blocking_key_count(),
-        "total_blocking_keys_on_nokey" => count_group_reader_keys(clients),
+        "total_blocking_keys_on_nokey" => count_xreadgroup_keys(clients),
         "acl_access_denied_auth" => clients.acl.denials(DenialReason::Auth),
         "acl_access_denied_cmd" => clients.acl.denials(DenialReason::Command),
         "acl_access_denied_key" => clients.acl.denials(DenialReason::Key),
@@ -244,7 +244,7 @@ fn numeric_value(node: &Node, name: &str) -> usize {
 }
 
 /// Returns the number of distinct keys on which an XREADGROUP is blocked.
-fn count_group_reader_keys(clients: &Clients) -> usize {
+fn count_xreadgroup_keys(clients: &ClientRegistry) -> usize {
     let mut keys = BTreeSet::new();
     for (_, client) in clients.iter() {
         if let Some(Block::Stream(request)) = &client.block

@@ -29,11 +29,19 @@ struct Section {
 }
 
 impl Section {
-    const fn by_default(since: Since, title: &'static str, write_fields: InfoWriter) -> Section {
+    const fn default_section(
+        since: Since,
+        title: &'static str,
+        write_fields: InfoWriter,
+    ) -> Section {
         Section { since, title, write_fields, is_default: true }
     }
 
-    const fn on_request(since: Since, title: &'static str, write_fields: InfoWriter) -> Section {
+    const fn optional_section(
+        since: Since,
+        title: &'static str,
+        write_fields: InfoWriter,
+    ) -> Section {
         Section { since, title, write_fields, is_default: false }
     }
 
@@ -47,44 +55,44 @@ impl Section {
 
         let mut base_fields = String::new();
         (self.write_fields)(&mut base_fields, node, ctx)?;
-        out.write_str(&fields::add(node, &base_fields))
+        out.write_str(&fields::insert_newer_fields(node, &base_fields))
     }
 }
 
-const OLD: Since = Since::redis(6, 2);
+const REDIS_6_2: Since = Since::redis(6, 2);
 
 /// The INFO sections, in output order.
 const SECTIONS: [Section; 19] = [
-    Section::by_default(OLD, "Server", server),
-    Section::on_request(Since::valkey(9, 1), "TLS", sections::tls),
-    Section::by_default(OLD, "Clients", clients),
-    Section::by_default(OLD, "Memory", memory::memory),
-    Section::by_default(OLD, "Persistence", persistence),
-    Section::by_default(Since::redis(8, 0), "Threads", sections::threads),
-    Section::by_default(OLD, "Stats", stats),
-    Section::by_default(OLD, "Replication", replication),
-    Section::by_default(OLD, "CPU", cpu),
-    Section::by_default(Since::redis(8, 6), "Hotkeys", nothing),
-    Section::by_default(OLD, "Modules", sections::modules),
-    Section::on_request(OLD, "Commandstats", commands),
-    Section::by_default(OLD, "Errorstats", errors),
-    Section::on_request(Since::redis(7, 0), "Latencystats", sections::latency),
-    Section::by_default(OLD, "Cluster", cluster),
-    Section::on_request(Since::valkey(9, 1), "Cluster Info", sections::cluster_info),
-    Section::on_request(Since::valkey(9, 1), "Scripting Engines", sections::engines),
-    Section::by_default(OLD, "Keyspace", keyspace),
-    Section::by_default(Since::redis(8, 0), "Keysizes", sections::key_sizes),
+    Section::default_section(REDIS_6_2, "Server", server),
+    Section::optional_section(Since::valkey(9, 1), "TLS", sections::tls),
+    Section::default_section(REDIS_6_2, "Clients", clients),
+    Section::default_section(REDIS_6_2, "Memory", memory::memory),
+    Section::default_section(REDIS_6_2, "Persistence", persistence),
+    Section::default_section(Since::redis(8, 0), "Threads", sections::threads),
+    Section::default_section(REDIS_6_2, "Stats", stats),
+    Section::default_section(REDIS_6_2, "Replication", replication),
+    Section::default_section(REDIS_6_2, "CPU", cpu),
+    Section::default_section(Since::redis(8, 6), "Hotkeys", empty_section),
+    Section::default_section(REDIS_6_2, "Modules", sections::modules),
+    Section::optional_section(REDIS_6_2, "Commandstats", commands),
+    Section::default_section(REDIS_6_2, "Errorstats", errors),
+    Section::optional_section(Since::redis(7, 0), "Latencystats", sections::latency),
+    Section::default_section(REDIS_6_2, "Cluster", cluster),
+    Section::optional_section(Since::valkey(9, 1), "Cluster Info", sections::cluster_info),
+    Section::optional_section(Since::valkey(9, 1), "Scripting Engines", sections::engines),
+    Section::default_section(REDIS_6_2, "Keyspace", keyspace),
+    Section::default_section(Since::redis(8, 0), "Keysizes", sections::key_sizes),
 ];
 
 /// Returns the INFO output for one section, or for `default`, `all` or `everything`.
 #[must_use]
 pub fn text(node: &Node, ctx: &Ctx<'_>, section: &str) -> String {
-    text_of(node, ctx, &[section])
+    format_sections(node, ctx, &[section])
 }
 
 /// Returns the INFO output for several sections. Since Redis 7.0, INFO accepts more than one
 /// section name.
-pub(crate) fn text_of(node: &Node, ctx: &Ctx<'_>, sections: &[&str]) -> String {
+pub(crate) fn format_sections(node: &Node, ctx: &Ctx<'_>, sections: &[&str]) -> String {
     let is_named = |name: &str| sections.iter().any(|section| section.eq_ignore_ascii_case(name));
     let wants_all = is_named("all") || is_named("everything");
     let wants_default = is_named("default");
@@ -127,7 +135,7 @@ const HAS_LATER_FIELDS: Since = Since::redis(7, 0);
 const SHOWS_SUBEXPIRY: Since = Since::redis(7, 4);
 const SHOWS_VOLATILE_ITEMS: Since = Since::valkey(9, 0);
 
-fn nothing(_: &mut String, _: &Node, _: &Ctx<'_>) -> fmt::Result {
+fn empty_section(_: &mut String, _: &Node, _: &Ctx<'_>) -> fmt::Result {
     Ok(())
 }
 
@@ -167,8 +175,8 @@ fn clients(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
         "maxclients": node.config.maxclients,
         "client_recent_max_input_buffer": 24,
         "client_recent_max_output_buffer": 0,
-        "blocked_clients": node.clients.waiting.len(),
-        "tracking_clients": node.clients.tracked.clients,
+        "blocked_clients": node.clients.blocked_order.len(),
+        "tracking_clients": node.clients.tracked_keys.clients,
         "clients_in_timeout_table": 0,
     )
 }
@@ -177,7 +185,7 @@ fn persistence(out: &mut String, node: &Node, ctx: &Ctx<'_>) -> fmt::Result {
     let storage = &node.server.storage;
     let now = ctx.now.secs();
     let save_seconds = storage.saving_since().map(|start| now - start);
-    let rewrite_seconds = storage.running(ChildTask::Rewrite).map(|start| now - start);
+    let rewrite_seconds = storage.child_start_time(ChildTask::Rewrite).map(|start| now - start);
 
     lines!(out,
         "loading": u8::from(node.is_loading()),
@@ -238,7 +246,7 @@ fn stats(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
         "sync_partial_ok": stats.sync_partial,
         "sync_partial_err": stats.sync_refused,
         "expired_keys": stats.expired,
-        "expired_stale_perc": percentage(stats.stale, 1_000_000),
+        "expired_stale_perc": percentage(stats.expired_stale_ratio, 1_000_000),
         "expired_time_cap_reached_count": 0,
         "expire_cycle_cpu_milliseconds": 0,
         "evicted_keys": 0,
@@ -254,8 +262,8 @@ fn stats(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
         "active_defrag_misses": 0,
         "active_defrag_key_hits": 0,
         "active_defrag_key_misses": 0,
-        "tracking_total_keys": node.clients.tracked.reader_counts().count(),
-        "tracking_total_items": node.clients.tracked.reader_counts().sum::<usize>(),
+        "tracking_total_keys": node.clients.tracked_keys.reader_counts().count(),
+        "tracking_total_items": node.clients.tracked_keys.reader_counts().sum::<usize>(),
         "tracking_total_prefixes": node.clients.tracked_prefixes(),
         "unexpected_error_replies": stats.unexpected_errors,
         "total_error_replies": stats.errors.values().sum::<u64>(),
@@ -285,7 +293,7 @@ fn cpu(out: &mut String, _: &Node, _: &Ctx<'_>) -> fmt::Result {
 
 /// Writes the Commandstats section. CPU time is not modelled, so `usec` is always zero.
 fn commands(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
-    node.server.stats.of_commands().try_for_each(|(name, stats)| {
+    node.server.stats.all_command_stats().try_for_each(|(name, stats)| {
         write!(out, "cmdstat_{name}:calls={},usec=0,usec_per_call=0.00,", stats.calls)?;
         write!(out, "rejected_calls={},failed_calls={}\r\n", stats.rejected, stats.failed)
     })
@@ -382,7 +390,7 @@ mod tests {
     fn replication_commands_are_counted_0_3_2() {
         let mut lab = Lab::formed(3, 0, 2_000);
         lab.run(3_000);
-        lab.act(1, |node, ctx| node.follow(ctx, endpoint(0)));
+        lab.act(1, |node, ctx| node.set_master(ctx, endpoint(0)));
         lab.run(1_500);
         assert_eq!(info(&mut lab, 0, "cmdstat_ping"), calls(1, 0, 0), "the handshake");
         assert_eq!(info(&mut lab, 0, "cmdstat_psync"), calls(1, 0, 0));

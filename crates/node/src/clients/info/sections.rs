@@ -52,7 +52,7 @@ pub(super) fn modules(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result
 /// Writes the Latencystats section. Commands take no virtual time, so every percentile is reported
 /// as one nanosecond, the smallest possible value.
 pub(super) fn latency(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
-    for (name, stats) in node.server.stats.of_commands() {
+    for (name, stats) in node.server.stats.all_command_stats() {
         if stats.calls > 0 {
             write!(out, "latency_percentiles_usec_{name}:p50=0.001,p99=0.001,p99.9=0.001\r\n")?;
         }

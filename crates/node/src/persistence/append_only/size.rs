@@ -15,7 +15,7 @@ pub(crate) struct AofSize {
     /// crash, this is all that the file reveals about the offset.
     pub(crate) offset: u64,
     /// True once a `SELECT` has been written to the file.
-    selected: bool,
+    has_select: bool,
     /// The rewrite in progress, if any.
     rewriting: Option<RewriteStart>,
 }
@@ -29,7 +29,7 @@ struct RewriteStart {
 
 impl AofSize {
     /// Estimates the size of an existing file from its keys, as if it had just been rewritten.
-    pub(crate) fn found(dump: &Dump) -> AofSize {
+    pub(crate) fn from_dump(dump: &Dump) -> AofSize {
         let is_new = dump.keys.total_len() == 0 && dump.keys.saved_at.is_none();
         let bytes = if is_new { 0 } else { dump.bytes_of_keys() };
         AofSize { current: bytes, base: bytes, offset: dump.keys.aof_offset, ..AofSize::default() }
@@ -38,8 +38,8 @@ impl AofSize {
     /// Accounts for an appended write.
     pub(crate) fn grow(&mut self, write: &Write, now: Millis) {
         let before = self.current;
-        if !self.selected {
-            self.selected = true;
+        if !self.has_select {
+            self.has_select = true;
             self.current += StreamCommand::Select.wire_bytes();
         }
         self.current += bytes_in_file(write, now);

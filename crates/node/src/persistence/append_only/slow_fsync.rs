@@ -4,9 +4,9 @@ use std::ops::Range;
 
 use crate::Node;
 use crate::config::setting::AppendFsync;
-use crate::effect::end::Death;
+use crate::effect::end::Termination;
 use crate::effect::{Ctx, Effect};
-use crate::persistence::append_only::WRITE_BACK;
+use crate::persistence::append_only::WRITE_BACK_AGE;
 use crate::persistence::storage::Storage;
 use sim_store::keys::keyspace::Keyspace;
 use sim_store::rules::Since;
@@ -24,35 +24,35 @@ pub(super) struct SlowFsync {
     /// The replication offset that is durable once the fsync has ended.
     offset: u64,
     /// The keys as of the previous fsync.
-    pub(super) durable: Keyspace,
+    pub(super) durable_keys: Keyspace,
     /// The keys without the buffered writes.
-    pub(super) written: Keyspace,
+    pub(super) written_keys: Keyspace,
     /// The time of the oldest buffered write.
     postponed_since: Option<Wall>,
 }
 
 impl SlowFsync {
-    /// Returns the keys in the file after `death`, or `None` if the fsync makes no difference.
-    pub(super) fn file_after(&self, death: Death) -> Option<&Keyspace> {
-        let durable_at = self.period.end.min(self.period.start + WRITE_BACK);
-        match death {
-            Death::PowerFailure(now) if now < durable_at => Some(&self.durable),
-            Death::Killed => Some(&self.written),
-            Death::PowerFailure(_) | Death::Shutdown => None,
+    /// Returns the keys in the file after `termination`, or `None` if the fsync makes no difference.
+    pub(super) fn surviving_keys(&self, termination: Termination) -> Option<&Keyspace> {
+        let durable_at = self.period.end.min(self.period.start + WRITE_BACK_AGE);
+        match termination {
+            Termination::PowerFailure(now) if now < durable_at => Some(&self.durable_keys),
+            Termination::Killed => Some(&self.written_keys),
+            Termination::PowerFailure(_) | Termination::Shutdown => None,
         }
     }
 }
 
 impl Storage {
     pub(crate) fn has_postponed_writes(&self) -> bool {
-        self.syncs.slow_fsync.as_ref().is_some_and(|fsync| fsync.postponed_since.is_some())
+        self.aof_sync.slow_fsync.as_ref().is_some_and(|fsync| fsync.postponed_since.is_some())
     }
 }
 
 impl Node {
     /// Sets the duration of later background fsyncs. Zero restores a normal disk.
-    pub fn set_slow_fsync(&mut self, takes: Span) {
-        self.process.slow_fsync = takes;
+    pub fn set_slow_fsync(&mut self, duration: Span) {
+        self.process.slow_fsync = duration;
     }
 
     #[cold]
@@ -60,22 +60,22 @@ impl Node {
         let fsync = SlowFsync {
             period: ctx.now..ctx.now + self.process.slow_fsync,
             offset: self.replication.history.offset,
-            durable: self.keys.clone().rolled_back(),
-            written: self.keys.without_journal(),
+            durable_keys: self.keys.clone().rolled_back(),
+            written_keys: self.keys.without_journal(),
             postponed_since: None,
         };
         self.mark_synced(ctx.now);
-        self.server.storage.syncs.slow_fsync = Some(Box::new(fsync));
+        self.server.storage.aof_sync.slow_fsync = Some(Box::new(fsync));
         ctx.out.effects.push(Effect::SlowBackgroundSync);
     }
 
     /// Ends the fsync when it is due, or else writes a buffer that has waited long enough.
     pub(super) fn advance_slow_fsync(&mut self, now: Wall) {
         let storage = &mut self.server.storage;
-        let Some(fsync) = &mut storage.syncs.slow_fsync else { return };
+        let Some(fsync) = &mut storage.aof_sync.slow_fsync else { return };
         if !fsync.period.contains(&now) || self.config.append_fsync == AppendFsync::Always {
             storage.fsynced_offset = fsync.offset;
-            storage.syncs.end_slow_fsync();
+            storage.aof_sync.end_slow_fsync();
             return;
         }
 
@@ -97,8 +97,8 @@ impl Node {
 
     /// Appends the buffered writes to the file without waiting for the fsync.
     pub(crate) fn write_postponed(&mut self) {
-        if let Some(fsync) = &mut self.server.storage.syncs.slow_fsync {
-            fsync.written = self.keys.without_journal();
+        if let Some(fsync) = &mut self.server.storage.aof_sync.slow_fsync {
+            fsync.written_keys = self.keys.without_journal();
             fsync.postponed_since = None;
         }
     }

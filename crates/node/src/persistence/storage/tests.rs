@@ -4,7 +4,7 @@ use super::*;
 use crate::config::Config;
 use crate::effect::{Exit, Input};
 use crate::lab::{CLIENT, Lab};
-use crate::process::{Death, Disk};
+use crate::process::{Disk, Termination};
 
 fn alone(settings: &[(&str, &str)], found: Option<Keyspace>) -> Lab {
     let mut config = Config::default();
@@ -20,8 +20,8 @@ fn alone(settings: &[(&str, &str)], found: Option<Keyspace>) -> Lab {
     lab
 }
 
-fn after(mut lab: Lab, death: Death) -> Vec<String> {
-    let keys = lab.nodes[0].take().unwrap().surviving_keys(death).unwrap_or_default();
+fn after(mut lab: Lab, termination: Termination) -> Vec<String> {
+    let keys = lab.nodes[0].take().unwrap().surviving_keys(termination).unwrap_or_default();
     keys.iter().map(|(key, _)| String::from_utf8_lossy(key).into_owned()).collect()
 }
 
@@ -29,7 +29,7 @@ fn after(mut lab: Lab, death: Death) -> Vec<String> {
 fn with_an_append_only_file_everything_survives_a_kill() {
     let mut lab = alone(&[("appendonly", "yes"), ("save", "")], None);
     lab.ask(0, "SET k v");
-    assert_eq!(after(lab, Death::Killed), ["k"]);
+    assert_eq!(after(lab, Termination::Killed), ["k"]);
 }
 
 #[test]
@@ -38,7 +38,7 @@ fn without_aof_only_saved_keys_survive_a_kill() {
     lab.ask(0, "SET saved v");
     lab.ask(0, "SAVE");
     lab.ask(0, "SET lost v");
-    assert_eq!(after(lab, Death::Killed), ["saved"]);
+    assert_eq!(after(lab, Termination::Killed), ["saved"]);
 }
 
 #[test]
@@ -51,7 +51,7 @@ fn a_shutdown_saves_if_there_are_save_points_b_1() {
         assert_eq!(lab.logged(0, line), !saved.is_empty());
         assert!(lab.logged(0, "Redis is now ready to exit, bye bye..."));
         assert_eq!(lab.exits, [(0, Exit::Shutdown)]);
-        assert_eq!(after(lab, Death::Shutdown), saved);
+        assert_eq!(after(lab, Termination::Shutdown), saved);
     }
 }
 
@@ -61,7 +61,7 @@ fn shutdown_save_option_overrides_config_b_1() {
         let mut lab = alone(&[("save", save)], None);
         lab.ask(0, "SET k v");
         lab.input(0, Input::Command(CLIENT, args(["shutdown", what]).into()));
-        assert_eq!(after(lab, Death::Shutdown), saved);
+        assert_eq!(after(lab, Termination::Shutdown), saved);
     }
 }
 
@@ -76,7 +76,7 @@ fn a_save_point_is_checked_at_each_tick() {
     assert!(lab.logged(0, "2 changes in 2 seconds. Saving..."));
     assert!(lab.logged(0, "Background saving terminated with success"));
     assert_eq!(lab.node(0).server.storage.dirty, 0);
-    assert_eq!(after(lab, Death::Killed), ["b", "a"], "keys should be in slot order");
+    assert_eq!(after(lab, Termination::Killed), ["b", "a"], "keys should be in slot order");
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn flushall_empties_the_file_too_if_there_are_save_points() {
         lab.ask(0, "SET k v");
         lab.ask(0, "SAVE");
         lab.ask(0, "FLUSHALL");
-        assert_eq!(after(lab, Death::Killed), left);
+        assert_eq!(after(lab, Termination::Killed), left);
     }
 }
 
@@ -109,7 +109,7 @@ fn restart_loads_only_unexpired_keys_13_3_11() {
         assert!(lab.logged(0, line), "{line}: {:#?}", lab.lines);
     }
     assert_eq!(lab.node(0).keys.len(), 1);
-    assert_eq!(after(lab, Death::Killed), ["k", "dead"], "the file should be unchanged");
+    assert_eq!(after(lab, Termination::Killed), ["k", "dead"], "the file should be unchanged");
 }
 
 #[test]

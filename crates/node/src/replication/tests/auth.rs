@@ -12,7 +12,7 @@ fn follow(password: &str) -> (Vec<String>, bool) {
     lab.ask(1, &format!("CONFIG SET masterauth {password}"));
     lab.ask(0, "CONFIG SET requirepass sesame");
     let from = lab.lines.len();
-    lab.act(1, |node, ctx| node.follow(ctx, endpoint(0)));
+    lab.act(1, |node, ctx| node.set_master(ctx, endpoint(0)));
     lab.run(900);
     let lines = masked(&log_since(&lab, 1, from));
     lab.run(10_000);

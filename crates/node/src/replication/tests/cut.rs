@@ -2,19 +2,23 @@
 
 use crate::effect::{Input, LinkEnd, LinkLoss};
 use crate::lab::{Lab, endpoint, ip};
-use crate::replication::upstream::{HandshakeStep, Upstream};
+use crate::replication::upstream::{HandshakeStep, MasterLinkState};
 use crate::wire::replication::ReplMessage;
 use sim_store::rules::Version;
 
 use super::{log_since, masked};
 
 /// Drops the link at the given handshake step. Returns the replica's log lines and final state.
-fn cut(awaits: HandshakeStep, loss: LinkLoss) -> (Vec<String>, Upstream) {
+fn cut(awaits: HandshakeStep, loss: LinkLoss) -> (Vec<String>, MasterLinkState) {
     cut_in(Version::default(), awaits, loss)
 }
 
 /// Like `cut`, with a replica that runs `version`.
-fn cut_in(version: Version, awaits: HandshakeStep, loss: LinkLoss) -> (Vec<String>, Upstream) {
+fn cut_in(
+    version: Version,
+    awaits: HandshakeStep,
+    loss: LinkLoss,
+) -> (Vec<String>, MasterLinkState) {
     let mut lab = Lab::formed(3, 0, 2_000);
     lab.set_version(version);
     lab.run(3_000);
@@ -23,20 +27,20 @@ fn cut_in(version: Version, awaits: HandshakeStep, loss: LinkLoss) -> (Vec<Strin
     if awaits == HandshakeStep::Address {
         lab.ask(1, "CONFIG SET replica-announce-ip 10.0.0.99");
     }
-    lab.act(1, |node, ctx| node.follow(ctx, endpoint(0)));
+    lab.act(1, |node, ctx| node.set_master(ctx, endpoint(0)));
     let link = lab.node(1).replication.upstream.link().unwrap();
     let end =
         LinkEnd { id: link, peer: None, local_ip: ip(1), remote_ip: ip(0), remote_port: 7_000 };
     lab.input(1, Input::ReplUp(end));
     let answers = match awaits {
-        HandshakeStep::Ping | HandshakeStep::Login => 0,
+        HandshakeStep::Ping | HandshakeStep::Auth => 0,
         HandshakeStep::ListeningPort => 1,
         HandshakeStep::Capabilities | HandshakeStep::Address => 2,
         HandshakeStep::Psync => 3,
         HandshakeStep::RdbChannel => 4,
     };
     for answer in ["PONG", "OK", "OK", "RDBCHANNELSYNC"].into_iter().take(answers) {
-        lab.input(1, Input::ReplMessage(end, ReplMessage::Fine(answer)));
+        lab.input(1, Input::ReplMessage(end, ReplMessage::Status(answer)));
     }
     let from = lab.lines.len();
     lab.input(1, Input::ReplLost(end, loss));
@@ -72,7 +76,7 @@ fn read_error_is_taken_as_replconf_reply_a7() {
                 .to_owned(),
         ];
         assert_eq!(lines, first.into_iter().chain(rest).collect::<Vec<_>>());
-        assert_eq!(upstream, Upstream::Waiting);
+        assert_eq!(upstream, MasterLinkState::Waiting);
     }
 }
 
@@ -91,7 +95,7 @@ fn psync_is_still_written_after_clean_close_a7() {
             "S I/O error writing to MASTER: Broken pipe".to_owned(),
         ]
     );
-    assert_eq!(upstream, Upstream::Waiting, "the next replication cron should retry");
+    assert_eq!(upstream, MasterLinkState::Waiting, "the next replication cron should retry");
 }
 
 #[test]
@@ -108,10 +112,10 @@ fn close_during_psync_reconnects_immediately_a10() {
             "S MASTER <-> REPLICA sync started".to_owned(),
         ]
     );
-    assert!(matches!(upstream, Upstream::Connecting { .. }));
+    assert!(matches!(upstream, MasterLinkState::Connecting { .. }));
     let (lines, upstream) = cut(HandshakeStep::Psync, LinkLoss::Reset);
     assert_eq!(lines.last().unwrap(), "S I/O error writing to MASTER: Broken pipe");
-    assert_eq!(upstream, Upstream::Waiting);
+    assert_eq!(upstream, MasterLinkState::Waiting);
 }
 
 #[test]
@@ -120,8 +124,8 @@ fn switching_master_records_disconnect_time_8_2_2() {
     let mut lab = Lab::formed(2, 2, 2_000);
     lab.run(4_000);
     let age = lab.act(2, |node, ctx| {
-        node.follow(ctx, endpoint(1));
-        node.replication.silence(node.unix_now())
+        node.set_master(ctx, endpoint(1));
+        node.replication.seconds_since_contact(node.unix_now())
     });
     assert!(age < YEAR, "{age}");
 }
@@ -130,17 +134,17 @@ fn switching_master_records_disconnect_time_8_2_2() {
 fn a_lost_answer_to_ping_ends_the_attempt_a7() {
     let (lines, upstream) = cut(HandshakeStep::Ping, LinkLoss::Reset);
     let line = format!("S Error reply to PING from master: '-Reading from master: {RESET}'");
-    assert_eq!((lines, upstream), (vec![line], Upstream::Waiting));
+    assert_eq!((lines, upstream), (vec![line], MasterLinkState::Waiting));
 }
 
 #[test]
 fn later_versions_detect_missing_reply() {
     let lines = |version, awaits, loss| {
         let (lines, upstream) = cut_in(Version::named(version).unwrap(), awaits, loss);
-        assert_eq!(upstream, Upstream::Waiting);
+        assert_eq!(upstream, MasterLinkState::Waiting);
         lines
     };
-    let missing = |why| format!("S Failed to read response from the server: {why}");
+    let missing = |reason| format!("S Failed to read response from the server: {reason}");
     let during_handshake = "S Master did not respond to command during SYNC handshake".to_owned();
     let after_psync = "S Master did not reply to PSYNC, will try later".to_owned();
     for awaits in [HandshakeStep::Ping, HandshakeStep::Capabilities] {

@@ -20,7 +20,7 @@ fn streaming(delay: &str) -> Lab {
 }
 
 fn follow(lab: &mut Lab, node: usize) {
-    lab.act(node, |node, ctx| node.follow(ctx, endpoint(0)));
+    lab.act(node, |node, ctx| node.set_master(ctx, endpoint(0)));
 }
 
 fn info(lab: &mut Lab, node: usize, section: &str) -> String {
@@ -61,7 +61,7 @@ fn diskless_sync_sends_rdb_then_stream_a9() {
     assert_eq!(lab.node(1).keys.len(), 1_001);
     let all = offsets(&mut lab, &[0, 1]);
     assert_eq!(all[0], all[1]);
-    assert!(lab.node(0).server.storage.file.is_none(), "no file should be written");
+    assert!(lab.node(0).server.storage.rdb_file.is_none(), "no file should be written");
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn diskless_load_rejects_commands_9_0_2() {
     assert!(lab.logged(1, "MASTER <-> REPLICA sync: Finished with success"));
     assert!(info(&mut lab, 1, "persistence").starts_with("# Persistence\r\nloading:0\r\n"));
     assert_eq!(lab.node(1).keys.len(), 1_000);
-    assert!(lab.node(1).server.storage.file.is_none(), "no file should be written");
+    assert!(lab.node(1).server.storage.rdb_file.is_none(), "no file should be written");
 }
 
 /// Kills node 0 while node 1 is doing a diskless sync from it.
@@ -209,7 +209,7 @@ fn stream_is_deferred_until_load_completes_a9() {
     lab.run_until(3_000, |lab| lab.node(1).is_loading());
     write(&mut lab, 0, "SET {b}:last v");
     assert!(lab.node(1).is_loading());
-    let file = lab.node(1).server.storage.file.as_ref().map(|file| file.keys.len());
+    let file = lab.node(1).server.storage.rdb_file.as_ref().map(|file| file.keys.len());
     assert_eq!(file, Some(1_000), "the file should already exist");
     lab.run(3_000);
     assert_eq!(lab.node(1).keys.len(), 1_001);
@@ -223,7 +223,7 @@ fn loading_replica_refuses_sub_replicas_9_0_2() {
     lab.ask(1, "CONFIG SET repl-diskless-load swapdb");
     follow(&mut lab, 1);
     lab.run(800);
-    lab.act(2, |node, ctx| node.follow(ctx, endpoint(1)));
+    lab.act(2, |node, ctx| node.set_master(ctx, endpoint(1)));
     let line = "Error reply to PING from master: '-LOADING Redis is loading the dataset in memory'";
     assert!(lab.logged(2, line));
 }
@@ -238,6 +238,6 @@ fn loading_error_names_the_server_that_sends_it() {
 
     let error = "LOADING Valkey is loading the dataset in memory";
     assert_eq!(lab.ask(1, "DBSIZE").error(), Some(error));
-    lab.act(2, |node, ctx| node.follow(ctx, endpoint(1)));
+    lab.act(2, |node, ctx| node.set_master(ctx, endpoint(1)));
     assert!(lab.logged(2, &format!("Error reply to PING from master: '-{error}'")));
 }

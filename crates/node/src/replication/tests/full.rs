@@ -3,7 +3,7 @@
 use crate::Node;
 use crate::effect::Input;
 use crate::lab::{CLIENT, Lab, endpoint};
-use crate::process::Death;
+use crate::process::Termination;
 use crate::replication::downstream::ReplicaStage;
 use sim_store::resp::{Reply, args};
 use sim_store::text::log::Role;
@@ -75,10 +75,10 @@ fn second_replica_shares_running_save_a9() {
     let mut lab = Lab::formed(3, 0, 2_000);
     lab.run(3_000);
     let to = crate::lab::endpoint(0);
-    lab.act(1, |node, ctx| node.follow(ctx, to));
+    lab.act(1, |node, ctx| node.set_master(ctx, to));
     write(&mut lab, 0, "SET key 1");
     let from = lab.lines.len();
-    lab.act(2, |node, ctx| node.follow(ctx, to));
+    lab.act(2, |node, ctx| node.set_master(ctx, to));
     write(&mut lab, 0, "SET key 2");
     let lines = log_since(&lab, 0, from);
     assert_eq!(lines.last().unwrap(), "M Waiting for end of BGSAVE for SYNC");
@@ -122,7 +122,7 @@ fn saving() -> Lab {
     let mut lab = Lab::formed(3, 0, 2_000);
     lab.run(3_000);
     lab.ask(0, "DEBUG POPULATE 100 {b} 3000");
-    lab.act(1, |node, ctx| node.follow(ctx, endpoint(0)));
+    lab.act(1, |node, ctx| node.set_master(ctx, endpoint(0)));
     assert!(matches!(lab.node(0).replication.replicas[0].stage, ReplicaStage::Saving(_)));
     lab
 }
@@ -159,7 +159,7 @@ fn replica_save_starts_when_other_child_exits_a9() {
         let mut lab = Lab::formed(3, 0, 2_000);
         lab.run(3_000);
         lab.ask(0, task);
-        lab.act(1, |node, ctx| node.follow(ctx, endpoint(0)));
+        lab.act(1, |node, ctx| node.set_master(ctx, endpoint(0)));
         assert_eq!(lab.node(0).replication.replicas[0].stage, ReplicaStage::WaitSave);
         lab.run(2_000);
         let logged_at = |text: &str| {
@@ -234,12 +234,12 @@ fn cut_short() -> Lab {
         node.config.appendonly = true;
         node.server.config_file.appendonly = true;
         node.keys.insert_string(b"old", b"v");
-        node.follow(ctx, endpoint(0));
+        node.set_master(ctx, endpoint(0));
     });
     lab.run_until(3_000, |lab| lab.node(1).is_loading());
     let first = lab.node(1).keys.iter().next().map(|(key, _)| key.to_vec());
     assert!(first.unwrap().starts_with(b"{b}"), "the first part should load immediately");
-    lab.act(1, |node, ctx| node.follow(ctx, endpoint(2)));
+    lab.act(1, |node, ctx| node.set_master(ctx, endpoint(2)));
     let loads = |lab: &Lab| {
         let begins = "MASTER <-> REPLICA sync: Loading DB in memory";
         lab.lines.iter().filter(|line| line.node == 1 && line.text == begins).count()
@@ -262,7 +262,7 @@ fn interrupted_load_leaves_no_keys_a9() {
 #[test]
 fn aof_keeps_original_keys_during_second_load_a9() {
     let mut lab = cut_short();
-    let left = lab.nodes[1].take().unwrap().surviving_keys(Death::Killed).unwrap();
+    let left = lab.nodes[1].take().unwrap().surviving_keys(Termination::Killed).unwrap();
     assert_eq!(left.iter().map(|(key, _)| key).collect::<Vec<_>>(), [b"old"]);
 }
 
@@ -283,7 +283,7 @@ fn sync_client_gets_rdb_and_counts_as_replica_a9() {
     assert_eq!(lab.node(0).replication.replicas.len(), 2);
     lab.run(70_000);
     assert_eq!(lab.node(0).replication.replicas.len(), 2, "a SYNC client should not time out");
-    lab.input(0, Input::ClientGone(CLIENT));
+    lab.input(0, Input::ClientClosed(CLIENT));
     assert_eq!(lab.node(0).replication.replicas.len(), 1);
     assert_eq!(
         masked(&log_since(&lab, 0, from)),

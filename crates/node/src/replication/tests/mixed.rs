@@ -208,7 +208,7 @@ fn writes_after_a_refused_select_go_to_database_0() {
 fn a_rejected_command_is_forwarded_to_sub_replicas() {
     let mut lab = mixed("redis-8.2", "redis-7.2");
     set_version(&mut lab, 4, "redis-8.2");
-    lab.act(4, |node, ctx| node.follow(ctx, endpoint(REPLICA)));
+    lab.act(4, |node, ctx| node.set_master(ctx, endpoint(REPLICA)));
     lab.run_until(10_000, |lab| lab.node(4).keys.len() == 1);
 
     errors_after(&mut lab, &["MULTI", "SET {b}1 v", "HSETEX {b}h FIELDS 1 f v", "EXEC"]);

@@ -10,7 +10,7 @@ mod pause;
 use crate::Node;
 use crate::bus::manual_failover::FailoverMode;
 use crate::lab::{Lab, ip};
-use crate::replication::upstream::Upstream;
+use crate::replication::upstream::MasterLinkState;
 use crate::wire::replication::StreamCommand;
 use sim_store::resp::{Reply, args};
 use sim_store::text::log::Level;
@@ -223,13 +223,13 @@ fn disconnected_replica_refuses_psync_a8() {
     let (to, master) = (crate::lab::endpoint(3), crate::lab::endpoint(0));
     lab.kill(0);
     lab.run(100);
-    lab.act(4, |node, ctx| node.follow(ctx, to));
+    lab.act(4, |node, ctx| node.set_master(ctx, to));
     let text = "Master is currently unable to PSYNC but should be in the future: -NOMASTERLINK \
                 Can't SYNC while not connected with my master";
     assert!(lab.logged(4, text));
     assert_eq!(
         lab.node(4).replication.upstream,
-        Upstream::Waiting,
+        MasterLinkState::Waiting,
         "the replica should retry in a second"
     );
     assert_eq!(lab.node(3).replication.master, Some(master));
@@ -239,7 +239,7 @@ fn disconnected_replica_refuses_psync_a8() {
 fn a_replica_passes_the_stream_on_unchanged_a3() {
     let mut lab = converged();
     let to = crate::lab::endpoint(3);
-    lab.act(4, |node, ctx| node.follow(ctx, to));
+    lab.act(4, |node, ctx| node.set_master(ctx, to));
     lab.run(2_000);
     assert!(lab.node(4).replication.upstream.is_connected());
     write(&mut lab, 0, "SET key Hello");
@@ -368,8 +368,8 @@ fn promoted_replica_shifts_replication_id_a6() {
     lab.on_bus(3, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Takeover, ""));
     let replication = &lab.node(3).replication;
     assert_ne!(replication.history.id, old.id);
-    assert_eq!(replication.history.former, Some((old.id, old.offset + 1)));
-    assert_eq!((replication.master, &replication.upstream), (None, &Upstream::Idle));
+    assert_eq!(replication.history.replid2, Some((old.id, old.offset + 1)));
+    assert_eq!((replication.master, &replication.upstream), (None, &MasterLinkState::Idle));
     assert_eq!((replication.cached_master, replication.down_since), (None, 0));
     let before = offsets(&mut lab, &[3])[0];
     write(&mut lab, 3, "SET key 2");
@@ -381,11 +381,11 @@ fn promoted_replica_shifts_replication_id_a6() {
 fn setting_master_again_drops_sub_replicas_a5() {
     let mut lab = converged();
     let (to, master) = (crate::lab::endpoint(3), crate::lab::endpoint(0));
-    lab.act(4, |node, ctx| node.follow(ctx, to));
+    lab.act(4, |node, ctx| node.set_master(ctx, to));
     lab.run(2_000);
     assert_eq!(lab.node(3).replication.replicas.len(), 1);
     let from = lab.lines.len();
-    lab.act(3, |node, ctx| node.follow(ctx, master));
+    lab.act(3, |node, ctx| node.set_master(ctx, master));
     let lines = log_since(&lab, 3, from);
     assert!(lines.contains(&"S Connection with replica 10.0.0.5:7000 lost.".to_owned()));
     assert!(lab.node(3).replication.upstream.is_connected(), "the replica should have reconnected");
@@ -417,7 +417,7 @@ fn data_age_counts_from_last_contact_or_disconnect_a11() {
     lab.isolate(0);
     let silence = |lab: &mut Lab| {
         let now = lab.node(3).unix_now();
-        lab.node(3).replication.silence(now)
+        lab.node(3).replication.seconds_since_contact(now)
     };
     let before = silence(&mut lab);
     lab.run(5_000);

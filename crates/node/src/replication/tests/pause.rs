@@ -5,7 +5,7 @@ use super::{converged, log_since, masked, offsets};
 use crate::bus::manual_failover::FailoverMode;
 use crate::effect::Input;
 use crate::lab::{CLIENT, Lab, endpoint};
-use crate::replication::upstream::Upstream;
+use crate::replication::upstream::MasterLinkState;
 use crate::wire::replication::StreamCommand;
 use sim_store::resp::{Reply, args};
 
@@ -65,7 +65,7 @@ fn paused_replica_counts_but_defers_first_write_8_5_3() {
 #[test]
 fn a_replica_of_a_paused_replica_gets_the_first_write_at_once_8_5_3() {
     let mut lab = converged();
-    lab.act(4, |node, ctx| node.follow(ctx, endpoint(3)));
+    lab.act(4, |node, ctx| node.set_master(ctx, endpoint(3)));
     lab.run(3_000);
     lab.ask(3, "CLIENT PAUSE 4000 WRITE");
     lab.ask(0, "SET {b}1 v");
@@ -146,10 +146,14 @@ fn pause_all_delays_replica_handshake_8_5_3() {
     for (how, waits) in [("WRITE", false), ("ALL", true)] {
         let mut lab = converged();
         lab.ask(0, &format!("CLIENT PAUSE 4000 {how}"));
-        lab.act(4, |node, ctx| node.follow(ctx, endpoint(0)));
+        lab.act(4, |node, ctx| node.set_master(ctx, endpoint(0)));
         lab.run(3_500);
         let upstream = &lab.node(4).replication.upstream;
-        assert_eq!(matches!(upstream, Upstream::Handshake { .. }), waits, "{how}: {upstream:?}");
+        assert_eq!(
+            matches!(upstream, MasterLinkState::Handshake { .. }),
+            waits,
+            "{how}: {upstream:?}"
+        );
         assert_eq!(upstream.is_connected(), !waits);
         assert!(
             lab.node(3).replication.upstream.is_connected(),
@@ -163,7 +167,7 @@ fn pause_all_delays_replica_handshake_8_5_3() {
 #[test]
 fn the_pause_of_a_manual_failover_holds_back_the_stream_of_the_new_master_8_5_4() {
     let mut lab = converged();
-    lab.on_bus(3, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Agreed, ""));
+    lab.on_bus(3, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Coordinated, ""));
     lab.run(1_500);
     assert!(lab.node(3).is_master() && lab.node(0).replication.upstream.is_connected());
     let mut acknowledged = Vec::new();
@@ -184,7 +188,7 @@ fn the_pause_of_a_manual_failover_holds_back_the_stream_of_the_new_master_8_5_4(
 fn writes_right_after_a_manual_failover_are_lost_if_the_new_master_dies_8_5_4() {
     let mut lab = converged();
     lab.ask(0, "SET {b}1 old");
-    lab.on_bus(3, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Agreed, ""));
+    lab.on_bus(3, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Coordinated, ""));
     lab.run(1_500);
     for value in ["new", "newer"] {
         assert_eq!(lab.ask(3, &format!("SET {{b}}1 {value}")), Reply::ok());
@@ -200,7 +204,7 @@ fn writes_right_after_a_manual_failover_are_lost_if_the_new_master_dies_8_5_4() 
 fn paused_old_master_keeps_expired_keys_8_5_4() {
     let mut lab = converged();
     lab.ask(0, "SET {b}1 v PX 900");
-    lab.on_bus(3, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Agreed, ""));
+    lab.on_bus(3, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Coordinated, ""));
     lab.run(5_000);
     assert_eq!(
         [0, 3].map(|node| lab.node(node).keys.len()),

@@ -176,9 +176,9 @@ fn source_unpauses_if_handoff_times_out() {
         .slot_migration
         .task
         .as_ref()
-        .and_then(|task| task.main)
+        .and_then(|task| task.main_link)
         .expect("the task should have a link");
-    lab.act(0, |node, ctx| node.destination_applied(ctx, main, 0));
+    lab.act(0, |node, ctx| node.handle_destination_ack(ctx, main, 0));
     lab.clear_records();
     lab.run(9_900);
     assert!(lab.node(0).clients.paused_for_migration, "writes should be paused");

@@ -1,7 +1,7 @@
 //! Tests for the compact per-peer state.
 
 use super::*;
-use crate::wire::names::Names;
+use crate::wire::names::PeerNameTable;
 use crate::wire::section::ABSENT;
 use proptest::prelude::*;
 use sim_store::id::{EndpointIx, NodeIx};
@@ -61,17 +61,17 @@ fn packed_fields_are_independent() {
     hot_state.set_bucket_len(ix, 3);
     hot_state.set_flags(ix, Flags::REPLICA, true);
     hot_state.set_healthy(ix, true);
-    assert_eq!(hot_state.slow, [ix], "an ineligible peer should be on the slow path");
+    assert_eq!(hot_state.slow_peers, [ix], "an ineligible peer should be on the slow path");
     hot_state.set_eligible(ix, true);
     assert_eq!((hot_state.pong_secs(ix), hot_state.peer_bits[0].bucket_len()), (255, 3));
-    assert!(hot_state.peer_bits[0].is_fast_path() && hot_state.slow.is_empty());
+    assert!(hot_state.peer_bits[0].is_fast_path() && hot_state.slow_peers.is_empty());
     hot_state.set_flags(ix, Flags::REPLICA | Flags::NOFAILOVER, false);
     assert!(!hot_state.peer_bits[0].is_fast_path() && hot_state.is_healthy(ix));
     hot_state.set_flags(ix, Flags::REPLICA, true);
     hot_state.set_healthy(ix, false);
     assert!(!hot_state.peer_bits[0].is_fast_path() && hot_state.is_eligible(ix));
     hot_state.set_bucket_len(ix, 0);
-    assert!(hot_state.slow.is_empty(), "a removed peer should leave the slow-path list");
+    assert!(hot_state.slow_peers.is_empty(), "a removed peer should leave the slow-path list");
     hot_state.set_healthy(ix, true);
     assert!(!hot_state.peer_bits[0].is_fast_path());
     assert_eq!((hot_state.pong_secs(ix), hot_state.peer_bits[0].bucket_len()), (255, 0));
@@ -92,13 +92,13 @@ fn plain(peers: u16, seconds: u32) -> HotState {
 #[test]
 fn only_an_old_pong_forces_the_slow_path() {
     let mut hot_state = plain(2, 0);
-    assert!(hot_state.slow.is_empty());
+    assert!(hot_state.slow_peers.is_empty());
     hot_state.set_pong(PeerIx(0), 100_000);
-    assert!(hot_state.slow.is_empty());
+    assert!(hot_state.slow_peers.is_empty());
     hot_state.set_pong(PeerIx(1), 90_000);
-    assert_eq!(hot_state.slow, [PeerIx(1)]);
+    assert_eq!(hot_state.slow_peers, [PeerIx(1)]);
     hot_state.set_pong(PeerIx(1), 100_000);
-    assert!(hot_state.slow.is_empty());
+    assert!(hot_state.slow_peers.is_empty());
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn silent_and_slow_path_peers_are_found() {
     hot_state.set_healthy(PeerIx(150), false);
     let mut silent = Vec::new();
     let mut since = |second| {
-        hot_state.silent_since(second, &mut silent);
+        hot_state.collect_silent_peers(second, &mut silent);
         silent.sort_unstable();
         let latest = hot_state.max_offset(second);
         let each = (0..200).map(PeerIx).filter(|&ix| hot_state.is_silent(ix, latest));
@@ -164,11 +164,11 @@ proptest! {
             hot_state
         };
         let sender = load(&sent);
-        briefs.open(&Names::of(names), sender.base);
+        briefs.reset(&PeerNameTable::for_members(names), sender.base);
         for (at, &(_, included)) in sent.iter().enumerate() {
             if included {
                 briefs.pong_offsets[at] = sender.pong_offsets[at].max(NEVER_SEEN);
-                briefs.newest = briefs.newest.max(briefs.pong_offsets[at]);
+                briefs.max_pong_offset = briefs.max_pong_offset.max(briefs.pong_offsets[at]);
                 briefs.count += 1;
             }
         }
@@ -203,7 +203,7 @@ proptest! {
 fn audit_detects_an_unlisted_peer() {
     let mut lab = crate::lab::Lab::converged();
     let state = &mut lab.node(0).bus.table.hot_state;
-    state.slow.clear();
+    state.slow_peers.clear();
     state.audit();
 }
 
@@ -212,7 +212,7 @@ fn audit_detects_an_unlisted_peer() {
 fn audit_detects_a_wrong_pong_bound() {
     let mut lab = crate::lab::Lab::converged();
     let state = &mut lab.node(0).bus.table.hot_state;
-    state.earliest = u32::MAX;
+    state.earliest_pong = u32::MAX;
     state.audit();
 }
 
@@ -222,6 +222,6 @@ fn audit_detects_a_stale_probability() {
     let mut lab = crate::lab::Lab::converged();
     let state = &mut lab.node(0).bus.table.hot_state;
     state.prepare_probabilities(3);
-    state.chances.set(PeerIx(0), Some(1));
+    state.probabilities.set(PeerIx(0), Some(1));
     state.audit();
 }

@@ -41,7 +41,7 @@ impl Observer for StableOutput {
     }
 
     fn record(&mut self, record: &Record<'_>, ids: &Ids) {
-        if let RecordPayload::Notice { node, notice: Notice::Myself(name) } = record.what {
+        if let RecordPayload::Notice { node, notice: Notice::OwnId(name) } = record.what {
             self.names.add(&self.roster, node, ids.id(name));
         }
     }

@@ -72,7 +72,7 @@ impl Stamp {
             is_stalled: WorldView(world).is_stalled(node),
             state_ok: bus.map(|bus| bus.state_ok),
             table_changes: bus.map_or(0, |bus| bus.table.revision()),
-            slot_changes: bus.map_or(0, |bus| bus.slots.changes()),
+            slot_changes: bus.map_or(0, |bus| bus.slots.revision()),
         }
     }
 }
@@ -232,7 +232,7 @@ impl<'a> ChangeDetector<'a> {
     fn track_stalling(&mut self, world: &World, node: NodeNo) -> bool {
         let watched = &mut self.nodes[node.index()];
         let is_stalling = world.status(node) == ProcessStatus::Blocked
-            || watched.admission.as_ref().is_some_and(|admission| admission.holds_writes);
+            || watched.admission.as_ref().is_some_and(|admission| admission.has_postponed_writes);
         if is_stalling == watched.is_stalling {
             return is_stalling;
         }

@@ -9,10 +9,10 @@ use sim_engine::world::{ProcessStatus, World};
 use sim_node::Node;
 use sim_node::bus::Bus;
 use sim_node::clients::command::{
-    AdmissionCache, holds_client_command, migrates_atomically, pauses_writes,
+    AdmissionCache, has_postponed_command, migrates_atomically, pauses_writes,
 };
 use sim_node::effect::admission::{Admission, PauseReason};
-use sim_node::replication::upstream::Upstream;
+use sim_node::replication::upstream::MasterLinkState;
 use sim_node::table::PeerIx;
 use sim_store::id::{NodeId, NodeIx};
 use sim_store::keys::value::Value;
@@ -101,7 +101,7 @@ impl ClusterView for WorldView<'_> {
 
     fn is_syncing(&self, node: NodeNo) -> bool {
         let upstream = self.0.node(node).map(|server| &server.replication.upstream);
-        matches!(upstream, Some(Upstream::Transfer { .. }))
+        matches!(upstream, Some(MasterLinkState::Transfer { .. }))
     }
 
     fn migrates_atomically(&self, node: NodeNo) -> bool {
@@ -121,7 +121,7 @@ impl ClusterView for WorldView<'_> {
     }
 
     fn holds_client_command(&self, node: NodeNo) -> bool {
-        self.0.node(node).is_some_and(holds_client_command)
+        self.0.node(node).is_some_and(has_postponed_command)
     }
 
     fn is_stalled(&self, node: NodeNo) -> bool {
@@ -145,7 +145,7 @@ impl ClusterView for WorldView<'_> {
     }
 
     fn revision(&self, node: NodeNo) -> Option<u64> {
-        Some(self.bus(node).map_or(0, |bus| bus.table.revision() + bus.slots.changes()))
+        Some(self.bus(node).map_or(0, |bus| bus.table.revision() + bus.slots.revision()))
     }
 
     fn known_nodes(&self, node: NodeNo) -> Option<usize> {
@@ -183,6 +183,6 @@ impl ClusterView for WorldView<'_> {
     fn slot_ranges(&self, node: NodeNo) -> Vec<(Slot, Slot, NodeId)> {
         let Some(bus) = self.bus(node) else { return Vec::new() };
         let with_id = |(first, last, owner)| (first, last, bus.id_of(self.0.ids(), owner));
-        bus.slots.runs().map(with_id).collect()
+        bus.slots.ranges().map(with_id).collect()
     }
 }

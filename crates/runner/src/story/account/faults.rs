@@ -125,7 +125,7 @@ fn stop(event: &StoryEvent, earlier: &[StoryEvent]) -> Option<Fact<'static>> {
         |node| instant.any(|it| matches!(it.act, Act::Fault(Fault::PowerOff(off)) if off == node));
     let (node, how) = match event.act {
         Act::Fault(Fault::Pause(node)) => (node, NodeEvent::Paused),
-        Act::Notice(node, Notice::Asleep(_)) => (node, NodeEvent::Slept),
+        Act::Notice(node, Notice::DebugSleep(_)) => (node, NodeEvent::Slept),
         Act::Crashed(node) | Act::Ended(node, Some(Exit::Crash)) => (node, NodeEvent::Crashed),
         Act::Ended(node, Some(Exit::Fatal)) => (node, NodeEvent::Exited),
         Act::Ended(node, None) if has_lost_power(node) => (node, NodeEvent::LostPower),

@@ -9,7 +9,7 @@ use crate::story::account::{faults, length, service, suspicions};
 use crate::story::narration::{Names, duration};
 use crate::story::phases::{Outage, Phase, Wait};
 use crate::story::shard::{Failover, FailoverKind};
-use sim_engine::service::{DownReason, Obstacle};
+use sim_engine::service::{DownReason, UnavailableCause};
 use sim_engine::world::observe::LONG_STALL;
 use sim_store::time::{Span, Time};
 
@@ -53,7 +53,7 @@ pub fn remarks(story: &Story<'_>, names: &Names) -> Vec<String> {
     let mut sentences = Vec::new();
     let all = record.of_majority().downtime();
     let uncovered = all.filter(|period| {
-        period.service.access.obstacle() == Some(Obstacle::ClusterDown(DownReason::Coverage))
+        period.service.access.cause() == Some(UnavailableCause::ClusterDown(DownReason::Coverage))
     });
     if uncovered.total() >= LONG_STALL {
         let scope = if all.intervals().len() > 1 { " of the whole run" } else { "" };

@@ -236,8 +236,10 @@ fn change_in_service(service: &Service, when: &str, downtime: Option<Span>) -> S
     let state = match (service.access, service.is_ongoing) {
         (Access::WritesRefused(_), false) => format!("writes to {slots} were accepted again"),
         (Access::WritesRefused(_), true) => format!("writes to {slots} were still refused"),
-        (Access::WritesHeld(_), false) => format!("the write pause on {slots} ended"),
-        (Access::WritesHeld(_), true) => format!("the write pause on {slots} was not yet over"),
+        (Access::WritesPostponed(_), false) => format!("the write pause on {slots} ended"),
+        (Access::WritesPostponed(_), true) => {
+            format!("the write pause on {slots} was not yet over")
+        }
         (_, false) if service.slots.len() == SLOTS => "service returned".into(),
         (_, false) => format!("{slots} {was} served again"),
         (_, true) if service.slots.len() == SLOTS => "no slots were served".into(),
@@ -250,7 +252,8 @@ fn change_in_service(service: &Service, when: &str, downtime: Option<Span>) -> S
         Clients::OfNewMasters => "for clients that moved to the new masters, ",
         Clients::OfConnectedMasters => "for clients that avoided the cut-off masters, ",
     };
-    let noun = if let Access::WritesHeld(_) = service.access { "a delay" } else { "an outage" };
+    let noun =
+        if let Access::WritesPostponed(_) = service.access { "a delay" } else { "an outage" };
     let span = downtime.map(|span| format!(" ({noun} of {})", length(span)));
     let worst = service.worst_slot.map(|time| {
         format!(". No slot was unavailable for more than {} of that time", length(time))

@@ -8,7 +8,7 @@ use crate::story::service_text::is_only_held;
 use crate::story::shard::{FailoverKind, Ledger, Wait};
 use crate::story::timeline::annotations::Hindsight;
 use crate::story::{Act, Story};
-use sim_engine::service::Obstacle::{Frozen, Unreachable};
+use sim_engine::service::UnavailableCause::{Suspended, Unreachable};
 use sim_engine::service::{Access, Downtime};
 use sim_engine::world::observe::LONG_STALL;
 use sim_store::rules::Defect;
@@ -125,7 +125,7 @@ fn recovery_position(story: &Story<'_>, outage: &Outage, zero: Time) -> usize {
     let first = story.turns.partition_point(|event| event.at < to);
     let end = story.turns.partition_point(|event| event.at <= outage.to);
     let mut last = outage.downtime.periods().iter().filter(|period| period.to == outage.to);
-    if last.any(|period| matches!(period.service.access, Access::Down(Frozen | Unreachable))) {
+    if last.any(|period| matches!(period.service.access, Access::Down(Suspended | Unreachable))) {
         return end;
     }
     let is_step = |act: &Act| matches!(act, Act::Fault(_) | Act::Started(..));

@@ -5,7 +5,7 @@ use crate::story::causes::facts::{Fact, is_repair};
 use crate::story::causes::{ReplyWait, Silence, Tracer};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
-use sim_node::effect::notice::Suspicion;
+use sim_node::effect::notice::PfailReason;
 use sim_store::id::NodeIx;
 use sim_store::time::{Millis, Time};
 
@@ -17,25 +17,25 @@ enum PathEffect {
 }
 
 impl Tracer<'_> {
-    /// Finds out why a node flags a peer as PFAIL, after `unanswered` on its own clock.
+    /// Finds out why a node flags a peer as PFAIL, after `elapsed` on its own clock.
     pub(super) fn cause_of_suspicion(
         &self,
         node: NodeNo,
         peer: NodeNo,
-        unanswered: Millis,
-        allowed: Millis,
+        elapsed: Millis,
+        timeout: Millis,
     ) -> Vec<usize> {
         let now = self.story.turns[self.position].at;
-        let outages = self.outages(node, peer, Time(now.0.saturating_sub(unanswered.span().0)));
+        let outages = self.outages(node, peer, Time(now.0.saturating_sub(elapsed.span().0)));
         if !outages.is_empty() {
             return outages;
         }
 
-        let since = silent_since(now, Suspicion::Silent { unanswered, allowed });
+        let since = silent_since(now, PfailReason::PingTimeout { elapsed, timeout });
         let wait = ReplyWait {
             node,
             peer,
-            timeout: allowed.span(),
+            timeout: timeout.span(),
             since,
             active_after: since,
             now,
@@ -209,11 +209,13 @@ impl Tracer<'_> {
 }
 
 /// Returns the time from which a node that flags a peer at `flagged_at` has had no reply.
-pub(crate) fn silent_since(flagged_at: Time, why: Suspicion) -> Time {
+pub(crate) fn silent_since(flagged_at: Time, why: PfailReason) -> Time {
     match why {
         // The node's own measure can include a jump of its clock.
-        Suspicion::Silent { allowed, .. } => Time(flagged_at.0.saturating_sub(allowed.span().0)),
-        Suspicion::Inherited => flagged_at,
+        PfailReason::PingTimeout { timeout, .. } => {
+            Time(flagged_at.0.saturating_sub(timeout.span().0))
+        }
+        PfailReason::Inherited => flagged_at,
     }
 }
 

@@ -142,8 +142,8 @@ impl LatestFacts {
         {
             self.cuts.push(at);
         }
-        if let Act::Notice(node, Notice::Reported { about, by }) = event.act {
-            self.reports.insert(node, about, by, at);
+        if let Act::Notice(node, Notice::ReportAdded { suspect, reporter }) = event.act {
+            self.reports.insert(node, suspect, reporter, at);
         }
         for fact in facts(story, view, event) {
             self.insert(fact, at);
@@ -227,43 +227,45 @@ fn of_notice(story: &Story<'_>, view: &View, node: NodeNo, notice: Notice) -> Ve
     let is_self = |name: NodeIx| story.node(name) == Some(node);
     match notice {
         Notice::Stalled(_) => vec![Fact::Stalled(node)],
-        Notice::Pfail { about, .. } => vec![Fact::Suspicion(node, about)],
-        Notice::Fail { about, .. } => vec![Fact::Failure(node, about)],
-        Notice::PfailCleared(about) | Notice::FailCleared(about) => {
-            vec![Fact::Cleared(node, about), Fact::AnyCleared(node)]
+        Notice::Pfail { peer, .. } => vec![Fact::Suspicion(node, peer)],
+        Notice::Fail { peer, .. } => vec![Fact::Failure(node, peer)],
+        Notice::PfailCleared(peer) | Notice::FailCleared(peer) => {
+            vec![Fact::Cleared(node, peer), Fact::AnyCleared(node)]
         }
 
         Notice::State { .. } => vec![Fact::State(node)],
-        Notice::Candidate { .. } => vec![Fact::Candidate(node)],
+        Notice::ElectionScheduled { .. } => vec![Fact::Candidate(node)],
         Notice::Election { .. } => vec![Fact::Election(node)],
         Notice::Vote { to, .. } => vec![Fact::Vote(node, to)],
-        Notice::Promoted { over: old_master, .. } => {
+        Notice::Promoted { old_master, .. } => {
             vec![Fact::Replaced(old_master), Fact::OwnConfigChanged(node)]
         }
-        Notice::Migrated { from, .. } => {
+        Notice::ReplicaMigrated { from, .. } => {
             vec![Fact::OwnConfigChanged(node), Fact::LostReplica(from)]
         }
-        Notice::Role { of, .. } if is_self(of) => match view.node(node).role() {
+        Notice::Role { node: of, .. } if is_self(of) => match view.node(node).role() {
             NodeRole::Replica(Some(master)) => {
                 vec![Fact::LostReplica(master), Fact::OwnConfigChanged(node)]
             }
             _ => vec![Fact::OwnConfigChanged(node)],
         },
-        Notice::ConfigEpoch { of, .. } if is_self(of) => vec![Fact::OwnConfigChanged(node)],
+        Notice::ConfigEpoch { node: of, .. } if is_self(of) => vec![Fact::OwnConfigChanged(node)],
         Notice::Slots { to: Some(to), .. } if is_self(to) => {
             vec![Fact::OwnConfigChanged(node), Fact::Slots(node)]
         }
         Notice::Slots { .. } => vec![Fact::Slots(node)],
-        Notice::SlotMigration { from, to, begins: true, .. } => vec![Fact::Migration(from, to)],
-        Notice::Asleep(_) => vec![Fact::Sleep(node)],
+        Notice::SlotMigration { from, to, is_start: true, .. } => vec![Fact::Migration(from, to)],
+        Notice::DebugSleep(_) => vec![Fact::Sleep(node)],
         Notice::ManualFailover(_) => vec![Fact::ManualFailover(node)],
         Notice::ManualElection => vec![Fact::ManualElection(node)],
         Notice::MasterSwitched(_) => vec![Fact::Switched(node)],
-        Notice::AddressLost { about, .. } => vec![Fact::AddressLost(node, about)],
-        Notice::Forgotten(about) => vec![Fact::Forgot(node, about)],
-        Notice::Ordered(AdminCommand::Reset) => vec![Fact::AdminCommand(node), Fact::Reset(node)],
-        Notice::Ordered(_) => vec![Fact::AdminCommand(node)],
-        Notice::Known(about) | Notice::Stranger(about) => vec![Fact::Known(node, about)],
+        Notice::AddressLost { peer, .. } => vec![Fact::AddressLost(node, peer)],
+        Notice::Forgotten(peer) => vec![Fact::Forgot(node, peer)],
+        Notice::AdminCommandReceived(AdminCommand::Reset) => {
+            vec![Fact::AdminCommand(node), Fact::Reset(node)]
+        }
+        Notice::AdminCommandReceived(_) => vec![Fact::AdminCommand(node)],
+        Notice::NodeAdded(peer) | Notice::HandshakeStarted(peer) => vec![Fact::Known(node, peer)],
         _ => Vec::new(),
     }
 }

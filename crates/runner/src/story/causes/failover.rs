@@ -6,7 +6,7 @@ use crate::story::causes::facts::Fact;
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{
-    Denial, ManualFailoverKind, ManualFailoverStage, NodeRole, PromotionBasis,
+    ManualFailoverKind, ManualFailoverStage, NodeRole, PromotionBasis, VoteDenial,
 };
 use sim_store::id::NodeIx;
 use sim_store::time::Time;
@@ -22,7 +22,7 @@ impl Tracer<'_> {
         let facts = &self.facts;
         let own_id = self.view.node(node).id();
         match notice {
-            Notice::Candidate { .. } => self.cause_of_candidacy(node),
+            Notice::ElectionScheduled { .. } => self.cause_of_candidacy(node),
             Notice::DataTooOld { .. } => {
                 let mut causes = self.cause_of_candidacy(node);
                 if let Some(master) = self.master_node(node) {
@@ -52,7 +52,7 @@ impl Tracer<'_> {
                 causes
             }
             Notice::ElectionExpired { .. } => facts.each_of([Fact::Election(node)]),
-            Notice::VoteRefused { to, why: Denial::MasterUnknown, .. } => {
+            Notice::VoteRefused { to, reason: VoteDenial::MasterUnknown, .. } => {
                 let Some(replica) = self.node_with_id(to) else { return Vec::new() };
                 let forgot = self.master(replica).map(|master| Fact::Forgot(node, master));
                 facts.each_of(forgot.into_iter().chain([Fact::Election(replica)]))
@@ -64,17 +64,19 @@ impl Tracer<'_> {
                 let Some(candidate) = own_id else { return Vec::new() };
                 facts.each_of(self.node_with_id(from).map(|voter| Fact::Vote(voter, candidate)))
             }
-            Notice::Promoted { by: PromotionBasis::Votes { from, .. }, .. } => {
+            Notice::Promoted { basis: PromotionBasis::Votes { from, .. }, .. } => {
                 let Some(candidate) = own_id else { return Vec::new() };
                 let voters =
                     self.story.named(from).iter().filter_map(|&voter| self.node_with_id(voter));
                 facts.each_of(voters.map(|voter| Fact::Vote(voter, candidate)))
             }
-            Notice::Promoted { by: PromotionBasis::Nobody, .. } => {
+            Notice::Promoted { basis: PromotionBasis::Takeover, .. } => {
                 facts.each_of([Fact::AdminCommand(node)])
             }
-            Notice::Yields(to) => facts.each_of(self.node_with_id(to).map(Fact::AdminCommand)),
-            Notice::Migrated { to, .. } => self.migration(to),
+            Notice::WritesPaused(to) => {
+                facts.each_of(self.node_with_id(to).map(Fact::AdminCommand))
+            }
+            Notice::ReplicaMigrated { to, .. } => self.migration(to),
             _ => Vec::new(),
         }
     }

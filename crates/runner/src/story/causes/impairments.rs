@@ -146,7 +146,7 @@ fn series_of(act: &Act) -> Vec<Series> {
         Act::Fault(Fault::Release(from, to)) => Series::Releases(from, to),
         Act::Fault(Fault::SlowDisk(node, _)) => Series::DiskSpeeds(node),
         Act::Fault(Fault::Clock(node, _) | Fault::ClockJump(node, _)) => Series::ClockSteps(node),
-        Act::Notice(node, Notice::Asleep(_)) => Series::Sleeps(node),
+        Act::Notice(node, Notice::DebugSleep(_)) => Series::Sleeps(node),
         Act::Started(node, _) | Act::Notice(node, Notice::Serving) => Series::Starts(node),
         Act::Typed(_) => Series::Commands,
         Act::Astray { node, ref about, .. } => {

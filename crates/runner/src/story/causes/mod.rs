@@ -24,7 +24,7 @@ use crate::story::causes::facts::{Fact, LatestFacts};
 use crate::story::{Act, Story, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
-use sim_node::effect::notice::{FailEvidence, Suspicion};
+use sim_node::effect::notice::{FailEvidence, PfailReason};
 use sim_node::effect::{Exit, Notice};
 use sim_store::id::NodeIx;
 
@@ -144,7 +144,10 @@ impl StoryEvent {
             Act::Ended(_, exit) => exit != Some(Exit::Fatal),
             Act::Refused(..) | Act::Astray { .. } | Act::Observed(..) => false,
             Act::Notice(_, notice) => {
-                matches!(notice, Notice::Ordered(_) | Notice::Settings(_) | Notice::Asleep(_))
+                matches!(
+                    notice,
+                    Notice::AdminCommandReceived(_) | Notice::Settings(_) | Notice::DebugSleep(_)
+                )
             }
         }
     }
@@ -242,17 +245,21 @@ impl Tracer<'_> {
     fn of_notice(&self, event: &StoryEvent, node: NodeNo, notice: Notice) -> Vec<usize> {
         let facts = &self.facts;
         match notice {
-            Notice::Pfail { about, why: Suspicion::Silent { unanswered, allowed } } => {
+            Notice::Pfail {
+                peer: about,
+                reason: PfailReason::PingTimeout { elapsed, timeout },
+            } => {
                 let Some(peer) = self.node_with_id(about) else { return Vec::new() };
-                self.cause_of_suspicion(node, peer, unanswered, allowed)
+                self.cause_of_suspicion(node, peer, elapsed, timeout)
             }
-            Notice::Pfail { about, .. } | Notice::Fail { about, by: FailEvidence::Inherited } => {
+            Notice::Pfail { peer: about, .. }
+            | Notice::Fail { peer: about, evidence: FailEvidence::Inherited } => {
                 self.cause_of_learned_failure(event, node, about)
             }
-            Notice::Reported { about, by } => {
-                self.node_with_id(by).map_or_else(Vec::new, |by| self.first_failure_flag(by, about))
-            }
-            Notice::Fail { about, by: FailEvidence::Majority { reporters, .. } } => {
+            Notice::ReportAdded { suspect: about, reporter } => self
+                .node_with_id(reporter)
+                .map_or_else(Vec::new, |by| self.first_failure_flag(by, about)),
+            Notice::Fail { peer: about, evidence: FailEvidence::Majority { reporters, .. } } => {
                 // Valkey needs no reports if another ID replies (`mark-noaddr-as-fail`).
                 let address_lost = facts.last(Fact::AddressLost(node, about));
                 if let Some(address_lost) =
@@ -264,7 +271,7 @@ impl Tracer<'_> {
                 let reports = reports.filter_map(|&by| facts.reports.latest(node, about, by));
                 reports.chain(facts.last(Fact::Suspicion(node, about))).collect()
             }
-            Notice::Fail { about, by: FailEvidence::Message(from) } => {
+            Notice::Fail { peer: about, evidence: FailEvidence::Message(from) } => {
                 match self.node_with_id(from) {
                     Some(from) => facts.each_of([Fact::Failure(from, about)]),
                     None => self.cause_of_learned_failure(event, node, about),
@@ -273,11 +280,13 @@ impl Tracer<'_> {
             Notice::PfailCleared(about) | Notice::FailCleared(about) => {
                 self.cause_of_clearing(node, about)
             }
-            Notice::AddressLost { about, occupant } => self.cause_of_lost_address(about, occupant),
+            Notice::AddressLost { peer: about, responder } => {
+                self.cause_of_lost_address(about, responder)
+            }
             Notice::Stalled(_) => self.cause_of_stall(node),
-            Notice::State { ok: false, why } => self.cause_of_state_fail(event, node, why),
+            Notice::State { ok: false, reason } => self.cause_of_state_fail(event, node, reason),
             Notice::State { ok: true, .. } => self.cause_of_state_ok(node),
-            Notice::Candidate { .. }
+            Notice::ElectionScheduled { .. }
             | Notice::DataTooOld { .. }
             | Notice::Election { .. }
             | Notice::ElectionExpired { .. }
@@ -288,8 +297,8 @@ impl Tracer<'_> {
             | Notice::ManualFailover(_)
             | Notice::ManualElection
             | Notice::ManualFailoverExpired(_)
-            | Notice::Yields(_)
-            | Notice::Migrated { .. } => self.of_failover(event, node, notice),
+            | Notice::WritesPaused(_)
+            | Notice::ReplicaMigrated { .. } => self.of_failover(event, node, notice),
             _ => self.of_view_change(event, node, notice),
         }
     }

@@ -55,9 +55,14 @@ impl Tracer<'_> {
 
         // The events that can end an outage depend on why it began.
         let recovery = match previous_change.map(|event| &self.story.turns[event].act) {
-            Some(&Act::Notice(_, Notice::State { why: Coverage::OwnerFailed(owner), .. })) => facts
-                .latest_of([Fact::Replaced(owner), Fact::Cleared(node, owner), Fact::Slots(node)]),
-            Some(Act::Notice(_, Notice::State { why: Coverage::Minority { .. }, .. })) => {
+            Some(&Act::Notice(_, Notice::State { reason: Coverage::OwnerFailed(owner), .. })) => {
+                facts.latest_of([
+                    Fact::Replaced(owner),
+                    Fact::Cleared(node, owner),
+                    Fact::Slots(node),
+                ])
+            }
+            Some(Act::Notice(_, Notice::State { reason: Coverage::Minority { .. }, .. })) => {
                 facts.latest_of([Fact::AnyCleared(node), Fact::Slots(node)])
             }
             _ => facts.latest_of([

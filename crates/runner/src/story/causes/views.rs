@@ -23,7 +23,7 @@ impl Tracer<'_> {
     ) -> Vec<usize> {
         let facts = &self.facts;
         match notice {
-            Notice::Role { of, role: NodeRole::Replica(_) }
+            Notice::Role { node: of, role: NodeRole::Replica(_) }
                 if self.node_with_id(of) == Some(node)
                     && facts.last(Fact::Replaced(of)).is_some()
                     && !self.was_reassigned(node) =>
@@ -31,15 +31,15 @@ impl Tracer<'_> {
                 // A failed master only learns about the failover after it comes back.
                 facts.each_of([Fact::Replaced(of), Fact::StartedOrResumed(node)])
             }
-            Notice::Role { of, .. } | Notice::ConfigEpoch { of, .. } => {
+            Notice::Role { node: of, .. } | Notice::ConfigEpoch { node: of, .. } => {
                 self.cause_of_update(event, node, self.node_with_id(of))
             }
             Notice::Slots { from, to, .. } => self.cause_of_new_owner(event, node, from, to),
-            Notice::SlotMigration { from, to, begins: true, .. } => {
+            Notice::SlotMigration { from, to, is_start: true, .. } => {
                 let endpoints = [from, to].map(|endpoint| self.node_with_id(endpoint));
                 facts.latest_of(endpoints.into_iter().flatten().map(Fact::AdminCommand))
             }
-            Notice::SlotMigration { from, to, begins: false, .. } => {
+            Notice::SlotMigration { from, to, is_start: false, .. } => {
                 self.end_of_migration(node, from, to)
             }
             Notice::CurrentEpoch(_) => {
@@ -49,7 +49,7 @@ impl Tracer<'_> {
                     .map(|from| [Fact::Election(from), Fact::OwnConfigChanged(from)]);
                 facts.latest_of(from_sender.into_iter().flatten().chain(from_node))
             }
-            Notice::Known(about) | Notice::Stranger(about) => {
+            Notice::NodeAdded(about) | Notice::HandshakeStarted(about) => {
                 self.cause_of_discovery(event, node, about)
             }
             Notice::Forgotten(about) => {
@@ -63,7 +63,7 @@ impl Tracer<'_> {
             }
             Notice::Flushed => facts.each_of([Fact::AdminCommand(node)]),
             Notice::MasterSwitched(_) => self.cause_of_update(event, node, Some(node)),
-            Notice::Serving | Notice::Myself(_) => facts.each_of([Fact::StartedOrResumed(node)]),
+            Notice::Serving | Notice::OwnId(_) => facts.each_of([Fact::StartedOrResumed(node)]),
             Notice::Loaded | Notice::MasterLink { up: true } => {
                 let master = self.master_node(node).map(Fact::StartedOrResumed);
                 facts.latest_of(

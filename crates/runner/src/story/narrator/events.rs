@@ -7,7 +7,7 @@ use crate::story::narration::{count, millis, slots, the_slots, verb};
 use crate::story::narrator::Narrator;
 use crate::story::row::{MasterCount, RowContent, StartKind};
 use sim_engine::network::NodeNo;
-use sim_node::effect::notice::{AdminCommand, Coverage, Denial};
+use sim_node::effect::notice::{AdminCommand, Coverage, VoteDenial};
 use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
 
@@ -212,26 +212,28 @@ impl Narrator<'_> {
 
     /// Explains why masters refused to vote.
     #[must_use]
-    pub fn denial(&self, why: Denial, rival: Option<NodeNo>, voter_count: usize) -> String {
+    pub fn denial(&self, why: VoteDenial, rival: Option<NodeNo>, voter_count: usize) -> String {
         let they_have = verb(voter_count, "it has", "they have");
         let their = verb(voter_count, "its", "their");
         match why {
-            Denial::OldRequest(epoch) => format!("the request is outdated (epoch {epoch})"),
-            Denial::AlreadyVoted => match rival {
+            VoteDenial::StaleEpoch(epoch) => format!("the request is outdated (epoch {epoch})"),
+            VoteDenial::AlreadyVoted => match rival {
                 Some(rival) => format!("{they_have} already voted for {}", self.name(rival)),
                 None => format!("{they_have} already voted in this epoch"),
             },
-            Denial::IsMaster => format!("in {their} view, the candidate is a master"),
-            Denial::MasterUnknown => format!("in {their} view, the candidate has no master"),
-            Denial::MasterUp => format!("{they_have} not marked the candidate's master as FAIL"),
-            Denial::JustStarted => format!("{they_have} only just started"),
-            Denial::TooSoon(remaining_wait) => {
+            VoteDenial::IsMaster => format!("in {their} view, the candidate is a master"),
+            VoteDenial::MasterUnknown => format!("in {their} view, the candidate has no master"),
+            VoteDenial::MasterUp => {
+                format!("{they_have} not marked the candidate's master as FAIL")
+            }
+            VoteDenial::JustStarted => format!("{they_have} only just started"),
+            VoteDenial::VotedRecently(remaining_wait) => {
                 format!(
                     "{they_have} voted for this shard recently and must wait {}",
                     millis(remaining_wait)
                 )
             }
-            Denial::OldSlot(slot, epoch) => {
+            VoteDenial::StaleSlotEpoch(slot, epoch) => {
                 format!(
                     "in {their} view, slot {slot} belongs to a master with a higher config epoch ({epoch})"
                 )
@@ -433,8 +435,8 @@ fn command(order: AdminCommand) -> &'static str {
         AdminCommand::ChangeSlots => "ADDSLOTS or DELSLOTS",
         AdminCommand::Import(_)
         | AdminCommand::Migrate(_)
-        | AdminCommand::Close(_)
-        | AdminCommand::GiveSlot(..) => "SETSLOT",
+        | AdminCommand::SetSlotStable(_)
+        | AdminCommand::SetSlotNode(..) => "SETSLOT",
         AdminCommand::ChangeEpoch => "BUMPEPOCH or SET-CONFIG-EPOCH",
         AdminCommand::ImportSlots => "MIGRATION IMPORT",
         AdminCommand::ExportSlots => "MIGRATESLOTS",

@@ -6,7 +6,7 @@ use crate::story::narrator::was_never_linked;
 use crate::story::service_text;
 use crate::story::shard::{Tally, Wait};
 use sim_engine::network::NodeNo;
-use sim_engine::service::{Obstacle, SlotService};
+use sim_engine::service::{SlotService, UnavailableCause};
 
 const NODE_TIMEOUT: &str = "cluster-node-timeout";
 
@@ -399,20 +399,22 @@ impl Tally {
 }
 
 fn obstacle_name(service: &SlotService) -> &'static str {
-    let Some(obstacle) = service.access.obstacle() else { return "unexplained" };
-    match obstacle {
+    let Some(cause) = service.access.cause() else { return "unexplained" };
+    match cause {
         _ if service.asked_by.is_some() => "slot migration",
-        Obstacle::Trimming | Obstacle::RedirectLoop | Obstacle::StaleAddress => "slot migration",
-        Obstacle::Pause(_) => "write pause",
-        Obstacle::NoReplicas => "too few replicas",
-        Obstacle::OutOfMemory => "out of memory",
-        Obstacle::ReadOnly | Obstacle::MasterDown => "replica with slots",
-        Obstacle::Loading => "loading",
-        Obstacle::BusyScript | Obstacle::Blocked => "blocked",
-        Obstacle::Unreachable => "clients cut off",
-        Obstacle::Unclaimed => "unassigned slots",
+        UnavailableCause::Trimming
+        | UnavailableCause::RedirectLoop
+        | UnavailableCause::StaleAddress => "slot migration",
+        UnavailableCause::Pause(_) => "write pause",
+        UnavailableCause::NoReplicas => "too few replicas",
+        UnavailableCause::OutOfMemory => "out of memory",
+        UnavailableCause::ReadOnly | UnavailableCause::MasterDown => "replica with slots",
+        UnavailableCause::Loading => "loading",
+        UnavailableCause::BusyScript | UnavailableCause::Blocked => "blocked",
+        UnavailableCause::Unreachable => "clients cut off",
+        UnavailableCause::Unclaimed => "unassigned slots",
         // A stopped master is followed through its failover, so this one has a process again.
-        Obstacle::Stopped => "starting",
-        Obstacle::Frozen | Obstacle::ClusterDown(_) => "unexplained",
+        UnavailableCause::Stopped => "starting",
+        UnavailableCause::Suspended | UnavailableCause::ClusterDown(_) => "unexplained",
     }
 }

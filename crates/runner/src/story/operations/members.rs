@@ -42,7 +42,7 @@ impl Members {
         notice: Notice,
         is_loaded: bool,
     ) {
-        if let Notice::Known(id) = notice
+        if let Notice::NodeAdded(id) = notice
             && log.story.node(id) != Some(node)
         {
             self.acquainted.insert(node);
@@ -53,17 +53,17 @@ impl Members {
         }
 
         match notice {
-            Notice::Known(id) => self.record_meeting(log, node, id),
+            Notice::NodeAdded(id) => self.record_meeting(log, node, id),
             Notice::Forgotten(id) => self.record_forgetting(log, node, id),
-            Notice::Ordered(AdminCommand::Meet) => self.last_meet = Some(log.index),
-            Notice::Ordered(AdminCommand::Forget(id)) => {
+            Notice::AdminCommandReceived(AdminCommand::Meet) => self.last_meet = Some(log.index),
+            Notice::AdminCommandReceived(AdminCommand::Forget(id)) => {
                 self.removals.entry(id).or_default();
             }
-            Notice::Ordered(AdminCommand::Replicate) => {
+            Notice::AdminCommandReceived(AdminCommand::Replicate) => {
                 self.reassigned.insert(node);
             }
-            Notice::Obeyed(AdminCommand::Reset) => self.record_reset(log, node),
-            Notice::Role { of, role: role @ NodeRole::Replica(Some(master)) } => {
+            Notice::AdminCommandSucceeded(AdminCommand::Reset) => self.record_reset(log, node),
+            Notice::Role { node: of, role: role @ NodeRole::Replica(Some(master)) } => {
                 let own = log.view.node(node);
                 if own.id() == Some(of) && own.role() != role && self.reassigned.contains(&node) {
                     self.reassigned.remove(&node);
@@ -74,7 +74,7 @@ impl Members {
             Notice::MasterSwitched(cause) if cause != SwitchCause::Reassigned => {
                 self.reassigned.remove(&node);
             }
-            Notice::Migrated { to, .. } => {
+            Notice::ReplicaMigrated { to, .. } => {
                 self.reassigned.remove(&node);
                 if let Some(master) = log.story.node(to) {
                     log.push_for(node, NodeChange::Migrated(master));

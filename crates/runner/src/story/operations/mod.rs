@@ -289,7 +289,7 @@ impl OperationLog<'_> {
                     self.record_cli(cli, input.exit, owners);
                 }
             }
-            &Act::Notice(_, Notice::Obeyed(command)) if self.is_creating() => {
+            &Act::Notice(_, Notice::AdminCommandSucceeded(command)) if self.is_creating() => {
                 let Some(RunningCommand { position, .. }) = self.creation else { return };
                 if let ClusterChange::Created { masters, replicas } = self.change_mut(position) {
                     *masters += usize::from(command == AdminCommand::ChangeSlots);
@@ -341,7 +341,7 @@ fn record_failover_request(
 
     match event.act {
         // The replies of real servers are not always observed.
-        Act::Notice(node, Notice::Ordered(FailOver | ForceFailOver | TakeOver))
+        Act::Notice(node, Notice::AdminCommandReceived(FailOver | ForceFailOver | TakeOver))
             if !log.story.is_real() && !is_obeyed(log, node) =>
         {
             let is_master = log.view.node(node).role() == NodeRole::Master;
@@ -368,8 +368,8 @@ fn record_failover_request(
 fn is_obeyed(log: &OperationLog<'_>, node: NodeNo) -> bool {
     let later = &log.story.turns[log.index + 1..];
     let outcome = later.iter().find_map(|event| match event.act {
-        Act::Notice(actor, Notice::Obeyed(_)) if actor == node => Some(true),
-        Act::Notice(actor, Notice::Ordered(_)) if actor == node => Some(false),
+        Act::Notice(actor, Notice::AdminCommandSucceeded(_)) if actor == node => Some(true),
+        Act::Notice(actor, Notice::AdminCommandReceived(_)) if actor == node => Some(false),
         _ => None,
     });
     outcome.unwrap_or(false)

@@ -165,7 +165,7 @@ impl Processes {
         };
 
         match notice {
-            Notice::Myself(id) => {
+            Notice::OwnId(id) => {
                 let old_id = self.ids.insert(node, id);
                 comeback.has_new_id |= is_loading && old_id != Some(id);
             }

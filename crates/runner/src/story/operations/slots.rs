@@ -54,27 +54,31 @@ impl SlotOwners {
 
         let own_id = log.view.node(node).id();
         match notice {
-            Notice::Role { of, role: NodeRole::Replica(Some(master)) } if Some(of) == own_id => {
+            Notice::Role { node: of, role: NodeRole::Replica(Some(master)) }
+                if Some(of) == own_id =>
+            {
                 self.predecessors.insert(node, master);
             }
-            Notice::Promoted { over, .. } => {
-                self.predecessors.insert(node, over);
+            Notice::Promoted { old_master, .. } => {
+                self.predecessors.insert(node, old_master);
             }
-            Notice::Obeyed(AdminCommand::Import(_) | AdminCommand::GiveSlot(..))
-            | Notice::Imported { .. }
+            Notice::AdminCommandSucceeded(
+                AdminCommand::Import(_) | AdminCommand::SetSlotNode(..),
+            )
+            | Notice::SlotsImported { .. }
                 if log.view.node(node).role() == NodeRole::Master =>
             {
                 self.predecessors.remove(&node);
             }
-            Notice::Ordered(command) => {
+            Notice::AdminCommandReceived(command) => {
                 self.last_orders.insert(node, command);
                 self.command = self.command.filter(|running| is_sender(log, running, command));
             }
-            Notice::SlotMigration { from, to, slots, begins } => {
+            Notice::SlotMigration { from, to, slots, is_start } => {
                 let (Some(from), Some(to)) = (log.story.node(from), log.story.node(to)) else {
                     return;
                 };
-                self.record_migration(log, Migration { from, to, slots }, begins);
+                self.record_migration(log, Migration { from, to, slots }, is_start);
             }
             Notice::Slots { first, last, from, to } if !is_loaded && !log.is_creating() => {
                 let count = first.up_to(last).len();
@@ -99,9 +103,9 @@ impl SlotOwners {
             return;
         };
         match notice {
-            Notice::Obeyed(AdminCommand::Import(slot)) => command.open = Some(slot),
-            Notice::Obeyed(AdminCommand::GiveSlot(..)) => command.open = None,
-            Notice::Obeyed(AdminCommand::Close(slot)) => {
+            Notice::AdminCommandSucceeded(AdminCommand::Import(slot)) => command.open = Some(slot),
+            Notice::AdminCommandSucceeded(AdminCommand::SetSlotNode(..)) => command.open = None,
+            Notice::AdminCommandSucceeded(AdminCommand::SetSlotStable(slot)) => {
                 command.open = None;
                 command.closed = Some(slot);
             }
@@ -179,6 +183,6 @@ fn continues_last_moves(log: &OperationLog<'_>, source: NodeNo, target: NodeNo) 
 fn is_sender(log: &OperationLog<'_>, command: &RunningCommand, order: AdminCommand) -> bool {
     let events = &log.story.turns;
     log.index < command.end
-        || matches!(order, AdminCommand::GiveSlot(..))
+        || matches!(order, AdminCommand::SetSlotNode(..))
             && events[log.index].at <= events[command.end - 1].at + IN_FLIGHT
 }

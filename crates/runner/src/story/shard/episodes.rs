@@ -10,7 +10,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::service::SilentMaster;
 use sim_engine::world::Fault;
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{ManualFailoverKind, NodeRole, PromotionBasis, Suspicion};
+use sim_node::effect::notice::{ManualFailoverKind, NodeRole, PfailReason, PromotionBasis};
 use sim_store::id::NodeIx;
 use sim_store::rules::majority;
 use sim_store::time::{Span, Time};
@@ -182,11 +182,11 @@ impl Survey<'_> {
             Act::Started(..)
             | Act::Crashed(_)
             | Act::Ended(..)
-            | Act::Notice(_, Notice::Myself(_)) => self.check_process(index, old_id),
+            | Act::Notice(_, Notice::OwnId(_)) => self.check_process(index, old_id),
             Act::Fault(Fault::Pause(node) | Fault::Resume(node)) => {
                 self.check_process(index, self.ledger.view.node(node).id());
             }
-            Act::Notice(_, Notice::Asleep(span)) => {
+            Act::Notice(_, Notice::DebugSleep(span)) => {
                 self.check_process(index, old_id);
                 if let Some(episode) = old_id.and_then(|id| self.episode(id))
                     && episode.start == index
@@ -204,24 +204,24 @@ impl Survey<'_> {
 
     fn record_decision(&mut self, index: usize, node: NodeNo, notice: Notice) {
         match notice {
-            Notice::Pfail { about, why: why @ Suspicion::Silent { .. } } => {
-                self.record_suspicion(index, node, about, silent_since(self.ledger.now, why));
+            Notice::Pfail { peer, reason: why @ PfailReason::PingTimeout { .. } } => {
+                self.record_suspicion(index, node, peer, silent_since(self.ledger.now, why));
             }
-            Notice::Fail { about, .. } => {
-                if let Some(episode) = self.episode(about) {
+            Notice::Fail { peer, .. } => {
+                if let Some(episode) = self.episode(peer) {
                     episode.failure.get_or_insert(index);
                 }
-                self.abandon_replaced(about);
-                if self.ledger.replicates(node, about) {
+                self.abandon_replaced(peer);
+                if self.ledger.replicates(node, peer) {
                     self.silences.remove(&node);
-                    self.silences.extend(self.start_of_silence(node, about).map(|at| (node, at)));
+                    self.silences.extend(self.start_of_silence(node, peer).map(|at| (node, at)));
                 }
             }
-            Notice::PfailCleared(about) | Notice::FailCleared(about) => {
+            Notice::PfailCleared(peer) | Notice::FailCleared(peer) => {
                 let is_open =
                     |episode: &mut Episode| episode.is_suspected_only && episode.end.is_none();
-                if self.episode(about).is_some_and(is_open) && !self.ledger.is_flagged(about) {
-                    self.close(index, about);
+                if self.episode(peer).is_some_and(is_open) && !self.ledger.is_flagged(peer) {
+                    self.close(index, peer);
                 }
             }
             Notice::ManualFailover(kind) => {
@@ -233,7 +233,9 @@ impl Survey<'_> {
                 elections.latest = elections.request.filter(|_| elections.is_next_manual);
                 elections.is_next_manual = false;
             }
-            Notice::Promoted { over, by, .. } => self.record_failover(index, node, over, by),
+            Notice::Promoted { old_master, basis, .. } => {
+                self.record_failover(index, node, old_master, basis)
+            }
             Notice::Slots { from: Some(from), .. }
                 if self.ledger.view.named(from) == Some(node) =>
             {
@@ -370,8 +372,8 @@ impl Survey<'_> {
             Some((_, true)) => return None,
             Some(&(since, false)) => since,
             None => match ledger.last(Series::Suspicions(master))? {
-                &StoryEvent { at, act: Act::Notice(_, Notice::Pfail { why, .. }), .. } => {
-                    silent_since(at, why)
+                &StoryEvent { at, act: Act::Notice(_, Notice::Pfail { reason, .. }), .. } => {
+                    silent_since(at, reason)
                 }
                 _ => return None,
             },
@@ -427,7 +429,7 @@ impl Survey<'_> {
     fn record_failover(&mut self, event: usize, winner: NodeNo, id: NodeIx, by: PromotionBasis) {
         let ledger = &self.ledger;
         let kind = match self.elections.get(&winner).and_then(|elections| elections.latest) {
-            _ if by == PromotionBasis::Nobody => FailoverKind::Takeover,
+            _ if by == PromotionBasis::Takeover => FailoverKind::Takeover,
             _ if ledger.story.is_real() => FailoverKind::Unknown,
             Some(request) => FailoverKind::Manual(request),
             None => FailoverKind::Automatic,

@@ -51,7 +51,8 @@ impl Ledger<'_> {
     ) -> Finding {
         // A forced failover needs no FAIL flag.
         let next = self.next(Series::Elections(replica)).filter(|event| event.at <= end);
-        if let Some(Notice::Promoted { by: PromotionBasis::Votes { .. }, .. }) = notice_of(next) {
+        if let Some(Notice::Promoted { basis: PromotionBasis::Votes { .. }, .. }) = notice_of(next)
+        {
             return Wait::Votes { replica }.into();
         }
         let view = self.view.node(replica);
@@ -140,8 +141,8 @@ impl Ledger<'_> {
         let last = self.last(Series::Elections(replica)).filter(|event| event.at >= marked);
         let is_due = |event: &&StoryEvent| event.at <= marked + self.slack(replica);
         let decision = last.or(self.next(Series::Elections(replica)).filter(is_due));
-        let Some(Notice::DataTooOld { age, allowed }) = notice_of(decision) else { return None };
-        Some(Wait::data_too_old(replica, age, allowed, view.node_timeout()))
+        let Some(Notice::DataTooOld { age, max_age }) = notice_of(decision) else { return None };
+        Some(Wait::data_too_old(replica, age, max_age, view.node_timeout()))
     }
 
     /// Returns a wait if so many voters have forgotten the master that no quorum knows it.
@@ -218,9 +219,9 @@ impl Ledger<'_> {
     pub(in crate::story) fn undetected(&self, observer: NodeNo, node: NodeNo, id: NodeIx) -> Wait {
         // A node that returns with its old ID announces its new address.
         if self.responsive(id).is_none()
-            && let Some(Notice::AddressLost { occupant, .. }) =
+            && let Some(Notice::AddressLost { responder, .. }) =
                 notice_of(self.last(Series::LostAddresses(id)))
-            && let Some(occupant) = self.story.node(occupant)
+            && let Some(occupant) = self.story.node(responder)
         {
             return Wait::AddressLost { master: node, occupant };
         }
@@ -279,7 +280,7 @@ impl Ledger<'_> {
 
         // The retry interval counts from the time at which the last election was due.
         let due = match (last, notice_of(last)) {
-            (Some(event), Some(Notice::Candidate { delay: remaining, .. })) => {
+            (Some(event), Some(Notice::ElectionScheduled { delay: remaining, .. })) => {
                 let due = event.at + remaining.max(Millis(0)).span();
                 let is_held = matches!(notice_of(next), Some(Notice::Election { .. }));
                 if is_held || self.now < due || self.story.ended < due + slack {
@@ -298,7 +299,7 @@ impl Ledger<'_> {
             && self.now < due + interval + slack
         {
             // Valkey abandons an election as soon as another replica has won its epoch.
-            let retries_early = matches!(notice_of(next), Some(Notice::Candidate { .. }))
+            let retries_early = matches!(notice_of(next), Some(Notice::ElectionScheduled { .. }))
                 && next.is_some_and(|next| next.at + slack < due + interval);
             if !retries_early {
                 return self.bounded(

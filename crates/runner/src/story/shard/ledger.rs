@@ -190,8 +190,8 @@ impl<'s> Ledger<'s> {
 
     fn track_flags(&mut self, node: NodeNo, notice: Notice) {
         match notice {
-            Notice::Pfail { about, why } => {
-                let since = silent_since(self.now, why);
+            Notice::Pfail { peer: about, reason } => {
+                let since = silent_since(self.now, reason);
                 let was_reachable = self.certain_silence(node, about).is_none();
                 self.timeouts
                     .entry(about)
@@ -201,7 +201,7 @@ impl<'s> Ledger<'s> {
             Notice::PfailCleared(about) | Notice::FailCleared(about) | Notice::Forgotten(about) => {
                 self.timeouts.entry(about).or_default().remove(&node);
             }
-            Notice::Role { of: peer, .. } if self.view.node(node).id() != Some(peer) => {}
+            Notice::Role { node: peer, .. } if self.view.node(node).id() != Some(peer) => {}
             Notice::Slots { from, to, .. } if ![from, to].contains(&self.view.node(node).id()) => {}
             Notice::Role { .. } | Notice::Slots { .. } | Notice::Settings(_) => {
                 if Quorum::counts_flags_of(self.view.node(node)) {
@@ -279,18 +279,20 @@ impl<'s> Ledger<'s> {
             Act::Notice(observer, _) if Some(observer) == node => true,
             Act::Notice(
                 observer,
-                Notice::Pfail { about, .. }
-                | Notice::Fail { about, .. }
-                | Notice::PfailCleared(about)
-                | Notice::FailCleared(about),
+                Notice::Pfail { peer, .. }
+                | Notice::Fail { peer, .. }
+                | Notice::PfailCleared(peer)
+                | Notice::FailCleared(peer),
             ) => {
-                Some(about) == master
+                Some(peer) == master
                     || master.is_some_and(|master| self.replicates(observer, master))
             }
-            Act::Notice(observer, Notice::Role { of, .. }) => {
+            Act::Notice(observer, Notice::Role { node: of, .. }) => {
                 self.view.node(observer).id() == Some(of)
             }
-            Act::Notice(_, Notice::Settings(_) | Notice::Asleep(_) | Notice::Stalled(_)) => true,
+            Act::Notice(_, Notice::Settings(_) | Notice::DebugSleep(_) | Notice::Stalled(_)) => {
+                true
+            }
             Act::Notice(
                 _,
                 Notice::Vote { .. }
@@ -434,23 +436,27 @@ fn series_of_fault(fault: &Fault) -> Vec<Series> {
 fn series_of_notice(node: NodeNo, notice: Notice) -> Vec<Series> {
     match notice {
         Notice::Election { epoch, .. } => vec![Series::Elections(node), Series::Ballots(epoch.0)],
-        Notice::Candidate { .. } | Notice::DataTooOld { .. } => vec![Series::Elections(node)],
-        Notice::VoteReceived { .. } => vec![Series::Votes(node)],
-        Notice::Promoted { over, .. } => {
-            vec![Series::Elections(node), Series::Replacements(over), Series::Gains(node)]
+        Notice::ElectionScheduled { .. } | Notice::DataTooOld { .. } => {
+            vec![Series::Elections(node)]
         }
-        Notice::Asleep(_) => vec![Series::Disturbances, Series::Sleeps(node)],
+        Notice::VoteReceived { .. } => vec![Series::Votes(node)],
+        Notice::Promoted { old_master, .. } => {
+            vec![Series::Elections(node), Series::Replacements(old_master), Series::Gains(node)]
+        }
+        Notice::DebugSleep(_) => vec![Series::Disturbances, Series::Sleeps(node)],
         Notice::Stalled(_) => vec![Series::Disturbances],
         Notice::Serving => vec![Series::Starts(node)],
-        Notice::Pfail { about, .. } => vec![Series::Suspicions(about), Series::Timeouts(node)],
-        Notice::Fail { about, .. } => {
-            vec![Series::Failures(node, about), Series::Detections(about)]
+        Notice::Pfail { peer, .. } => vec![Series::Suspicions(peer), Series::Timeouts(node)],
+        Notice::Fail { peer, .. } => {
+            vec![Series::Failures(node, peer), Series::Detections(peer)]
         }
-        Notice::FailCleared(about) | Notice::Slots { from: Some(about), .. } => {
-            vec![Series::Recoveries(node, about)]
+        Notice::FailCleared(peer) | Notice::Slots { from: Some(peer), .. } => {
+            vec![Series::Recoveries(node, peer)]
         }
-        Notice::AddressLost { about, .. } => vec![Series::LostAddresses(about)],
-        Notice::Ordered(AdminCommand::Import(slot)) => vec![Series::Imports(node, slot)],
+        Notice::AddressLost { peer, .. } => vec![Series::LostAddresses(peer)],
+        Notice::AdminCommandReceived(AdminCommand::Import(slot)) => {
+            vec![Series::Imports(node, slot)]
+        }
         _ => Vec::new(),
     }
 }

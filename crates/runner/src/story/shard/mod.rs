@@ -17,7 +17,7 @@ pub(super) use episodes::{Episode, Failover, FailoverKind, Failures};
 pub(super) use ledger::Ledger;
 
 use sim_engine::network::NodeNo;
-use sim_engine::service::{Obstacle, PauseReason, SlotService};
+use sim_engine::service::{PauseReason, SlotService, UnavailableCause};
 use sim_engine::stage::NEVER;
 use sim_store::id::NodeIx;
 use sim_store::rules::majority;
@@ -224,7 +224,7 @@ impl Wait {
     /// Returns true if the wait is no part of an ordinary failover or recovery, and does not simply
     /// restate a fault.
     pub(super) fn is_obstacle(self) -> bool {
-        use Obstacle::{Frozen, Stopped, Unreachable};
+        use UnavailableCause::{Stopped, Suspended, Unreachable};
         match self {
             Wait::NoReplica { .. }
             | Wait::NoMajority { .. }
@@ -238,7 +238,7 @@ impl Wait {
             Wait::Undetected { flags, timeout, .. } => flags.count == 0 && timeout.is_some(),
             Wait::ElectionRetry { votes, .. } => votes.is_some(),
             Wait::Obstacle(service) => {
-                !matches!(service.access.obstacle(), None | Some(Stopped | Frozen | Unreachable))
+                !matches!(service.access.cause(), None | Some(Stopped | Suspended | Unreachable))
             }
             _ => false,
         }
@@ -254,7 +254,7 @@ impl Wait {
 
     pub(super) fn is_failover_pause(self) -> bool {
         let Wait::Obstacle(service) = self else { return false };
-        service.access.obstacle() == Some(Obstacle::Pause(PauseReason::Failover))
+        service.access.cause() == Some(UnavailableCause::Pause(PauseReason::Failover))
     }
 
     /// Converts the figures of a notice. Redis subtracts the node timeout from the age before it

@@ -64,7 +64,7 @@ impl Ledger<'_> {
     }
 
     fn is_asleep(&self, node: NodeNo) -> bool {
-        let Some(&StoryEvent { at, act: Act::Notice(_, Notice::Asleep(span)), .. }) =
+        let Some(&StoryEvent { at, act: Act::Notice(_, Notice::DebugSleep(span)), .. }) =
             self.last(Series::Sleeps(node))
         else {
             return false;

@@ -4,7 +4,7 @@ use crate::story::shard::ledger::{Ledger, Series};
 use crate::story::shard::{Finding, Wait};
 use crate::story::timeline::annotations::slots_of;
 use sim_engine::network::{NodeNo, Site};
-use sim_engine::service::{DownReason, Obstacle, OutagePeriod, PauseReason};
+use sim_engine::service::{DownReason, OutagePeriod, PauseReason, UnavailableCause};
 use sim_engine::stage::NEVER;
 use sim_store::id::NodeIx;
 use sim_store::rules::{Rule, Timing, majority};
@@ -15,29 +15,34 @@ impl Ledger<'_> {
     /// Explains the state of slots in an outage that lasts until `end`.
     pub(in crate::story) fn find_wait(&self, period: &OutagePeriod, end: Time) -> Finding {
         let service = &period.service;
-        let (Some(node), Some(obstacle)) = (service.node, service.access.obstacle()) else {
+        let (Some(node), Some(cause)) = (service.node, service.access.cause()) else {
             return self.unclaimed(period.first, end).unwrap_or(Wait::Obstacle(*service).into());
         };
 
         let view = self.view.node(node);
-        match (obstacle, view.id()) {
+        match (cause, view.id()) {
             (
-                Obstacle::Stopped | Obstacle::Frozen | Obstacle::Blocked | Obstacle::Unreachable,
+                UnavailableCause::Stopped
+                | UnavailableCause::Suspended
+                | UnavailableCause::Blocked
+                | UnavailableCause::Unreachable,
                 Some(id),
-            ) if service.asked_by.is_none() && self.needs_replacement(node, id, obstacle) => {
+            ) if service.asked_by.is_none() && self.needs_replacement(node, id, cause) => {
                 Finding { master: Some(id), ..self.replacement(node, id, end) }
             }
-            (Obstacle::Pause(PauseReason::Failover), _)
+            (UnavailableCause::Pause(PauseReason::Failover), _)
                 if service.served_by.is_some()
                     && !view.settings().version.has(Rule::UnpauseAfterFailover) =>
             {
                 Wait::LeftoverPause { node }.into()
             }
-            (Obstacle::ClusterDown(_), _) if view.state_ok() => Wait::ConfigSave { node }.into(),
-            (Obstacle::ClusterDown(DownReason::Coverage), _) => self.coverage(node, end),
-            (Obstacle::ClusterDown(DownReason::Minority), _) => self.minority(node, end),
-            (Obstacle::ClusterDown(DownReason::Delay), _) => self.delay(node, period.from),
-            (Obstacle::ClusterDown(DownReason::Unknown), _) => Wait::Unexplained.into(),
+            (UnavailableCause::ClusterDown(_), _) if view.state_ok() => {
+                Wait::ConfigSave { node }.into()
+            }
+            (UnavailableCause::ClusterDown(DownReason::Coverage), _) => self.coverage(node, end),
+            (UnavailableCause::ClusterDown(DownReason::Minority), _) => self.minority(node, end),
+            (UnavailableCause::ClusterDown(DownReason::Delay), _) => self.delay(node, period.from),
+            (UnavailableCause::ClusterDown(DownReason::Unknown), _) => Wait::Unexplained.into(),
             _ => Wait::Obstacle(*service).into(),
         }
     }
@@ -51,10 +56,10 @@ impl Ledger<'_> {
         Some(Finding { master: Some(id), ..self.replacement(master, id, end) })
     }
 
-    fn needs_replacement(&self, master: NodeNo, id: NodeIx, obstacle: Obstacle) -> bool {
+    fn needs_replacement(&self, master: NodeNo, id: NodeIx, cause: UnavailableCause) -> bool {
         // The scenario's clients do reach the master, so it is the majority that has given it up.
-        let is_avoided =
-            obstacle == Obstacle::Unreachable && self.is_connected(Site::Clients, master.into());
+        let is_avoided = cause == UnavailableCause::Unreachable
+            && self.is_connected(Site::Clients, master.into());
         is_avoided || self.is_lost(master, id)
     }
 

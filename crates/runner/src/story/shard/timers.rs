@@ -6,7 +6,7 @@ use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_node::effect::Notice;
-use sim_node::effect::notice::Suspicion;
+use sim_node::effect::notice::PfailReason;
 use sim_store::id::NodeIx;
 use sim_store::time::{Span, Time};
 
@@ -34,9 +34,9 @@ impl Ledger<'_> {
     }
 
     fn timer_start(&self, master: NodeNo, flag: &StoryEvent) -> Option<TimerStart> {
-        let Act::Notice(voter, Notice::Pfail { about, why }) = flag.act else { return None };
-        let Suspicion::Silent { unanswered, allowed } = why else { return None };
-        if self.story.node(about) != Some(master) || !self.is_reporter(voter) {
+        let Act::Notice(voter, Notice::Pfail { peer, reason }) = flag.act else { return None };
+        let PfailReason::PingTimeout { elapsed, timeout: allowed } = reason else { return None };
+        if self.story.node(peer) != Some(master) || !self.is_reporter(voter) {
             return None;
         }
 
@@ -44,20 +44,20 @@ impl Ledger<'_> {
         let timeout = allowed.span();
         let mut clock_changes = self.series(Series::ClockChanges(voter)).iter();
         let has_changed_clock = clock_changes.any(|&event| self.story.turns[event].at <= flag.at);
-        if unanswered.span() > timeout + CRON_SLACK || has_changed_clock {
+        if elapsed.span() > timeout + CRON_SLACK || has_changed_clock {
             return None;
         }
 
         // Any packet from the master restarts the timer too, including one that is still in flight.
         let last_packet = self.now + self.story.plan.header.network.latency_high;
-        let is_after_last_packet = last_packet + unanswered.span() < flag.at;
-        if !is_after_last_packet || !self.is_mute(master, about, voter, timeout) {
+        let is_after_last_packet = last_packet + elapsed.span() < flag.at;
+        if !is_after_last_packet || !self.is_mute(master, peer, voter, timeout) {
             return None;
         }
 
         // A node pings a peer that has not replied for half the timeout (§7.4.3), but a recent pong
         // time in gossip counts as a reply. After a disturbance, a later ping may not be the first.
-        let at = silent_since(flag.at, why);
+        let at = silent_since(flag.at, reason);
         let due = last_packet + timeout.half() + CRON_SLACK;
         if at > due && self.may_have_reset_timer(voter, at) {
             return None;

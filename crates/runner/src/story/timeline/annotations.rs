@@ -9,7 +9,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_engine::world::view::NodeView;
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{FailEvidence, NodeRole, Suspicion};
+use sim_node::effect::notice::{FailEvidence, NodeRole, PfailReason};
 use sim_store::id::NodeIx;
 use sim_store::slot::SlotSet;
 use sim_store::time::{EventId, Time};
@@ -47,20 +47,20 @@ impl Hindsight {
                 Act::Typed(ref input) if input.pod_event.is_some() => {
                     hindsight.commands.insert(index);
                 }
-                Act::Notice(node, Notice::Reported { about, by }) => {
-                    reports.insert(node, about, by, index);
+                Act::Notice(node, Notice::ReportAdded { suspect: peer, reporter: by }) => {
+                    reports.insert(node, peer, by, index);
                 }
                 Act::Notice(_, Notice::Promoted { .. }) => {
                     hindsight.promotions.insert(event.event);
                 }
                 Act::Notice(
                     node,
-                    Notice::Fail { about, by: FailEvidence::Majority { reporters, needed } },
-                ) if is_first_fail(&view, node, about) => {
+                    Notice::Fail { peer, evidence: FailEvidence::Majority { reporters, needed } },
+                ) if is_first_fail(&view, node, peer) => {
                     let counted_reports = story
                         .named(reporters)
                         .iter()
-                        .filter_map(|&reporter| reports.latest(node, about, reporter));
+                        .filter_map(|&reporter| reports.latest(node, peer, reporter));
                     hindsight.record_quorum(story, index, counted_reports, needed);
                 }
                 _ => {}
@@ -126,9 +126,9 @@ impl Hindsight {
             Act::Refused(..) | Act::Astray { .. } | Act::Observed(..) => false,
             Act::Notice(_, notice) => matches!(
                 notice,
-                Notice::Ordered(_)
-                    | Notice::Asleep(_)
-                    | Notice::Pfail { why: Suspicion::Silent { .. }, .. }
+                Notice::AdminCommandReceived(_)
+                    | Notice::DebugSleep(_)
+                    | Notice::Pfail { reason: PfailReason::PingTimeout { .. }, .. }
             ),
         }
     }

@@ -11,7 +11,7 @@ use crate::story::{Act, Observation, Story, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, View};
 use sim_node::config::Mode;
-use sim_node::effect::notice::{Coverage, Denial, NodeRole, Notice};
+use sim_node::effect::notice::{Coverage, NodeRole, Notice, VoteDenial};
 use sim_node::effect::{Exit, notice::PromotionBasis};
 use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeIx;
@@ -316,27 +316,29 @@ impl<'s> TimelineBuilder<'s> {
         let story = self.story;
 
         match notice {
-            Notice::Pfail { about, why } => self.suspects(node, about, why),
+            Notice::Pfail { peer, reason } => self.suspects(node, peer, reason),
             Notice::PfailCleared(about) => self.pfail_cleared(node, about),
-            Notice::Reported { about, by } => self.failure_report(index, node, about, by),
-            Notice::Fail { about, by } => self.fails(index, event, node, about, by),
+            Notice::ReportAdded { suspect: peer, reporter: basis } => {
+                self.failure_report(index, node, peer, basis)
+            }
+            Notice::Fail { peer, evidence: basis } => self.fails(index, event, node, peer, basis),
             Notice::FailCleared(about) if self.flagged.contains(&about) => {
                 Some(RowContent::Clears { nodes: vec![node], about: vec![story.node(about)?] })
             }
-            Notice::State { ok, why } => self.state_change(index, event, node, ok, why),
+            Notice::State { ok, reason } => self.state_change(index, event, node, ok, reason),
 
-            Notice::Candidate { delay, rank, .. }
+            Notice::ElectionScheduled { delay, rank, .. }
                 if delay.0 > 0 || story.rescheduling(index).is_some() =>
             {
                 Some(RowContent::Waits { node, delay, rank })
             }
-            Notice::DataTooOld { age, allowed } => {
+            Notice::DataTooOld { age, max_age } => {
                 // Redis subtracts one node timeout from the data age before comparing. Add it back
                 // to both values to show the real age.
                 let node_timeout = node_view.node_timeout();
                 let age = age + node_timeout;
-                let allowed = allowed + node_timeout;
-                Some(RowContent::TooOld { node, age, allowed })
+                let max_age = max_age + node_timeout;
+                Some(RowContent::TooOld { node, age, allowed: max_age })
             }
             Notice::Election { epoch, .. } => Some(RowContent::Asks(node, epoch)),
             Notice::ElectionExpired { votes, needed, .. } => {
@@ -349,29 +351,34 @@ impl<'s> TimelineBuilder<'s> {
                 self.votes.insert((node, epoch), to);
                 Some(RowContent::Votes { to, epoch, from: vec![node], needed })
             }
-            Notice::VoteRefused { to, epoch, why } => {
-                let rival = match why {
-                    Denial::AlreadyVoted => self.votes.get(&(node, epoch)).copied(),
+            Notice::VoteRefused { to, epoch, reason } => {
+                let rival = match reason {
+                    VoteDenial::AlreadyVoted => self.votes.get(&(node, epoch)).copied(),
                     _ => None,
                 };
                 Some(RowContent::Denies {
                     to: story.node(to)?,
                     epoch,
                     from: vec![node],
-                    why,
+                    why: reason,
                     rival,
                 })
             }
-            Notice::Promoted { over, epoch, by } => {
-                let slots = Box::new(slots_of(node_view, over));
-                self.promotions.insert(node, over);
-                Some(RowContent::Wins { node, slots, epoch, elected: by != PromotionBasis::Nobody })
+            Notice::Promoted { old_master, epoch, basis } => {
+                let slots = Box::new(slots_of(node_view, old_master));
+                self.promotions.insert(node, old_master);
+                Some(RowContent::Wins {
+                    node,
+                    slots,
+                    epoch,
+                    elected: basis != PromotionBasis::Takeover,
+                })
             }
-            Notice::Migrated { from, to } => {
+            Notice::ReplicaMigrated { from, to } => {
                 self.migrated = Some(event.event);
                 Some(RowContent::Migrates { node, from: story.node(from)?, to: story.node(to)? })
             }
-            Notice::Role { of, role: role @ NodeRole::Replica(Some(master)) } => {
+            Notice::Role { node: of, role: role @ NodeRole::Replica(Some(master)) } => {
                 let has_new_master = node_view.id() == Some(of) && node_view.role() != role;
                 // A replica migration already has a row.
                 if !has_new_master || self.migrated == Some(event.event) {
@@ -379,7 +386,7 @@ impl<'s> TimelineBuilder<'s> {
                 }
                 Some(RowContent::Follows(vec![node], story.node(master)?))
             }
-            Notice::Yields(to) => Some(RowContent::Yields(node, story.node(to)?)),
+            Notice::WritesPaused(to) => Some(RowContent::Yields(node, story.node(to)?)),
 
             // The row for the promotion already covers these slots.
             Notice::Slots { from: Some(from), .. } if self.promotions.get(&node) == Some(&from) => {
@@ -390,22 +397,22 @@ impl<'s> TimelineBuilder<'s> {
                 slots.insert_run(first, last);
                 self.owner_change(node, slots, from, to)
             }
-            Notice::ConfigEpoch { of, epoch } if node_view.id() == Some(of) => {
+            Notice::ConfigEpoch { node: of, epoch } if node_view.id() == Some(of) => {
                 if node_view.role() != NodeRole::Master || self.is_promotion(event) {
                     return None;
                 }
                 Some(RowContent::Epoch(node, epoch))
             }
-            Notice::SlotMigration { from, to, slots, begins } => {
-                self.slot_migration(from, to, slots, begins)
+            Notice::SlotMigration { from, to, slots, is_start } => {
+                self.slot_migration(from, to, slots, is_start)
             }
 
-            Notice::Known(about) => Some(RowContent::Meets(vec![(node, story.node(about)?)])),
+            Notice::NodeAdded(about) => Some(RowContent::Meets(vec![(node, story.node(about)?)])),
             Notice::Forgotten(about) => Some(RowContent::Forgets(vec![(node, story.node(about)?)])),
             // `Act::Astray` covers another node that has moved to the address.
-            Notice::AddressLost { about, occupant } => {
-                let about = story.node(about)?;
-                if story.node(occupant) != Some(about) {
+            Notice::AddressLost { peer, responder } => {
+                let about = story.node(peer)?;
+                if story.node(responder) != Some(about) {
                     return None;
                 }
                 Some(RowContent::NewId(vec![(node, about)]))
@@ -414,13 +421,13 @@ impl<'s> TimelineBuilder<'s> {
                 node,
                 Observation::FailoverTimedOut { ends_pause: false },
             )),
-            Notice::Asleep(span) if event.typed.is_none() => {
+            Notice::DebugSleep(span) if event.typed.is_none() => {
                 let name = self.story.plan.name(node);
                 let text = format!("{name} runs DEBUG SLEEP for {}", duration(span));
                 Some(RowContent::Typed(text))
             }
             Notice::Flushed => Some(RowContent::Flushes(vec![node])),
-            Notice::Ordered(order) if event.typed.is_none() => {
+            Notice::AdminCommandReceived(order) if event.typed.is_none() => {
                 Some(RowContent::Told(vec![node], order))
             }
             _ => None,
@@ -512,7 +519,7 @@ impl<'s> TimelineBuilder<'s> {
         let until = self.story.turns[index].at + MAX_SAVE_DELAY;
         let mut upcoming = self.story.turns[index..].iter().take_while(|event| event.at <= until);
         upcoming.any(|event| match event.act {
-            Act::Notice(observer, Notice::Role { of, role: NodeRole::Replica(_) }) => {
+            Act::Notice(observer, Notice::Role { node: of, role: NodeRole::Replica(_) }) => {
                 observer == node && self.story.node(of) == Some(node)
             }
             _ => false,

@@ -5,7 +5,7 @@ use crate::story::timeline::builder::{MESSAGE_WINDOW, TimelineBuilder};
 use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{Coverage, FailEvidence, NodeRole, Suspicion};
+use sim_node::effect::notice::{Coverage, FailEvidence, NodeRole, PfailReason};
 use sim_store::id::NodeIx;
 use sim_store::rules::majority;
 use sim_store::time::Time;
@@ -18,7 +18,9 @@ impl TimelineBuilder<'_> {
         let mut effects =
             self.story.turns[index..].iter().take_while(|later| later.event == event_id);
         effects.any(|effect| match effect.act {
-            Act::Notice(observer, Notice::Fail { about, .. }) => observer == node && about == peer,
+            Act::Notice(observer, Notice::Fail { peer: about, .. }) => {
+                observer == node && about == peer
+            }
             _ => false,
         })
     }
@@ -59,7 +61,7 @@ impl TimelineBuilder<'_> {
         &mut self,
         node: NodeNo,
         about: NodeIx,
-        why: Suspicion,
+        why: PfailReason,
     ) -> Option<RowContent> {
         let is_full_timeline = self.selected_events.is_none();
         if !self.shows_flags(node, about) {
@@ -69,8 +71,8 @@ impl TimelineBuilder<'_> {
 
         let shows_timeout = !is_full_timeline || self.is_first_detection(peer, about);
         let node_timeout = match why {
-            Suspicion::Silent { allowed, .. } if shows_timeout => Some(allowed),
-            Suspicion::Silent { .. } | Suspicion::Inherited => None,
+            PfailReason::PingTimeout { timeout, .. } if shows_timeout => Some(timeout),
+            PfailReason::PingTimeout { .. } | PfailReason::Inherited => None,
         };
 
         self.note_flag(node, about);

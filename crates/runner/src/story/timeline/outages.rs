@@ -6,7 +6,9 @@ use crate::story::Story;
 use crate::story::clients::ClientRow;
 use crate::story::narration::{Names, the_slots};
 use crate::story::service_text;
-use sim_engine::service::{Access, Downtime, Obstacle, OutagePeriod, PauseReason, SlotService};
+use sim_engine::service::{
+    Access, Downtime, OutagePeriod, PauseReason, SlotService, UnavailableCause,
+};
 use sim_engine::world::observe::LONG_STALL;
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
@@ -39,7 +41,9 @@ pub(super) fn rows(story: &Story<'_>, names: &Names) -> Vec<ClientRow> {
             }
 
             // The start of a failover pause is a protocol event.
-            if service.access != Access::WritesHeld(Obstacle::Pause(PauseReason::Failover)) {
+            if service.access
+                != Access::WritesPostponed(UnavailableCause::Pause(PauseReason::Failover))
+            {
                 let slots = the_slots(&outage.filter(|period| period.from == from).slots());
                 let reason = service_text::reason(&service, service.node.as_slice(), names);
                 let text = format!("{slots} not served: {reason}");
@@ -72,9 +76,9 @@ fn recovery_rows(story: &Story<'_>, mut ends: Vec<(Time, Downtime)>) -> Vec<Clie
 
 /// Returns true if faults and protocol events mark the start and the end of an outage.
 fn has_own_rows(service: &SlotService) -> bool {
-    use Obstacle::{ClusterDown, Frozen, Loading, Stopped, Unclaimed, Unreachable};
+    use UnavailableCause::{ClusterDown, Loading, Stopped, Suspended, Unclaimed, Unreachable};
     matches!(
-        service.access.obstacle(),
-        Some(ClusterDown(_) | Frozen | Loading | Stopped | Unclaimed | Unreachable)
+        service.access.cause(),
+        Some(ClusterDown(_) | Suspended | Loading | Stopped | Unclaimed | Unreachable)
     )
 }

@@ -108,8 +108,8 @@ impl Explainer<'_> {
     /// Returns a `Blocker` if any node marked `node` as FAIL between two events.
     fn failed_elsewhere(&self, node: NodeNo, begin: usize, end: usize) -> Option<Blocker> {
         let (event, marker) = (begin..end).find_map(|event| match self.story.turns[event].act {
-            Act::Notice(marker, Notice::Fail { about, .. })
-                if self.story.node(about) == Some(node) =>
+            Act::Notice(marker, Notice::Fail { peer, .. })
+                if self.story.node(peer) == Some(node) =>
             {
                 Some((event, marker))
             }

@@ -78,14 +78,14 @@ impl Explainer<'_> {
     /// Returns true if a replica has migrated since its last admin command.
     fn has_migrated(&self, replica: NodeNo, before: usize) -> bool {
         self.earlier_notices(replica, before)
-            .take_while(|notice| !matches!(notice, Notice::Ordered(_)))
-            .any(|notice| matches!(notice, Notice::Migrated { .. }))
+            .take_while(|notice| !matches!(notice, Notice::AdminCommandReceived(_)))
+            .any(|notice| matches!(notice, Notice::ReplicaMigrated { .. }))
     }
 
     /// Explains a FAIL flag that was set without a quorum (`mark-noaddr-as-fail`).
     pub(super) fn other_id(&self, failed: NodeIx, chain: &Chain<'_, '_>) -> Option<String> {
         let lost_address = chain.events().iter().any(|&event| match self.story.turns[event].act {
-            Act::Notice(_, Notice::AddressLost { about, .. }) => about == failed,
+            Act::Notice(_, Notice::AddressLost { peer, .. }) => peer == failed,
             _ => false,
         });
         if !lost_address {

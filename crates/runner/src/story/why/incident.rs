@@ -59,11 +59,11 @@ impl Explainer<'_> {
         let name = |node| self.names.of_node(node);
 
         Some(match notice {
-            Notice::Promoted { over: old_master, .. } => {
+            Notice::Promoted { old_master, .. } => {
                 let old_master = self.story.node(old_master).map_or("its master", name);
                 format!("{} takes over from {old_master}", name(node))
             }
-            Notice::Fail { about, .. } => {
+            Notice::Fail { peer: about, .. } => {
                 let about = self.story.node(about).map_or("a node", name);
                 format!("{about} is marked as FAIL")
             }
@@ -110,19 +110,19 @@ impl Explainer<'_> {
         match (incident, notice) {
             (
                 Incident::Failure(node),
-                Notice::Fail { about, by: FailEvidence::Majority { .. } },
-            ) => story.node(about) == Some(node),
+                Notice::Fail { peer, evidence: FailEvidence::Majority { .. } },
+            ) => story.node(peer) == Some(node),
             (Incident::Failover(None), Notice::Promoted { .. }) => true,
-            (Incident::Failover(Some(node)), Notice::Promoted { over, .. }) => {
-                actor == node || story.node(over) == Some(node)
+            (Incident::Failover(Some(node)), Notice::Promoted { old_master, .. }) => {
+                actor == node || story.node(old_master) == Some(node)
             }
             (
                 Incident::SlotsLost(node),
-                Notice::Slots { from: Some(from), .. } | Notice::Promoted { over: from, .. },
+                Notice::Slots { from: Some(from), .. } | Notice::Promoted { old_master: from, .. },
             ) => story.node(from) == Some(node),
             (
                 Incident::FailedMigration(node),
-                Notice::SlotMigration { from, to, begins: false, .. },
+                Notice::SlotMigration { from, to, is_start: false, .. },
             ) => node.is_none() || story.node(from) == node || story.node(to) == node,
             _ => false,
         }

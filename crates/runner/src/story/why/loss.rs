@@ -105,7 +105,7 @@ impl Explainer<'_> {
             }
             Cause::Merge { master, heir, epoch, .. } => {
                 let demotion = last_notice(earlier, |node, notice| match notice {
-                    Notice::Role { of, role: NodeRole::Replica(_) } => {
+                    Notice::Role { node: of, role: NodeRole::Replica(_) } => {
                         node == master && self.story.node(of) == Some(master)
                     }
                     _ => false,
@@ -147,12 +147,16 @@ impl Explainer<'_> {
                 Notice::Slots { to: Some(to), .. } if self.story.node(to) == Some(node) => {
                     slots_event = Some(index);
                 }
-                Notice::ConfigEpoch { of, .. } if self.story.node(of) == Some(node) => {
+                Notice::ConfigEpoch { node: of, .. } if self.story.node(of) == Some(node) => {
                     epoch_event = Some(index);
                 }
                 // A command takes effect before the view notices, which wait for nodes.conf.
-                Notice::Ordered(AdminCommand::GiveSlot(..)) => commands = vec![index],
-                Notice::Ordered(AdminCommand::ChangeSlots | AdminCommand::ChangeEpoch) => {
+                Notice::AdminCommandReceived(AdminCommand::SetSlotNode(..)) => {
+                    commands = vec![index]
+                }
+                Notice::AdminCommandReceived(
+                    AdminCommand::ChangeSlots | AdminCommand::ChangeEpoch,
+                ) => {
                     commands.push(index);
                 }
                 _ => {}

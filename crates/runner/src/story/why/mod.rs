@@ -46,7 +46,7 @@ use crate::story::why::target::{
 use crate::story::{Act, Causes, Story, service_text};
 use sim_engine::invariants::Violation;
 use sim_engine::network::NodeNo;
-use sim_engine::service::{Access, Obstacle};
+use sim_engine::service::{Access, UnavailableCause};
 use sim_node::effect::notice::NodeRole;
 use sim_scenario::condition::{Condition, PeerStatus, State};
 use sim_scenario::durations::seconds;
@@ -191,7 +191,9 @@ pub fn missing_failover(story: &Story<'_>, master: Option<NodeNo>) -> Option<Ans
     let downtime = story.service.clients.downtime();
     let periods = downtime.periods().iter();
     let master = periods
-        .filter(|period| period.lasts && period.service.access == Access::Down(Obstacle::Stopped))
+        .filter(|period| {
+            period.lasts && period.service.access == Access::Down(UnavailableCause::Stopped)
+        })
         .filter_map(|period| period.service.node)
         .find(|&node| master.is_none_or(|master| master == node))?;
 

@@ -202,7 +202,7 @@ impl Explainer<'_> {
 
     fn last_role_change(&self, node: NodeNo, end: usize) -> Option<usize> {
         let is_own_role = |notice: &Notice| match *notice {
-            Notice::Role { of, .. } => self.story.node(of) == Some(node),
+            Notice::Role { node: of, .. } => self.story.node(of) == Some(node),
             _ => false,
         };
         self.decisions_of(node, end)
@@ -330,13 +330,15 @@ impl Explainer<'_> {
                 Notice::VoteRefused { to, .. } if self.story.node(to) == Some(replica) => {
                     events.push(index);
                 }
-                Notice::Forgotten(about) if about == master => events.push(index),
+                Notice::Forgotten(peer) if peer == master => events.push(index),
                 _ if node != replica => {}
-                Notice::Fail { about, .. } if about == master => events = vec![index],
-                Notice::Candidate { .. } | Notice::Election { .. } | Notice::DataTooOld { .. } => {
+                Notice::Fail { peer, .. } if peer == master => events = vec![index],
+                Notice::ElectionScheduled { .. }
+                | Notice::Election { .. }
+                | Notice::DataTooOld { .. } => {
                     events = vec![index];
                 }
-                Notice::FailCleared(about) if about == master => events.push(index),
+                Notice::FailCleared(peer) if peer == master => events.push(index),
                 Notice::ElectionExpired { .. } => events.push(index),
                 _ => {}
             }
@@ -414,7 +416,7 @@ impl Explainer<'_> {
     fn lost_to_sibling(&self, replica: NodeNo, master: NodeNo, end: usize) -> Option<Blocker> {
         let (event, old_master) =
             self.decisions_of(master, end).rev().find_map(|(event, notice)| match notice {
-                Notice::Promoted { over, .. } => Some((event, over)),
+                Notice::Promoted { old_master: over, .. } => Some((event, over)),
                 _ => None,
             })?;
         if self.view_before(event).node(replica).role() != NodeRole::Replica(Some(old_master)) {

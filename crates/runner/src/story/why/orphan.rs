@@ -89,7 +89,7 @@ impl Explainer<'_> {
         for event in &self.story.turns[..end] {
             match event.act {
                 Act::Started(node, _) if node == candidate => cleared_by = Some("its own start"),
-                Act::Notice(node, Notice::Role { of, .. } | Notice::Forgotten(of))
+                Act::Notice(node, Notice::Role { node: of, .. } | Notice::Forgotten(of))
                     if node == candidate && !event.is_found =>
                 {
                     let old_role = view.node(node).role_of(of);

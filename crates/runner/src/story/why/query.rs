@@ -7,7 +7,7 @@ use crate::story::{Act, account};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{AdminCommand, NodeRole, PromotionBasis, Suspicion};
+use sim_node::effect::notice::{AdminCommand, NodeRole, PfailReason, PromotionBasis};
 use sim_store::time::{Span, Time};
 
 const SAVE_TIME: Span = Span::millis(20);
@@ -23,8 +23,8 @@ impl Explainer<'_> {
     pub(super) fn suspicion(&self, node: NodeNo, at: Option<Time>) -> Result<Answer, NoAnswer> {
         let name = self.names.of_node(node);
         let found = self.find_event(at, |event| match event.act {
-            Act::Notice(_, Notice::Pfail { about, why: Suspicion::Silent { .. } }) => {
-                self.story.node(about) == Some(node)
+            Act::Notice(_, Notice::Pfail { peer, reason: PfailReason::PingTimeout { .. } }) => {
+                self.story.node(peer) == Some(node)
             }
             _ => false,
         });
@@ -49,7 +49,7 @@ impl Explainer<'_> {
         at: Option<Time>,
     ) -> Result<Answer, NoAnswer> {
         let found = self.find_event(at, |event| match event.act {
-            Act::Notice(by, Notice::ConfigEpoch { of, .. }) => {
+            Act::Notice(by, Notice::ConfigEpoch { node: of, .. }) => {
                 self.story.node(of) == Some(by) && node.is_none_or(|node| node == by)
             }
             _ => false,
@@ -70,7 +70,7 @@ impl Explainer<'_> {
         let promotion = self.decisions_of(master, self.story.turns.len()).find(
             |(_, notice)| matches!(*notice, Notice::Promoted { epoch: won, .. } if won == epoch),
         );
-        let Some((promotion, Notice::Promoted { by, .. })) = promotion else {
+        let Some((promotion, Notice::Promoted { basis, .. })) = promotion else {
             let because = self.reason_for_bump(master, event);
             let mut answer = Answer { because, ..self.moment(claim, event) };
             if answer.because.is_none() {
@@ -79,12 +79,12 @@ impl Explainer<'_> {
             return Ok(answer);
         };
 
-        let because = match by {
+        let because = match basis {
             PromotionBasis::Votes { .. } => format!(
                 "it won the election of epoch {}, and its claim to the slots must be the newest",
                 epoch.0
             ),
-            PromotionBasis::Nobody => {
+            PromotionBasis::Takeover => {
                 "CLUSTER FAILOVER TAKEOVER takes a new epoch without an election".to_owned()
             }
         };
@@ -99,8 +99,9 @@ impl Explainer<'_> {
         let recent =
             earlier.take_while(|&(index, _)| events[index].at + SAVE_TIME >= events[event].at);
         let mut recent = recent.map(|(_, notice)| notice);
-        let order =
-            recent.find(|notice| matches!(notice, Notice::Ordered(_) | Notice::Imported { .. }));
+        let order = recent.find(|notice| {
+            matches!(notice, Notice::AdminCommandReceived(_) | Notice::SlotsImported { .. })
+        });
 
         let view = self.view_before(event);
         let own = view.node(master);
@@ -112,14 +113,18 @@ impl Explainer<'_> {
                     .is_some_and(|node| view.node(node).config_epoch() == own.config_epoch())
         });
         Some(match order {
-            Some(Notice::Ordered(AdminCommand::GiveSlot(_, owner))) if Some(owner) == own.id() => {
+            Some(Notice::AdminCommandReceived(AdminCommand::SetSlotNode(_, owner)))
+                if Some(owner) == own.id() =>
+            {
                 IMPORTED.to_owned()
             }
-            Some(Notice::Imported { .. }) => IMPORTED.to_owned(),
-            Some(Notice::Ordered(AdminCommand::ChangeEpoch)) => {
+            Some(Notice::SlotsImported { .. }) => IMPORTED.to_owned(),
+            Some(Notice::AdminCommandReceived(AdminCommand::ChangeEpoch)) => {
                 "it received CLUSTER BUMPEPOCH or SET-CONFIG-EPOCH".to_owned()
             }
-            Some(Notice::Ordered(AdminCommand::Reset)) => "it received CLUSTER RESET".to_owned(),
+            Some(Notice::AdminCommandReceived(AdminCommand::Reset)) => {
+                "it received CLUSTER RESET".to_owned()
+            }
             _ => format!(
                 "{} had the same one, and those of masters must differ",
                 self.name_of(rival?)

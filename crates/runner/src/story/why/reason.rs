@@ -10,7 +10,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{
-    Coverage, FailEvidence, ManualFailoverKind, NodeRole, PromotionBasis, Suspicion,
+    Coverage, FailEvidence, ManualFailoverKind, NodeRole, PfailReason, PromotionBasis,
 };
 use sim_store::id::NodeIx;
 
@@ -46,16 +46,16 @@ impl Explainer<'_> {
 
     /// Explains that another replica was promoted first, in `event`.
     pub(super) fn rival(&self, event: usize) -> Option<String> {
-        let Act::Notice(rival, Notice::Promoted { by, .. }) = self.story.turns[event].act else {
+        let Act::Notice(rival, Notice::Promoted { basis, .. }) = self.story.turns[event].act else {
             return None;
         };
         let rival = self.names.of_node(rival);
-        Some(match by {
+        Some(match basis {
             PromotionBasis::Votes { from, needed } => {
                 let count = self.story.named(from).len();
                 format!("{rival} won the election first, with {count} of the {needed} votes needed")
             }
-            PromotionBasis::Nobody => format!("{rival} took over with CLUSTER FAILOVER TAKEOVER"),
+            PromotionBasis::Takeover => format!("{rival} took over with CLUSTER FAILOVER TAKEOVER"),
         })
     }
 
@@ -165,19 +165,19 @@ impl Explainer<'_> {
     ) -> Option<String> {
         Some(match notice {
             // Failure detection.
-            Notice::Fail { about, .. } => self.evidence_of_failure(event, node, about, chain)?,
-            Notice::Pfail { about, why: Suspicion::Silent { allowed, .. } } => {
-                let silence = format!("within the node timeout of {}", millis(allowed));
-                format!("{subject} got no reply from {} {silence}", self.name_of(about))
+            Notice::Fail { peer, .. } => self.evidence_of_failure(event, node, peer, chain)?,
+            Notice::Pfail { peer, reason: PfailReason::PingTimeout { timeout: max_age, .. } } => {
+                let silence = format!("within the node timeout of {}", millis(max_age));
+                format!("{subject} got no reply from {} {silence}", self.name_of(peer))
             }
-            Notice::PfailCleared(about) | Notice::FailCleared(about)
+            Notice::PfailCleared(peer) | Notice::FailCleared(peer)
                 if self.follows_only_its_failure(event) =>
             {
-                format!("{subject} got a reply from {}", self.name_of(about))
+                format!("{subject} got a reply from {}", self.name_of(peer))
             }
 
             // Cluster state.
-            Notice::State { ok: true, why: Coverage::Served { reachable, masters } } => {
+            Notice::State { ok: true, reason: Coverage::Served { reachable, masters } } => {
                 let majority = format!("{subject} reaches {reachable} of {masters} masters");
                 if self.view_before(event).node(node).settings().require_full_coverage {
                     format!("{majority}, and every slot has a master that is not marked as FAIL")
@@ -185,27 +185,27 @@ impl Explainer<'_> {
                     majority
                 }
             }
-            Notice::State { ok: false, why } => {
-                self.evidence_of_outage(event, node, why, chain, subject)?
+            Notice::State { ok: false, reason } => {
+                self.evidence_of_outage(event, node, reason, chain, subject)?
             }
 
             // Role changes.
-            Notice::Promoted { over, by: PromotionBasis::Votes { from, .. }, .. } => {
+            Notice::Promoted { old_master, basis: PromotionBasis::Votes { from, .. }, .. } => {
                 let votes = self.story.named(from).len();
-                self.evidence_of_election(event, node, over, votes, subject)
+                self.evidence_of_election(event, node, old_master, votes, subject)
             }
             Notice::Promoted { .. } => format!("{subject} received CLUSTER FAILOVER TAKEOVER"),
-            Notice::Role { of, role: NodeRole::Replica(Some(master)) }
+            Notice::Role { node: of, role: NodeRole::Replica(Some(master)) }
                 if self.story.node(of) == Some(node) =>
             {
                 self.switch_reason(node, master, event, subject)?
             }
 
             // Unsuccessful failovers.
-            Notice::DataTooOld { age, allowed } => {
+            Notice::DataTooOld { age, max_age } => {
                 let timeout = self.view_before(event).node(node).node_timeout();
                 let pronoun = (subject == "it").then_some(node);
-                Wait::data_too_old(node, age, allowed, timeout).reason_about(pronoun, &self.names)
+                Wait::data_too_old(node, age, max_age, timeout).reason_about(pronoun, &self.names)
             }
             Notice::ElectionExpired { votes, needed, .. } => {
                 format!(
@@ -230,9 +230,10 @@ impl Explainer<'_> {
 
         // Another node may have counted the quorum, so search the whole chain.
         for &cause in chain.events().iter().rev() {
-            if let Act::Notice(_, Notice::Fail { about, by }) = self.story.turns[cause].act
+            if let Act::Notice(_, Notice::Fail { peer: about, evidence }) =
+                self.story.turns[cause].act
                 && about == peer
-                && let FailEvidence::Majority { reporters, .. } = by
+                && let FailEvidence::Majority { reporters, .. } = evidence
             {
                 let count = self.story.named(reporters).len();
                 let masters = self.view_before(event).node(node).voters().len();

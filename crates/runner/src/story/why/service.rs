@@ -5,7 +5,9 @@ use crate::story::narration::{the_slots, verb};
 use crate::story::why::{Answer, Explainer, NoAnswer, Reason, SEE_TIMELINE, Subject};
 use crate::story::{Act, StoryEvent, service_text};
 use sim_engine::network::{NodeNo, Site};
-use sim_engine::service::{Access, Downtime, Obstacle, OutageCause, OutagePeriod, PauseReason};
+use sim_engine::service::{
+    Access, Downtime, OutageCause, OutagePeriod, PauseReason, UnavailableCause,
+};
 use sim_engine::world::Fault;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{AdminCommand, NodeRole};
@@ -78,7 +80,7 @@ impl Explainer<'_> {
         let slots = downtime.slots();
         let were = verb(slots.len().into(), "was", "were");
         let claim = match cause.service.access {
-            Access::WritesHeld(_) => format!("writes to {} were held", the_slots(&slots)),
+            Access::WritesPostponed(_) => format!("writes to {} were held", the_slots(&slots)),
             Access::WritesRefused(_) => format!("writes to {} were refused", the_slots(&slots)),
             Access::Down(_) | Access::Served => format!("{} {were} down", the_slots(&slots)),
         };
@@ -92,7 +94,9 @@ impl Explainer<'_> {
                 && is_during(period, from)
                 && period.service.node.is_some_and(|node| nodes.contains(&node))
         });
-        if cause.service.access == Access::Down(Obstacle::Unreachable) && !are_clients_cut_off {
+        if cause.service.access == Access::Down(UnavailableCause::Unreachable)
+            && !are_clients_cut_off
+        {
             answer.because = Some(format!(
                 "the majority got no replies in time from {}",
                 self.names.list(&nodes)
@@ -161,15 +165,15 @@ impl Explainer<'_> {
         error: &str,
         at: Time,
     ) -> Option<OutagePeriod> {
-        let obstacle = match error.split(' ').next()? {
-            "NOREPLICAS" => Obstacle::NoReplicas,
-            "OOM" => Obstacle::OutOfMemory,
-            "BUSY" => Obstacle::BusyScript,
+        let cause = match error.split(' ').next()? {
+            "NOREPLICAS" => UnavailableCause::NoReplicas,
+            "OOM" => UnavailableCause::OutOfMemory,
+            "BUSY" => UnavailableCause::BusyScript,
             _ => return None,
         };
         self.story.service.clients.outages().into_iter().find(|period| {
             period.service.node == Some(node)
-                && period.service.access.obstacle() == Some(obstacle)
+                && period.service.access.cause() == Some(cause)
                 && is_during(period, at)
         })
     }
@@ -177,15 +181,14 @@ impl Explainer<'_> {
     /// Returns the recorded events that began an outage. Some obstacles have none.
     pub(super) fn triggers(&self, period: &OutagePeriod) -> Vec<usize> {
         let earlier = &self.story.turns[..self.events_until(period.from)];
-        let (Some(node), Some(obstacle)) = (period.service.node, period.service.access.obstacle())
-        else {
+        let (Some(node), Some(cause)) = (period.service.node, period.service.access.cause()) else {
             return Vec::new();
         };
-        if obstacle == Obstacle::NoReplicas {
+        if cause == UnavailableCause::NoReplicas {
             return self.missing_replicas(node, earlier.len());
         }
         Vec::from_iter(
-            earlier.iter().rposition(|event| causes_obstacle(event, obstacle, node, period)),
+            earlier.iter().rposition(|event| causes_obstacle(event, cause, node, period)),
         )
     }
 
@@ -214,42 +217,48 @@ impl Explainer<'_> {
     }
 }
 
-/// Returns true if an event puts `obstacle` in the way of the clients of `node`.
+/// Returns true if an event puts `cause` in the way of the clients of `node`.
 fn causes_obstacle(
     event: &StoryEvent,
-    obstacle: Obstacle,
+    cause: UnavailableCause,
     node: NodeNo,
     period: &OutagePeriod,
 ) -> bool {
     let client_paths = [(Site::Clients, Site::Node(node)), (Site::Node(node), Site::Clients)];
-    match (obstacle, &event.act) {
-        (Obstacle::StaleAddress, Act::Fault(Fault::Move(moved, _))) => *moved == node,
-        (Obstacle::Frozen, Act::Fault(Fault::Pause(paused))) => *paused == node,
-        (Obstacle::Pause(PauseReason::Shutdown), Act::Fault(Fault::Terminate(stopped))) => {
+    match (cause, &event.act) {
+        (UnavailableCause::StaleAddress, Act::Fault(Fault::Move(moved, _))) => *moved == node,
+        (UnavailableCause::Suspended, Act::Fault(Fault::Pause(paused))) => *paused == node,
+        (UnavailableCause::Pause(PauseReason::Shutdown), Act::Fault(Fault::Terminate(stopped))) => {
             *stopped == node
         }
-        (Obstacle::Unreachable, Act::Fault(Fault::Partition(_) | Fault::Cut(_)))
+        (UnavailableCause::Unreachable, Act::Fault(Fault::Partition(_) | Fault::Cut(_)))
             if event.at == period.from =>
         {
             true
         }
-        (Obstacle::Unreachable, Act::Fault(Fault::Cut(paths))) => {
+        (UnavailableCause::Unreachable, Act::Fault(Fault::Cut(paths))) => {
             client_paths.iter().any(|path| paths.contains(path))
         }
-        (Obstacle::Unreachable, &Act::Fault(Fault::Loss(from, to, _))) => {
+        (UnavailableCause::Unreachable, &Act::Fault(Fault::Loss(from, to, _))) => {
             client_paths.contains(&(from, to))
         }
-        (Obstacle::RedirectLoop, Act::Notice(_, Notice::Ordered(AdminCommand::Migrate(slot)))) => {
-            *slot == period.first
-        }
+        (
+            UnavailableCause::RedirectLoop,
+            Act::Notice(_, Notice::AdminCommandReceived(AdminCommand::Migrate(slot))),
+        ) => *slot == period.first,
 
         // The remaining obstacles arise on the node itself.
         (_, act) if act.node() != Some(node) => false,
-        (Obstacle::Stopped, act) => act.ends(),
-        (Obstacle::Blocked, Act::Notice(_, Notice::Asleep(span))) => event.at + *span > period.from,
-        (Obstacle::Loading | Obstacle::ClusterDown(_), Act::Started(..))
-        | (Obstacle::ClusterDown(_), Act::Notice(_, Notice::State { ok: false, .. }))
-        | (Obstacle::Pause(PauseReason::Failover), Act::Notice(_, Notice::Yields(_))) => true,
+        (UnavailableCause::Stopped, act) => act.ends(),
+        (UnavailableCause::Blocked, Act::Notice(_, Notice::DebugSleep(span))) => {
+            event.at + *span > period.from
+        }
+        (UnavailableCause::Loading | UnavailableCause::ClusterDown(_), Act::Started(..))
+        | (UnavailableCause::ClusterDown(_), Act::Notice(_, Notice::State { ok: false, .. }))
+        | (
+            UnavailableCause::Pause(PauseReason::Failover),
+            Act::Notice(_, Notice::WritesPaused(_)),
+        ) => true,
         _ => false,
     }
 }

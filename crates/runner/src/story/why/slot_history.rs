@@ -61,7 +61,7 @@ impl Explainer<'_> {
     ) -> Option<String> {
         let Act::Notice(node, notice) = event.act else { return None };
         let name = self.names.of_node(node);
-        if notice == Notice::Obeyed(AdminCommand::Import(slot)) {
+        if notice == Notice::AdminCommandSucceeded(AdminCommand::Import(slot)) {
             return Some(format!("{name} marks slot {slot} as importing"));
         }
 

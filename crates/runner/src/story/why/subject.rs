@@ -80,7 +80,9 @@ impl Explainer<'_> {
         });
         let is_own = |name| self.story.node(name) == event.act.node();
         match (inquiry.field.as_deref(), &event.act) {
-            (Some("role"), Act::Notice(_, Notice::Role { of, .. })) => is_queried && is_own(*of),
+            (Some("role"), Act::Notice(_, Notice::Role { node: of, .. })) => {
+                is_queried && is_own(*of)
+            }
             (Some("role"), Act::Notice(_, Notice::Promoted { .. })) => is_queried,
             (Some("role"), Act::Notice(..) | Act::Typed(_)) => false,
             (Some("master_link_status"), Act::Notice(_, notice)) => {

@@ -81,8 +81,8 @@ impl Explainer<'_> {
 
     fn failures(&self) -> Vec<Prompt> {
         self.collect_prompts(|_, act| match act {
-            Act::Notice(_, Notice::Fail { about, by: FailEvidence::Majority { .. } }) => {
-                let name = self.names.of_node(self.story.node(*about)?);
+            Act::Notice(_, Notice::Fail { peer, evidence: FailEvidence::Majority { .. } }) => {
+                let name = self.names.of_node(self.story.node(*peer)?);
                 Some((format!("{name} is marked as FAIL"), format!("why did {name} fail?")))
             }
             _ => None,
@@ -91,9 +91,9 @@ impl Explainer<'_> {
 
     fn takeovers(&self) -> Vec<Prompt> {
         self.collect_prompts(|_, act| match act {
-            Act::Notice(successor, Notice::Promoted { over, .. }) => {
+            Act::Notice(successor, Notice::Promoted { old_master, .. }) => {
                 let successor = self.names.of_node(*successor);
-                let over = self.story.node(*over)?;
+                let over = self.story.node(*old_master)?;
                 let what = format!("{successor} takes over from {}", self.names.of_node(over));
                 Some((what, format!("why did {successor} take over?")))
             }
@@ -120,7 +120,7 @@ impl Explainer<'_> {
 
     fn failed_migrations(&self) -> Vec<Prompt> {
         let mut found = self.collect_prompts(|_, act| match act {
-            Act::Notice(_, Notice::SlotMigration { to, begins: false, .. }) => {
+            Act::Notice(_, Notice::SlotMigration { to, is_start: false, .. }) => {
                 let to = self.names.of_node(self.story.node(*to)?);
                 let what = format!("{to} fails to import slots");
                 Some((what, "why did the migration fail?".to_owned()))
@@ -133,7 +133,7 @@ impl Explainer<'_> {
 
     fn demotions(&self) -> Vec<Prompt> {
         self.collect_prompts(|at, act| match act {
-            Act::Notice(node, Notice::Role { of, role: NodeRole::Replica(_) })
+            Act::Notice(node, Notice::Role { node: of, role: NodeRole::Replica(_) })
                 if self.story.node(*of) == Some(*node) =>
             {
                 let view = self.view_before(self.hindsight.first_action.min(at));

@@ -169,35 +169,36 @@ fn affected_peer(
     gained: bool,
 ) -> Option<NodeNo> {
     use Notice::{
-        Fail, FailCleared, Forgotten, Known, Pfail, PfailCleared, Promoted, Role, Stranger,
+        Fail, FailCleared, Forgotten, HandshakeStarted, NodeAdded, Pfail, PfailCleared, Promoted,
+        Role,
     };
 
     let id = match (status, notice) {
         // Failure flags. FAIL replaces PFAIL.
-        (PeerStatus::Fail, Fail { about, .. }) if gained => about,
-        (PeerStatus::Fail, FailCleared(about)) if !gained => about,
-        (PeerStatus::Pfail, Pfail { about, .. }) if gained => about,
-        (PeerStatus::Pfail, PfailCleared(about) | Fail { about, .. }) if !gained => about,
-        (PeerStatus::Ok, PfailCleared(about) | FailCleared(about)) if gained => about,
-        (PeerStatus::Ok, Pfail { about, .. } | Fail { about, .. }) if !gained => about,
+        (PeerStatus::Fail, Fail { peer, .. }) if gained => peer,
+        (PeerStatus::Fail, FailCleared(peer)) if !gained => peer,
+        (PeerStatus::Pfail, Pfail { peer, .. }) if gained => peer,
+        (PeerStatus::Pfail, PfailCleared(peer) | Fail { peer, .. }) if !gained => peer,
+        (PeerStatus::Ok, PfailCleared(peer) | FailCleared(peer)) if gained => peer,
+        (PeerStatus::Ok, Pfail { peer, .. } | Fail { peer, .. }) if !gained => peer,
 
         // Roles.
         (PeerStatus::Master, Promoted { .. }) if gained => return Some(observer),
-        (PeerStatus::Master, Role { of, role }) if gained == (role == NodeRole::Master) => of,
-        (PeerStatus::Replica, Role { of, role }) if gained == (role != NodeRole::Master) => of,
-        (PeerStatus::ReplicaOf(_), Role { of, .. }) => of,
+        (PeerStatus::Master, Role { node, role }) if gained == (role == NodeRole::Master) => node,
+        (PeerStatus::Replica, Role { node, role }) if gained == (role != NodeRole::Master) => node,
+        (PeerStatus::ReplicaOf(_), Role { node, .. }) => node,
 
         // Membership. A forgotten peer becomes unknown and loses every other status.
-        (PeerStatus::Unknown, Known(about) | Stranger(about)) if !gained => about,
-        (PeerStatus::Ok | PeerStatus::Handshake, Known(about) | Stranger(about)) => about,
-        (_, Forgotten(about)) if gained == (*status == PeerStatus::Unknown) => about,
+        (PeerStatus::Unknown, NodeAdded(peer) | HandshakeStarted(peer)) if !gained => peer,
+        (PeerStatus::Ok | PeerStatus::Handshake, NodeAdded(peer) | HandshakeStarted(peer)) => peer,
+        (_, Forgotten(peer)) if gained == (*status == PeerStatus::Unknown) => peer,
         _ => return None,
     };
     story.node(id)
 }
 
 fn changes_membership(notice: Notice) -> bool {
-    matches!(notice, Notice::Known(_) | Notice::Stranger(_) | Notice::Forgotten(_))
+    matches!(notice, Notice::NodeAdded(_) | Notice::HandshakeStarted(_) | Notice::Forgotten(_))
 }
 
 /// Returns true if a notice could change a field of CLUSTER INFO.
@@ -273,10 +274,10 @@ pub(super) fn similar(explainer: &Explainer<'_>, subject: &Subject) -> Vec<Strin
     for event in story.turns.iter().filter(|event| !event.is_found) {
         let Act::Notice(node, notice) = event.act else { continue };
         let text = match (condition, notice) {
-            (Condition::Sees(_, _, PeerStatus::Fail), Notice::Fail { about, .. }) => {
+            (Condition::Sees(_, _, PeerStatus::Fail), Notice::Fail { peer: about, .. }) => {
                 story.node(about).map(|peer| format!("`{} sees {} fail`", name(node), name(peer)))
             }
-            (Condition::Sees(_, _, PeerStatus::Pfail), Notice::Pfail { about, .. }) => {
+            (Condition::Sees(_, _, PeerStatus::Pfail), Notice::Pfail { peer: about, .. }) => {
                 story.node(about).map(|peer| format!("`{} sees {} pfail`", name(node), name(peer)))
             }
             (Condition::Sees(_, _, PeerStatus::Master), Notice::Promoted { .. }) => {

@@ -201,7 +201,7 @@ impl Explainer<'_> {
 
         for (node, master) in [(replica, followed_id), (followed, master_id)] {
             let change =
-                Notice::Role { of: view.node(node).id()?, role: NodeRole::Replica(Some(master)) };
+                Notice::Role { node: view.node(node).id()?, role: NodeRole::Replica(Some(master)) };
             if let Some(event) = self.last_notice(node, end, |notice| notice == change) {
                 let node = self.names.of_node(node);
                 evidence.add_row(
@@ -210,7 +210,7 @@ impl Explainer<'_> {
                 );
             }
         }
-        let demotion = Notice::Role { of: followed_id, role: NodeRole::Replica(Some(master_id)) };
+        let demotion = Notice::Role { node: followed_id, role: NodeRole::Replica(Some(master_id)) };
         if let Some(event) = self.last_notice(replica, end, |notice| notice == demotion) {
             evidence.add_row(event, format!("{name} learns that {followed_name} is a replica"));
         }
@@ -233,7 +233,8 @@ impl Explainer<'_> {
         let stranger_name = self.names.of_node(stranger);
         let unaware_name = self.names.of_node(unaware);
 
-        let added = self.last_notice(unaware, end, |notice| notice == Notice::Known(stranger_id));
+        let added =
+            self.last_notice(unaware, end, |notice| notice == Notice::NodeAdded(stranger_id));
         let was_known = added.is_some()
             || self
                 .view_before(self.hindsight.first_action.min(end))
@@ -255,7 +256,7 @@ impl Explainer<'_> {
             evidence.add_row(event, format!("{unaware_name} discovers {stranger_name}"));
         }
         if let Some(event) =
-            self.last_notice(stranger, end, |notice| notice == Notice::Known(unaware_id))
+            self.last_notice(stranger, end, |notice| notice == Notice::NodeAdded(unaware_id))
         {
             evidence.add_row(event, format!("{stranger_name} discovers {unaware_name}"));
         }
@@ -274,7 +275,7 @@ impl Explainer<'_> {
         let event = self.last_notice(
             replica,
             end,
-            |notice| matches!(notice, Notice::AddressLost { about, .. } if about == master_id),
+            |notice| matches!(notice, Notice::AddressLost { peer, .. } if peer == master_id),
         )?;
 
         let replica = self.names.of_node(replica);

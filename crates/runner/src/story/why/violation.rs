@@ -166,11 +166,11 @@ impl Explainer<'_> {
                 let mut decisions = self.decisions_of(observer, end);
                 let last =
                     decisions.rfind(|&(_, notice)| self.sets_state(violation, observer, notice))?;
-                let (index, Notice::AddressLost { about, .. }) = last else { return None };
+                let (index, Notice::AddressLost { peer, .. }) = last else { return None };
                 let step = format!(
                     "{} no longer pings {}",
                     self.names.of_node(observer),
-                    self.name_of(about)
+                    self.name_of(peer)
                 );
                 let because = "another node ID replied at that address".to_owned();
                 Some((step, Blocker::new(because, vec![index])))
@@ -188,9 +188,9 @@ impl Explainer<'_> {
         match (violation.invariant, notice) {
             (
                 DeadNodesAreDetected | FailIsCleared,
-                Notice::Pfail { about, .. }
-                | Notice::Fail { about, .. }
-                | Notice::AddressLost { about, .. },
+                Notice::Pfail { peer: about, .. }
+                | Notice::Fail { peer: about, .. }
+                | Notice::AddressLost { peer: about, .. },
             ) => {
                 // The peer is listed before the observer, unless its ID no longer exists.
                 let is_observer = violation.nodes.last() == Some(&node);
@@ -198,13 +198,13 @@ impl Explainer<'_> {
                     violation.nodes.len() == 1 && matches!(notice, Notice::AddressLost { .. });
                 is_observer && (is_involved(about) || is_vanished_id)
             }
-            (EpochsComeToDiffer, Notice::ConfigEpoch { of, .. }) => {
+            (EpochsComeToDiffer, Notice::ConfigEpoch { node: of, .. }) => {
                 self.story.node(of) == Some(node)
             }
             (DeadNodesAreDetected | FailIsCleared | EpochsComeToDiffer, _) => false,
             (Invariant::ClustersComeBack, _) => matches!(notice, Notice::State { .. }),
             (Invariant::Convergence, Notice::MasterLink { up: false }) => true,
-            (_, Notice::Role { of, .. }) => is_involved(of),
+            (_, Notice::Role { node: of, .. }) => is_involved(of),
             (
                 _,
                 Notice::Slots { .. } | Notice::Promoted { .. } | Notice::ManualFailoverExpired(_),

@@ -115,11 +115,12 @@ impl HistoryTree {
                 self.nodes.entry(node).or_default().restored = self.snapshots.get(&node).copied();
             }
             RecordPayload::Notice {
-                notice: Notice::Obeyed(AdminCommand::Import(slot)), ..
+                notice: Notice::AdminCommandSucceeded(AdminCommand::Import(slot)),
+                ..
             } => {
                 self.imports.insert(slot, at);
             }
-            RecordPayload::Notice { notice: Notice::Imported { first, last, .. }, .. } => {
+            RecordPayload::Notice { notice: Notice::SlotsImported { first, last, .. }, .. } => {
                 self.imports.extend(first.up_to(last).map(|slot| (slot, at)));
             }
             RecordPayload::Notice { node, notice: Notice::Promoted { epoch, .. } } => {
@@ -260,7 +261,7 @@ impl HistoryTree {
         const ALL: Inheritance = Inheritance::UpTo(u64::MAX);
 
         // The node or its disk may record the exact position of the fork.
-        if let Some(former) = state.former {
+        if let Some(former) = state.replid2 {
             return Some((self.find_or_add(former.id), Inheritance::UpTo(former.offset)));
         }
         if let Some((Some(id), Some(offset))) = before.on_disk {
@@ -384,7 +385,7 @@ mod tests {
     fn serving(number: u32) -> DatasetState {
         DatasetState {
             id: id(number),
-            former: None,
+            replid2: None,
             is_master: true,
             is_serving: true,
             is_persisted: true,
@@ -405,9 +406,9 @@ mod tests {
     fn a_fork_keeps_only_the_replicated_writes() {
         let mut tree = HistoryTree::default();
         let root = update(&mut tree, MASTER, serving(1));
-        let former = Some(ReplicationPosition { id: id(1), offset: 100 });
-        let head = update(&mut tree, NodeNo(1), DatasetState { former, ..serving(2) });
-        let sibling = update(&mut tree, NodeNo(2), DatasetState { former, ..serving(3) });
+        let replid2 = Some(ReplicationPosition { id: id(1), offset: 100 });
+        let head = update(&mut tree, NodeNo(1), DatasetState { replid2, ..serving(2) });
+        let sibling = update(&mut tree, NodeNo(2), DatasetState { replid2, ..serving(3) });
         let other_shard = update(&mut tree, NodeNo(3), serving(4));
 
         assert!(matches!(tree.fate(write(root, 100), head), WriteFate::Kept));

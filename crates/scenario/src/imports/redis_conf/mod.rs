@@ -77,7 +77,8 @@ fn located_directive(name: String, value: String, line: ByteSpan) -> Directive {
 /// Returns true if a rejected value may be valid in a later version.
 fn may_be_valid_later(name: &str, value: &str) -> bool {
     // The valid values of a newer directive are only known exactly if it is modelled.
-    let is_unchecked = config::later(name).is_some_and(|newer| newer.support != Support::Modelled);
+    let is_unchecked =
+        config::newer_directive(name).is_some_and(|newer| newer.support != Support::Modelled);
     is_unchecked
         || config::find(name).is_some_and(|known| others::is_of_later_version(known, value))
 }
@@ -150,7 +151,8 @@ impl ConfReader<'_, '_> {
 
         // Validate the directive by applying it to a scratch configuration.
         let directive = located_directive(name, values.join(" "), span);
-        let result = Config::of(self.version).set(&directive.name.value, &directive.value.value);
+        let result =
+            Config::for_version(self.version).set(&directive.name.value, &directive.value.value);
         if let Err(error) = result {
             self.handle_rejected(directive, &error);
         } else if directive.is("save") {

@@ -6,7 +6,7 @@
 
 use crate::suggest;
 use sim_node::config::setting::SettingKind;
-use sim_node::config::{self, Directive, Support};
+use sim_node::config::{self, ConfigDirective, Support};
 
 /// Directives that set the addresses and file names of an individual node.
 pub(super) const NODE_SPECIFIC: [&str; 24] = [
@@ -61,7 +61,7 @@ pub(super) fn is_routine(directive: &str) -> bool {
     let name = directive.split(' ').next().unwrap_or_default();
     let support = match config::find(name) {
         Some(known) => Some(known.support),
-        None => config::later(name).map(|newer| newer.support),
+        None => config::newer_directive(name).map(|newer| newer.support),
     };
     CREDENTIALS.contains(&name) || name.starts_with("tls-") || support == Some(Support::Irrelevant)
 }
@@ -70,10 +70,10 @@ pub(super) fn is_routine(directive: &str) -> bool {
 pub(super) fn typo_of(name: &str) -> Option<&'static str> {
     /// An upper bound on the length of known directive names.
     const LETTERS_MAX: usize = 50;
-    if name.len() > LETTERS_MAX || config::later(name).is_some() {
+    if name.len() > LETTERS_MAX || config::newer_directive(name).is_some() {
         return None;
     }
-    let known = config::directives().flat_map(Directive::names).chain(NODE_SPECIFIC);
+    let known = config::directives().flat_map(ConfigDirective::names).chain(NODE_SPECIFIC);
     suggest::nearest(
         name,
         known.filter(|known| is_near(name, known) && is_same_word_by_word(name, known)),
@@ -95,7 +95,7 @@ fn is_same_word_by_word(name: &str, known: &str) -> bool {
 
 /// Returns true if a value that Redis 6.2 rejects could be valid in a later version and is safe to
 /// ignore.
-pub(super) fn is_of_later_version(directive: &Directive, value: &str) -> bool {
+pub(super) fn is_of_later_version(directive: &ConfigDirective, value: &str) -> bool {
     if value.is_empty() || value.contains(char::is_whitespace) {
         return false;
     }
@@ -110,7 +110,7 @@ pub(super) fn is_of_later_version(directive: &Directive, value: &str) -> bool {
         // Later releases keep adding event classes.
         SettingKind::Events => return true,
         SettingKind::Choice(_) => true,
-        SettingKind::No => value.eq_ignore_ascii_case("yes"),
+        SettingKind::OnlyNo => value.eq_ignore_ascii_case("yes"),
         SettingKind::Integer(..) => {
             value.trim_start_matches('-').bytes().all(|byte| byte.is_ascii_digit())
         }

@@ -16,7 +16,7 @@ use crate::process::lockstep::LockstepError;
 use crate::process::server::LOG;
 use sim_engine::world::FaultError;
 use sim_engine::world::disk::{DiskConfig, first_half};
-use sim_node::persistence::append_only::WRITE_BACK;
+use sim_node::persistence::append_only::WRITE_BACK_AGE;
 use sim_store::id::NodeId;
 use sim_store::time::{Span, Time};
 
@@ -304,7 +304,7 @@ impl NodeDisk {
                 continue;
             }
             let dirty_since = *entry.dirty_since.get_or_insert(self.last_turn);
-            if now.since(dirty_since) >= WRITE_BACK {
+            if now.since(dirty_since) >= WRITE_BACK_AGE {
                 entry.make_durable()?;
             }
         }

@@ -3,7 +3,7 @@
 use crate::virtual_time::events::{EventSink, LoggedFailFlag, RoleChange, TraceReader};
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{Denial, FailEvidence, NodeRole};
+use sim_node::effect::notice::{FailEvidence, NodeRole, VoteDenial};
 use sim_node::wire::packet::Epoch;
 use sim_runner::server_log::event::LogEvent;
 use sim_runner::story::{Act, Observation};
@@ -28,7 +28,7 @@ impl<S: EventSink> TraceReader<'_, S> {
             LogEvent::ElectionScheduled { delay, rank, offset } => {
                 process.election_due = Some(at + delay.span());
                 process.is_too_old = false;
-                self.notice(node, Notice::Candidate { delay, rank, offset });
+                self.notice(node, Notice::ElectionScheduled { delay, rank, offset });
             }
             LogEvent::RankRaised { rank, added } => self.logged_rank(at, node, rank, added),
             LogEvent::ElectionStarted(epoch) => {
@@ -41,7 +41,7 @@ impl<S: EventSink> TraceReader<'_, S> {
             LogEvent::VoteDenied { to, why } => self.logged_denial(node, to, why),
             LogEvent::FailoverRequested(replica) => {
                 let replica = self.ids.intern(replica);
-                self.notice(node, Notice::Yields(replica));
+                self.notice(node, Notice::WritesPaused(replica));
             }
             LogEvent::FailoverTimedOut => self.logged_failover_timeout(node),
 
@@ -80,13 +80,13 @@ impl<S: EventSink> TraceReader<'_, S> {
     }
 
     /// Reports a logged FAIL flag, unless a snapshot has already shown it.
-    fn logged_fail(&mut self, at: Time, node: NodeNo, peer: NodeId, by: FailEvidence) {
+    fn logged_fail(&mut self, at: Time, node: NodeNo, peer: NodeId, evidence: FailEvidence) {
         let about = self.ids.intern(peer);
         let Some(process) = self.processes.get_mut(&node) else { return };
         process.logged_flags.insert(about, LoggedFailFlag { at, is_set: true });
 
         if !self.view.node(node).marks_failed(about) {
-            self.notice(node, Notice::Fail { about, by });
+            self.notice(node, Notice::Fail { peer: about, evidence });
         }
     }
 
@@ -115,7 +115,7 @@ impl<S: EventSink> TraceReader<'_, S> {
         *due += added_delay.span();
 
         let Ok(remaining) = i64::try_from(due.since(at).as_millis()) else { return };
-        self.notice(node, Notice::Candidate { delay: Millis(remaining), rank, offset: 0 });
+        self.notice(node, Notice::ElectionScheduled { delay: Millis(remaining), rank, offset: 0 });
     }
 
     fn logged_vote(&mut self, voter: NodeNo, candidate: NodeId, epoch: Epoch) {
@@ -125,12 +125,12 @@ impl<S: EventSink> TraceReader<'_, S> {
         self.notice(voter, Notice::Vote { to, epoch });
     }
 
-    fn logged_denial(&mut self, voter: NodeNo, candidate: NodeId, why: Denial) {
+    fn logged_denial(&mut self, voter: NodeNo, candidate: NodeId, reason: VoteDenial) {
         let to = self.ids.intern(candidate);
         // Most of these lines omit the request's epoch, but the candidate has logged it.
         let process = self.view.named(to).and_then(|node| self.processes.get(&node));
         let epoch = process.map(|process| process.election_epoch).unwrap_or_default();
-        self.notice(voter, Notice::VoteRefused { to, epoch, why });
+        self.notice(voter, Notice::VoteRefused { to, epoch, reason });
     }
 
     fn logged_failover_timeout(&mut self, node: NodeNo) {

@@ -138,7 +138,7 @@ impl<'p, S: EventSink> TraceReader<'p, S> {
             TraceEvent::Command(node, args) => self.command(*node, args),
             TraceEvent::Executed(node, args) => {
                 if let Some(order) = self.admin_command(*node, args) {
-                    self.notice(*node, Notice::Obeyed(order));
+                    self.notice(*node, Notice::AdminCommandSucceeded(order));
                 }
             }
             TraceEvent::MasterLink { node, up } => {
@@ -176,14 +176,14 @@ impl<'p, S: EventSink> TraceReader<'p, S> {
 
     fn command(&mut self, node: NodeNo, args: &Args) {
         if let Some(command) = self.admin_command(node, args) {
-            self.notice(node, Notice::Ordered(command));
+            self.notice(node, Notice::AdminCommandReceived(command));
             return;
         }
 
         let [name, subcommand, arguments @ ..] = args.as_slice() else { return };
         if name.eq_ignore_ascii_case(b"debug") && subcommand.eq_ignore_ascii_case(b"sleep") {
             let [seconds] = arguments else { return };
-            self.notice(node, Notice::Asleep(Span::micros(parse_seconds_as_micros(seconds))));
+            self.notice(node, Notice::DebugSleep(Span::micros(parse_seconds_as_micros(seconds))));
         } else if name.eq_ignore_ascii_case(b"client") && subcommand.eq_ignore_ascii_case(b"pause")
         {
             let Some(process) = self.processes.get_mut(&node) else { return };

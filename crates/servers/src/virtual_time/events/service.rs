@@ -5,7 +5,7 @@ use crate::virtual_time::{NodeSnapshot, ObservedService};
 use sim_engine::network::NodeNo;
 use sim_engine::world::observe::ServiceUpdate;
 use sim_node::effect::admission::{
-    Access, Admission, DownReason, Obstacle, PauseReason, SlotRoute,
+    Access, Admission, DownReason, PauseReason, SlotRoute, UnavailableCause,
 };
 use sim_node::effect::notice::Coverage;
 use sim_store::slot::Slot;
@@ -36,22 +36,28 @@ impl TracedService {
 
     fn admission(&self) -> Admission {
         let implied_by_cluster_state = match self.down_reason {
-            Some(reason) => Access::Down(Obstacle::ClusterDown(reason)),
+            Some(reason) => Access::Down(UnavailableCause::ClusterDown(reason)),
             None => Access::Served,
         };
         let mut access = self.tested_access.unwrap_or(implied_by_cluster_state);
 
         // A reply does not give the reason for a pause or for CLUSTERDOWN.
-        if let Access::WritesHeld(why) | Access::WritesRefused(why) | Access::Down(why) =
+        if let Access::WritesPostponed(why) | Access::WritesRefused(why) | Access::Down(why) =
             &mut access
         {
             match why {
-                Obstacle::Pause(reason) => *reason = self.pause_reason,
-                Obstacle::ClusterDown(reason) => *reason = self.down_reason.unwrap_or(*reason),
+                UnavailableCause::Pause(reason) => *reason = self.pause_reason,
+                UnavailableCause::ClusterDown(reason) => {
+                    *reason = self.down_reason.unwrap_or(*reason)
+                }
                 _ => {}
             }
         }
-        Admission { access, holds_writes: self.holds_writes, open_slots: self.open_slots.clone() }
+        Admission {
+            access,
+            has_postponed_writes: self.holds_writes,
+            open_slots: self.open_slots.clone(),
+        }
     }
 
     fn set_test_result(&mut self, access: Option<Access>, holds_writes: bool) {

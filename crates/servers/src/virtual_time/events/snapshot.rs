@@ -7,7 +7,7 @@ use crate::virtual_time::events::{EventSink, LoggedFailFlag, RoleChange, TraceRe
 use sim_engine::network::NodeNo;
 use sim_engine::world::view::NodeView;
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{Coverage, FailEvidence, NodeRole, PromotionBasis, Suspicion};
+use sim_node::effect::notice::{Coverage, FailEvidence, NodeRole, PfailReason, PromotionBasis};
 use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::Epoch;
 use sim_runner::story::Act;
@@ -99,18 +99,18 @@ impl ListedTable {
     /// Returns the notices for the handshakes that have ended or begun since `previous`.
     fn handshake_changes(&self, previous: &BTreeSet<NodeIx>) -> Vec<Notice> {
         let ended = previous.difference(&self.handshakes).copied().map(Notice::Forgotten);
-        let begun = self.handshakes.difference(previous).copied().map(Notice::Stranger);
+        let begun = self.handshakes.difference(previous).copied().map(Notice::HandshakeStarted);
         ended.chain(begun).collect()
     }
 
-    /// Returns an `Imported` notice for each change that moves slots from a peer to this node.
+    /// Returns an `SlotsImported` notice for each change that moves slots from a peer to this node.
     fn imports_among(&self, changes: &[Notice]) -> Vec<Notice> {
         let mut imports = Vec::new();
         for change in changes {
             if let Notice::Slots { first, last, from: Some(from), to } = *change
                 && to == Some(self.myself)
             {
-                imports.push(Notice::Imported { from, first, last });
+                imports.push(Notice::SlotsImported { from, first, last });
             }
         }
         imports
@@ -121,13 +121,13 @@ impl ListedTable {
         let mut notices = Vec::new();
         for (&peer, entry) in &self.entries {
             if peer != self.myself && !view.knows(peer) {
-                notices.push(Notice::Known(peer));
+                notices.push(Notice::NodeAdded(peer));
             }
             if view.role_of(peer) != entry.role {
-                notices.push(Notice::Role { of: peer, role: entry.role });
+                notices.push(Notice::Role { node: peer, role: entry.role });
             }
             if view.config_epoch_of(peer) != entry.epoch {
-                notices.push(Notice::ConfigEpoch { of: peer, epoch: entry.epoch });
+                notices.push(Notice::ConfigEpoch { node: peer, epoch: entry.epoch });
             }
             push_flag_changes(&mut notices, view, peer, entry.flags);
         }
@@ -175,25 +175,25 @@ impl ListedTable {
 }
 
 /// Appends the changes to a peer's failure flags. `Inherited` stands for an unknown reason.
-fn push_flag_changes(notices: &mut Vec<Notice>, view: &NodeView, about: NodeIx, flags: Flags) {
-    let was_failed = view.marks_failed(about);
+fn push_flag_changes(notices: &mut Vec<Notice>, view: &NodeView, peer: NodeIx, flags: Flags) {
+    let was_failed = view.marks_failed(peer);
     if flags.any(Flags::FAIL) {
         if !was_failed {
-            notices.push(Notice::Fail { about, by: FailEvidence::Inherited });
+            notices.push(Notice::Fail { peer, evidence: FailEvidence::Inherited });
         }
         // FAIL supersedes PFAIL.
         return;
     }
     if was_failed {
-        notices.push(Notice::FailCleared(about));
+        notices.push(Notice::FailCleared(peer));
     }
 
-    let was_suspected = view.suspects(about);
+    let was_suspected = view.suspects(peer);
     let is_suspected = flags.any(Flags::PFAIL);
     if is_suspected && !was_suspected {
-        notices.push(Notice::Pfail { about, why: Suspicion::Inherited });
+        notices.push(Notice::Pfail { peer, reason: PfailReason::Inherited });
     } else if was_suspected && !is_suspected {
-        notices.push(Notice::PfailCleared(about));
+        notices.push(Notice::PfailCleared(peer));
     }
 }
 
@@ -208,7 +208,7 @@ impl<S: EventSink> TraceReader<'_, S> {
         let is_initial_state = !process.has_snapshot;
         process.has_snapshot = true;
         if is_initial_state || self.view.node(node).id() != Some(table.myself) {
-            self.push(Act::Notice(node, Notice::Myself(table.myself)), is_initial_state);
+            self.push(Act::Notice(node, Notice::OwnId(table.myself)), is_initial_state);
         }
         if is_initial_state {
             let config = &self.plan.nodes[node.index()].config;
@@ -231,7 +231,7 @@ impl<S: EventSink> TraceReader<'_, S> {
             self.push(Act::Notice(node, notice), is_initial_state);
         }
         if is_ok != was_ok {
-            self.notice(node, Notice::State { ok: is_ok, why: coverage });
+            self.notice(node, Notice::State { ok: is_ok, reason: coverage });
         }
         self.update_service_from_snapshot(node, snapshot, coverage);
     }
@@ -274,14 +274,14 @@ impl<S: EventSink> TraceReader<'_, S> {
         if let Some(RoleChange::Migrated(new_master)) = logged
             && myself.role == NodeRole::Replica(Some(new_master))
         {
-            return Some(Notice::Migrated { from: old_master, to: new_master });
+            return Some(Notice::ReplicaMigrated { from: old_master, to: new_master });
         }
         if myself.role != NodeRole::Master {
             return None;
         }
         if logged == Some(RoleChange::TookOver) {
-            let by = PromotionBasis::Nobody;
-            return Some(Notice::Promoted { over: old_master, epoch: myself.epoch, by });
+            let basis = PromotionBasis::Takeover;
+            return Some(Notice::Promoted { old_master, epoch: myself.epoch, basis });
         }
 
         // A replica also becomes a master through CLUSTER RESET or CLUSTER REPLICATE NO ONE, but
@@ -299,10 +299,10 @@ impl<S: EventSink> TraceReader<'_, S> {
             Some(voters) if has_logged_win => voters.as_slice(),
             _ => &[],
         };
-        let by = PromotionBasis::Votes {
+        let basis = PromotionBasis::Votes {
             from: self.ids.intern_group(voters),
             needed: majority(view.voters().len() as u32),
         };
-        Some(Notice::Promoted { over: old_master, epoch: myself.epoch, by })
+        Some(Notice::Promoted { old_master, epoch: myself.epoch, basis })
     }
 }

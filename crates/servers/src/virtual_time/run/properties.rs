@@ -122,7 +122,7 @@ impl<'p> PropertyChecks<'p> {
         let (at, first_event) = &batch[0];
         let has_notices = batch.iter().any(|(_, event)| !matches!(event, TraceEvent::Service(..)));
         if has_notices && let Some(node) = first_event.node() {
-            let end_of_batch = RecordPayload::Notice { node, notice: Notice::AllTold };
+            let end_of_batch = RecordPayload::Notice { node, notice: Notice::EndOfBatch };
             self.checker().record(*at, &end_of_batch);
         }
     }

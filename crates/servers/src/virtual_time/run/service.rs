@@ -9,7 +9,7 @@ use crate::virtual_time::servers::nearest_model;
 use crate::virtual_time::view::NodeSource as _;
 use crate::virtual_time::{NodeSnapshot, ObservedService, TraceEvent};
 use sim_engine::network::NodeNo;
-use sim_engine::service::{Access, Obstacle, PauseReason};
+use sim_engine::service::{Access, PauseReason, UnavailableCause};
 use sim_engine::world::ProcessStatus;
 use sim_node::config::Config;
 use sim_store::resp::{Args, args};
@@ -89,7 +89,7 @@ impl ServiceWatch {
     fn needs_samples(&self) -> bool {
         let is_transient = matches!(
             self.process.last,
-            Some(ObservedService::Tested { access: Access::Down(Obstacle::Loading), .. })
+            Some(ObservedService::Tested { access: Access::Down(UnavailableCause::Loading), .. })
         );
         self.is_volatile || is_transient || self.process.holds_writes()
     }
@@ -129,7 +129,7 @@ fn fixed_failover_pause(version: Version) -> Option<Span> {
     if version.has(Rule::UnpauseAfterFailover) {
         return None;
     }
-    Some(Config::of(version).timing().failover_pause().span())
+    Some(Config::for_version(version).timing().failover_pause().span())
 }
 
 fn is_admission_directive(word: &[u8]) -> bool {
@@ -219,7 +219,10 @@ impl RealNodes {
         let state = &self.states[node.index()];
         let service = if state.is_loading {
             // The event loop never waits during a load.
-            ObservedService::Tested { access: Access::Down(Obstacle::Loading), holds_writes: false }
+            ObservedService::Tested {
+                access: Access::Down(UnavailableCause::Loading),
+                holds_writes: false,
+            }
         } else if event_loop.is_waiting && state.service.is_due(now, event_loop.polls) {
             self.test_admission(node)
         } else {

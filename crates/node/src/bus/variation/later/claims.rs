@@ -9,7 +9,7 @@ use crate::table::PeerIx;
 use crate::wire::packet::{Epoch, Packet};
 use sim_store::slot::{Slot, SlotSet};
 
-questions! {
+rule_predicates! {
     /// The slots and config epoch that a replica advertises for its master are ignored.
     ignores_replica_claims = Rule::IgnoreReplicaSlotClaims;
     /// Every promotion counts as a claim, because the bitmap of an empty shard does not change.
@@ -47,29 +47,29 @@ pub(crate) fn note_unclaimed_slots(bus: &mut Bus, claim: Claim<'_>) {
         remove_from_unclaimed(bus, |unclaimed| unclaimed.subtract(&owned));
         let released = owned.without(claim.slots);
         if !released.is_empty() {
-            bus.unclaimed.get_or_insert_default().union_with(&released);
+            bus.unclaimed_slots.get_or_insert_default().union_with(&released);
         }
     }
 }
 
 /// Applies `remove` to the set of unclaimed slots, and drops the set if it becomes empty.
 pub(crate) fn remove_from_unclaimed(bus: &mut Bus, remove: impl FnOnce(&mut SlotSet)) {
-    let Some(unclaimed) = &mut bus.unclaimed else { return };
+    let Some(unclaimed) = &mut bus.unclaimed_slots else { return };
     remove(unclaimed);
     if unclaimed.is_empty() {
-        bus.unclaimed = None;
+        bus.unclaimed_slots = None;
     }
 }
 
 /// Returns true if the owner of `slot` no longer claims it.
 #[inline]
 pub(crate) fn is_unclaimed(bus: &Bus, slot: Slot) -> bool {
-    bus.unclaimed.as_ref().is_some_and(|unclaimed| unclaimed.contains(slot))
+    bus.unclaimed_slots.as_ref().is_some_and(|unclaimed| unclaimed.contains(slot))
 }
 
 /// Removes the slots that their owner no longer claims from an outgoing UPDATE.
 pub(crate) fn omit_unclaimed_slots(bus: &Bus, slots: &mut Arc<SlotSet>) {
-    if let Some(unclaimed) = &bus.unclaimed {
+    if let Some(unclaimed) = &bus.unclaimed_slots {
         Arc::make_mut(slots).subtract(unclaimed);
     }
 }
@@ -77,13 +77,14 @@ pub(crate) fn omit_unclaimed_slots(bus: &Bus, slots: &mut Arc<SlotSet>) {
 /// Returns true if any claim to `slot` wins, regardless of config epochs.
 #[inline]
 pub(crate) fn is_released(bus: &Bus, slot: Slot) -> bool {
-    is_unclaimed(bus, slot) || bus.granted.as_ref().is_some_and(|granted| granted.contains(slot))
+    is_unclaimed(bus, slot)
+        || bus.granted_slots.as_ref().is_some_and(|granted| granted.contains(slot))
 }
 
 /// Returns true if [`is_released`] holds for any slot.
 #[inline]
 pub(crate) fn has_released_slots(bus: &Bus) -> bool {
-    bus.unclaimed.is_some() || bus.granted.is_some()
+    bus.unclaimed_slots.is_some() || bus.granted_slots.is_some()
 }
 
 /// Returns true if the claimer has been promoted in this node's shard, which has no slots.
@@ -130,7 +131,7 @@ pub(crate) fn moved_range(
     }
     let old_owner = bus.slots.owner(first)?;
 
-    let changes_owner = bus.claim_beats(claim, old_owner) || is_released(bus, first);
+    let changes_owner = bus.claim_supersedes(claim, old_owner) || is_released(bus, first);
     if !changes_owner || bus.same_shard(old_owner, claim.claimer) || is_unclaimed(bus, first) {
         return None;
     }

@@ -1,13 +1,13 @@
 //! Later changes to elections, votes and manual failovers (§8).
 
 use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo};
-use crate::effect::notice::Denial;
+use crate::effect::notice::VoteDenial;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use sim_store::rules::Rule;
 use sim_store::time::Millis;
 
-questions! {
+rule_predicates! {
     /// A replica also replaces a master that has no slots.
     replaces_empty_masters = Rule::EmptyShardFailover;
     /// Failed shards hold their elections in order of shard ID.
@@ -24,8 +24,8 @@ questions! {
 }
 
 /// Returns true if an election that was scheduled without a delay starts in the same step.
-pub(crate) fn starts_election_at_once(bus: &Bus, now: Millis) -> bool {
-    bus.rules.version.has(Rule::ResetElectionState) && now >= bus.election.time
+pub(crate) fn starts_election_immediately(bus: &Bus, now: Millis) -> bool {
+    bus.rules.version.has(Rule::ResetElectionState) && now >= bus.election.auth_time
 }
 
 /// Returns true if a sibling with this replica's offset ranks first because its ID is smaller.
@@ -42,9 +42,10 @@ pub(crate) fn adjust_election_delay(bus: &mut Bus, ctx: &mut BusCtx<'_>, master:
     bus.election.shard_rank = shard_rank(bus, ctx);
 
     let election = &mut bus.election;
-    election.time = election.time + timing.shard_delay().times(election.shard_rank.into());
+    election.auth_time =
+        election.auth_time + timing.shard_delay().times(election.shard_rank.into());
     if ctx.replication().rank_offset == 0 {
-        election.time = election.time + timing.empty_replica_delay();
+        election.auth_time = election.auth_time + timing.empty_replica_delay();
     }
 
     skip_delay_if_best(bus, ctx, master, BusLine::BestReplica);
@@ -53,7 +54,7 @@ pub(crate) fn adjust_election_delay(bus: &mut Bus, ctx: &mut BusCtx<'_>, master:
 /// Reschedules the election if this replica's rank among its siblings, or its shard's rank among
 /// the failed shards, has changed. A better rank makes the added delay negative.
 pub(crate) fn update_staggered_election(bus: &mut Bus, ctx: &mut BusCtx<'_>, master: PeerIx) {
-    if bus.election.time == ctx.now.millis() {
+    if bus.election.auth_time == ctx.now.millis() {
         return;
     }
     let timing = ctx.config.timing();
@@ -108,17 +109,17 @@ fn shard_rank(bus: &Bus, ctx: &BusCtx<'_>) -> u32 {
 fn skip_delay_if_best(bus: &mut Bus, ctx: &mut BusCtx<'_>, master: PeerIx, line: BusLine<'_>) {
     let now = ctx.now.millis();
     if bus.rules.version.has(Rule::BestReplicaSkipsDelay)
-        && bus.election.time != now
+        && bus.election.auth_time != now
         && bus.is_best_replica(ctx, master)
     {
-        bus.election.time = now;
+        bus.election.auth_time = now;
         bus.election.delay = Millis(0);
         bus.log(ctx, line);
     }
 }
 
 /// Returns true if this replica sets FORCEACK in an automatic failover.
-pub(crate) fn forces_votes(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
+pub(crate) fn sets_force_ack(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
     bus.rules.version.has(Rule::BestReplicaForcesVotes)
         && bus.my_master().is_some_and(|master| bus.is_best_replica(ctx, master))
 }
@@ -126,7 +127,7 @@ pub(crate) fn forces_votes(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
 /// Abandons the current election if a rival's config epoch has caught up with the election's epoch.
 /// At that point, the election can no longer be won.
 pub(crate) fn abandon_stale_election(bus: &mut Bus, ctx: &mut BusCtx<'_>, rival: PeerIx) {
-    let is_running = bus.election.asked && !bus.election.time.is_never();
+    let is_running = bus.election.auth_sent && !bus.election.auth_time.is_never();
     if !bus.rules.version.has(Rule::ResetElectionState) || !is_running {
         return;
     }
@@ -134,7 +135,7 @@ pub(crate) fn abandon_stale_election(bus: &mut Bus, ctx: &mut BusCtx<'_>, rival:
     let epoch = bus.election.epoch;
     let rival_epoch = bus.table.peer(rival).config_epoch;
     if rival_epoch >= epoch {
-        bus.election.time = Millis::NEVER;
+        bus.election.auth_time = Millis::NEVER;
         bus.todo.add(Todo::FAILOVER);
         let by = bus.id_of(ctx.ids, rival);
         bus.log(ctx, BusLine::ElectionGivenUp { epoch, by, newer: rival_epoch });
@@ -144,27 +145,28 @@ pub(crate) fn abandon_stale_election(bus: &mut Bus, ctx: &mut BusCtx<'_>, rival:
 /// Resets the election after a role change, so that a new one can be scheduled immediately.
 pub(crate) fn reset_election(bus: &mut Bus) {
     if bus.rules.version.has(Rule::ResetElectionState) {
-        bus.election.time = Millis::NEVER;
+        bus.election.auth_time = Millis::NEVER;
     }
 }
 
 /// Discards an earlier election, which would delay a manual failover until the next retry is due.
 pub(crate) fn discard_earlier_election(bus: &mut Bus, ctx: &mut BusCtx<'_>) {
-    if bus.rules.version.has(Rule::ManualFailoverResetsVotes) && !bus.election.time.is_never() {
-        bus.election.time = Millis::NEVER;
+    if bus.rules.version.has(Rule::ManualFailoverResetsVotes) && !bus.election.auth_time.is_never()
+    {
+        bus.election.auth_time = Millis::NEVER;
         bus.log(ctx, BusLine::ElectionDiscarded { epoch: bus.election.epoch });
     }
 }
 
 /// Cleans up the atomic slot migrations that the replaced master left unfinished, if there are any.
 pub(crate) fn abort_inherited_migrations(ctx: &mut BusCtx<'_>) {
-    ctx.decide(Decision::AbortInheritedMigrations);
+    ctx.push_decision(Decision::AbortInheritedMigrations);
 }
 
 /// Checks a promoted replica's keys against the slot assignments, as at startup.
 pub(crate) fn verify_keys_after_promotion(bus: &Bus, ctx: &mut BusCtx<'_>) {
     if bus.rules.version.has(Rule::PromotionVerifiesKeys) {
-        ctx.decide(Decision::VerifyKeys);
+        ctx.push_decision(Decision::VerifyKeys);
     }
 }
 
@@ -180,10 +182,10 @@ pub(crate) fn update_stale_candidate(
     bus: &mut Bus,
     ctx: &mut BusCtx<'_>,
     candidate: PeerIx,
-    denial: Denial,
+    denial: VoteDenial,
 ) {
     if bus.rules.version.has(Rule::UpdateOnVoteDenial)
-        && let Denial::OldSlot(slot, _) = denial
+        && let VoteDenial::StaleSlotEpoch(slot, _) = denial
         && let Some(owner) = bus.slots.owner(slot)
     {
         bus.send_update(ctx, candidate, owner);

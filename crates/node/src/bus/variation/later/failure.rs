@@ -14,7 +14,7 @@ const REVOKES_REPORTS: Since = Since::valkey(8, 1);
 
 const LOGS_SUSPICIONS: Since = Since::valkey(8, 0);
 
-questions! {
+rule_predicates! {
     /// A node without an address is marked as FAIL without a quorum.
     treats_noaddr_as_fail = Rule::MarkNoaddrAsFail;
     /// The log names the reason why the cluster state has changed to `fail`.

@@ -18,7 +18,7 @@ const SAVES_NOFAILOVER_OF_PEERS: Since = Since::valkey(9, 1);
 
 const PUBLISH_NEEDS_KNOWN_SENDER: Since = Since::redis(7, 0);
 
-questions! {
+rule_predicates! {
     /// A heartbeat does not spend a gossip entry on its receiver.
     omits_receiver_from_gossip = Rule::GossipSkipsReceiver;
     /// Gossip entries are selected by [`sample_neighbours`].
@@ -38,10 +38,10 @@ pub(crate) fn sample_neighbours(
 ) {
     let wanted = bus.gossip_sample_size();
     section.reserve(wanted);
-    bus.table.open_section(section, wanted);
+    bus.table.prepare_section(section, wanted);
 
     let table = &bus.table;
-    let start = table.random_bucket_rank(&mut bus.gossip_draws);
+    let start = table.random_bucket_rank(&mut bus.gossip_rng);
     let (before, after) = table.order().split_at(start);
 
     // Two spare candidates make up for the sender and the receiver.
@@ -66,7 +66,7 @@ pub(crate) fn freezes_pong_time(bus: &Bus, peer: PeerIx) -> bool {
 pub(crate) fn follow_moved_master(bus: &Bus, ctx: &mut BusCtx<'_>, peer: PeerIx, to: Endpoint) {
     let is_my_master = !bus.is_master() && bus.my_master() == Some(peer);
     if is_my_master && bus.rules.version.has(Rule::FollowGossipedAddress) {
-        ctx.decide(Decision::Follow(to));
+        ctx.push_decision(Decision::UpdateMasterAddress(to));
     }
 }
 
@@ -141,14 +141,14 @@ pub(crate) fn extend_heartbeat(
 }
 
 /// Like [`extend_heartbeat`], for the reply to a PING or MEET from an unknown node.
-pub(crate) fn extend_pong_to_stranger(
+pub(crate) fn extend_pong_to_unknown(
     bus: &Bus,
     ctx: &BusCtx<'_>,
     link: LinkId,
     ping: &Packet,
     pong: &mut Packet,
 ) {
-    if bus.sends_extensions_to_stranger(link, ping) {
+    if bus.sends_extensions_to_unknown(link, ping) {
         append_extensions(bus, ctx, pong);
     }
 }

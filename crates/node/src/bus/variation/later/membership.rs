@@ -15,7 +15,7 @@ const SIZE_STARTS_AT_ZERO: Since = Since::redis(7, 2);
 const SOFT_RESET_MOVES_REPLICA: Since = Since::valkey(9, 0);
 const SOFT_RESET_MOVES_MASTER: Since = Since::valkey(9, 1);
 
-questions! {
+rule_predicates! {
     /// MEET is repeated until it is answered, and resent to a peer that has no inbound link.
     repeats_meet = Rule::RetryMeet;
     /// The gossip in a MEET from an unknown node can add nodes.
@@ -58,7 +58,7 @@ pub(crate) fn connection_budget(bus: &Bus, node_timeout: Millis) -> i64 {
 
 /// Returns true if it is too early to redial a peer, unless the budget allows it.
 pub(crate) fn postpones_reconnection(bus: &Bus, ctx: &BusCtx<'_>, peer: PeerIx) -> bool {
-    if !throttles_reconnections(bus) || bus.introductions.has_link(peer) {
+    if !throttles_reconnections(bus) || bus.inbound_links.has_link(peer) {
         return false;
     }
     let interval = Millis(ctx.config.node_timeout.half().0 / RETRIES_PER_HALF_TIMEOUT);
@@ -91,7 +91,7 @@ pub(crate) fn capabilities_after_handshake(bus: &Bus, peer: PeerIx, pong: &Packe
 pub(crate) fn note_new_peer(bus: &mut Bus, peer: PeerIx, capabilities: Capabilities) {
     bus.learn_capabilities(peer, capabilities);
     if tracks_shards(bus) {
-        bus.list_in_shard(peer);
+        bus.add_to_shard_list(peer);
     }
 }
 
@@ -106,5 +106,5 @@ pub(crate) fn note_removed_peer(bus: &mut Bus, ctx: &mut Ctx<'_>, peer: PeerIx) 
 /// Records when the peer of an inbound link lost that link.
 #[inline]
 pub(crate) fn note_lost_inbound_link(bus: &mut Bus, link: LinkId, now: Millis) {
-    bus.introductions.lost(link, now);
+    bus.inbound_links.record_loss(link, now);
 }

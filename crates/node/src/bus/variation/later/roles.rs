@@ -10,7 +10,7 @@ use sim_store::rules::{Rule, Since};
 const CHECKS_EPOCH_OF_DEMOTED_MASTER: Since = Since::valkey(9, 1);
 const BROADCASTS_EVERY_SWITCH: Since = Since::valkey(9, 0);
 
-questions! {
+rule_predicates! {
     /// A packet that announces a demotion with a stale config epoch is dropped.
     drops_stale_demotions = Rule::IgnoreStaleDemotion;
     /// The slots of a master that is demoted within its shard move to its successor.

@@ -1,11 +1,15 @@
 //! The ACL command, which manages users.
 
 use crate::clients::client::Client;
-use crate::clients::command::acl::permissions::{AclPermissions, Forbidden, HAS_DATABASE_RULES};
+use crate::clients::command::acl::permissions::{
+    AclPermissions, DeniedResource, HAS_DATABASE_RULES,
+};
 use crate::clients::command::acl::user::{self, AclUser, HAS_SELECTORS};
-use crate::clients::command::acl::{DEFAULT, DETAILED_DENIALS};
+use crate::clients::command::acl::{DEFAULT_USER, DETAILED_DENIALS};
 use crate::clients::command::error::{CommandResult, keyword, parse_integer, text};
-use crate::clients::command::{CommandCall, CommandError, catalog, lookup, server, state, unknown};
+use crate::clients::command::{
+    CommandCall, CommandError, catalog, client_state, lookup, server, unknown,
+};
 use crate::effect::{Effect, LinkId};
 use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
@@ -15,7 +19,7 @@ const JOINS_PATTERNS: Since = Since::redis(7, 0);
 
 /// The error that ACL SAVE and ACL LOAD return. Since Valkey 9, the message no longer mentions
 /// Redis.
-const NO_FILE: ByRelease<&str> = ByRelease(
+const NO_ACL_FILE_ERROR: ByRelease<&str> = ByRelease(
     "ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER \
      command and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store \
      users in the Redis configuration.",
@@ -34,8 +38,8 @@ pub(in crate::clients::command) fn acl(call: &mut CommandCall<'_, '_>) -> Comman
         _ if call.is_from_later_release() => Err(call.unknown_subcommand()),
         ("help", 2) => Ok(call.help()),
         ("whoami", 2) => {
-            let user = &state(call.node, call.client, call.ctx).user;
-            Ok(Reply::bulk(user.as_deref().unwrap_or(DEFAULT)))
+            let user = &client_state(call.node, call.client, call.ctx).user;
+            Ok(Reply::bulk(user.as_deref().unwrap_or(DEFAULT_USER)))
         }
         ("users", 2) => Ok(Reply::Array(users.keys().map(Reply::bulk).collect())),
         ("list", 2) => {
@@ -44,20 +48,22 @@ pub(in crate::clients::command) fn acl(call: &mut CommandCall<'_, '_>) -> Comman
         }
         ("getuser", 3) => {
             let user = users.get(call.arg(2));
-            Ok(user.map_or(Reply::Nil, |user| fields(user, call.release())))
+            Ok(user.map_or(Reply::Nil, |user| describe_user(user, call.release())))
         }
         ("setuser", 3..) => set_user(call),
         ("deluser", 3..) => delete_users(call),
         ("dryrun", 4..) => dry_run(call),
         ("cat", 2 | 3) => categories(call),
-        ("genpass", 2 | 3) => generate(call),
+        ("genpass", 2 | 3) => genpass(call),
         ("log", 2 | 3) => show_log(call),
-        ("save" | "load", 2) => Err(CommandError::from_static(NO_FILE.get(call.release()))),
+        ("save" | "load", 2) => {
+            Err(CommandError::from_static(NO_ACL_FILE_ERROR.get(call.release())))
+        }
         _ => Err(call.unknown_subcommand()),
     }
 }
 
-fn fields(user: &AclUser, release: Release) -> Reply {
+fn describe_user(user: &AclUser, release: Release) -> Reply {
     let flags = user.flags(release).into_iter().map(Reply::bulk);
     let mut fields = vec![
         ("flags", Reply::Set(flags.collect())),
@@ -137,7 +143,7 @@ fn disconnect(call: &mut CommandCall<'_, '_>, name: &[u8], is_affected: &dyn Fn(
 
     for link in affected {
         if link == call.client {
-            state(call.node, link, call.ctx).closes_after_reply = true;
+            client_state(call.node, link, call.ctx).closes_after_reply = true;
         } else {
             call.node.clients.remove(link);
             call.ctx.out.effects.push(Effect::CloseClient(link));
@@ -164,11 +170,11 @@ fn dry_run(call: &CommandCall<'_, '_>) -> CommandResult {
 
     let action = match user.check(spec, command, release) {
         Ok(()) => return Ok(Reply::ok()),
-        Err(Forbidden::Command) => {
+        Err(DeniedResource::Command) => {
             format!("run the '{}' command", spec.full_name(command, release))
         }
-        Err(Forbidden::Key(key)) => format!("access the '{}' key", text(&key)),
-        Err(Forbidden::Channel(channel)) => format!("access the '{}' channel", text(&channel)),
+        Err(DeniedResource::Key(key)) => format!("access the '{}' key", text(&key)),
+        Err(DeniedResource::Channel(channel)) => format!("access the '{}' channel", text(&channel)),
     };
     let subject = if DETAILED_DENIALS.is_in(release) {
         format!("User {name}")
@@ -208,7 +214,7 @@ fn set_user(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
     disconnect(call, name, &|client| has_forbidden_subscription(client, &user));
     call.node.clients.acl.users.insert(name.to_vec(), user);
-    call.node.clients.acl.changed();
+    call.node.clients.acl.refresh_unrestricted();
     Ok(Reply::ok())
 }
 
@@ -217,7 +223,7 @@ fn apply_modifier(
     modifier: &[u8],
     release: Release,
 ) -> Result<(), CommandError> {
-    user.change(modifier, release).map_err(|reason| {
+    user.apply_modifier(modifier, release).map_err(|reason| {
         let modifier = text(modifier);
         CommandError::err(format_args!("Error in ACL SETUSER modifier '{modifier}': {reason}"))
     })
@@ -232,7 +238,7 @@ fn has_forbidden_subscription(client: &Client, user: &AclUser) -> bool {
 /// Deletes users and closes their connections.
 fn delete_users(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let names = &call.args[2..];
-    if names.iter().any(|name| name == DEFAULT) {
+    if names.iter().any(|name| name == DEFAULT_USER) {
         return Err(CommandError::err("The 'default' user cannot be removed"));
     }
     let mut deleted = 0;
@@ -243,7 +249,7 @@ fn delete_users(call: &mut CommandCall<'_, '_>) -> CommandResult {
         deleted += 1;
         disconnect(call, name, &|_| true);
     }
-    call.node.clients.acl.changed();
+    call.node.clients.acl.refresh_unrestricted();
     Ok(Reply::Int(deleted))
 }
 
@@ -257,12 +263,14 @@ fn categories(call: &CommandCall<'_, '_>) -> CommandResult {
     if !server::categories_of(release).any(|known| known == category) {
         return Err(CommandError::err(format_args!("Unknown category '{}'", text(call.arg(2)))));
     }
-    Ok(Reply::Array(catalog::members_of(release, &category).into_iter().map(Reply::bulk).collect()))
+    Ok(Reply::Array(
+        catalog::commands_in_category(release, &category).into_iter().map(Reply::bulk).collect(),
+    ))
 }
 
 /// Implements `ACL GENPASS [bits]`. Each call returns a different password, but the sequence is
 /// deterministic.
-fn generate(call: &mut CommandCall<'_, '_>) -> CommandResult {
+fn genpass(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let bits = call.args.get(2).map_or(Ok(256), |bits| parse_integer(bits))?;
     if !(1..=4096).contains(&bits) {
         return Err(CommandError::err(
@@ -273,7 +281,7 @@ fn generate(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let digits = (bits as usize).div_ceil(4);
     let mut password = String::new();
     while password.len() < digits {
-        let made = &mut call.node.clients.acl.passwords_made;
+        let made = &mut call.node.clients.acl.genpass_count;
         *made += 1;
         let seed = format!("{} {} {made}", call.node.process.pid, call.ctx.now.0);
         password += &user::hash(seed.as_bytes());
@@ -284,7 +292,7 @@ fn generate(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Implements `ACL LOG [count|RESET]`.
 fn show_log(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    if call.args.len() == 3 && call.is(2, "reset") {
+    if call.args.len() == 3 && call.arg_equals(2, "reset") {
         call.node.clients.acl.log.clear();
         return Ok(Reply::ok());
     }

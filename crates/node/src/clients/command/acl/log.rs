@@ -18,7 +18,7 @@ pub(crate) enum DenialReason {
 }
 
 impl DenialReason {
-    fn word(self) -> &'static str {
+    fn as_str(self) -> &'static str {
         match self {
             DenialReason::Auth => "auth",
             DenialReason::Command => "command",
@@ -40,7 +40,7 @@ pub(super) struct DeniedRequest {
 
 #[derive(Debug, Clone)]
 struct AclLogEntry {
-    number: u64,
+    entry_id: u64,
     count: i64,
     request: DeniedRequest,
     /// The client's CLIENT LIST line.
@@ -60,7 +60,7 @@ pub(super) struct AclLog {
 
 impl AclLog {
     /// The default value of `acllog-max-len`.
-    const LENGTH: usize = 128;
+    const MAX_LEN: usize = 128;
     /// Identical denials within this many milliseconds are merged into one entry.
     const GROUPING_WINDOW_MS: i64 = 60_000;
 
@@ -85,7 +85,7 @@ impl AclLog {
         }
 
         self.entries.push_front(AclLogEntry {
-            number: self.next_id,
+            entry_id: self.next_id,
             count: 1,
             request,
             client,
@@ -93,7 +93,7 @@ impl AclLog {
             updated: now,
         });
         self.next_id += 1;
-        self.entries.truncate(AclLog::LENGTH);
+        self.entries.truncate(AclLog::MAX_LEN);
     }
 
     pub(super) fn show(&self, count: usize, now: Millis, release: Release) -> Reply {
@@ -107,7 +107,7 @@ fn describe(entry: &AclLogEntry, now: Millis, release: Release) -> Reply {
     let age_ms = (now - entry.created).0;
     let mut fields = vec![
         ("count", Reply::Int(entry.count)),
-        ("reason", Reply::bulk(entry.request.reason.word())),
+        ("reason", Reply::bulk(entry.request.reason.as_str())),
         ("context", Reply::bulk(entry.request.context)),
         ("object", Reply::bulk(&entry.request.object)),
         ("username", Reply::bulk(&entry.request.user)),
@@ -116,7 +116,7 @@ fn describe(entry: &AclLogEntry, now: Millis, release: Release) -> Reply {
     ];
     if HAS_ENTRY_IDS.is_in(release) {
         fields.extend([
-            ("entry-id", Reply::Int(entry.number as i64)),
+            ("entry-id", Reply::Int(entry.entry_id as i64)),
             ("timestamp-created", Reply::Int(entry.created.0)),
             ("timestamp-last-updated", Reply::Int(entry.updated.0)),
         ]);

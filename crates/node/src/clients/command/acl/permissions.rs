@@ -13,7 +13,7 @@ const CHANNELS_DENIED_BY_DEFAULT: Since = Since::redis(7, 0);
 const HAS_KEY_PERMISSIONS: Since = Since::redis(7, 0);
 pub(super) const HAS_DATABASE_RULES: Since = Since::valkey(9, 1);
 
-pub(super) const SYNTAX: &str = "Syntax error";
+pub(super) const SYNTAX_ERROR: &str = "Syntax error";
 
 /// The commands that an ACL rule applies to.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,7 +34,8 @@ impl CommandSelector {
         // A rule may name a command that is not modelled.
         let mut parts = name.splitn(2, '|');
         let command = parts.next()?;
-        let spec = lookup::row(command.as_bytes()).filter(|spec| spec.since.is_in(release))?;
+        let spec =
+            lookup::find_entry(command.as_bytes()).filter(|spec| spec.since.is_in(release))?;
         let Some(subcommand) = parts.next() else {
             return Some(CommandSelector::Command(spec.name));
         };
@@ -109,7 +110,7 @@ impl KeyRule {
 
 /// The target of a failed permission check.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Forbidden {
+pub(super) enum DeniedResource {
     Command,
     Key(Vec<u8>),
     Channel(Vec<u8>),
@@ -147,12 +148,12 @@ impl AclPermissions {
         spec: &Spec,
         args: &[Vec<u8>],
         release: Release,
-    ) -> Result<(), Forbidden> {
+    ) -> Result<(), DeniedResource> {
         // The last rule that matches the command takes precedence.
         let last_rule = self.commands.iter().rfind(|rule| rule.applies_to(spec, args, release));
         let is_allowed = last_rule.map_or(self.allows_all_commands, |rule| rule.allows);
         if !is_allowed && !catalog::has_flag(release, spec, args, CommandFlags::NO_AUTH) {
-            return Err(Forbidden::Command);
+            return Err(DeniedResource::Command);
         }
 
         // Shard channels and cursors are routed like keys, but key patterns do not apply to them.
@@ -166,7 +167,7 @@ impl AclPermissions {
         self.check_channels(spec, args)
     }
 
-    fn check_channels(&self, spec: &Spec, args: &[Vec<u8>]) -> Result<(), Forbidden> {
+    fn check_channels(&self, spec: &Spec, args: &[Vec<u8>]) -> Result<(), DeniedResource> {
         let channels = match spec.name {
             "publish" | "spublish" => args.get(1..2),
             "subscribe" | "ssubscribe" | "psubscribe" => args.get(1..),
@@ -176,14 +177,14 @@ impl AclPermissions {
 
         for channel in channels.unwrap_or_default() {
             if !self.allows_channel(channel, are_patterns) {
-                return Err(Forbidden::Channel(channel.clone()));
+                return Err(DeniedResource::Channel(channel.clone()));
             }
         }
         Ok(())
     }
 
     /// Checks that one pattern grants all the access that the flags of a key spec require.
-    fn check_key(&self, key: &[u8], flags: &[Reply]) -> Result<(), Forbidden> {
+    fn check_key(&self, key: &[u8], flags: &[Reply]) -> Result<(), DeniedResource> {
         let mut reads = false;
         let mut writes = false;
         for flag in flags {
@@ -193,7 +194,11 @@ impl AclPermissions {
             }
         }
 
-        if self.allows_key(key, reads, writes) { Ok(()) } else { Err(Forbidden::Key(key.to_vec())) }
+        if self.allows_key(key, reads, writes) {
+            Ok(())
+        } else {
+            Err(DeniedResource::Key(key.to_vec()))
+        }
     }
 
     pub(super) fn allows_key(&self, key: &[u8], reads: bool, writes: bool) -> bool {
@@ -222,7 +227,11 @@ impl AclPermissions {
     }
 
     /// Applies one ACL SETUSER modifier.
-    pub(super) fn change(&mut self, word: &[u8], release: Release) -> Result<(), &'static str> {
+    pub(super) fn apply_modifier(
+        &mut self,
+        word: &[u8],
+        release: Release,
+    ) -> Result<(), &'static str> {
         match text(word).to_ascii_lowercase().as_str() {
             "allkeys" | "~*" => {
                 self.allows_all_keys = true;
@@ -258,7 +267,9 @@ impl AclPermissions {
     fn add_prefixed_rule(&mut self, word: &[u8], release: Release) -> Result<(), &'static str> {
         match word {
             [b'~', pattern @ ..] => self.add_keys(true, true, pattern),
-            [b'%', rule @ ..] if HAS_KEY_PERMISSIONS.is_in(release) => self.add_limited_keys(rule),
+            [b'%', rule @ ..] if HAS_KEY_PERMISSIONS.is_in(release) => {
+                self.add_key_permission(rule)
+            }
             [b'&', pattern @ ..] => self.add_channel(pattern),
             [sign @ (b'+' | b'-'), name @ ..] => {
                 let allows = *sign == b'+';
@@ -268,16 +279,16 @@ impl AclPermissions {
                 self.add_rule(CommandRule { allows, selector });
                 Ok(())
             }
-            _ => Err(SYNTAX),
+            _ => Err(SYNTAX_ERROR),
         }
     }
 
     /// Adds a key rule of the form `R~pattern`, `W~pattern` or `RW~pattern`.
-    fn add_limited_keys(&mut self, rule: &[u8]) -> Result<(), &'static str> {
-        let tilde = rule.iter().position(|byte| *byte == b'~').ok_or(SYNTAX)?;
+    fn add_key_permission(&mut self, rule: &[u8]) -> Result<(), &'static str> {
+        let tilde = rule.iter().position(|byte| *byte == b'~').ok_or(SYNTAX_ERROR)?;
         let access = rule[..tilde].to_ascii_uppercase();
         if access.is_empty() || !access.iter().all(|letter| b"RW".contains(letter)) {
-            return Err(SYNTAX);
+            return Err(SYNTAX_ERROR);
         }
         self.add_keys(access.contains(&b'R'), access.contains(&b'W'), &rule[tilde + 1..])
     }

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use sha2::{Digest as _, Sha256};
 
 use crate::clients::command::Spec;
-use crate::clients::command::acl::permissions::{AclPermissions, Forbidden};
+use crate::clients::command::acl::permissions::{AclPermissions, DeniedResource};
 use crate::clients::command::error::text;
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
@@ -28,11 +28,11 @@ pub(super) fn hash(password: &[u8]) -> String {
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct AclUser {
-    pub(super) is_on: bool,
+    pub(super) is_enabled: bool,
     /// The `nopass` flag: any password is accepted.
-    pub(super) needs_no_password: bool,
+    pub(super) nopass: bool,
     /// The `sanitize-payload` flag. It is reported but has no effect.
-    checks_payloads: bool,
+    sanitize_payload: bool,
     passwords: Vec<String>,
     pub(super) root: AclPermissions,
     /// Further sets of permissions. A command must be allowed by one set as a whole.
@@ -43,7 +43,7 @@ impl AclUser {
     /// Creates a disabled user with no command or key permissions.
     pub(super) fn new(release: Release) -> AclUser {
         AclUser {
-            checks_payloads: NEW_USERS_SANITIZE_PAYLOADS.is_in(release)
+            sanitize_payload: NEW_USERS_SANITIZE_PAYLOADS.is_in(release)
                 && !DROPS_SANITIZE_FLAG.is_in(release),
             root: AclPermissions::new(release),
             ..AclUser::default()
@@ -53,8 +53,8 @@ impl AclUser {
     /// Creates the `default` user, which has all permissions.
     pub(super) fn default_user(release: Release) -> AclUser {
         AclUser {
-            is_on: true,
-            needs_no_password: true,
+            is_enabled: true,
+            nopass: true,
             root: AclPermissions::unrestricted(),
             ..AclUser::new(release)
         }
@@ -62,7 +62,7 @@ impl AclUser {
 
     /// Replaces all passwords, as `requirepass` does. An empty password sets `nopass`.
     pub(super) fn set_password(&mut self, password: &str) {
-        self.needs_no_password = password.is_empty();
+        self.nopass = password.is_empty();
         self.passwords =
             if password.is_empty() { Vec::new() } else { vec![hash(password.as_bytes())] };
     }
@@ -72,7 +72,7 @@ impl AclUser {
     }
 
     pub(super) fn accepts_password(&self, password: &[u8]) -> bool {
-        self.is_on && (self.needs_no_password || self.passwords.contains(&hash(password)))
+        self.is_enabled && (self.nopass || self.passwords.contains(&hash(password)))
     }
 
     /// Checks the user's command, key and channel permissions.
@@ -81,12 +81,12 @@ impl AclUser {
         spec: &Spec,
         args: &[Vec<u8>],
         release: Release,
-    ) -> Result<(), Forbidden> {
+    ) -> Result<(), DeniedResource> {
         let Err(mut reported) = self.root.check(spec, args, release) else { return Ok(()) };
         for selector in &self.selectors {
             let Err(denial) = selector.check(spec, args, release) else { return Ok(()) };
             // The denial that passed the most checks is the most helpful one.
-            if reported == Forbidden::Command {
+            if reported == DeniedResource::Command {
                 reported = denial;
             }
         }
@@ -104,32 +104,36 @@ impl AclUser {
     }
 
     /// Applies one ACL SETUSER modifier.
-    pub(super) fn change(&mut self, word: &[u8], release: Release) -> Result<(), &'static str> {
+    pub(super) fn apply_modifier(
+        &mut self,
+        word: &[u8],
+        release: Release,
+    ) -> Result<(), &'static str> {
         match text(word).to_ascii_lowercase().as_str() {
-            "on" => self.is_on = true,
-            "off" => self.is_on = false,
+            "on" => self.is_enabled = true,
+            "off" => self.is_enabled = false,
             "nopass" => {
-                self.needs_no_password = true;
+                self.nopass = true;
                 self.passwords.clear();
             }
             "resetpass" => {
-                self.needs_no_password = false;
+                self.nopass = false;
                 self.passwords.clear();
             }
-            "sanitize-payload" => self.checks_payloads = true,
-            "skip-sanitize-payload" => self.checks_payloads = false,
+            "sanitize-payload" => self.sanitize_payload = true,
+            "skip-sanitize-payload" => self.sanitize_payload = false,
             "clearselectors" if HAS_SELECTORS.is_in(release) => self.selectors.clear(),
             "reset" => {
-                let checks_payloads = !DROPS_SANITIZE_FLAG.is_in(release);
-                *self = AclUser { checks_payloads, ..AclUser::new(release) };
+                let sanitize_payload = !DROPS_SANITIZE_FLAG.is_in(release);
+                *self = AclUser { sanitize_payload, ..AclUser::new(release) };
             }
-            _ => self.change_access(word, release)?,
+            _ => self.apply_access_modifier(word, release)?,
         }
         Ok(())
     }
 
     /// Applies a modifier that changes a password, adds a selector or changes the root permissions.
-    fn change_access(&mut self, word: &[u8], release: Release) -> Result<(), &'static str> {
+    fn apply_access_modifier(&mut self, word: &[u8], release: Release) -> Result<(), &'static str> {
         match word {
             [b'>', password @ ..] => self.add_password(hash(password)),
             [b'<', password @ ..] => self.remove_password(&hash(password))?,
@@ -138,17 +142,17 @@ impl AclUser {
             [b'(', rules @ .., b')'] if HAS_SELECTORS.is_in(release) => {
                 let mut selector = AclPermissions::new(release);
                 for rule in rules.split(|&byte| byte == b' ').filter(|rule| !rule.is_empty()) {
-                    selector.change(rule, release)?;
+                    selector.apply_modifier(rule, release)?;
                 }
                 self.selectors.push(selector);
             }
-            _ => self.root.change(word, release)?,
+            _ => self.root.apply_modifier(word, release)?,
         }
         Ok(())
     }
 
     fn add_password(&mut self, hash: String) {
-        self.needs_no_password = false;
+        self.nopass = false;
         if !self.passwords.contains(&hash) {
             self.passwords.push(hash);
         }
@@ -167,7 +171,7 @@ impl AclUser {
     }
 
     pub(super) fn flags(&self, release: Release) -> Vec<&'static str> {
-        let mut flags = vec![if self.is_on { "on" } else { "off" }];
+        let mut flags = vec![if self.is_enabled { "on" } else { "off" }];
         if !OMITS_ALL_FLAGS.is_in(release) {
             for (is_set, name) in self.root.flags() {
                 if is_set {
@@ -175,10 +179,10 @@ impl AclUser {
                 }
             }
         }
-        if self.needs_no_password {
+        if self.nopass {
             flags.push("nopass");
         }
-        if self.checks_payloads {
+        if self.sanitize_payload {
             flags.push("sanitize-payload");
         }
         flags
@@ -187,11 +191,11 @@ impl AclUser {
     /// Formats the user as a line of ACL LIST output.
     pub(super) fn line(&self, name: &[u8]) -> String {
         let mut words = vec![format!("user {}", text(name))];
-        words.push(if self.is_on { "on" } else { "off" }.to_owned());
-        if self.needs_no_password {
+        words.push(if self.is_enabled { "on" } else { "off" }.to_owned());
+        if self.nopass {
             words.push("nopass".to_owned());
         }
-        if self.checks_payloads {
+        if self.sanitize_payload {
             words.push("sanitize-payload".to_owned());
         }
         words.extend(self.passwords.iter().map(|hash| format!("#{hash}")));

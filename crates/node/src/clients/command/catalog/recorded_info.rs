@@ -18,7 +18,7 @@ use sim_store::rules::{ByRelease, Since};
 const LISTS_NO_SUBCOMMANDS_AS_ARRAY: Since = Since::valkey(9, 1);
 
 /// The letter that marks a release's lines in `facts.txt`.
-const RECORDING: ByRelease<char> = ByRelease(
+const RELEASE_TAG: ByRelease<char> = ByRelease(
     'a',
     &[
         (Since::redis(8, 0), 'b'),
@@ -34,7 +34,7 @@ const TABLE: &str = include_str!("facts.txt");
 /// Returns the name and unparsed fields of every command and subcommand in `release`. Several series
 /// can share a recording, so the command table decides which of its commands they have.
 fn lines(release: Release) -> impl Iterator<Item = (&'static str, &'static str)> {
-    let letter = RECORDING.get(release);
+    let letter = RELEASE_TAG.get(release);
     TABLE.lines().filter_map(move |line| {
         let (versions, rest) = line.split_once(' ')?;
         let (name, fields) = rest.split_once(' ')?;
@@ -44,7 +44,7 @@ fn lines(release: Release) -> impl Iterator<Item = (&'static str, &'static str)>
 
 fn is_added_after(release: Release, name: &str) -> bool {
     let (command, subcommand) = name.split_once('|').unwrap_or((name, ""));
-    lookup::later(&[command, subcommand]).is_some_and(|(since, _)| !since.is_in(release))
+    lookup::find_newer(&[command, subcommand]).is_some_and(|(since, _)| !since.is_in(release))
 }
 
 /// Returns the command names in `release`. Subcommands are written as `client|list`.
@@ -74,7 +74,7 @@ impl RecordedCommand {
             }
             index
         });
-        let letter = RECORDING.get(release);
+        let letter = RELEASE_TAG.get(release);
         let (_, fields) =
             INDEX.get(name)?.iter().find(|(versions, _)| versions.contains(letter))?;
         Some(RecordedCommand(fields))
@@ -90,16 +90,16 @@ impl RecordedCommand {
 
     /// Returns true if the command has a flag such as `stale`.
     pub(in crate::clients::command) fn has_flag(self, flag: &str) -> bool {
-        self.lists(0, "+", flag)
+        self.list_contains(0, "+", flag)
     }
 
     /// Returns true if the command is in an ACL category such as `read`.
     pub(in crate::clients::command) fn is_in_category(self, category: &str) -> bool {
-        self.lists(1, "+@", category)
+        self.list_contains(1, "+@", category)
     }
 
     /// Returns true if the `nth` list of the line contains `word` after `prefix`.
-    fn lists(self, nth: usize, prefix: &str, word: &str) -> bool {
+    fn list_contains(self, nth: usize, prefix: &str, word: &str) -> bool {
         let list = self.0.split(['[', ']']).nth(2 * nth + 1).unwrap_or_default();
         list.split(' ').any(|item| item.strip_prefix(prefix) == Some(word))
     }
@@ -257,12 +257,12 @@ mod tests {
             // QUIT is handled before the lookup in the table.
             for name in real.iter().filter(|&&name| name != "quit") {
                 let command = name.split('|').next().unwrap();
-                assert!(lookup::row(command.as_bytes()).is_some(), "{name}");
+                assert!(lookup::find_entry(command.as_bytes()).is_some(), "{name}");
                 assert!(!is_added_after(release, name), "{release:?}: {name}");
             }
 
             // Valkey 7.2 shares the recording of Redis 7.0, which lacks the commands of 7.2.
-            if RECORDING.get(release) != 'a' {
+            if RELEASE_TAG.get(release) != 'a' {
                 assert_eq!(names(release).collect::<BTreeSet<_>>(), real, "{release:?}");
             }
         }

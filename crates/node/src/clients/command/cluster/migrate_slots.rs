@@ -8,23 +8,23 @@ use sim_store::resp3::Reply;
 use sim_store::slot::{Slot, SlotSet};
 use sim_store::text::number;
 
-fn refuse<T>(why: impl std::fmt::Display) -> Result<T, CommandError> {
-    Err(CommandError::err(why))
+fn refuse<T>(reason: impl std::fmt::Display) -> Result<T, CommandError> {
+    Err(CommandError::err(reason))
 }
 
 /// Implements `CLUSTER MIGRATESLOTS SLOTSRANGE first last … NODE id [SLOTSRANGE …]`.
 pub(super) fn migrate_slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    if let Some(obstacle) = call.node.migration_precondition_error() {
-        return refuse(obstacle);
+    if let Some(precondition_error) = call.node.migration_precondition_error() {
+        return refuse(precondition_error);
     }
 
     let mut migrations: Vec<(SlotSet, PeerIx)> = Vec::new();
     let mut index = 2;
     while index < call.args.len() {
-        if !call.is(index, "slotsrange") {
+        if !call.arg_equals(index, "slotsrange") {
             return Err(CommandError::SYNTAX);
         }
-        let (slots, after_ranges) = ranges(call, index + 1)?;
+        let (slots, after_ranges) = parse_ranges(call, index + 1)?;
         index = after_ranges;
 
         if let Some(slot) = call.node.slot_migration.exported_slot(&slots) {
@@ -36,10 +36,10 @@ pub(super) fn migrate_slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
             }
         }
 
-        if index + 1 >= call.args.len() || !call.is(index, "node") {
+        if index + 1 >= call.args.len() || !call.arg_equals(index, "node") {
             return Err(CommandError::SYNTAX);
         }
-        migrations.push((slots, target(call, index + 1)?));
+        migrations.push((slots, parse_target(call, index + 1)?));
         index += 2;
     }
 
@@ -49,7 +49,10 @@ pub(super) fn migrate_slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Parses slot ranges up to the first non-numeric argument. Returns the slots and the index of that
 /// argument. This node must own all of the slots.
-fn ranges(call: &CommandCall<'_, '_>, first_arg: usize) -> Result<(SlotSet, usize), CommandError> {
+fn parse_ranges(
+    call: &CommandCall<'_, '_>,
+    first_arg: usize,
+) -> Result<(SlotSet, usize), CommandError> {
     let mut slots = SlotSet::default();
     let mut runs: Vec<(Slot, Slot)> = Vec::new();
     let mut common_owner = None;
@@ -58,7 +61,7 @@ fn ranges(call: &CommandCall<'_, '_>, first_arg: usize) -> Result<(SlotSet, usiz
         let (first, last) = parse_range(call, index)?;
 
         // All slots must have the same owner.
-        for ((slot, _), slot_owner) in call.node.bus.slots.parts((first, last)) {
+        for ((slot, _), slot_owner) in call.node.bus.slots.split_by_owner((first, last)) {
             if slot_owner.is_none() {
                 return refuse(format_args!("Slot {slot} has no node served."));
             }
@@ -102,7 +105,7 @@ fn parse_range(call: &CommandCall<'_, '_>, index: usize) -> Result<(Slot, Slot),
     Ok((first, last))
 }
 
-fn target(call: &CommandCall<'_, '_>, at: usize) -> Result<PeerIx, CommandError> {
+fn parse_target(call: &CommandCall<'_, '_>, at: usize) -> Result<PeerIx, CommandError> {
     let name = text(call.arg(at));
     if name.len() != 40 {
         return refuse(format_args!("Invalid node name: {name}"));

@@ -6,46 +6,48 @@ use crate::clients::command::{CommandCall, CommandError};
 use sim_store::resp3::Reply;
 use sim_store::slot::SlotSet;
 
-const ARITY: CommandError =
+const ARITY_ERROR: CommandError =
     CommandError::from_static("ERR wrong number of arguments for 'cluster|migration' command");
-const UNKNOWN: CommandError = CommandError::from_static("ERR unknown argument");
+const UNKNOWN_ARGUMENT_ERROR: CommandError = CommandError::from_static("ERR unknown argument");
 
 /// Implements CLUSTER MIGRATION.
 pub(super) fn migration(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.args.len() < 4 {
-        return Err(ARITY);
+        return Err(ARITY_ERROR);
     }
 
-    if call.is(2, "import") {
-        let slots = ranges(&call.args[3..])?;
+    if call.arg_equals(2, "import") {
+        let slots = parse_ranges(&call.args[3..])?;
         let id = call.node.import_slots(call.ctx, slots).map_err(CommandError::err)?;
         Ok(Reply::bulk(id.to_string()))
-    } else if call.is(2, "status") {
+    } else if call.arg_equals(2, "status") {
         let id = parse_task_id(call)?;
         Ok(call.node.slot_migration.migration_status(call.ctx, id.as_deref()))
-    } else if call.is(2, "cancel") {
+    } else if call.arg_equals(2, "cancel") {
         let id = parse_task_id(call)?;
         let cancelled = call.node.cancel_migrations(call.ctx, id.as_deref());
         Ok(Reply::Int(cancelled))
     } else {
-        Err(UNKNOWN)
+        Err(UNKNOWN_ARGUMENT_ERROR)
     }
 }
 
 /// Parses `ID id` or `ALL`. Returns `None` for `ALL`.
 fn parse_task_id(call: &CommandCall<'_, '_>) -> Result<Option<String>, CommandError> {
     match call.args.len() {
-        4 if call.is(3, "all") => Ok(None),
-        5 if call.is(3, "id") => Ok(Some(text(call.arg(4)).into_owned())),
-        _ if call.args.len() > 5 || call.is(3, "all") || call.is(3, "id") => Err(ARITY),
-        _ => Err(UNKNOWN),
+        4 if call.arg_equals(3, "all") => Ok(None),
+        5 if call.arg_equals(3, "id") => Ok(Some(text(call.arg(4)).into_owned())),
+        _ if call.args.len() > 5 || call.arg_equals(3, "all") || call.arg_equals(3, "id") => {
+            Err(ARITY_ERROR)
+        }
+        _ => Err(UNKNOWN_ARGUMENT_ERROR),
     }
 }
 
 /// Parses pairs of start and end slots.
-fn ranges(words: &[Vec<u8>]) -> Result<SlotSet, CommandError> {
+fn parse_ranges(words: &[Vec<u8>]) -> Result<SlotSet, CommandError> {
     if !words.len().is_multiple_of(2) {
-        return Err(ARITY);
+        return Err(ARITY_ERROR);
     }
     let mut all = SlotSet::default();
     for pair in words.chunks_exact(2) {
@@ -67,9 +69,9 @@ pub(super) fn sync_slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
             "ERR CLUSTER SYNCSLOTS subcommands are only allowed for internal clients",
         ));
     }
-    if call.args.len() == 5 && call.is(2, "conf") && call.is(3, "asm-task") {
+    if call.args.len() == 5 && call.arg_equals(2, "conf") && call.arg_equals(3, "asm-task") {
         call.node.note_master_task(&text(call.arg(4)));
-    } else if call.is(2, "establish") || call.is(2, "finish") {
+    } else if call.arg_equals(2, "establish") || call.arg_equals(2, "finish") {
         let words: Vec<String> =
             call.args[2..].iter().map(|word| text(word).into_owned()).collect();
         call.node.note_master_job(call.ctx, &words);

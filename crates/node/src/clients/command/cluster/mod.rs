@@ -35,13 +35,13 @@ pub(super) fn cluster(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 
     // Observers of the cluster state are notified of an admin command, and again if it succeeds.
-    let observed = if call.ctx.out.beliefs { admin_command(call) } else { None };
+    let observed = if call.ctx.out.wants_views { admin_command(call) } else { None };
     let Some(command) = observed else { return execute(call, &subcommand) };
 
-    call.ctx.out.view_notice(|| Notice::Ordered(command));
+    call.ctx.out.view_notice(|| Notice::AdminCommandReceived(command));
     let reply = execute(call, &subcommand)?;
     if reply.error().is_none() {
-        call.ctx.out.view_notice(|| Notice::Obeyed(command));
+        call.ctx.out.view_notice(|| Notice::AdminCommandSucceeded(command));
     }
     Ok(reply)
 }
@@ -62,10 +62,14 @@ fn execute(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
         ("flushslot", 3 | 4) => slots::delete_keys(call),
         ("flushslot", 5..) => Err(call.subcommand_syntax_error()),
         ("slot-stats", 4..) => slot_stats::slot_stats(call),
-        ("addslots", 3..) => slots::add(call, slots::listed),
-        ("delslots", 3..) => slots::delete(call, slots::listed),
-        ("addslotsrange", 4..) if argc.is_multiple_of(2) => slots::add(call, slots::ranged),
-        ("delslotsrange", 4..) if argc.is_multiple_of(2) => slots::delete(call, slots::ranged),
+        ("addslots", 3..) => slots::add(call, slots::parse_slot_list),
+        ("delslots", 3..) => slots::delete(call, slots::parse_slot_list),
+        ("addslotsrange", 4..) if argc.is_multiple_of(2) => {
+            slots::add(call, slots::parse_slot_ranges)
+        }
+        ("delslotsrange", 4..) if argc.is_multiple_of(2) => {
+            slots::delete(call, slots::parse_slot_ranges)
+        }
         ("setslot", 4..) => set_slot::set(call),
         ("bumpepoch", 2) => nodes::bump_epoch(call),
         ("info", 2) => Ok(Reply::verbatim(call.node.cluster_info_text())), // §10.1

@@ -111,8 +111,8 @@ pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
         }
     }
 
-    call.node.cancel_migration_with(call.ctx, call.node.bus.table.node(node));
-    let client = call.node.requester();
+    call.node.cancel_migration_with_node(call.ctx, call.node.bus.table.node(node));
+    let client = call.node.describe_current_client();
     call.node.with_bus(call.ctx, |bus, ctx| bus.forget(ctx, node, &client));
     Ok(Reply::ok())
 }
@@ -161,11 +161,11 @@ pub(super) fn replicate(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// Implements `CLUSTER REPLICATE NO ONE` (Valkey 9.0), which turns a replica into an empty master
 /// in a new shard.
 pub(super) fn replicate_no_one(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    if !call.is(2, "no") || !call.is(3, "one") {
+    if !call.arg_equals(2, "no") || !call.arg_equals(3, "one") {
         return Err(call.subcommand_syntax_error());
     }
     if !call.node.bus.is_master() {
-        let client = call.node.requester();
+        let client = call.node.describe_current_client();
         call.node.with_bus(call.ctx, |bus, ctx| bus.leave_master(ctx, &client));
     }
     Ok(Reply::ok())
@@ -173,13 +173,13 @@ pub(super) fn replicate_no_one(call: &mut CommandCall<'_, '_>) -> CommandResult 
 
 /// Implements `CLUSTER FAILOVER [FORCE|TAKEOVER]` (§9.15).
 pub(super) fn failover(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let mut mode = FailoverMode::Agreed;
+    let mut mode = FailoverMode::Coordinated;
     for index in 2..call.args.len() {
-        if call.is(index, "takeover") {
+        if call.arg_equals(index, "takeover") {
             mode = FailoverMode::Takeover;
-        } else if call.is(index, "force") {
+        } else if call.arg_equals(index, "force") {
             // TAKEOVER takes precedence, regardless of the order.
-            if mode == FailoverMode::Agreed {
+            if mode == FailoverMode::Coordinated {
                 mode = FailoverMode::Force;
             }
         } else {
@@ -191,10 +191,10 @@ pub(super) fn failover(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 fn start_failover(call: &mut CommandCall<'_, '_>, mode: FailoverMode) -> CommandResult {
     if mode == FailoverMode::Takeover && !call.node.is_master() && call.node.has_import_job() {
-        call.ctx.out.differences.note(KnownDifference::CrashDuringImport);
+        call.ctx.out.known_differences.note(KnownDifference::CrashDuringImport);
     }
 
-    let client = call.node.requester();
+    let client = call.node.describe_current_client();
     Ok(call.node.with_bus(call.ctx, |bus, ctx| bus.start_manual_failover(ctx, mode, &client)))
 }
 
@@ -205,7 +205,9 @@ pub(super) fn failover_from_master(call: &mut CommandCall<'_, '_>) -> CommandRes
     if !FAILOVER_TAKES_REPLICAID.is_in(call.release()) {
         return Err(call.subcommand_syntax_error());
     }
-    if call.node.replication.upstream.link() != Some(call.client) || !call.is(3, "replicaid") {
+    if call.node.replication.upstream.link() != Some(call.client)
+        || !call.arg_equals(3, "replicaid")
+    {
         return failover(call);
     }
     if call.args.len() == 5 && find(call, 4) == Some(call.node.bus.myself) {
@@ -240,8 +242,8 @@ pub(super) fn set_config_epoch(call: &mut CommandCall<'_, '_>) -> CommandResult 
 /// Implements `CLUSTER RESET [HARD|SOFT]` (§9.21).
 pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let hard = match call.args.len() {
-        3 if call.is(2, "hard") => true,
-        3 if !call.is(2, "soft") => return Err(CommandError::SYNTAX),
+        3 if call.arg_equals(2, "hard") => true,
+        3 if !call.arg_equals(2, "soft") => return Err(CommandError::SYNTAX),
         _ => false,
     };
     if call.node.bus.is_master() && call.node.has_own_keys() {
@@ -249,7 +251,7 @@ pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> CommandResult {
             "ERR CLUSTER RESET can't be called with master nodes containing keys",
         ));
     }
-    let client = call.node.requester();
+    let client = call.node.describe_current_client();
     call.node.with_bus(call.ctx, |bus, ctx| bus.reset_cluster(ctx, hard, &client));
     Ok(Reply::ok())
 }

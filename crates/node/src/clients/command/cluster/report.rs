@@ -30,7 +30,7 @@ pub(super) fn id(call: &CommandCall<'_, '_>, node: PeerIx) -> String {
 
 /// Implements `CLUSTER SLOTS` (§10.3).
 pub(super) fn slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let described = call.node.bus.slots.runs().map(|(first, last, owner)| {
+    let described = call.node.bus.slots.ranges().map(|(first, last, owner)| {
         let replicas = listed_replicas(call, owner).into_iter();
         let usable = replicas.filter(|&replica| is_usable(call, replica));
         let nodes = std::iter::once(owner).chain(usable).map(|node| address(call, node));
@@ -106,9 +106,9 @@ pub(super) fn links(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 fn describe_link(call: &CommandCall<'_, '_>, node: PeerIx, direction: &str) -> Reply {
     /// The size of an empty send queue in bytes, as reported by Redis 7.2 and later.
-    const EMPTY_QUEUE: i64 = 48;
+    const EMPTY_QUEUE_BYTES: i64 = 48;
 
-    let queue_bytes = if COUNTS_EMPTY_QUEUE.is_in(call.release()) { EMPTY_QUEUE } else { 0 };
+    let queue_bytes = if COUNTS_EMPTY_QUEUE.is_in(call.release()) { EMPTY_QUEUE_BYTES } else { 0 };
     // In a pre-formed cluster, use the process start time as the link creation time.
     let created = call.node.bus.table.peer(node).link_ctime.max(call.node.process.started);
     Reply::map([

@@ -5,11 +5,11 @@
 //! has acknowledged it.
 
 use crate::bus::SlotAction;
-use crate::clients::client::{Acknowledgements, Block};
+use crate::clients::client::{AwaitedAcks, Block};
 use crate::clients::command::cluster::{find, find_or_error, slots};
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome};
-use crate::effect::end::Bug;
+use crate::effect::end::CrashCause;
 use crate::table::PeerIx;
 use sim_store::commands::blocking::deadline_in_millis;
 use sim_store::resp::args;
@@ -24,7 +24,7 @@ const TAKES_TIMEOUT: Since = Since::valkey(8, 0);
 const REFUSES_ITSELF_AS_PEER: Since = Since::valkey(9, 1);
 
 /// The source line of the assertion that fails if SETSLOT blocks inside MULTI.
-const BLOCKED_IN_EXEC: ByRelease<&str> = ByRelease(
+const EXEC_ASSERTION_LINE: ByRelease<&str> = ByRelease(
     "multi.c:278",
     &[
         (Since::valkey(8, 0), "multi.c:233"),
@@ -46,7 +46,7 @@ struct SetSlot {
     slot: Slot,
     action: SlotAction,
     /// The deadline for replica acknowledgements, or `None` to wait forever.
-    until: Option<Millis>,
+    deadline: Option<Millis>,
 }
 
 /// In versions that require it, replicates a valid SETSLOT before executing it and blocks the
@@ -58,7 +58,7 @@ pub(in crate::clients::command) fn replicate_setslot_first(
         return None;
     }
     // An invalid command runs immediately, and reports its error then.
-    let SetSlot { until, .. } = check(call).ok()?;
+    let SetSlot { deadline, .. } = check(call).ok()?;
     if call.in_exec {
         return Some(crash_in_transaction(call));
     }
@@ -70,7 +70,7 @@ pub(in crate::clients::command) fn replicate_setslot_first(
     call.node.replication.acks_wanted = true;
 
     let replicas = eligible_replicas(call) as i64;
-    let awaited = Acknowledgements { until, offset, replicas };
+    let awaited = AwaitedAcks { deadline, offset, replicas };
     Some(CommandOutcome::Blocked(Block::SetSlot(awaited, command.into())))
 }
 
@@ -91,7 +91,7 @@ fn must_wait_for_replicas(call: &CommandCall<'_, '_>) -> bool {
     if !version.has(Rule::ReplicateSetslot) || !version.has(Rule::SetslotWaitsForReplicas) {
         return false;
     }
-    if call.args.len() < 4 || !call.is(1, "setslot") {
+    if call.args.len() < 4 || !call.arg_equals(1, "setslot") {
         return false;
     }
 
@@ -105,8 +105,8 @@ fn must_wait_for_replicas(call: &CommandCall<'_, '_>) -> bool {
 /// Reproduces a Valkey crash: SETSLOT blocks the client inside MULTI, which trips an assertion in
 /// EXEC.
 fn crash_in_transaction(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
-    let location = BLOCKED_IN_EXEC.get(call.release());
-    call.node.crash(call.ctx, Bug::Assertion("c->flag.blocked == 0", location));
+    let location = EXEC_ASSERTION_LINE.get(call.release());
+    call.node.crash(call.ctx, CrashCause::Assertion("c->flag.blocked == 0", location));
     CommandOutcome::Replies(Vec::new())
 }
 
@@ -133,27 +133,27 @@ fn check(call: &CommandCall<'_, '_>) -> Result<SetSlot, CommandError> {
     if !bus.is_master() && !is_replicated {
         return Err(CommandError::from_static("ERR Please use SETSLOT only with masters."));
     }
-    if let Some(obstacle) = call.node.setslot_job_conflict() {
-        return Err(CommandError::err(obstacle));
+    if let Some(conflict) = call.node.setslot_job_conflict() {
+        return Err(CommandError::err(conflict));
     }
 
     let slot = slots::parse(call.arg(2))?;
-    if let Some(obstacle) = call.node.setslot_conflict(slot)
+    if let Some(conflict) = call.node.setslot_conflict(slot)
         && bus.is_master()
     {
-        return Err(CommandError::err(obstacle));
+        return Err(CommandError::err(conflict));
     }
 
     // Every action except STABLE is followed by a node ID.
-    let required_args = if call.is(3, "stable") { 4 } else { 5 };
+    let required_args = if call.arg_equals(3, "stable") { 4 } else { 5 };
     let has_options = call.args.len() > required_args && TAKES_TIMEOUT.is_in(call.release());
     if call.args.len() != required_args && !has_options {
         return Err(INVALID_ACTION);
     }
 
     let action = parse_action(call, slot)?;
-    let until = time_limit(call, required_args)?;
-    Ok(SetSlot { slot, action, until })
+    let deadline = parse_timeout_option(call, required_args)?;
+    Ok(SetSlot { slot, action, deadline })
 }
 
 /// Parses the action of SETSLOT, and checks that it is possible for `slot`.
@@ -161,21 +161,21 @@ fn parse_action(call: &CommandCall<'_, '_>, slot: Slot) -> Result<SlotAction, Co
     let bus = &call.node.bus;
     let is_owner = bus.slots.owner(slot) == Some(bus.myself);
 
-    if call.is(3, "migrating") {
+    if call.arg_equals(3, "migrating") {
         if bus.is_master() && !is_owner {
             return Err(CommandError::err(format_args!("I'm not the owner of hash slot {slot}")));
         }
-        Ok(SlotAction::MigrateTo(other_side(call)?))
-    } else if call.is(3, "importing") {
+        Ok(SlotAction::MigrateTo(parse_peer(call)?))
+    } else if call.arg_equals(3, "importing") {
         if is_owner {
             return Err(CommandError::err(format_args!(
                 "I'm already the owner of hash slot {slot}"
             )));
         }
-        Ok(SlotAction::ImportFrom(other_side(call)?))
-    } else if call.is(3, "stable") {
-        Ok(SlotAction::Close)
-    } else if call.is(3, "node") {
+        Ok(SlotAction::ImportFrom(parse_peer(call)?))
+    } else if call.arg_equals(3, "stable") {
+        Ok(SlotAction::Stable)
+    } else if call.arg_equals(3, "node") {
         Ok(SlotAction::AssignTo(new_owner(call, slot)?))
     } else {
         Err(INVALID_ACTION)
@@ -184,9 +184,12 @@ fn parse_action(call: &CommandCall<'_, '_>, slot: Slot) -> Result<SlotAction, Co
 
 /// Parses the TIMEOUT option from the arguments starting at `first`. Like Valkey, this ignores any
 /// other arguments.
-fn time_limit(call: &CommandCall<'_, '_>, first: usize) -> Result<Option<Millis>, CommandError> {
+fn parse_timeout_option(
+    call: &CommandCall<'_, '_>,
+    first: usize,
+) -> Result<Option<Millis>, CommandError> {
     let mut until = Some(call.now() + DEFAULT_TIMEOUT);
-    for at in (first..call.args.len()).filter(|&at| call.is(at, "timeout")) {
+    for at in (first..call.args.len()).filter(|&at| call.arg_equals(at, "timeout")) {
         if at + 1 == call.args.len() {
             return Err(CommandError::from_static("ERR Missing timeout value"));
         }
@@ -196,18 +199,18 @@ fn time_limit(call: &CommandCall<'_, '_>, first: usize) -> Result<Option<Millis>
 }
 
 /// Returns the node named by SETSLOT MIGRATING or IMPORTING.
-fn other_side(call: &CommandCall<'_, '_>) -> Result<PeerIx, CommandError> {
+fn parse_peer(call: &CommandCall<'_, '_>) -> Result<PeerIx, CommandError> {
     let other = find(call, 4).ok_or_else(|| {
         CommandError::err(format_args!("I don't know about node {}", text(call.arg(4))))
     })?;
     if other == call.node.bus.myself && REFUSES_ITSELF_AS_PEER.is_in(call.release()) {
         return Err(CommandError::from_static("ERR Target node is myself"));
     }
-    must_be_master(call, other)
+    require_master(call, other)
 }
 
 /// Returns an error if the target is a replica and `reject-setslot-to-replica` is enabled.
-fn must_be_master(call: &CommandCall<'_, '_>, node: PeerIx) -> Result<PeerIx, CommandError> {
+fn require_master(call: &CommandCall<'_, '_>, node: PeerIx) -> Result<PeerIx, CommandError> {
     let bus = &call.node.bus;
     if bus.table.flags(node).is_replica() && bus.rules.version.has(Rule::RejectSetslotToReplica) {
         return Err(CommandError::from_static("ERR Target node is not a master"));
@@ -217,7 +220,7 @@ fn must_be_master(call: &CommandCall<'_, '_>, node: PeerIx) -> Result<PeerIx, Co
 
 /// Returns the node named by SETSLOT NODE, after checking that the slot can be assigned to it.
 fn new_owner(call: &CommandCall<'_, '_>, slot: Slot) -> Result<PeerIx, CommandError> {
-    let to = must_be_master(call, find_or_error(call, 4)?)?;
+    let to = require_master(call, find_or_error(call, 4)?)?;
     let bus = &call.node.bus;
     if bus.rules.version.has(Rule::SetslotRequiresQuorum)
         && bus.is_master()

@@ -22,7 +22,7 @@ pub(super) fn shards(call: &mut CommandCall<'_, '_>) -> CommandResult {
     for nodes in members(call) {
         // Redis frees a node's ranges once it is listed, so a later shard cannot show them again.
         let holder = slot_holder(call, &nodes).filter(|holder| !listed.contains(holder));
-        replies.push(shard(call, &nodes, holder));
+        replies.push(describe_shard(call, &nodes, holder));
         listed.extend(nodes);
     }
     Ok(Reply::Array(replies))
@@ -54,17 +54,17 @@ fn slot_holder(call: &mut CommandCall<'_, '_>, nodes: &[PeerIx]) -> Option<PeerI
 
     let skips_failed = SKIPS_FAILED_MEMBERS.is_in(call.release());
     let first = nodes.find(|&node| !(skips_failed && bus.table.flags(node).any(Flags::FAIL)))?;
-    if bus.hangs_on_chain(first) {
-        call.ctx.out.differences.note(KnownDifference::HangInReplicaCycle);
+    if bus.hangs_on_replica_cycle(first) {
+        call.ctx.out.known_differences.note(KnownDifference::HangInReplicaCycle);
     }
     Some(bus.top_master(first))
 }
 
-fn shard(call: &CommandCall<'_, '_>, nodes: &[PeerIx], holder: Option<PeerIx>) -> Reply {
-    let runs = call.node.bus.slots.runs().filter(|(.., owner)| Some(*owner) == holder);
+fn describe_shard(call: &CommandCall<'_, '_>, nodes: &[PeerIx], holder: Option<PeerIx>) -> Reply {
+    let runs = call.node.bus.slots.ranges().filter(|(.., owner)| Some(*owner) == holder);
     let bounds = runs.flat_map(|(first, last, _)| [first, last]);
     let slots = bounds.map(|slot| Reply::Int(slot.number().into())).collect();
-    let members = nodes.iter().map(|&node| member(call, node)).collect();
+    let members = nodes.iter().map(|&node| describe_member(call, node)).collect();
 
     let mut fields = vec![("slots", Reply::Array(slots)), ("nodes", Reply::Array(members))];
     if SHOWS_SHARD_ID.is_in(call.release()) {
@@ -74,7 +74,7 @@ fn shard(call: &CommandCall<'_, '_>, nodes: &[PeerIx], holder: Option<PeerIx>) -
 }
 
 /// Describes one node of a shard.
-fn member(call: &CommandCall<'_, '_>, node: PeerIx) -> Reply {
+fn describe_member(call: &CommandCall<'_, '_>, node: PeerIx) -> Reply {
     let table = &call.node.bus.table;
     let endpoint = call.ctx.ids.endpoint(table.endpoint(node));
     let flags = table.flags(node);

@@ -15,13 +15,13 @@ const HAS_MEMORY_STATS: Since = Since::redis(8, 4);
 /// Implements the SLOTSRANGE and ORDERBY forms of CLUSTER SLOT-STATS.
 pub(super) fn slot_stats(call: &mut CommandCall<'_, '_>) -> CommandResult {
     match call.args.len() {
-        5 if call.is(2, "slotsrange") => in_range(call),
-        4.. if call.is(2, "orderby") => in_order(call),
+        5 if call.arg_equals(2, "slotsrange") => stats_by_range(call),
+        4.. if call.arg_equals(2, "orderby") => stats_by_order(call),
         _ => Err(call.subcommand_syntax_error()),
     }
 }
 
-fn in_range(call: &CommandCall<'_, '_>) -> CommandResult {
+fn stats_by_range(call: &CommandCall<'_, '_>) -> CommandResult {
     let first = slots::parse(call.arg(3))?;
     let last = slots::parse(call.arg(4))?;
     if first > last {
@@ -33,8 +33,8 @@ fn in_range(call: &CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Array(wanted.map(|slot| describe(call, slot)).collect()))
 }
 
-fn in_order(call: &CommandCall<'_, '_>) -> CommandResult {
-    let Some(metric) = metrics(call).into_iter().find(|metric| call.is(3, metric)) else {
+fn stats_by_order(call: &CommandCall<'_, '_>) -> CommandResult {
+    let Some(metric) = metrics(call).into_iter().find(|metric| call.arg_equals(3, metric)) else {
         return Err(CommandError::from_static("ERR Unrecognized sort metric for ORDERBY."));
     };
     let order = SlotOrder::parse(call)?;
@@ -58,7 +58,7 @@ struct SlotOrder {
 impl SlotOrder {
     /// Parses the options after `ORDERBY metric`.
     fn parse(call: &CommandCall<'_, '_>) -> Result<SlotOrder, CommandError> {
-        const DUPLICATE: CommandError =
+        const DUPLICATE_OPTION_ERROR: CommandError =
             CommandError::from_static("ERR Multiple filters of the same type are disallowed.");
 
         let mut limit = None;
@@ -69,11 +69,11 @@ impl SlotOrder {
                 "limit" => {
                     let count = Self::parse_limit(words.next().ok_or(CommandError::SYNTAX)?)?;
                     if limit.is_some() {
-                        return Err(DUPLICATE);
+                        return Err(DUPLICATE_OPTION_ERROR);
                     }
                     limit = Some(count);
                 }
-                "asc" | "desc" if ascending.is_some() => return Err(DUPLICATE),
+                "asc" | "desc" if ascending.is_some() => return Err(DUPLICATE_OPTION_ERROR),
                 "asc" => ascending = Some(true),
                 "desc" => ascending = Some(false),
                 _ => return Err(CommandError::SYNTAX),
@@ -126,16 +126,17 @@ fn value(call: &CommandCall<'_, '_>, slot: Slot, metric: &str) -> u64 {
     match metric {
         "key-count" => call.node.keys.total_in_slot(slot) as u64,
         "memory-bytes" => memory_of_slot(call, slot),
-        "cpu-usec" => traffic.micros,
-        "network-bytes-in" => traffic.input,
-        _ => traffic.output,
+        "cpu-usec" => traffic.cpu_usec,
+        "network-bytes-in" => traffic.bytes_in,
+        _ => traffic.bytes_out,
     }
 }
 
 /// Estimates the memory used by the keys in a slot, in bytes.
 fn memory_of_slot(call: &CommandCall<'_, '_>, slot: Slot) -> u64 {
     let keys = &call.node.keys;
-    let of_key = |key| keys.get(key).map_or(0, |entry| diagnostics::memory_of(key, &entry.value));
+    let of_key =
+        |key| keys.get(key).map_or(0, |entry| diagnostics::key_memory_usage(key, &entry.value));
     keys.keys_in_slot(slot).map(of_key).sum::<usize>() as u64
 }
 

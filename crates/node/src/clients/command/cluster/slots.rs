@@ -36,7 +36,7 @@ pub(super) fn flush(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// slot.
 pub(super) fn delete_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let slot = parse(call.arg(2))?;
-    if call.args.len() == 4 && !call.is(3, "async") && !call.is(3, "sync") {
+    if call.args.len() == 4 && !call.arg_equals(3, "async") && !call.arg_equals(3, "sync") {
         return Err(CommandError::SYNTAX);
     }
     if !call.node.bus.is_master() && call.node.config.replica_read_only {
@@ -71,11 +71,16 @@ type SlotArgsParser = fn(&CommandCall<'_, '_>, bool) -> Result<SlotSet, CommandE
 
 /// Parses the slot arguments of ADDSLOTS or DELSLOTS. Every slot is validated before any change is
 /// made.
-pub(super) fn listed(call: &CommandCall<'_, '_>, assigned: bool) -> Result<SlotSet, CommandError> {
+pub(super) fn parse_slot_list(
+    call: &CommandCall<'_, '_>,
+    assigned: bool,
+) -> Result<SlotSet, CommandError> {
     let mut slots = SlotSet::default();
     let mut arguments = call.args[2..].iter();
     while let Some(argument) = arguments.next() {
-        let Err(conflict) = take(call, &mut slots, parse(argument)?, assigned) else { continue };
+        let Err(conflict) = insert_unique(call, &mut slots, parse(argument)?, assigned) else {
+            continue;
+        };
         // An invalid number later in the list takes precedence.
         if PARSES_ALL_SLOTS_FIRST.is_in(call.release()) {
             for later in arguments {
@@ -88,12 +93,15 @@ pub(super) fn listed(call: &CommandCall<'_, '_>, assigned: bool) -> Result<SlotS
 }
 
 /// Parses the slot ranges of ADDSLOTSRANGE or DELSLOTSRANGE.
-pub(super) fn ranged(call: &CommandCall<'_, '_>, assigned: bool) -> Result<SlotSet, CommandError> {
+pub(super) fn parse_slot_ranges(
+    call: &CommandCall<'_, '_>,
+    assigned: bool,
+) -> Result<SlotSet, CommandError> {
     let mut slots = SlotSet::default();
     for bounds in call.args[2..].chunks(2) {
         let (first, last) = parse_range(bounds)?;
         for slot in first.up_to(last) {
-            take(call, &mut slots, slot, assigned)?;
+            insert_unique(call, &mut slots, slot, assigned)?;
         }
     }
     Ok(slots)
@@ -101,7 +109,7 @@ pub(super) fn ranged(call: &CommandCall<'_, '_>, assigned: bool) -> Result<SlotS
 
 /// Adds a slot to `slots`, rejecting duplicates. The slot must have an owner if `assigned` is true,
 /// and must be unassigned otherwise.
-fn take(
+fn insert_unique(
     call: &CommandCall<'_, '_>,
     slots: &mut SlotSet,
     slot: Slot,
@@ -133,7 +141,7 @@ fn may_change_slots(call: &CommandCall<'_, '_>) -> Result<(), CommandError> {
 pub(super) fn add(call: &mut CommandCall<'_, '_>, named: SlotArgsParser) -> CommandResult {
     may_change_slots(call)?;
     let slots = named(call, false)?;
-    call.node.cancel_migration_of(call.ctx, &slots);
+    call.node.cancel_migration_of_slots(call.ctx, &slots);
     call.node.bus.set_owner(&slots, Some(call.node.bus.myself));
     Ok(Reply::ok())
 }
@@ -143,7 +151,7 @@ pub(super) fn add(call: &mut CommandCall<'_, '_>, named: SlotArgsParser) -> Comm
 pub(super) fn delete(call: &mut CommandCall<'_, '_>, named: SlotArgsParser) -> CommandResult {
     may_change_slots(call)?;
     let slots = named(call, true)?;
-    call.node.cancel_migration_of(call.ctx, &slots);
+    call.node.cancel_migration_of_slots(call.ctx, &slots);
     call.node.bus.set_owner(&slots, None);
     Ok(Reply::ok())
 }
@@ -175,7 +183,7 @@ pub(super) fn get_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// Implements `CLUSTERSCAN cursor [option …]`, which scans up to the next change of slot owner.
 pub(crate) fn clusterscan(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let slot = Slot::of_key(call.arg(1));
-    let range = call.node.bus.slots.parts((slot, Slot::LAST)).next();
+    let range = call.node.bus.slots.split_by_owner((slot, Slot::LAST)).next();
     cluster_scan::clusterscan(&mut call.db(), range.map_or(slot, |((_, last), _)| last))
 }
 

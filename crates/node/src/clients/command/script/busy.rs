@@ -40,11 +40,11 @@ pub(super) fn begin(
     kill_reply: Reply,
 ) -> CommandOutcome {
     /// Ten years, which is longer than any simulation.
-    const FOR_EVER: Span = Span::secs(10 * 365 * 86_400);
+    const UNBOUNDED_DURATION: Span = Span::secs(10 * 365 * 86_400);
 
     // The server is unresponsive until the time limit has passed.
     let limit_ms = busy_threshold(call.node);
-    let stall = if limit_ms > 0 { Span::millis(limit_ms as u64) } else { FOR_EVER };
+    let stall = if limit_ms > 0 { Span::millis(limit_ms as u64) } else { UNBOUNDED_DURATION };
     call.ctx.out.effects.push(Effect::Sleep(stall));
     log_slow_script(call, request, limit_ms);
 
@@ -60,12 +60,12 @@ pub(super) fn begin(
 }
 
 fn log_slow_script(call: &mut CommandCall<'_, '_>, request: &ScriptRequest, limit: i64) {
-    let (prefix, label, full_stop) = SLOW_SCRIPT_TEXT.get(call.release());
+    let (prefix, label, trailing_dot) = SLOW_SCRIPT_TEXT.get(call.release());
     let kill = if request.is_function { "FUNCTION KILL" } else { "SCRIPT KILL" };
     let digest = &request.digest;
     let text = format_args!(
         "{prefix} script detected: still in execution after {limit} milliseconds. You can try \
-         killing the script using the {kill} command. Script {label} is: {digest}{full_stop}"
+         killing the script using the {kill} command. Script {label} is: {digest}{trailing_dot}"
     );
     call.node.log(call.ctx, Level::Warning, text);
 }
@@ -77,7 +77,7 @@ fn busy_threshold(node: &Node) -> i64 {
 }
 
 /// Returns the BUSY error if a script is running and this command is not allowed in the meantime.
-pub(in super::super) fn refusal(
+pub(in super::super) fn busy_error(
     node: &Node,
     spec: &Spec,
     args: &[Vec<u8>],
@@ -139,7 +139,7 @@ pub(in super::super) fn kill(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 /// Returns the `running_script` field of FUNCTION STATS.
-pub(in super::super) fn running(call: &CommandCall<'_, '_>) -> Reply {
+pub(in super::super) fn running_script(call: &CommandCall<'_, '_>) -> Reply {
     let Some(busy) = &call.node.clients.scripts.busy else { return Reply::Nil };
     let duration = (call.now() - busy.since).0;
     Reply::map([

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::{ScriptRequest, busy, shebang};
 use crate::Node;
-use crate::clients::command::spec::Action;
+use crate::clients::command::spec::CommandHandler;
 use crate::clients::command::tracking::TRACKS_SCRIPT_CALLS;
 use crate::clients::command::{
     CallLevel, CommandCall, CommandError, CommandFlags, CommandOutcome, ControlResult, MASTER_DOWN,
@@ -26,7 +26,8 @@ use sim_store::slot::Slot;
 use sim_store::text::log::Level;
 
 /// The prefix of slot-related script errors.
-const SUBJECT: ByRelease<&str> = ByRelease("Lua script", &[(Since::redis(7, 0), "Script")]);
+const SLOT_ERROR_PREFIX: ByRelease<&str> =
+    ByRelease("Lua script", &[(Since::redis(7, 0), "Script")]);
 /// Since Redis 7.0, `math.random` is not reseeded for each run.
 const KEEPS_RANDOM_STATE: Since = Since::redis(7, 0);
 /// Since Redis 7.0, error statistics count only the script's own reply, not errors from the
@@ -59,8 +60,8 @@ const NOT_ALLOWED: ByRelease<&str> = ByRelease(
     ],
 );
 const ACL_CHECK_API: ByRelease<&str> = ByRelease("redis", &[(Since::valkey(8, 0), "server")]);
-const ACL_CHECK_CHECKS_ARITY: Since = Since::redis(8, 6);
-const SLOT_ERRORS_OMIT_SUBJECT: Since = Since::valkey(9, 1);
+const ACL_CHECK_VALIDATES_ARITY: Since = Since::redis(8, 6);
+const SLOT_ERRORS_OMIT_PREFIX: Since = Since::valkey(9, 1);
 /// Valkey 9.1 checks a script's command for memory and routing before it checks the node's role.
 const ROUTES_BEFORE_ROLE_CHECKS: Since = Since::valkey(9, 1);
 
@@ -79,10 +80,10 @@ pub(super) fn run(call: &mut CommandCall<'_, '_>, request: &ScriptRequest) -> Co
     });
     let (keys, arguments) = call.args[3..].split_at(request.keys);
     let mode = if request.is_function { ScriptMode::Function } else { ScriptMode::Script };
-    let script = ScriptCall { keys, arguments, ..request.call(mode, release) };
+    let script = ScriptCall { keys, arguments, ..request.to_call(mode, release) };
 
     // The script's writes are replicated as one transaction.
-    let outer_transaction = propagate::begin(call.node);
+    let outer_transaction = propagate::begin_multi(call.node);
     let dirty_before = call.node.server.storage.dirty;
     call.node.clients.scripts.is_running = true;
     let mut host = NodeHost::new(call.node, call.ctx, call.client, request, keys);
@@ -93,7 +94,7 @@ pub(super) fn run(call: &mut CommandCall<'_, '_>, request: &ScriptRequest) -> Co
     call.node.clients.scripts.is_running = false;
     call.node.clients.scripts.random = random.get().0;
     call.node.clients.scripts.is_unreplicated = false;
-    if outer_transaction == propagate::MultiState::No {
+    if outer_transaction == propagate::MultiState::Outside {
         propagate::end(call.node, call.ctx);
     }
     memory_result?;
@@ -112,7 +113,7 @@ pub(super) fn functions_of(
     call: &mut CommandCall<'_, '_>,
     request: &ScriptRequest,
 ) -> Result<Vec<LibraryFunction>, CommandError> {
-    let library = request.call(ScriptMode::Library, call.release());
+    let library = request.to_call(ScriptMode::Library, call.release());
     let mut host = NodeHost::new(call.node, call.ctx, call.client, request, &[]);
     let random = Cell::new(ScriptRandom::seeded(0));
     let (functions, termination) = engine::functions_of(library, &mut host, &random);
@@ -122,7 +123,7 @@ pub(super) fn functions_of(
 
 impl ScriptRequest {
     /// Converts the request to a `ScriptCall` with no keys or arguments.
-    fn call(&self, mode: ScriptMode, release: Release) -> ScriptCall<'_> {
+    fn to_call(&self, mode: ScriptMode, release: Release) -> ScriptCall<'_> {
         ScriptCall {
             mode,
             text: shebang::strip(&self.text, release),
@@ -142,7 +143,7 @@ fn check_flags(call: &CommandCall<'_, '_>, request: &ScriptRequest) -> Result<()
         return Err(CommandError::err("Can not run script on cluster, 'no-cluster' flag is set."));
     }
 
-    let declares_writes = flags.are_declared && !flags.no_writes;
+    let declares_writes = flags.has_shebang && !flags.no_writes;
     if declares_writes && call.node.refuses_writes() {
         return Err(CommandError::from_static(&READ_ONLY[1..]));
     }
@@ -172,7 +173,7 @@ struct NodeHost<'a, 'c> {
     /// The slot of the keys that the script has accessed so far.
     slot: Option<Slot>,
     /// The number of refused allocations when the script started.
-    refusals: u64,
+    refusals_at_start: u64,
     processed_bytes: u64,
     /// True once the script has called a write command.
     has_written: bool,
@@ -185,12 +186,12 @@ impl ScriptHost for NodeHost<'_, '_> {
         let release = self.node.config.version.release();
         let Some(spec) = self.find(&command)? else {
             let error = unknown::command(&command, release);
-            self.ctx.out.unmodelled.note(&error);
+            self.ctx.out.unmodelled.record(&error);
             return Ok(error.into());
         };
-        if matches!(spec.action, Action::NotModelled) || spec.name == "migrate" {
+        if matches!(spec.handler, CommandHandler::NotModelled) || spec.name == "migrate" {
             let error = CommandError::not_modelled(spec.name);
-            self.ctx.out.unmodelled.note(&error);
+            self.ctx.out.unmodelled.record(&error);
             return Ok(error.into());
         }
 
@@ -218,14 +219,14 @@ impl ScriptHost for NodeHost<'_, '_> {
         /// Small scripts run even if the budget is used up, so that they can delete keys.
         const HEAP_MIN: u64 = 1 << 20;
         self.ctx.out.memory.script_heap = heap;
-        if self.ctx.out.memory.is_census_due() {
+        if self.ctx.out.memory.needs_recount() {
             self.node.recount_memory(self.ctx);
         }
         (heap + self.ctx.out.memory.available()).max(HEAP_MIN)
     }
 
     fn is_out_of_memory(&self) -> bool {
-        self.ctx.out.memory.refusals() > self.refusals
+        self.ctx.out.memory.refusals() > self.refusals_at_start
     }
 
     fn allows(&self, command: &Args) -> Result<bool, String> {
@@ -236,7 +237,7 @@ impl ScriptHost for NodeHost<'_, '_> {
         if spec.accepts_argc(command.len()) {
             return Ok(acl::allows(self.node, self.client, spec, command));
         }
-        if ACL_CHECK_CHECKS_ARITY.is_in(release) {
+        if ACL_CHECK_VALIDATES_ARITY.is_in(release) {
             return Err(format!("Wrong number of args for {api}.acl_check_cmd()"));
         }
 
@@ -263,7 +264,7 @@ impl<'a, 'c> NodeHost<'a, 'c> {
         request: &'a ScriptRequest,
         declared_keys: &'a [Vec<u8>],
     ) -> NodeHost<'a, 'c> {
-        let refusals = ctx.out.memory.refusals();
+        let refusals_at_start = ctx.out.memory.refusals();
         NodeHost {
             node,
             ctx,
@@ -271,7 +272,7 @@ impl<'a, 'c> NodeHost<'a, 'c> {
             request,
             declared_keys,
             slot: declared_keys.first().map(|key| Slot::of_key(key)),
-            refusals,
+            refusals_at_start,
             processed_bytes: 0,
             has_written: false,
         }
@@ -297,7 +298,7 @@ impl<'a, 'c> NodeHost<'a, 'c> {
     fn finish(self, termination: ScriptTermination) -> Result<(), CommandError> {
         self.ctx.out.memory.script_heap = 0;
         match termination {
-            ScriptTermination::OutOfMemory => Err(self.ctx.out.memory.refuse().into()),
+            ScriptTermination::OutOfMemory => Err(self.ctx.out.memory.record_refusal().into()),
             ScriptTermination::Finished | ScriptTermination::BudgetExceeded => Ok(()),
         }
     }
@@ -307,7 +308,7 @@ impl<'a, 'c> NodeHost<'a, 'c> {
     fn find(&self, command: &Args) -> Result<Option<&'static Spec>, String> {
         let release = self.node.config.version.release();
         let Some(spec) = lookup::find_in(&command[0], release) else {
-            if lookup::is_later_and_not_modelled(&command[..1]) {
+            if lookup::is_unmodelled_newer(&command[..1]) {
                 return Ok(None);
             }
             return Err(UNKNOWN_COMMAND.get(release).to_owned());
@@ -404,10 +405,10 @@ impl<'a, 'c> NodeHost<'a, 'c> {
         let client_flags = self.node.clients.get(self.client).map(|client| client.flags());
         let client_flags = client_flags.unwrap_or_default();
         let slot = redirect::check(self.node, self.client, client_flags, spec, command, self.ctx)
-            .map_err(|redirect| self.refusal(spec, redirect))?;
+            .map_err(|redirect| self.redirect_error(spec, redirect))?;
 
         let flags = self.request.flags;
-        if flags.are_declared && !flags.crosses_slots && slot.is_some() {
+        if flags.has_shebang && !flags.allows_cross_slot && slot.is_some() {
             if self.slot.is_some_and(|first| Some(first) != slot) {
                 return Err(
                     "Script attempted to access keys that do not hash to the same slot".to_owned()
@@ -419,10 +420,10 @@ impl<'a, 'c> NodeHost<'a, 'c> {
     }
 
     /// Returns the error that a script gets in place of a redirect, in the release's wording.
-    fn refusal(&self, spec: &Spec, redirect: Redirect) -> String {
+    fn redirect_error(&self, spec: &Spec, redirect: Redirect) -> String {
         let release = self.node.config.version.release();
         let name = spec.name;
-        if SLOT_ERRORS_OMIT_SUBJECT.is_in(release) {
+        if SLOT_ERRORS_OMIT_PREFIX.is_in(release) {
             return match redirect {
                 Redirect::Down => {
                     format!("Can not execute a command '{name}' while the cluster is down")
@@ -434,7 +435,7 @@ impl<'a, 'c> NodeHost<'a, 'c> {
             };
         }
 
-        let script = SUBJECT.get(release);
+        let script = SLOT_ERROR_PREFIX.get(release);
         let is_detailed = DETAILED_SLOT_ERRORS.is_in(release);
         match redirect {
             Redirect::Down => {

@@ -24,7 +24,7 @@ pub(in super::super) fn fcall(call: &mut CommandCall<'_, '_>) -> ControlResult {
         parse_integer(call.arg(2)).map_err(|_| CommandError::err("Bad number of keys provided"))?;
     let keys = super::key_count(call, keys)?;
 
-    let flags = shebang::of_function(function);
+    let flags = shebang::function_flags(function);
     if call.spec.name.ends_with("_ro") && !flags.no_writes {
         let text = "Can not execute a script with write flag using *_ro command.";
         return Err(CommandError::err(text));
@@ -42,11 +42,11 @@ pub(in super::super) fn fcall(call: &mut CommandCall<'_, '_>) -> ControlResult {
 }
 
 /// Loads a library and returns its name and functions.
-pub(in super::super) fn load(
+pub(in super::super) fn load_library(
     call: &mut CommandCall<'_, '_>,
     code: &[u8],
 ) -> Result<(String, FunctionLibrary), CommandError> {
-    let name = name_of(code)?;
+    let name = parse_library_name(code)?;
     let request = ScriptRequest {
         text: code.into(),
         digest: String::new(),
@@ -62,7 +62,7 @@ pub(in super::super) fn load(
 }
 
 /// Parses the library name from a shebang line such as `#!lua name=mylib`.
-fn name_of(code: &[u8]) -> Result<String, CommandError> {
+fn parse_library_name(code: &[u8]) -> Result<String, CommandError> {
     if !code.starts_with(b"#!") {
         return Err(CommandError::err("Missing library metadata"));
     }

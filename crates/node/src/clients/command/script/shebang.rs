@@ -14,22 +14,22 @@ const HAS_PLUGGABLE_ENGINES: Since = Since::valkey(8, 1);
 pub(crate) struct ScriptFlags {
     /// True if the script has a shebang. Without a shebang, each command is checked when the script
     /// calls it.
-    pub(super) are_declared: bool,
+    pub(super) has_shebang: bool,
     pub(crate) no_writes: bool,
     /// The `allow-cross-slot-keys` flag.
-    pub(super) crosses_slots: bool,
+    pub(super) allows_cross_slot: bool,
     pub(super) allows_stale: bool,
     pub(super) allows_oom: bool,
     pub(super) no_cluster: bool,
 }
 
 /// Returns the flags that a function was registered with.
-pub(super) fn of_function(function: &LibraryFunction) -> ScriptFlags {
+pub(super) fn function_flags(function: &LibraryFunction) -> ScriptFlags {
     let has = |flag: &str| function.flags.contains(&flag);
     ScriptFlags {
-        are_declared: true,
+        has_shebang: true,
         no_writes: has("no-writes"),
-        crosses_slots: has("allow-cross-slot-keys"),
+        allows_cross_slot: has("allow-cross-slot-keys"),
         allows_stale: has("allow-stale"),
         allows_oom: has("allow-oom"),
         no_cluster: has("no-cluster"),
@@ -37,7 +37,7 @@ pub(super) fn of_function(function: &LibraryFunction) -> ScriptFlags {
 }
 
 /// Parses the shebang line. Returns the default flags if there is none.
-pub(super) fn read(script: &[u8], release: Release) -> Result<ScriptFlags, CommandError> {
+pub(super) fn parse_flags(script: &[u8], release: Release) -> Result<ScriptFlags, CommandError> {
     if !HAS_SHEBANG.is_in(release) || !script.starts_with(b"#!") {
         return Ok(ScriptFlags::default());
     }
@@ -52,7 +52,7 @@ pub(super) fn read(script: &[u8], release: Release) -> Result<ScriptFlags, Comma
         return Err(unknown_engine(engine, release));
     }
 
-    let mut flags = ScriptFlags { are_declared: true, ..ScriptFlags::default() };
+    let mut flags = ScriptFlags { has_shebang: true, ..ScriptFlags::default() };
     for word in words {
         let Some(names) = word.strip_prefix("flags=") else {
             return Err(CommandError::err(format_args!("Unknown lua shebang option: {word}")));
@@ -76,7 +76,7 @@ fn unknown_engine(engine: &str, release: Release) -> CommandError {
 fn set_flag(flags: &mut ScriptFlags, name: &str) -> Result<(), CommandError> {
     match name {
         "no-writes" => flags.no_writes = true,
-        "allow-cross-slot-keys" => flags.crosses_slots = true,
+        "allow-cross-slot-keys" => flags.allows_cross_slot = true,
         "allow-stale" => flags.allows_stale = true,
         "no-cluster" => flags.no_cluster = true,
         "allow-oom" => flags.allows_oom = true,
@@ -107,10 +107,10 @@ mod tests {
     #[test]
     fn flags_are_read_since_redis_7() {
         let script = b"#!lua flags=no-writes,allow-oom\nreturn 1";
-        let flags = read(script, REDIS_7).unwrap();
-        assert!(flags.are_declared && flags.no_writes && flags.allows_oom);
+        let flags = parse_flags(script, REDIS_7).unwrap();
+        assert!(flags.has_shebang && flags.no_writes && flags.allows_oom);
         assert!(!flags.allows_stale);
-        assert_eq!(read(script, Release::Redis(6, 2, 3)).unwrap(), ScriptFlags::default());
+        assert_eq!(parse_flags(script, Release::Redis(6, 2, 3)).unwrap(), ScriptFlags::default());
     }
 
     #[test]
@@ -121,7 +121,7 @@ mod tests {
             ("#!lua x\n", "ERR Unknown lua shebang option: x"),
             ("#!lua flags=x\n", "ERR Unexpected flag in script shebang: x"),
         ] {
-            assert_eq!(read(script.as_bytes(), REDIS_7).unwrap_err().as_str(), error);
+            assert_eq!(parse_flags(script.as_bytes(), REDIS_7).unwrap_err().as_str(), error);
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::runner::interpreter::reasons::{DownReason, is_cut_either_way, name_of
 use crate::runner::interpreter::view::{ClusterView, PeerEntry};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::service::{
-    Access, NodeService, Obstacle, PauseReason, SlotService, first_unserved,
+    Access, NodeService, PauseReason, SlotService, UnavailableCause, first_unserved,
 };
 use sim_node::wire::packet::Epoch;
 use sim_scenario::plan::Plan;
@@ -268,7 +268,7 @@ fn node_services<V: ClusterView + ?Sized>(
     for node in plan.roster.members().filter(|&node| view.is_up(node)) {
         let Some(myself) = view.myself(node) else { continue };
         let Some((name, mut admission)) = view.admission(node) else { continue };
-        let is_paused = matches!(admission.access.obstacle(), Some(Obstacle::Pause(_)));
+        let is_paused = matches!(admission.access.cause(), Some(UnavailableCause::Pause(_)));
         if is_paused && long_pause(view, node).is_none() {
             admission.access = Access::Served;
         }
@@ -309,33 +309,37 @@ fn first_misrouted<V: ClusterView + ?Sized>(
 
 /// Describes what the node of a slot's service does to clients, as a predicate.
 fn describe_obstacle(plan: &Plan, view: &dyn ClusterView, service: SlotService) -> String {
-    let Some(obstacle) = service.access.obstacle() else { return "serves it".to_owned() };
-    let predicate = match obstacle {
-        Obstacle::ClusterDown(_) => {
+    let Some(cause) = service.access.cause() else { return "serves it".to_owned() };
+    let predicate = match cause {
+        UnavailableCause::ClusterDown(_) => {
             return match service.node.and_then(|node| DownReason::of(plan, view, node)) {
                 Some(reason) => format!("replies CLUSTERDOWN: {}", reason.describe(false)),
                 None => "replies CLUSTERDOWN".to_owned(),
             };
         }
-        Obstacle::Pause(PauseReason::Failover) => "holds writes for a manual failover",
-        Obstacle::Pause(PauseReason::Command) => "holds writes because of CLIENT PAUSE",
-        Obstacle::Pause(PauseReason::Migration) => "holds writes to finish a slot migration",
-        Obstacle::Pause(PauseReason::Shutdown) => "holds writes while it shuts down",
-        Obstacle::Pause(PauseReason::Unknown) => "holds writes",
-        Obstacle::NoReplicas => "replies NOREPLICAS to writes",
-        Obstacle::OutOfMemory => "replies OOM to writes",
-        Obstacle::ReadOnly => "replies READONLY to writes",
-        Obstacle::MasterDown => "replies MASTERDOWN",
-        Obstacle::Loading => "is loading its data",
-        Obstacle::BusyScript => "is running a script, and replies BUSY",
-        Obstacle::Trimming => "replies TRYAGAIN while it deletes migrated keys",
-        Obstacle::RedirectLoop => "redirects clients again",
-        Obstacle::StaleAddress => "is not at the address in the redirect",
-        Obstacle::Blocked => "is busy",
-        Obstacle::Frozen | Obstacle::Stopped | Obstacle::Unclaimed => "is not running",
-        Obstacle::Unreachable => "is cut off from clients",
+        UnavailableCause::Pause(PauseReason::Failover) => "holds writes for a manual failover",
+        UnavailableCause::Pause(PauseReason::Command) => "holds writes because of CLIENT PAUSE",
+        UnavailableCause::Pause(PauseReason::Migration) => {
+            "holds writes to finish a slot migration"
+        }
+        UnavailableCause::Pause(PauseReason::Shutdown) => "holds writes while it shuts down",
+        UnavailableCause::Pause(PauseReason::Unknown) => "holds writes",
+        UnavailableCause::NoReplicas => "replies NOREPLICAS to writes",
+        UnavailableCause::OutOfMemory => "replies OOM to writes",
+        UnavailableCause::ReadOnly => "replies READONLY to writes",
+        UnavailableCause::MasterDown => "replies MASTERDOWN",
+        UnavailableCause::Loading => "is loading its data",
+        UnavailableCause::BusyScript => "is running a script, and replies BUSY",
+        UnavailableCause::Trimming => "replies TRYAGAIN while it deletes migrated keys",
+        UnavailableCause::RedirectLoop => "redirects clients again",
+        UnavailableCause::StaleAddress => "is not at the address in the redirect",
+        UnavailableCause::Blocked => "is busy",
+        UnavailableCause::Suspended | UnavailableCause::Stopped | UnavailableCause::Unclaimed => {
+            "is not running"
+        }
+        UnavailableCause::Unreachable => "is cut off from clients",
     };
-    match obstacle.setting() {
+    match cause.setting() {
         Some(setting) => format!("{predicate} because of {setting}"),
         None => predicate.to_owned(),
     }

@@ -79,7 +79,7 @@ impl Observer for Setbacks {
                     .retain(|earlier| earlier.node != node || !earlier.setback.is_delayed());
                 return;
             }
-            RecordPayload::Notice { node, notice: Notice::Candidate { .. } } => {
+            RecordPayload::Notice { node, notice: Notice::ElectionScheduled { .. } } => {
                 self.candidates.insert(node);
                 return;
             }

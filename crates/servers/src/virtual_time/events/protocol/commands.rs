@@ -28,7 +28,7 @@ impl ProtocolMonitor {
             // The handshake can begin before the reply, or without one.
             AdminCommand::Meet => {
                 self.has_seen_meet = true;
-                self.notice(node, Notice::Obeyed(command), &[]);
+                self.notice(node, Notice::AdminCommandSucceeded(command), &[]);
             }
             AdminCommand::Forget(peer) => {
                 self.forgotten.insert(peer);
@@ -58,7 +58,10 @@ impl ProtocolMonitor {
 
         if has_succeeded {
             // A blacklist entry can be as old as the command.
-            let obeyed = RecordPayload::Notice { node, notice: Notice::Obeyed(pending.command) };
+            let obeyed = RecordPayload::Notice {
+                node,
+                notice: Notice::AdminCommandSucceeded(pending.command),
+            };
             self.checker.record(&dated(pending.sent_at, obeyed), &self.ids, &[]);
         }
     }

@@ -39,7 +39,7 @@ impl ProtocolMonitor {
             LogEvent::ElectionScheduled { delay, rank, offset } => {
                 candidacy.scheduled = Some(ScheduledElection { since: self.now, delay, offset });
                 candidacy.voters.clear();
-                self.decide(node, Notice::Candidate { delay, rank, offset }, &[]);
+                self.decide(node, Notice::ElectionScheduled { delay, rank, offset }, &[]);
             }
             LogEvent::RankRaised { rank, added } => {
                 let Some(scheduled) = &mut candidacy.scheduled else { return };
@@ -47,7 +47,7 @@ impl ProtocolMonitor {
                 let elapsed = self.now.since(scheduled.since).as_millis() as i64;
                 let delay = Millis((scheduled.delay.0 - elapsed).max(0));
                 let offset = scheduled.offset;
-                self.decide(node, Notice::Candidate { delay, rank, offset }, &[]);
+                self.decide(node, Notice::ElectionScheduled { delay, rank, offset }, &[]);
             }
             LogEvent::ElectionStarted(epoch) => candidacy.logged_epoch = epoch,
             LogEvent::ElectionWon => candidacy.logged_change = Some(RoleChange::Elected),
@@ -57,15 +57,15 @@ impl ProtocolMonitor {
                 self.decisions.push(Notice::ElectionExpired { epoch, votes: 0, needed: 0 });
             }
             LogEvent::DataTooOld => {
-                self.decisions.push(Notice::DataTooOld { age: Millis(0), allowed: Millis(0) });
+                self.decisions.push(Notice::DataTooOld { age: Millis(0), max_age: Millis(0) });
             }
-            LogEvent::VoteDenied { to, why } => {
+            LogEvent::VoteDenied { to, why: reason } => {
                 let to = self.ids.intern(to);
-                self.decisions.push(Notice::VoteRefused { to, epoch: Epoch(0), why });
+                self.decisions.push(Notice::VoteRefused { to, epoch: Epoch(0), reason });
             }
             LogEvent::Migrating(master) => {
                 let NodeRole::Replica(Some(from)) = self.view(node).role() else { return };
-                self.decisions.push(Notice::Migrated { from, to: self.ids.intern(master) });
+                self.decisions.push(Notice::ReplicaMigrated { from, to: self.ids.intern(master) });
             }
             _ => {}
         }
@@ -111,9 +111,9 @@ impl ProtocolMonitor {
 
     /// Handles a replica of `old_master` that now lists itself as a master with `epoch`.
     pub(super) fn became_master(&mut self, node: NodeNo, old_master: NodeIx, epoch: Epoch) {
-        let by = match self.promotion_cause(node, epoch) {
+        let basis = match self.promotion_cause(node, epoch) {
             Some(RoleChange::Elected) => self.count_votes(node),
-            Some(RoleChange::TookOver) => PromotionBasis::Nobody,
+            Some(RoleChange::TookOver) => PromotionBasis::Takeover,
             // CLUSTER RESET and some packets also turn a replica into a master.
             _ => return,
         };
@@ -129,7 +129,7 @@ impl ProtocolMonitor {
         if !self.processes[node.index()].claims.is_empty() || self.is_known_as_master(node, epoch) {
             uncertain.extend([Invariant::WinnerIsNewest, Invariant::BestReplicaWins]);
         }
-        self.decide(node, Notice::Promoted { over: old_master, epoch, by }, &uncertain);
+        self.decide(node, Notice::Promoted { old_master, epoch, basis }, &uncertain);
     }
 
     fn promotion_cause(&self, node: NodeNo, epoch: Epoch) -> Option<RoleChange> {

@@ -60,10 +60,10 @@ impl ProtocolMonitor {
         !view.settings().version.has(Rule::QuorumOfSlotOwners) || view.owns_slots(master)
     }
 
-    pub(super) fn logged_quorum(&mut self, node: NodeNo, about: NodeIx) {
-        let reporters = self.reporters(node, about);
-        for &by in &reporters {
-            self.notice(node, Notice::Reported { about, by }, &[]);
+    pub(super) fn logged_quorum(&mut self, node: NodeNo, peer: NodeIx) {
+        let reporters = self.reporters(node, peer);
+        for &evidence in &reporters {
+            self.notice(node, Notice::ReportAdded { suspect: peer, reporter: evidence }, &[]);
         }
 
         // A master only computes the size of the cluster after its startup delay (§6.6.2).
@@ -76,8 +76,9 @@ impl ProtocolMonitor {
         if !self.has_current_masters(node) {
             uncertain.push(Invariant::FailNeedsAMajority);
         }
-        let by = FailEvidence::Majority { reporters: self.ids.intern_group(&reporters), needed };
-        self.decide(node, Notice::Fail { about, by }, &uncertain);
+        let evidence =
+            FailEvidence::Majority { reporters: self.ids.intern_group(&reporters), needed };
+        self.decide(node, Notice::Fail { peer, evidence }, &uncertain);
     }
 
     /// Returns the masters whose reports about `suspect` may be valid, including `node` itself.
@@ -115,7 +116,7 @@ impl ProtocolMonitor {
         }
     }
 
-    pub(super) fn update_state(&mut self, node: NodeNo, ok: bool, why: Coverage) {
+    pub(super) fn update_state(&mut self, node: NodeNo, ok: bool, reason: Coverage) {
         let view = self.checker.view().node(node);
         let process = &mut self.processes[node.index()];
         let evidence = &mut process.failures;
@@ -137,11 +138,11 @@ impl ProtocolMonitor {
         evidence.is_outage_start_unknown = !ok && !is_prompt;
         evidence.has_served |= ok;
 
-        let notice = Notice::State { ok, why };
-        if !matches!(why, Coverage::Served { .. }) {
+        let notice = Notice::State { ok, reason };
+        if !matches!(reason, Coverage::Served { .. }) {
             self.decisions.push(notice);
         }
         self.notice(node, notice, &[]);
-        self.notice(node, Notice::AllTold, &uncertain);
+        self.notice(node, Notice::EndOfBatch, &uncertain);
     }
 }

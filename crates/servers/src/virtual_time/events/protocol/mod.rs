@@ -190,9 +190,9 @@ impl ProtocolMonitor {
                 self.logged_quorum(node, about);
             }
             LogEvent::FailReceived { from, about } => {
-                let by = FailEvidence::Message(self.ids.intern(from));
+                let evidence = FailEvidence::Message(self.ids.intern(from));
                 let about = self.ids.intern(about);
-                self.decide(node, Notice::Fail { about, by }, &[]);
+                self.decide(node, Notice::Fail { peer: about, evidence }, &[]);
             }
             LogEvent::FailCleared(peer) => {
                 let about = self.ids.intern(peer);
@@ -210,7 +210,7 @@ impl ProtocolMonitor {
     /// Credits a replica with its master's data, even if the link is down again by the next poll.
     fn note_resync(&mut self, node: NodeNo) {
         self.notice(node, Notice::MasterLink { up: true }, &[]);
-        self.notice(node, Notice::AllTold, &[]);
+        self.notice(node, Notice::EndOfBatch, &[]);
     }
 
     /// Gives up on a server whose packets or files have an unknown format.

@@ -11,7 +11,7 @@ use crate::virtual_time::events::snapshot::ListedTable;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{AdminCommand, NodeRole, Suspicion};
+use sim_node::effect::notice::{AdminCommand, NodeRole, PfailReason};
 use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::Epoch;
 use sim_scenario::listing::NodeLine;
@@ -67,9 +67,9 @@ impl ListedTable {
     /// and NOADDR peers are excluded, because a server can flag those without logging it.
     fn has_unlogged_failure(&self, changes: &[Notice]) -> bool {
         changes.iter().any(|change| {
-            let Notice::Fail { about, .. } = *change else { return false };
-            !changes.contains(&Notice::Known(about))
-                && !self.entries[&about].flags.any(Flags::NOADDR)
+            let Notice::Fail { peer, .. } = *change else { return false };
+            !changes.contains(&Notice::NodeAdded(peer))
+                && !self.entries[&peer].flags.any(Flags::NOADDR)
         })
     }
 
@@ -123,7 +123,7 @@ impl ProtocolMonitor {
         self.update_table(node, &table, snapshot.current_epoch().map(Epoch));
         if has_master_link != self.view(node).master_link() {
             self.notice(node, Notice::MasterLink { up: has_master_link }, &[]);
-            self.notice(node, Notice::AllTold, &[]);
+            self.notice(node, Notice::EndOfBatch, &[]);
         }
         let is_ok = snapshot.state_ok();
         let coverage = table.coverage(is_ok, self.view(node).settings().require_full_coverage);
@@ -169,7 +169,7 @@ impl ProtocolMonitor {
             // Such a version allows this if the slots came before the demotion.
             uncertain.push(Invariant::OnlyMastersOwnSlots);
         }
-        self.notice(node, Notice::AllTold, &uncertain);
+        self.notice(node, Notice::EndOfBatch, &uncertain);
 
         let process = &mut self.processes[node.index()];
         process.tracking = Tracking::On;
@@ -186,19 +186,19 @@ impl ProtocolMonitor {
             self.checker
                 .mark_unobservable([Invariant::FailNeedsAMajority, Invariant::SavedBeforeSaid]);
         }
-        self.notice(node, Notice::Myself(table.myself), &[]);
+        self.notice(node, Notice::OwnId(table.myself), &[]);
         self.notice(node, Notice::Settings((&self.configs[node.index()]).into()), &[]);
     }
 
     /// Reports the command or the promotion that explains a table.
     fn begin_batch(&mut self, node: NodeNo, table: &ListedTable) {
         if self.view(node).id() != Some(table.myself) {
-            self.notice(node, Notice::Ordered(AdminCommand::Reset), &[]);
-            self.notice(node, Notice::Obeyed(AdminCommand::Reset), &[]);
-            self.notice(node, Notice::Myself(table.myself), &[]);
+            self.notice(node, Notice::AdminCommandReceived(AdminCommand::Reset), &[]);
+            self.notice(node, Notice::AdminCommandSucceeded(AdminCommand::Reset), &[]);
+            self.notice(node, Notice::OwnId(table.myself), &[]);
             self.processes[node.index()].candidacy = super::Candidacy::default();
         } else if let Some(pending) = self.processes[node.index()].commands.last() {
-            self.notice(node, Notice::Ordered(pending.command), &[]);
+            self.notice(node, Notice::AdminCommandReceived(pending.command), &[]);
         }
 
         let old_role = self.view(node).role();
@@ -223,12 +223,12 @@ impl ProtocolMonitor {
 
         // A replica's line shows the epoch of its master.
         changes.retain(|change| match *change {
-            Notice::ConfigEpoch { of, .. } => table.master_epoch(of).is_some(),
+            Notice::ConfigEpoch { node: of, .. } => table.master_epoch(of).is_some(),
             _ => true,
         });
         // CLUSTER SET-CONFIG-EPOCH precedes the first handshake.
         changes.shared_sort_by_key(
-            |change| !matches!(*change, Notice::ConfigEpoch { of, .. } if of == table.myself),
+            |change| !matches!(*change, Notice::ConfigEpoch { node: of, .. } if of == table.myself),
         );
 
         if let Some(epoch) = current_epoch
@@ -242,10 +242,10 @@ impl ProtocolMonitor {
     /// Counts the decisions that only a table shows.
     fn count_decision(&mut self, node: NodeNo, change: Notice, batch: &[Notice]) {
         match change {
-            Notice::Pfail { about, .. } if !batch.contains(&Notice::Known(about)) => {
-                let allowed = self.view(node).node_timeout();
-                let why = Suspicion::Silent { unanswered: allowed, allowed };
-                self.decisions.push(Notice::Pfail { about, why });
+            Notice::Pfail { peer, .. } if !batch.contains(&Notice::NodeAdded(peer)) => {
+                let timeout = self.view(node).node_timeout();
+                let reason = PfailReason::PingTimeout { elapsed: timeout, timeout };
+                self.decisions.push(Notice::Pfail { peer, reason });
             }
             Notice::PfailCleared(_) | Notice::FailCleared(_) => self.decisions.push(change),
             _ => {}
@@ -268,9 +268,10 @@ impl ProtocolMonitor {
                 let is_forgotten = batch.contains(&Notice::Forgotten(from));
                 (Invariant::OwnedSlotsStayAssigned, self.is_only_claim(node, from) && !is_forgotten)
             }
-            Notice::Known(_) => {
+            Notice::NodeAdded(_) => {
                 // After a handshake, gossip may add any member of the other cluster.
-                let added = batch.iter().filter(|other| matches!(other, Notice::Known(_))).count();
+                let added =
+                    batch.iter().filter(|other| matches!(other, Notice::NodeAdded(_))).count();
                 let is_in_order = added == 1 && self.are_peers_current(node);
                 (Invariant::StrangersStayOut, is_in_order || !self.has_seen_meet)
             }
