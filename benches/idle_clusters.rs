@@ -6,7 +6,7 @@
 
 use divan::counter::ItemsCount;
 use sim_engine::world::World;
-use sim_engine::world::formation::Formation;
+use sim_engine::world::formation::InitialTopology;
 use sim_engine::world::setup::Setup;
 use sim_node::config::Config;
 use sim_store::rng::Seed;
@@ -22,7 +22,7 @@ fn setup(masters: u16, replicas: u16) -> Setup {
 
 fn settled(masters: u16, replicas: u16) -> Setup {
     let setup = setup(masters, replicas);
-    Setup { formed: setup.formed.map(Formation::settled), ..setup }
+    Setup { initial_topology: setup.initial_topology.map(InitialTopology::converged), ..setup }
 }
 
 /// Returns a cluster that has finished warming up.

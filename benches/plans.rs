@@ -9,9 +9,9 @@
 
 use divan::counter::ItemsCount;
 use sim_engine::network::NodeNo;
-use sim_engine::stage::Stage;
+use sim_engine::stage::Simulation;
 use sim_engine::world::fault::Fault;
-use sim_engine::world::formation::Formation;
+use sim_engine::world::formation::InitialTopology;
 use sim_engine::world::schedule::{NetworkBaseline, Schedule};
 use sim_engine::world::setup::Setup;
 use sim_fuzz::campaign::Campaign;
@@ -50,9 +50,9 @@ fn schedule(seed: Seed, baseline: &NetworkBaseline) -> Schedule {
     let mut rng = seed.stream(RngPurpose::Schedule, 0, 0);
     let mut schedule = Schedule::new();
     for _ in 0..FAULTS {
-        let begin = baseline.begin + rng.span(Span::secs(4), Span::secs(24));
+        let begin = baseline.start + rng.span(Span::secs(4), Span::secs(24));
         let fault = fault(&mut rng);
-        let undone = fault.undone(baseline).expect("every generated fault can be undone");
+        let undone = fault.inverse(baseline).expect("every generated fault can be undone");
         schedule.add(begin + rng.span(Span::millis(200), Span::secs(5)), undone);
         schedule.add(begin, fault);
     }
@@ -62,14 +62,15 @@ fn schedule(seed: Seed, baseline: &NetworkBaseline) -> Schedule {
 /// Runs one test case. Returns true if the cluster has recovered by the end.
 fn run(seed: Seed, to_the_end: bool) -> bool {
     let config = Config { port: 7000, node_timeout: Millis(2_000), ..Config::default() };
-    let formed = Some(Formation::even(3, 1).settled());
-    let mut stage = Stage::new(Setup { formed, ..Setup::cluster(seed, 3, 1, &config) });
-    let faults = schedule(seed, &NetworkBaseline::of(&stage.world));
-    stage.schedule(faults);
+    let initial_topology = Some(InitialTopology::evenly_split(3, 1).converged());
+    let mut simulation =
+        Simulation::new(Setup { initial_topology, ..Setup::cluster(seed, 3, 1, &config) });
+    let faults = schedule(seed, &NetworkBaseline::from_world(&simulation.world));
+    simulation.schedule(faults);
     if to_the_end {
-        stage.run_until(MINUTE).map(|()| stage.is_quiescent())
+        simulation.run_until(MINUTE).map(|()| simulation.is_quiescent())
     } else {
-        stage.run_until_quiescent(MINUTE)
+        simulation.run_until_quiescent(MINUTE)
     }
     .expect("no budget is set")
 }

@@ -2,7 +2,7 @@
 //! later time. The delays resemble a cluster's mix of latencies, crons and timeouts.
 
 use divan::counter::ItemsCount;
-use sim_engine::world::lane::Lane;
+use sim_engine::world::lane::TickQueue;
 use sim_engine::world::queue::{EventKey, Queue};
 use sim_store::rng::{RngPurpose, Seed};
 use sim_store::time::EventId;
@@ -49,19 +49,19 @@ fn hold(bencher: divan::Bencher, pending: u64) {
 #[divan::bench(args = [10, 1_000, 10_000])]
 fn hold_ticks(bencher: divan::Bencher, pending: u64) {
     let mut rng = Seed(1).small_stream(RngPurpose::EventLoop, 0, 0);
-    let (mut lane, mut next) = (Lane::default(), 0);
-    let mut push = |lane: &mut Lane<u64>, at: Time| {
+    let (mut queue, mut next) = (TickQueue::default(), 0);
+    let mut push = |queue: &mut TickQueue<u64>, at: Time| {
         next += 1;
-        lane.push(EventKey { at, id: EventId(next) }, next);
+        queue.push(EventKey { at, id: EventId(next) }, next);
     };
     for n in 0..pending {
-        push(&mut lane, Time(n * 100_000 / pending));
+        push(&mut queue, Time(n * 100_000 / pending));
     }
     bencher.counter(ItemsCount::new(HOLDS)).bench_local(|| {
         for _ in 0..HOLDS {
-            if let Some((key, _)) = lane.pop() {
+            if let Some((key, _)) = queue.pop() {
                 let period = rng.span(Span::micros(100_300), Span::micros(100_800));
-                push(&mut lane, key.at + period);
+                push(&mut queue, key.at + period);
             }
         }
     });

@@ -16,7 +16,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use std::{env, fs, thread};
 
-use sim_engine::codec::{Replies, write_command};
+use sim_engine::codec::{ReplyDecoder, write_command};
 use sim_store::resp::{Reply, args};
 use tempfile::TempDir;
 
@@ -31,7 +31,7 @@ const ROUNDS: usize = 7;
 /// A server process and the connections to it.
 struct MeasuredServer {
     process: Child,
-    connections: Vec<(TcpStream, Replies)>,
+    connections: Vec<(TcpStream, ReplyDecoder)>,
     _directory: TempDir,
 }
 
@@ -54,7 +54,7 @@ impl MeasuredServer {
         for _ in 0..CONNECTIONS {
             let stream = TcpStream::connect(("127.0.0.1", port))?;
             stream.set_nodelay(true)?;
-            server.connections.push((stream, Replies::default()));
+            server.connections.push((stream, ReplyDecoder::default()));
         }
         Ok(server)
     }
@@ -72,14 +72,14 @@ impl MeasuredServer {
                 stream.write_all(&bytes)?;
                 awaited.push(batch);
             }
-            for ((stream, replies), mut awaited) in self.connections.iter_mut().zip(awaited) {
+            for ((stream, decoder), mut awaited) in self.connections.iter_mut().zip(awaited) {
                 while awaited > 0 {
-                    match replies.take()? {
+                    match decoder.take()? {
                         Some(Reply::Error(error)) => return Err(error.into()),
                         Some(_) => awaited -= 1,
                         None => match stream.read(&mut buffer)? {
                             0 => return Err("the server closed the connection".into()),
-                            length => replies.push(&buffer[..length]),
+                            length => decoder.push(&buffer[..length]),
                         },
                     }
                 }

@@ -3,7 +3,7 @@
 use crate::api::cluster::{Cluster, TIME_LIMIT};
 use crate::api::error::ClusterError;
 use crate::api::workload::Workload;
-use sim_engine::world::Start;
+use sim_engine::world::StartState;
 use sim_node::config::rewrite;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::Directive;
@@ -165,7 +165,7 @@ impl ClusterBuilder {
         if let Some(formation) = &mut plan.formation
             && !self.has_option("cluster.start")
         {
-            formation.start = Start::Cold;
+            formation.start = StartState::Cold;
         }
         for (planned, workload) in plan.workloads.iter_mut().zip(&self.workloads) {
             planned.started = workload.is_started;

@@ -9,11 +9,11 @@ use crate::api::builder::ClusterBuilder;
 use crate::api::error::{ClusterError, Error, ErrorKind, Result};
 use crate::api::scenario::{check_warnings, explained};
 use crate::api::workload::WorkloadReport;
-use sim_engine::admin::tools::{Invocation, Status, TextSource};
+use sim_engine::admin::tools::{CliStatus, Invocation, TextSource};
 use sim_engine::codec::split_args;
 use sim_engine::network::{NodeNo, Site};
-use sim_engine::stage::Stage;
-use sim_engine::world::served::served_by;
+use sim_engine::stage::Simulation;
+use sim_engine::world::served::served_ignoring_pauses;
 use sim_engine::world::{Fault, FaultError, Observer, View, World};
 use sim_node::bus::Bus;
 use sim_runner::report::StableOutput;
@@ -94,7 +94,7 @@ impl Cluster {
         if cluster.run.plan().formation.is_some() {
             let is_quiescent = cluster.stage().run_until_quiescent(Time::ZERO + TIME_LIMIT)?;
             // A cluster has started even if a setting makes it refuse writes.
-            if !is_quiescent || served_by(&cluster.view()).len() < SLOTS {
+            if !is_quiescent || served_ignoring_pauses(&cluster.view()).len() < SLOTS {
                 return Err(ClusterError::TooLate(TIME_LIMIT));
             }
         }
@@ -361,32 +361,33 @@ impl Cluster {
         let Some(words) = split_args(arguments.as_bytes()) else {
             return Err(ClusterError::Tool("unbalanced quotes in its arguments".to_owned()));
         };
-        let words = words.iter().map(|word| String::from_utf8_lossy(word).into_owned()).collect();
+        let args = words.iter().map(|word| String::from_utf8_lossy(word).into_owned()).collect();
 
-        let Stage { world, tools, .. } = self.stage();
-        let tool = tools.start(world, Invocation { words, ..Invocation::default() });
+        let Simulation { world, cli, .. } = self.stage();
+        let tool = cli.start(world, Invocation { args, ..Invocation::default() });
         let deadline = world.now() + TIME_LIMIT;
-        let outcome =
-            self.run.advance_until(deadline, &|stage| stage.tools.status(tool) != Status::Running);
+        let outcome = self.run.advance_until(deadline, &|simulation| {
+            simulation.cli.status(tool) != CliStatus::Running
+        });
 
         // Collect the output and remove the process, even if the run was interrupted.
-        let Stage { world, tools, .. } = self.stage();
-        let status = tools.status(tool);
-        let printed = tools.printed(tool, |printed| {
+        let Simulation { world, cli, .. } = self.stage();
+        let status = cli.status(tool);
+        let chunk = cli.with_output(tool, |chunk| {
             // The record of the terminal also contains the input, which a pipe would not receive.
-            let output = printed.iter().filter(|piece| piece.source != TextSource::Typed);
+            let output = chunk.iter().filter(|piece| piece.source != TextSource::EchoedInput);
             output.flat_map(|piece| piece.text.iter().copied()).collect::<Vec<u8>>()
         });
-        tools.forget(world, tool);
+        cli.forget(world, tool);
 
         outcome.map_err(|halt| self.interrupted(halt))?;
         match status {
-            Status::Ended(_) => Ok(String::from_utf8_lossy(&printed).into_owned()),
-            Status::Stuck(why) => Err(ClusterError::Tool(why.to_string())),
-            Status::Asks { question } => {
+            CliStatus::Exited(_) => Ok(String::from_utf8_lossy(&chunk).into_owned()),
+            CliStatus::Unsupported(why) => Err(ClusterError::Tool(why.to_string())),
+            CliStatus::WaitingForInput { question } => {
                 Err(ClusterError::Tool(format!("waiting for input at the prompt `{question}`")))
             }
-            Status::Running | Status::Interrupted => Err(ClusterError::TooLate(TIME_LIMIT)),
+            CliStatus::Running | CliStatus::Interrupted => Err(ClusterError::TooLate(TIME_LIMIT)),
         }
     }
 
@@ -508,7 +509,7 @@ impl Cluster {
     /// Returns an error if no workload has this name.
     pub fn workload(&self, name: &str) -> Result<WorkloadReport, ClusterError> {
         let planned = &self.run.plan().workloads;
-        for (planned, workload) in planned.iter().zip(self.run.stage().crew.workloads()) {
+        for (planned, workload) in planned.iter().zip(self.run.stage().workloads.workloads()) {
             if planned.settings.name == name {
                 return Ok(WorkloadReport(workload.summary(self.world())));
             }
@@ -546,7 +547,7 @@ impl Cluster {
     }
 
     /// Returns the engine's state. Scheduled steps do not run while it is advanced directly.
-    fn stage(&mut self) -> &mut Stage {
+    fn stage(&mut self) -> &mut Simulation {
         self.run.stage_mut()
     }
 

@@ -1,6 +1,6 @@
 //! Simulated clients and their results.
 
-use sim_engine::workload::{Figure, Summary};
+use sim_engine::workload::{Counter, WorkloadSummary};
 use sim_store::time::Span;
 
 /// Simulated clients that increment counters, and whose acknowledged writes are audited.
@@ -70,7 +70,7 @@ impl Workload {
 
 /// The results of a [`Workload`] so far. Each acknowledged write is kept, lost or unknown.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WorkloadReport(pub(super) Summary);
+pub struct WorkloadReport(pub(super) WorkloadSummary);
 
 impl WorkloadReport {
     /// Returns the number of writes that a server acknowledged.
@@ -88,7 +88,7 @@ impl WorkloadReport {
     /// Returns the number of acknowledged writes that are gone.
     #[must_use]
     pub fn lost(&self) -> u64 {
-        self.0.figure(Figure::Lost)
+        self.0.counter(Counter::Lost)
     }
 
     /// Returns the number of acknowledged writes in slots that no node currently serves.
@@ -107,7 +107,7 @@ impl WorkloadReport {
     /// `lost-by-failover`, or `None` if there is no such counter.
     #[must_use]
     pub fn counter(&self, name: &str) -> Option<u64> {
-        let &(_, figure) = Figure::ALL.iter().find(|(known, _)| *known == name)?;
-        Some(self.0.figure(figure))
+        let &(_, counter) = Counter::ALL.iter().find(|(known, _)| *known == name)?;
+        Some(self.0.counter(counter))
     }
 }

@@ -2,7 +2,7 @@
 //! stop.
 
 use sim_engine::network::NodeNo;
-use sim_engine::workload::Figure;
+use sim_engine::workload::Counter;
 use sim_node::effect::notice::NodeRole;
 use sim_runner::story::Story;
 use sim_runner::story::narration::{Names, count, the_slots};
@@ -99,7 +99,7 @@ fn describe_workload(story: &Story<'_>, name: &str, goal: &WorkloadAssertion) ->
     let workload = story.workloads.iter().rfind(|workload| workload.name == name)?;
     let wanted = match goal.operand {
         WorkloadOperand::Number(number) => number,
-        WorkloadOperand::Figure(figure) => workload.figure(figure),
+        WorkloadOperand::Figure(counter) => workload.counter(counter),
     };
     let (bound, wanted) = match goal.comparison {
         Comparison::Equal => ("exactly", wanted),
@@ -109,12 +109,12 @@ fn describe_workload(story: &Story<'_>, name: &str, goal: &WorkloadAssertion) ->
         Comparison::AtLeast => ("at least", wanted),
     };
 
-    let found = match (goal.figure, workload.figure(goal.figure)) {
-        (Figure::Lost, 0) => "No acknowledged write was lost".to_owned(),
-        (Figure::Lost, 1) => "One acknowledged write was lost".to_owned(),
-        (Figure::Lost, lost) => format!("{} acknowledged writes were lost", count(lost)),
-        (figure, value) => {
-            format!("The workload {name} counted {} for \"{}\"", count(value), figure.name())
+    let found = match (goal.figure, workload.counter(goal.figure)) {
+        (Counter::Lost, 0) => "No acknowledged write was lost".to_owned(),
+        (Counter::Lost, 1) => "One acknowledged write was lost".to_owned(),
+        (Counter::Lost, lost) => format!("{} acknowledged writes were lost", count(lost)),
+        (counter, value) => {
+            format!("The workload {name} counted {} for \"{}\"", count(value), counter.name())
         }
     };
     Some(format!("{found}; the goal is {bound} {}", count(wanted)))

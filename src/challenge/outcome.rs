@@ -3,7 +3,7 @@
 use crate::challenge::account::describe_failure;
 use crate::challenge::{AttemptResult, Challenge, ChallengeSolution};
 use sim_engine::invariants::{Invariant, Violation};
-use sim_engine::workload::Figure;
+use sim_engine::workload::Counter;
 use sim_node::effect::Notice;
 use sim_runner::runner::record::Ending;
 use sim_runner::story::phases::Outage;
@@ -115,7 +115,7 @@ fn met_since(story: &Story<'_>, step: &Step, settled: Time) -> Time {
 fn enough_lost_at(story: &Story<'_>, name: &str, goal: &WorkloadAssertion) -> Option<Time> {
     let WorkloadOperand::Number(wanted) = goal.operand else { return None };
     let is_minimum = matches!(goal.comparison, Comparison::More | Comparison::AtLeast);
-    if goal.figure != Figure::Lost || !is_minimum {
+    if goal.figure != Counter::Lost || !is_minimum {
         return None;
     }
 
@@ -160,7 +160,7 @@ fn summary(
     if let Some(violation) = violation {
         let text = match violation.nodes.as_slice() {
             [] => violation.kind.message().to_string(),
-            &[node, peer] if violation.invariant == Invariant::FailNeedsAMajority => {
+            &[node, peer] if violation.invariant == Invariant::FailRequiresQuorum => {
                 let names = &timeline.names;
                 let decision =
                     format!("{} marked {} as FAIL", names.of_node(node), names.of_node(peer));

@@ -16,7 +16,7 @@ pub(super) fn run(args: &GraphArgs, out: &mut dyn io::Write, err: &mut dyn io::W
     let until = time("--at", args.at.as_ref(), &plan)?;
     let options = Options { until, ..Options::default() };
     let finished = runner::run(&plan, &options, &mut Silence);
-    let dot = finished.world.graph().dot(|site| name(&plan, &finished.world, site));
+    let dot = finished.world.graph().to_dot(|site| name(&plan, &finished.world, site));
     write!(out, "{dot}")?;
     if let Some(failure) = &finished.summary.failure {
         print_failure(err, &plan, failure);

@@ -8,7 +8,7 @@ use socket2::SockRef;
 
 use crate::live::silence;
 use crate::live::stream::ClientStream;
-use sim_engine::codec::{ProtocolError, Requests, write_frame, write_reply};
+use sim_engine::codec::{ProtocolError, RequestDecoder, write_frame, write_reply};
 use sim_store::resp::{Args, Reply};
 use sim_store::resp3::Frame;
 
@@ -26,7 +26,7 @@ pub(super) struct RealConnection {
     pub(super) stream: ClientStream,
     /// The address of the node, or `None` on the control port.
     pub(super) node: Option<SocketAddr>,
-    requests: Requests,
+    requests: RequestDecoder,
     out: Vec<u8>,
     written: usize,
     /// The number of commands waiting for a reply.
@@ -54,7 +54,7 @@ impl RealConnection {
         RealConnection {
             stream,
             node,
-            requests: Requests::default(),
+            requests: RequestDecoder::default(),
             out: Vec::new(),
             written: 0,
             pending: 0,
@@ -100,7 +100,7 @@ impl RealConnection {
                 Ok(Some(command)) => commands.push(command),
                 // The next command is incomplete. Wait for the rest, unless it is already too long.
                 Ok(None) if self.requests.buffered_bytes() > COMMAND_MAX => {
-                    return Some(ProtocolError::Length);
+                    return Some(ProtocolError::InvalidLength);
                 }
                 Ok(None) => return None,
                 Err(error) => return Some(error),

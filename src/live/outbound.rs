@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use sim_engine::codec::{Requests, bus};
+use sim_engine::codec::{RequestDecoder, bus};
 use sim_servers::process::allowlist::{Allowlist, NotAllowed};
 use sim_store::id::{Endpoint, Ids};
 
@@ -38,7 +38,7 @@ impl OutboundCheck {
 
     /// Checks an encoded message, which must consist of complete commands.
     pub(super) fn command(&self, message: &[u8]) -> Result<(), NotAllowed> {
-        let mut requests = Requests::default();
+        let mut requests = RequestDecoder::default();
         requests.push(message);
         while let Ok(Some(command)) = requests.take() {
             self.allowlist.command(&command)?;

@@ -14,7 +14,7 @@ use crate::live::LiveSession;
 use crate::live::outbound::OutboundCheck;
 use crate::live::ports::{PortState, RealPort};
 use crate::live::server::ServerError;
-use sim_engine::codec::{Replies, bus, write_reply};
+use sim_engine::codec::{ReplyDecoder, bus, write_reply};
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
 use sim_engine::world::remote::{RemoteAction, RemoteEvent, RemoteLink};
@@ -67,7 +67,7 @@ enum PeerState {
 #[derive(Debug)]
 enum StreamIn {
     Packets(Vec<u8>),
-    Replies(Box<Replies>),
+    Replies(Box<ReplyDecoder>),
 }
 
 impl StreamIn {
@@ -79,9 +79,9 @@ impl StreamIn {
                 buffer.extend_from_slice(bytes);
                 Self::take_packets(buffer, messages)
             }
-            StreamIn::Replies(replies) => {
-                replies.push(bytes);
-                Self::take_replies(replies, messages)
+            StreamIn::Replies(decoder) => {
+                decoder.push(bytes);
+                Self::take_replies(decoder, messages)
             }
         }
     }
@@ -104,9 +104,9 @@ impl StreamIn {
         buffer.len() <= UNREAD_MAX
     }
 
-    fn take_replies(replies: &mut Replies, messages: &mut Vec<Vec<u8>>) -> bool {
+    fn take_replies(decoder: &mut ReplyDecoder, messages: &mut Vec<Vec<u8>>) -> bool {
         loop {
-            let reply = match replies.take() {
+            let reply = match decoder.take() {
                 Ok(Some(reply)) => reply,
                 Ok(None) => return true,
                 Err(_) => return false,
@@ -308,7 +308,7 @@ impl RealPeers {
                 self.outbound.learn(&message);
             }
             match self.link_of(token, &message, session) {
-                Some(link) => session.act_as_server(link, RemoteAction::Say(message)),
+                Some(link) => session.act_as_server(link, RemoteAction::Send(message)),
                 // The sender is not one of the cluster's real servers.
                 None => is_open = false,
             }
@@ -368,7 +368,7 @@ impl RealPeers {
     ) -> Result<(), ServerError> {
         while let Some((link, event)) = session.take_server_event() {
             match event {
-                RemoteEvent::Dialled(to) => match TcpStream::connect(to) {
+                RemoteEvent::Connecting(to) => match TcpStream::connect(to) {
                     Ok(stream) => {
                         // `servers` holds the client ports, so any other port is a bus port.
                         let is_client_port = self.servers.iter().any(|(_, server)| *server == to);
@@ -381,7 +381,7 @@ impl RealPeers {
                     }
                     Err(_) => session.act_as_server(link, RemoteAction::Close),
                 },
-                RemoteEvent::Said(bytes) => {
+                RemoteEvent::Received(bytes) => {
                     let Some(&token) = self.tokens.get(&link) else { continue };
                     let Some(connection) = self.connections.get_mut(&token) else { continue };
                     // Only messages on the allowlist may reach a real server.

@@ -95,7 +95,7 @@ struct PageWorkload<'a> {
 }
 
 impl<'a> PageWorkload<'a> {
-    fn of(summary: &'a workload::Summary) -> PageWorkload<'a> {
+    fn of(summary: &'a workload::WorkloadSummary) -> PageWorkload<'a> {
         let outages = write_outages::merged(std::slice::from_ref(summary))
             .iter()
             .map(|outage| (outage.from, outage.to, outage.is_over))
@@ -106,8 +106,8 @@ impl<'a> PageWorkload<'a> {
 
 /// Returns the time range in which the lost writes were acknowledged, for each loss event. Skips
 /// events that have no acknowledgement times.
-fn lost(summary: &workload::Summary) -> Vec<(u64, u64, u64)> {
-    let span = |(number, event): (usize, &workload::Event)| {
+fn lost(summary: &workload::WorkloadSummary) -> Vec<(u64, u64, u64)> {
+    let span = |(number, event): (usize, &workload::WriteLossEvent)| {
         let losses = summary.losses.iter().filter(|loss| loss.event == number);
         let times = losses.filter_map(|loss| loss.acknowledged).map(|(at, _)| at.0);
         Some((times.clone().min()?, times.max()?, event.lost))

@@ -10,7 +10,7 @@ use crate::page::impairments::ImpairmentKind;
 use crate::page::selection::ShownNodes;
 use crate::page::service::PageService;
 use sim_engine::network::NodeNo;
-use sim_engine::workload::Cause;
+use sim_engine::workload::WriteLossCause;
 
 #[derive(Serialize)]
 pub(super) struct PageEvent {
@@ -346,7 +346,7 @@ pub(super) struct PageLoss {
     /// The node that had the writes, or the one that replaced `node`.
     pub(super) other: Option<u32>,
     #[serde(skip)]
-    pub(super) cause: Cause,
+    pub(super) cause: WriteLossCause,
 }
 
 impl PageEventKind {

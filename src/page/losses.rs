@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::page::event::{PageEvent, PageEventKind, PageLoss};
 use sim_engine::network::NodeNo;
-use sim_engine::workload::Cause;
+use sim_engine::workload::WriteLossCause;
 use sim_node::effect::Notice;
 use sim_runner::story::{Act, Story};
 use sim_store::shared_sort::SharedSort;
@@ -39,7 +39,7 @@ pub(super) fn add(story: &Story<'_>, zero: Time, events: &mut Vec<PageEvent>) {
 /// The writes that were lost at the same time and for the same reason.
 struct LossGroup {
     at: Time,
-    cause: Cause,
+    cause: WriteLossCause,
     /// The number of writes, by workload name.
     writes: BTreeMap<String, u64>,
 }
@@ -63,11 +63,14 @@ fn group_losses(story: &Story<'_>) -> Vec<LossGroup> {
 }
 
 /// Returns the replaced master, unless the cause is that it has discarded the writes.
-fn replaced_master(cause: Cause) -> Option<NodeNo> {
+fn replaced_master(cause: WriteLossCause) -> Option<NodeNo> {
     match cause {
-        Cause::Failover { master, .. } => master,
-        Cause::Merge { master, over: false, .. } => Some(master),
-        Cause::Merge { .. } | Cause::Restart(_) | Cause::Flush(_) | Cause::Unseen(_) => None,
+        WriteLossCause::Failover { master, .. } => master,
+        WriteLossCause::StaleMaster { master, is_resolved: false, .. } => Some(master),
+        WriteLossCause::StaleMaster { .. }
+        | WriteLossCause::Restart(_)
+        | WriteLossCause::Flush(_)
+        | WriteLossCause::Unknown(_) => None,
     }
 }
 
@@ -96,15 +99,17 @@ fn next_data_drop(story: &Story<'_>, node: NodeNo, from: Time) -> Option<Time> {
         .map(|event| event.at)
 }
 
-fn page_loss(cause: Cause, workloads: BTreeMap<String, u64>) -> PageLoss {
+fn page_loss(cause: WriteLossCause, workloads: BTreeMap<String, u64>) -> PageLoss {
     let (node, other) = match cause {
-        Cause::Failover { heir, master, .. } => (heir, master),
-        Cause::Merge { master, heir, .. } => (master, Some(heir)),
-        Cause::Restart(node) | Cause::Flush(node) | Cause::Unseen(node) => (node, None),
+        WriteLossCause::Failover { successor, master, .. } => (successor, master),
+        WriteLossCause::StaleMaster { master, successor, .. } => (master, Some(successor)),
+        WriteLossCause::Restart(node)
+        | WriteLossCause::Flush(node)
+        | WriteLossCause::Unknown(node) => (node, None),
     };
     let how = match cause {
-        Cause::Merge { over: false, .. } => "deserted",
-        _ => cause.word(),
+        WriteLossCause::StaleMaster { is_resolved: false, .. } => "deserted",
+        _ => cause.label(),
     };
     PageLoss {
         node: node.0,

@@ -161,7 +161,7 @@ fn describe(
     let mut shards = BTreeMap::new();
     for (master, state) in moment.shards(|node| columns.get(&node).copied()) {
         // If only keys that are redirected with ASK are affected, use the source of the migration.
-        let outage_node = state.service.asked_by.or(state.service.node);
+        let outage_node = state.service.ask_source.or(state.service.node);
         let shard = PageShard {
             node: if state.service.is_served() { None } else { outage_node.map(|node| node.0) },
             is: if state.is_doomed { "doomed" } else { state.service.access.name() },

@@ -44,7 +44,7 @@ impl ServiceLanes {
     pub(super) fn of(story: &Story<'_>, outages: &[Outage]) -> ServiceLanes {
         let record = &story.service;
         ServiceLanes {
-            majority: lane(record.of_majority(), outages),
+            majority: lane(record.majority_history(), outages),
             stayed: record.majority.is_some().then(|| lane(&record.clients, &[])),
         }
     }
@@ -71,7 +71,7 @@ fn lane(history: &ServiceHistory, explained: &[Outage]) -> Vec<Segment> {
         Segment::served(history.start()),
     ];
     let downtime = history.downtime();
-    let is_down_at_end = downtime.lasts();
+    let is_down_at_end = downtime.is_ongoing();
     let intervals = downtime.intervals();
     for (index, &(from, to)) in intervals.iter().enumerate() {
         let is_ongoing = is_down_at_end && index + 1 == intervals.len();

@@ -1,7 +1,7 @@
 //! The periods in which workloads could not write to some slots.
 
 use crate::page::event::{PageEvent, PageEventKind};
-use sim_engine::workload::Summary;
+use sim_engine::workload::WorkloadSummary;
 use sim_runner::story::Story;
 use sim_store::time::Time;
 
@@ -13,7 +13,7 @@ pub(super) struct WriteOutage {
 }
 
 /// Merges overlapping outages. The one that ends last determines whether writes recovered.
-pub(super) fn merged(workloads: &[Summary]) -> Vec<WriteOutage> {
+pub(super) fn merged(workloads: &[WorkloadSummary]) -> Vec<WriteOutage> {
     let mut all: Vec<WriteOutage> = workloads
         .iter()
         .flat_map(|workload| &workload.outages)

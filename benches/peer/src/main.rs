@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use nexosim::simulation::Simulation;
 use rustix::time::{ClockId, clock_gettime};
-use sim_engine::world::{Formation, Setup, World};
+use sim_engine::world::{InitialTopology, Setup, World};
 use sim_node::config::Config;
 use sim_store::rng::Seed;
 use sim_store::time::Span;
@@ -59,7 +59,7 @@ fn run_ring(ring: &mut Simulation, seconds: u64) {
 /// Returns an idle cluster, and its messages per virtual second in the second half of the warm-up.
 fn idle_cluster(nodes: u16) -> (World, f64) {
     let config = Config { port: 7000, ..Config::default() };
-    let formed = Some(Formation::even(nodes.into(), 0).settled());
+    let formed = Some(InitialTopology::evenly_split(nodes.into(), 0).converged());
     let mut world = World::new(Setup { formed, ..Setup::cluster(Seed(1), nodes, 0, &config) });
 
     let half = WARM_UP_SECONDS / 2;

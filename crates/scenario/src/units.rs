@@ -118,8 +118,8 @@ pub fn positive(text: &str) -> Result<Span, InvalidValue> {
 /// Fails if the duration is invalid.
 pub fn takes(text: &str) -> Result<DurationModel, InvalidValue> {
     match text.strip_prefix("about ") {
-        Some(span) => duration(span.trim_start()).map(DurationModel::About),
-        None => duration(text).map(DurationModel::Exactly),
+        Some(span) => duration(span.trim_start()).map(DurationModel::Jittered),
+        None => duration(text).map(DurationModel::Fixed),
     }
 }
 

@@ -5,8 +5,8 @@ use std::cell::Cell;
 use std::ops::ControlFlow;
 
 use crate::cli::error::ExitStatus;
-use sim_engine::stage::Stage;
-use sim_engine::world::{self, Observer, Wants};
+use sim_engine::stage::Simulation;
+use sim_engine::world::{self, Observer, Subscription};
 use sim_runner::runner::record::{Ending, Record, Sink};
 use sim_runner::runner::warnings::{CollectOptions, RunDiagnostics};
 use sim_runner::runner::{self, Finished, Options, Sampler, warnings};
@@ -107,8 +107,8 @@ impl Sampler for &WorkBudget {
         Span::millis(100)
     }
 
-    fn sample(&mut self, stage: &mut Stage, _is_idle: bool) -> ControlFlow<()> {
-        let stats = stage.world.stats();
+    fn sample(&mut self, simulation: &mut Simulation, _is_idle: bool) -> ControlFlow<()> {
+        let stats = simulation.world.stats();
         let gossip = stats.gossip_entries / GOSSIP_ENTRIES_PER_EVENT;
         self.of_cluster.set(stats.events + gossip + stats.commands * EVENTS_PER_COMMAND);
         self.check()
@@ -118,11 +118,11 @@ impl Sampler for &WorkBudget {
 struct NoObserver;
 
 impl Observer for NoObserver {
-    fn wants(&self) -> Wants {
-        Wants::default()
+    fn subscription(&self) -> Subscription {
+        Subscription::default()
     }
 
-    fn record(&mut self, _: &world::Record<'_>, _: &Ids) {}
+    fn record(&mut self, _: &world::WorldRecord<'_>, _: &Ids) {}
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use crate::cli::watch::line::{
 use crate::cli::watch::service::{shard_service, shard_state};
 use crate::cli::watch::timing::loss_times;
 use sim_engine::network::NodeNo;
-use sim_engine::workload::Summary;
+use sim_engine::workload::WorkloadSummary;
 use sim_node::effect::notice::NodeRole;
 use sim_runner::story::narration::{duration, the_slots};
 use sim_runner::story::playback::{ElectionProgress, PeerHealth, Playback, ShardService};
@@ -299,7 +299,7 @@ impl WatchedRun<'_> {
     }
 
     /// Renders whether a workload can write at `now`, and how many writes it has lost so far.
-    fn workload_row(&self, workload: &Summary, now: Time) -> StyledLine {
+    fn workload_row(&self, workload: &WorkloadSummary, now: Time) -> StyledLine {
         let mut line = StyledLine::of(&format!("clients {}: ", Visible(&workload.name)), PLAIN);
 
         let begun = workload.outages.iter().filter(|outage| outage.from <= now);

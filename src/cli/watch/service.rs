@@ -9,7 +9,7 @@ use sim_runner::story::timeline::Shard;
 pub(super) fn majority_record(record: &ServiceRecord) -> Option<ServiceRecord> {
     let mut moved = ServiceRecord::default();
     moved.clients = record.majority.clone()?;
-    moved.doomed.clone_from(&record.doomed);
+    moved.stale_periods.clone_from(&record.stale_periods);
     Some(moved)
 }
 

@@ -1,6 +1,6 @@
 //! Delays the captions that would otherwise appear before the picture can show their event.
 
-use sim_engine::workload::{Event, Summary};
+use sim_engine::workload::{WorkloadSummary, WriteLossEvent};
 use sim_node::effect::Notice;
 use sim_node::effect::notice::NodeRole;
 use sim_runner::story::narration::count;
@@ -23,7 +23,7 @@ pub(in crate::cli) fn visible_moments(story: &Story<'_>) -> Vec<Moment> {
         .filter(|moment| moment.name == Some(NEW_MASTER))
         .map(|moment| (moment.at, moment.text.clone()))
         .collect();
-    let losses: Vec<(Time, &Event)> =
+    let losses: Vec<(Time, &WriteLossEvent)> =
         story.workloads.iter().flat_map(|workload| loss_times(story, workload)).collect();
 
     for moment in &mut moments {
@@ -47,7 +47,7 @@ pub(in crate::cli) fn visible_moments(story: &Story<'_>) -> Vec<Moment> {
 }
 
 /// Finds the loss that `moment` describes, by its time and the count at the start of its text.
-fn loss_time(losses: &[(Time, &Event)], moment: &Moment) -> Option<Time> {
+fn loss_time(losses: &[(Time, &WriteLossEvent)], moment: &Moment) -> Option<Time> {
     let (time, _) = losses.iter().find(|(_, event)| {
         event.at == moment.at && moment.text.starts_with(&format!("{} ", count(event.lost)))
     })?;
@@ -58,8 +58,8 @@ fn loss_time(losses: &[(Time, &Event)], moment: &Moment) -> Option<Time> {
 /// replaced master may go on acknowledging writes long after the failover that dooms them.
 pub(super) fn loss_times<'w>(
     story: &'w Story<'_>,
-    workload: &'w Summary,
-) -> impl Iterator<Item = (Time, &'w Event)> {
+    workload: &'w WorkloadSummary,
+) -> impl Iterator<Item = (Time, &'w WriteLossEvent)> {
     let events = workload.events.iter().enumerate().filter(|(_, event)| event.lost > 0);
     events.map(|(index, event)| {
         let writes = workload.losses.iter().filter(|loss| loss.event == index);

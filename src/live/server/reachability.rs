@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::live::server::{ConnectionKind, LiveCluster, ServerError};
 use crate::live::silence;
-use sim_engine::network::{NodeNo, TcpReach};
+use sim_engine::network::{NodeNo, TcpReachability};
 use sim_scenario::step::Step;
 
 /// The interval between checks of all connections, for changes that do not show in a node's state.
@@ -36,14 +36,14 @@ impl LiveCluster<'_> {
         for (&token, (kind, connection)) in self.connections.iter_mut() {
             let ConnectionKind::Client(client) = *kind else { continue };
             match self.session.reach(client) {
-                None | Some(TcpReach::Acknowledged) => connection.set_silent(false),
+                None | Some(TcpReachability::Acknowledged) => connection.set_silent(false),
                 // A silent socket also drops the data. When only replies are cut, the node must
                 // still execute the first commands.
-                Some(TcpReach::OneWay) => connection.set_silent(connection.pending > 0),
-                Some(TcpReach::Dropped) => connection.set_silent(true),
+                Some(TcpReachability::OneWay) => connection.set_silent(connection.pending > 0),
+                Some(TcpReachability::Dropped) => connection.set_silent(true),
                 // A real machine sends RST only in response to a segment. An open socket would
                 // acknowledge keep-alive probes, and it cannot be closed without sending anything.
-                Some(TcpReach::Forgotten) => forgotten.push(token),
+                Some(TcpReachability::Reset) => forgotten.push(token),
             }
         }
         for token in forgotten {

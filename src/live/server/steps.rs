@@ -136,20 +136,20 @@ impl LiveCluster<'_> {
         let mut last_poll_virtual = virtual_start;
         let mut poll_result = Ok(());
         self.queue.running = Some(request.connection);
-        let finished = step.run(&mut |stage| {
+        let finished = step.run(&mut |simulation| {
             // A paced step also polls as virtual time passes, and whenever a reply is ready.
             let polls_early = is_paced
-                && (stage.now() >= last_poll_virtual + REAL_TIME_SLICE
-                    || stage.external.has_events());
+                && (simulation.now() >= last_poll_virtual + REAL_TIME_SLICE
+                    || simulation.external.has_events());
             if !polls_early && self.launched.elapsed() < next_poll_wall {
                 return ControlFlow::Continue(());
             }
 
             // The running step holds the simulation, so lend it to the session for the poll.
-            last_poll_virtual = stage.now();
-            self.session.swap_stage(stage);
+            last_poll_virtual = simulation.now();
+            self.session.swap_stage(simulation);
             poll_result = self.serve_during_step(events, wall_clock.as_ref());
-            self.session.swap_stage(stage);
+            self.session.swap_stage(simulation);
             next_poll_wall = self.launched.elapsed() + SLICE;
 
             let instruction = control();

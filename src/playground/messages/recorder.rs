@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::playground::messages::PeerNames;
 use crate::playground::messages::changes::Reception;
 use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::{Observer, Record, RecordPayload, View, Wants};
+use sim_engine::world::{Observer, RecordPayload, Subscription, View, WorldRecord};
 use sim_node::effect::Notice;
 use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::{Body, Epoch, MessageType, Packet};
@@ -178,7 +178,7 @@ impl MessageRecorder {
     }
 
     /// Returns the message that `node` is processing in a record, if any.
-    fn open_message(&mut self, node: NodeNo, record: &Record<'_>) -> Option<&mut OpenMessage> {
+    fn open_message(&mut self, node: NodeNo, record: &WorldRecord<'_>) -> Option<&mut OpenMessage> {
         let open = self.open.get_mut(&node)?;
         (open.event == record.event || open.saved_at == Some(record.at)).then_some(open)
     }
@@ -212,13 +212,13 @@ fn last_before(time: Time, mut entries: Vec<(NodeNo, Time, u64)>) -> Vec<u64> {
 }
 
 impl Observer for MessageRecorder {
-    fn wants(&self) -> Wants {
-        Wants { packets: true, disk: true, ..View::FULL }
+    fn subscription(&self) -> Subscription {
+        Subscription { packets: true, disk: true, ..View::FULL_SUBSCRIPTION }
     }
 
-    fn record(&mut self, record: &Record<'_>, ids: &Ids) {
-        self.view.absorb(&record.what);
-        match record.what {
+    fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
+        self.view.apply(&record.payload);
+        match record.payload {
             RecordPayload::Sent { link, from, to: Some(Site::Node(to)), packet } => {
                 let sent = self.send(record.at, from, to, packet);
                 if let Some(id) = sent {
@@ -239,9 +239,9 @@ impl Observer for MessageRecorder {
                 self.open
                     .insert(to, OpenMessage { id, event: record.event, saved_at: None, notices });
             }
-            RecordPayload::Saved { node, takes, .. } => {
+            RecordPayload::ConfigSaved { node, duration, .. } => {
                 if let Some(open) = self.open_message(node, record) {
-                    open.saved_at = Some(record.at + takes);
+                    open.saved_at = Some(record.at + duration);
                 }
             }
             // The notices that follow state the node's whole view, and are no changes.

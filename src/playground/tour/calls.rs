@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use sim_engine::network::ClientNo;
-use sim_engine::world::{ClientEvent, Record, RecordPayload};
+use sim_engine::world::{ClientEvent, RecordPayload, WorldRecord};
 use sim_store::resp::Reply;
 
 #[derive(Debug, Serialize)]
@@ -45,17 +45,17 @@ pub(super) struct CallRecorder {
 }
 
 impl CallRecorder {
-    pub(super) fn record(&mut self, record: &Record<'_>) {
+    pub(super) fn record(&mut self, record: &WorldRecord<'_>) {
         let at = record.at.0;
-        match record.what {
-            RecordPayload::ClientDials { client, to } => self.ports.push((client, to.port())),
-            RecordPayload::ClientSends { client, args } => {
+        match record.payload {
+            RecordPayload::ClientConnecting { client, to } => self.ports.push((client, to.port())),
+            RecordPayload::ClientCommand { client, args } => {
                 let connection = self.ports.iter().rfind(|(owner, _)| *owner == client);
                 let &(_, port) = connection.expect("a client connects before it sends");
                 let command = String::from_utf8_lossy(&args.join(&b' ')).into_owned();
                 self.calls.push(TourCall { port, command, sent: at, reply: None, client });
             }
-            RecordPayload::ClientHears { client, event: ClientEvent::Reply(reply) } => {
+            RecordPayload::ClientEvent { client, event: ClientEvent::Reply(reply) } => {
                 let mut pending = self.calls.iter_mut().filter(|call| call.reply.is_none());
                 if let Some(call) = pending.find(|call| call.client == client) {
                     call.reply = Some(TourReply::new(at, reply));

@@ -15,7 +15,7 @@ use crate::playground::{PageErrors, error};
 use calls::{CallRecorder, TourCall};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::observe::ServiceUpdate;
-use sim_engine::world::{Fault, Observer, Record, RecordPayload, View, Wants};
+use sim_engine::world::{Fault, Observer, RecordPayload, Subscription, View, WorldRecord};
 use sim_node::effect::admission::SlotRoute;
 use sim_node::effect::notice::NodeRole;
 use sim_node::effect::{LinkId, Notice};
@@ -220,16 +220,16 @@ impl TourRecorder {
 }
 
 impl Observer for TourRecorder {
-    fn wants(&self) -> Wants {
-        Wants { packets: true, commands: true, ..View::FULL }
+    fn subscription(&self) -> Subscription {
+        Subscription { packets: true, commands: true, ..View::FULL_SUBSCRIPTION }
     }
 
     /// Records the bus messages, network faults and node states that the tour animates.
-    fn record(&mut self, record: &Record<'_>, _: &Ids) {
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
         self.clients.record(record);
 
         let at = record.at.0;
-        match record.what {
+        match record.payload {
             RecordPayload::Sent { link, from, to: Some(Site::Node(to)), packet } => {
                 let message = TourMessage {
                     kind: packet.kind.counter_name(),
@@ -276,7 +276,7 @@ impl Observer for TourRecorder {
             }
             _ => {}
         }
-        self.view.absorb(&record.what);
+        self.view.apply(&record.payload);
         self.save_states(at);
     }
 }

@@ -130,7 +130,7 @@ fn assert_frames_show_one_moment(shipped: &BuiltIn) -> usize {
     let frames: Vec<&str> = output.split_terminator("░ no answer\n").map(str::trim_start).collect();
     assert_eq!(frames.len(), times.len(), "{name}");
 
-    let downtime = story.service.of_majority().downtime();
+    let downtime = story.service.majority_history().downtime();
     let (mut view, mut passed) = (story.initial_view().clone(), 0);
     for (&now, frame) in times.iter().zip(frames) {
         while let Some(event) = story.turns.get(passed).filter(|event| event.at <= now) {
@@ -145,7 +145,7 @@ fn assert_frames_show_one_moment(shipped: &BuiltIn) -> usize {
             "{context}"
         );
 
-        let outages = downtime.filter(|it| it.from <= now && (now < it.to || it.lasts));
+        let outages = downtime.filter(|it| it.from <= now && (now < it.to || it.is_ongoing));
         let down = outages
             .filter(|it| {
                 matches!(it.service.access, Access::Down(_)) && it.service.served_by.is_none()

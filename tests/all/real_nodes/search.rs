@@ -145,7 +145,7 @@ fn an_exit_during_the_final_queries_fails_the_run() {
 fn a_replay_without_evidence_does_not_refute_a_finding() {
     let server = FuzzedServer::probe(servers().last().unwrap()).unwrap();
     let target = Signature {
-        invariant: Invariant::FailNeedsAMajority,
+        invariant: Invariant::FailRequiresQuorum,
         kind: SignatureKind::Text(String::new()),
     };
     let text = SMALL.replace("[]", "['kill 7005', 'wait 3s']");

@@ -11,7 +11,7 @@ use sim_advice::traffic::{
 };
 use sim_engine::network::NodeNo;
 use sim_engine::stage::external::ClientAction;
-use sim_engine::workload::Cause;
+use sim_engine::workload::WriteLossCause;
 use sim_runner::runner::session::LiveSession;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
@@ -124,7 +124,7 @@ fn only_unreplicated_writes_are_lost_in_a_failover() {
     assert_eq!((writes.acknowledged, writes.undecided), (3, 0));
     let lost: Vec<_> = writes.lost.iter().map(|lost| (lost.command, lost.key.as_str())).collect();
     assert_eq!(lost, [("set", "a"), ("exec", "{a}2")]);
-    assert!(matches!(writes.lost[0].cause, Cause::Failover { heir: NodeNo(5), .. }));
+    assert!(matches!(writes.lost[0].cause, WriteLossCause::Failover { successor: NodeNo(5), .. }));
     assert_eq!(writes.lost[0].sent_after_replacement, None);
 
     let answer = "The write SET a, acknowledged by 7002, is lost, because 7005 was promoted";
@@ -157,7 +157,10 @@ fn writes_to_a_replaced_master_are_told_apart_by_when_they_were_sent() {
     run.steps(&["resume 7002", "wait 1s", "heal", "wait until 7002 is replica of 7005 within 30s"]);
 
     let lost = run.writes().lost;
-    assert!(lost.iter().all(|lost| matches!(lost.cause, Cause::Merge { .. })), "{lost:?}");
+    assert!(
+        lost.iter().all(|lost| matches!(lost.cause, WriteLossCause::StaleMaster { .. })),
+        "{lost:?}"
+    );
     let lost: Vec<_> = lost.iter().map(|it| (&*it.key, it.sent_after_replacement)).collect();
     let [("{a}early", Some(Span::ZERO)), ("{a}late", Some(delay))] = lost[..] else {
         panic!("{lost:?}");
@@ -184,7 +187,7 @@ fn a_restart_loses_what_was_not_on_disk() {
         run.steps(&["start 7002"]);
         let writes = run.writes();
         assert_eq!((writes.lost.len(), writes.undecided), expected, "{config} {steps:?}");
-        assert!(writes.lost.iter().all(|lost| lost.cause == Cause::Restart(NodeNo(2))));
+        assert!(writes.lost.iter().all(|lost| lost.cause == WriteLossCause::Restart(NodeNo(2))));
         let keys = run.session.world().node(NodeNo(2)).unwrap().keys.len();
         assert!(writes.undecided > 0 || keys == 2 - writes.lost.len(), "{config} {steps:?}");
     }

@@ -186,8 +186,8 @@ fn the_replay_of_a_session_that_ends_during_a_step_ends_there_too() {
     ] {
         let mut session = session_after(&["after 2h kill 7001"]);
         let end = session.now() + Span::secs(2);
-        let finished = session.start_step(line).unwrap().run(&mut |stage| {
-            if stage.now() < end { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        let finished = session.start_step(line).unwrap().run(&mut |simulation| {
+            if simulation.now() < end { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });
         session.finish_step(finished).unwrap_err();
 

@@ -7,7 +7,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use sim_engine::codec::{Replies, write_command};
+use sim_engine::codec::{ReplyDecoder, write_command};
 use sim_runner::runner::record::Ending;
 use sim_store::resp::{Reply, args};
 
@@ -117,7 +117,7 @@ impl Drop for Served {
 
 pub struct Client {
     pub stream: TcpStream,
-    replies: Replies,
+    replies: ReplyDecoder,
 }
 
 impl Client {
@@ -128,7 +128,7 @@ impl Client {
     pub fn connect_to(address: SocketAddr) -> Client {
         let stream = TcpStream::connect(address).unwrap();
         stream.set_read_timeout(Some(HANG_GUARD)).unwrap();
-        Client { stream, replies: Replies::default() }
+        Client { stream, replies: ReplyDecoder::default() }
     }
 
     pub fn call(&mut self, words: &[&str]) -> Reply {

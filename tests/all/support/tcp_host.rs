@@ -6,7 +6,8 @@ use std::collections::VecDeque;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use sim_engine::admin::{
-    Address, Channel, Connection, Echo, ExitCode, Host, Lost, Shell, executor, run,
+    Address, Connection, ConnectionLost, Echo, ExitCode, Host, OutputStream, ShellEnvironment,
+    executor, run,
 };
 use sim_store::resp::{Args, Reply};
 use sim_store::time::{Span, Wall};
@@ -36,14 +37,14 @@ pub struct TcpHost {
 }
 
 /// Runs our redis-cli against real servers with these lines of input.
-pub fn run_ours(words: &[&str], shell: &Shell, input: &[&str]) -> CliOutput {
+pub fn run_ours(words: &[&str], shell: &ShellEnvironment, input: &[&str]) -> CliOutput {
     run_host(words, shell, input, TcpHost::default())
 }
 
 /// Runs our redis-cli with its RNG seeded as if it had started at Unix time `second`.
 pub fn run_ours_in_second(words: &[&str], input: &[&str], second: u32) -> CliOutput {
     let host = TcpHost { second: Some(second), ..TcpHost::default() };
-    run_host(words, &Shell::default(), input, host)
+    run_host(words, &ShellEnvironment::default(), input, host)
 }
 
 /// Returns the current Unix time in seconds.
@@ -51,7 +52,12 @@ pub fn unix_time() -> u32 {
     u32::try_from(TcpHost::default().now().secs()).unwrap()
 }
 
-fn run_host(words: &[&str], shell: &Shell, input: &[&str], mut host: TcpHost) -> CliOutput {
+fn run_host(
+    words: &[&str],
+    shell: &ShellEnvironment,
+    input: &[&str],
+    mut host: TcpHost,
+) -> CliOutput {
     let words: Vec<String> = words.iter().map(|&word| word.to_owned()).collect();
     host.input = input.iter().map(|line| format!("{line}\n").into_bytes()).collect();
     let ExitCode(exit) =
@@ -71,12 +77,16 @@ impl Host for TcpHost {
         Ok(Connection(self.connections.len() as u32 - 1))
     }
 
-    async fn call(&mut self, connection: Connection, command: Args) -> Result<Reply, Lost> {
+    async fn call(
+        &mut self,
+        connection: Connection,
+        command: Args,
+    ) -> Result<Reply, ConnectionLost> {
         let slot = &mut self.connections[connection.0 as usize];
-        let reply = slot.as_mut().ok_or(Lost)?.call(&command);
+        let reply = slot.as_mut().ok_or(ConnectionLost)?.call(&command);
         reply.map_err(|_| {
             *slot = None;
-            Lost
+            ConnectionLost
         })
     }
 
@@ -93,10 +103,10 @@ impl Host for TcpHost {
         Wall(u64::try_from(now.as_micros()).unwrap())
     }
 
-    fn print(&mut self, channel: Channel, text: &[u8]) {
-        match channel {
-            Channel::Stdout => self.stdout.extend(text),
-            Channel::Stderr => self.stderr.extend(text),
+    fn print(&mut self, stream: OutputStream, text: &[u8]) {
+        match stream {
+            OutputStream::Stdout => self.stdout.extend(text),
+            OutputStream::Stderr => self.stderr.extend(text),
         }
     }
 
@@ -108,11 +118,11 @@ impl Host for TcpHost {
         piece
     }
 
-    fn seed_draws(&mut self) {
+    fn seed_rng(&mut self) {
         self.rng = Some(GlibcRand::new(self.second.unwrap_or_else(unix_time)));
     }
 
-    fn draw(&mut self, bound: u32) -> u32 {
+    fn random_below(&mut self, bound: u32) -> u32 {
         self.rng.get_or_insert_with(|| GlibcRand::new(1)).next() % bound
     }
 

@@ -2,10 +2,10 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use sim_engine::admin::Shell;
-use sim_engine::admin::tools::{Invocation, Status, ToolNo};
+use sim_engine::admin::ShellEnvironment;
+use sim_engine::admin::tools::{CliId, CliStatus, Invocation};
 use sim_engine::network::NodeNo;
-use sim_engine::stage::Stage;
+use sim_engine::stage::Simulation;
 use sim_engine::world::{ClientEvent, FaultError, NodeSetup, Setup, World};
 use sim_node::config::Config;
 use sim_store::resp::{Args, Reply, args};
@@ -22,14 +22,14 @@ const SEEDS: u64 = 4_000;
 const TIMEOUT: Span = Span::secs(600);
 
 /// Runs until a tool exits or blocks on input, or until `limit`. Returns its status.
-pub fn run_tool(stage: &mut Stage, tool: ToolNo, limit: Time) -> Status {
-    while stage.tools.status(tool) == Status::Running && stage.step(limit).unwrap() {}
-    stage.tools.status(tool)
+pub fn run_tool(simulation: &mut Simulation, tool: CliId, limit: Time) -> CliStatus {
+    while simulation.cli.status(tool) == CliStatus::Running && simulation.step(limit).unwrap() {}
+    simulation.cli.status(tool)
 }
 
 /// A simulated cluster and a terminal for running redis-cli against it.
 pub struct TerminalCluster {
-    pub stage: Stage,
+    pub stage: Simulation,
     addresses: Vec<(IpAddr, u16)>,
 }
 
@@ -88,7 +88,7 @@ impl TerminalCluster {
             setup
         });
         let world = World::new(Setup::new(Seed(seed), setups.collect()));
-        TerminalCluster { stage: Stage::from_world(world, Seed(cli_seed)), addresses }
+        TerminalCluster { stage: Simulation::from_world(world, Seed(cli_seed)), addresses }
     }
 
     pub fn run(&mut self, span: Span) {
@@ -115,7 +115,7 @@ impl TerminalCluster {
         let mut replies = Vec::new();
         while replies.len() < commands.len() {
             self.run(Span::millis(1));
-            while let Some(event) = self.stage.world.client_take(client) {
+            while let Some(event) = self.stage.world.take_client_event(client) {
                 match event {
                     ClientEvent::Reply(reply) => replies.push(reply),
                     ClientEvent::Connected => {}
@@ -188,23 +188,32 @@ impl TerminalCluster {
     }
 
     /// Runs redis-cli to completion and returns its terminal output and exit code.
-    pub fn run_tool(&mut self, words: &[String], shell: &Shell, typed: &Typed) -> (String, u8) {
+    pub fn run_tool(
+        &mut self,
+        words: &[String],
+        shell: &ShellEnvironment,
+        typed: &Typed,
+    ) -> (String, u8) {
         let text = match typed {
             Typed::Pipe(bytes) => bytes.clone(),
             Typed::Lines(lines) => lines.iter().flatten().copied().collect(),
         };
-        let typed = String::from_utf8(text).unwrap().lines().map(str::to_owned).collect();
-        let invocation =
-            Invocation { words: words.to_vec(), shell: shell.clone(), typed, dies_after: None };
-        let tool = self.stage.tools.start(&mut self.stage.world, invocation);
-        self.stage.tools.end_input(&mut self.stage.world, tool);
+        let stdin_lines = String::from_utf8(text).unwrap().lines().map(str::to_owned).collect();
+        let invocation = Invocation {
+            args: words.to_vec(),
+            shell: shell.clone(),
+            stdin_lines,
+            kill_after_requests: None,
+        };
+        let tool = self.stage.cli.start(&mut self.stage.world, invocation);
+        self.stage.cli.end_input(&mut self.stage.world, tool);
         let limit = self.stage.world.now() + TIMEOUT;
         let status = run_tool(&mut self.stage, tool, limit);
-        let text = self.stage.tools.printed(tool, |printed| {
-            printed.iter().map(|piece| String::from_utf8_lossy(&piece.text)).collect::<String>()
+        let text = self.stage.cli.with_output(tool, |chunk| {
+            chunk.iter().map(|piece| String::from_utf8_lossy(&piece.text)).collect::<String>()
         });
         match status {
-            Status::Ended(code) => (text, code.0),
+            CliStatus::Exited(code) => (text, code.0),
             other => panic!("{other:?} after\n{text}"),
         }
     }

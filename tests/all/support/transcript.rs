@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::fs;
 use std::path::Path;
 
-use sim_engine::admin::{Shell, split_args};
+use sim_engine::admin::{ShellEnvironment, split_args};
 use sim_store::slot::{Slot, SlotSet};
 
 use super::toy_cluster::{ToyCluster, ToyNode, Typed};
@@ -13,7 +13,7 @@ use super::toy_cluster::{ToyCluster, ToyNode, Typed};
 #[derive(Debug, Clone)]
 pub struct Transcript {
     pub words: Vec<String>,
-    pub shell: Shell,
+    pub shell: ShellEnvironment,
     pub typed: Typed,
     /// The command's output, as recorded.
     pub output: String,
@@ -30,7 +30,7 @@ impl Transcript {
         let (command, _comment) = command.split_once("    # ").unwrap_or((command, ""));
         let mut transcript = Transcript {
             words: Vec::new(),
-            shell: Shell::default(),
+            shell: ShellEnvironment::default(),
             typed: Typed::Pipe(Vec::new()),
             output: output.to_owned(),
             exit,

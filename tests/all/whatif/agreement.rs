@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 
 use rayon::prelude::*;
 use sim_advice::whatif::{TrialRunner, WhatifQuestion};
-use sim_engine::workload::Outage;
+use sim_engine::workload::ClientOutage;
 use sim_runner::runner::record::{Record, RecordEvent, Sink};
 use sim_runner::runner::{self, Options};
 use sim_scenario::draft;
@@ -82,7 +82,7 @@ struct RunObservations {
     fault: Time,
     resumed: Option<Time>,
     lost: u64,
-    outages: Vec<Outage>,
+    outages: Vec<ClientOutage>,
 }
 
 impl Sink for RunObservations {
@@ -102,7 +102,7 @@ impl Sink for RunObservations {
 
 impl RunObservations {
     /// Returns true if an outage was ended by a write that had waited for a paused node.
-    fn is_interrupted_by_resume(&self, outage: &Outage) -> bool {
+    fn is_interrupted_by_resume(&self, outage: &ClientOutage) -> bool {
         self.resumed.is_some_and(|at| (at..at + CATCH_UP).contains(&outage.to))
     }
 
@@ -113,11 +113,11 @@ impl RunObservations {
 
         // A resumed master executes a waiting write before it reads that it has failed. That write
         // splits the clients' record of one outage in two.
-        let mut joined: Vec<Outage> = Vec::new();
+        let mut joined: Vec<ClientOutage> = Vec::new();
         for &outage in of_slot.filter(|it| it.to > self.fault) {
             match joined.last_mut() {
                 Some(last) if self.is_interrupted_by_resume(last) => {
-                    *last = Outage { from: last.from, ..outage };
+                    *last = ClientOutage { from: last.from, ..outage };
                 }
                 _ => joined.push(outage),
             }

@@ -12,7 +12,9 @@ use crate::traffic::rewritten::IdWords;
 use crate::traffic::subscriptions::Subscriptions;
 use sim_engine::network::{ClientNo, NodeNo};
 use sim_engine::world::traffic::TrafficRecord;
-use sim_engine::world::{ClientEvent, ClientOwner, Observer, Record, RecordPayload, Wants, World};
+use sim_engine::world::{
+    ClientEvent, ClientOwner, Observer, RecordPayload, Subscription, World, WorldRecord,
+};
 use sim_node::clients::command::{may_block, may_write, name_and_key};
 use sim_runner::story::writes::{AppliedWrite, HistoryTree};
 use sim_store::id::Ids;
@@ -367,16 +369,16 @@ impl TrafficAudit {
                 });
             }
             TrafficRecord::Closed(client) => self.closed(at, client),
-            TrafficRecord::Answered { client, ends_command, .. } => {
+            TrafficRecord::Replied { client, ends_command, .. } => {
                 self.answered(at, client, ends_command)
             }
-            TrafficRecord::Wrote { node, client, offset } => {
+            TrafficRecord::WriteApplied { node, client, offset } => {
                 let Some(index) = self.executing_command(client) else { return };
                 let Some(history) = self.histories.current(node) else { return };
                 self.commands[index].write = Some(AppliedWrite { at, node, history, offset });
                 self.commands[index].changes += 1;
             }
-            TrafficRecord::Rehearsed(client, rehearsal) => {
+            TrafficRecord::WritePredicted(client, rehearsal) => {
                 if let Some(index) = self.executing_command(client) {
                     self.effects.rehearsed(index, *rehearsal);
                 }
@@ -440,23 +442,23 @@ fn reaches(reply: &Reply, wanted: &[i64]) -> bool {
 }
 
 impl Observer for TrafficAudit {
-    fn wants(&self) -> Wants {
-        Wants { commands: true, faults: true, notices: true, ..Wants::default() }
+    fn subscription(&self) -> Subscription {
+        Subscription { commands: true, faults: true, notices: true, ..Subscription::default() }
     }
 
-    fn wants_rehearsal(&self) -> bool {
+    fn wants_predicted_write(&self) -> bool {
         self.wants_rehearsal
     }
 
-    fn record(&mut self, record: &Record<'_>, _: &Ids) {
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
         // A rehearsal request only applies to the record that caused it.
         self.wants_rehearsal = false;
-        if matches!(record.what, RecordPayload::Fault(_)) {
+        if matches!(record.payload, RecordPayload::Fault(_)) {
             self.is_disturbed = true;
         }
-        self.histories.absorb(record.at, &record.what);
+        self.histories.absorb(record.at, &record.payload);
 
-        match record.what {
+        match record.payload {
             RecordPayload::Reply { reply, .. } => {
                 if let Some(index) = self.answered_write.take() {
                     self.effects.write_returned(index, reply);
@@ -464,12 +466,12 @@ impl Observer for TrafficAudit {
             }
             RecordPayload::Traffic(traffic) => self.record_traffic(record.at, traffic),
             // A node does not answer an empty command.
-            RecordPayload::ClientSends { client, args } if !args.is_empty() => {
+            RecordPayload::ClientCommand { client, args } if !args.is_empty() => {
                 if let Some(&connection) = self.numbers.get(&client) {
                     self.sent(record.at, connection, args);
                 }
             }
-            RecordPayload::ClientHears { client, event } => {
+            RecordPayload::ClientEvent { client, event } => {
                 if let Some(&connection) = self.numbers.get(&client) {
                     self.received(record.at, connection, event);
                 }

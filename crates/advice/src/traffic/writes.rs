@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::traffic::retries::SurvivingWrite;
 use crate::traffic::{ShardLayout, TrafficAudit};
 use sim_engine::network::NodeNo;
-use sim_engine::workload::Cause;
+use sim_engine::workload::WriteLossCause;
 use sim_engine::world::World;
 use sim_runner::story::writes::WriteFate;
 use sim_store::time::{Span, Time};
@@ -21,7 +21,7 @@ pub struct LostWrite {
     pub acknowledged: (Time, NodeNo),
     /// How long the client had waited for the acknowledgement.
     pub waited: Span,
-    pub cause: Cause,
+    pub cause: WriteLossCause,
     /// The time of the promotion, restart or flush that lost the write, if one did.
     pub lost_at: Option<Time>,
     /// For a write that a replaced master executed: how long after the replacement the client sent
@@ -97,7 +97,7 @@ impl TrafficAudit {
                         lost_at: None,
                         sent_after_replacement: None,
                     };
-                    if matches!(cause, Cause::Merge { .. }) {
+                    if matches!(cause, WriteLossCause::StaleMaster { .. }) {
                         lost.sent_after_replacement = fork.map(|fork| command.sent.since(fork.at));
                     } else {
                         lost.lost_at = fork.map(|fork| fork.at);

@@ -2,7 +2,7 @@
 
 use crate::trial::{Outage, OutageDetails, ShardOutcome};
 use sim_engine::service::{Downtime, OutagePeriod, ServiceHistory, ServiceRecord};
-use sim_engine::world::FormedMaster;
+use sim_engine::world::InitialMaster;
 use sim_engine::world::observe::LONG_STALL;
 use sim_store::slot::SlotSet;
 use sim_store::time::{Span, Time};
@@ -23,15 +23,15 @@ impl<'a> TrialDowntime<'a> {
     }
 
     /// Returns true if all slots of `masters` were served just before the fault.
-    pub(super) fn started_healthy(&self, masters: &[FormedMaster]) -> bool {
+    pub(super) fn started_healthy(&self, masters: &[InitialMaster]) -> bool {
         let mut cursor = self.record.clients.cursor();
         let before = cursor.seek(Time(self.fault.0.saturating_sub(1)));
-        let down = before.slots_where(|slot| !slot.is_served() && slot.asked_by.is_none());
+        let down = before.slots_where(|slot| !slot.is_served() && slot.ask_source.is_none());
         masters.iter().all(|master| master.slots.intersection(&down).is_empty())
     }
 
     /// Returns the availability of a master's slots. The other fields have their defaults.
-    pub(super) fn of_shard(&self, master: &FormedMaster) -> ShardOutcome {
+    pub(super) fn of_shard(&self, master: &InitialMaster) -> ShardOutcome {
         let downtime = within(&self.clients, &master.slots);
         let served_nowhere = downtime.filter(|period| period.service.served_by.is_none());
         let mut details = OutageDetails {
@@ -54,7 +54,7 @@ impl<'a> TrialDowntime<'a> {
         ShardOutcome {
             outages: self.outages(&downtime),
             switching_outages: self.outages(&served_nowhere),
-            served: !downtime.lasts(),
+            served: !downtime.is_ongoing(),
             details,
             ..ShardOutcome::default()
         }
@@ -62,10 +62,10 @@ impl<'a> TrialDowntime<'a> {
 
     /// Returns how long doomed writes to `slots` were accepted after the fault.
     fn doomed_time(&self, slots: &SlotSet) -> Span {
-        let doomed = self.record.doomed.iter().filter(|writes| {
-            writes.from >= self.fault && !writes.slots.intersection(slots).is_empty()
+        let doomed = self.record.stale_periods.iter().filter(|period| {
+            period.from >= self.fault && !period.slots.intersection(slots).is_empty()
         });
-        Span(doomed.map(|writes| writes.length().0).sum())
+        Span(doomed.map(|period| period.length().0).sum())
     }
 
     fn outages(&self, downtime: &Downtime) -> Vec<Outage> {
@@ -99,8 +99,8 @@ fn within(downtime: &Downtime, slots: &SlotSet) -> Downtime {
 /// Returns the outages that end after the fault. A migration that was broken before the fault is left
 /// out, because one such slot would hide the effect of the fault on its whole shard.
 pub(super) fn since_fault(history: &ServiceHistory, fault: Time) -> Downtime {
-    let downtime = history.downtime().filter(|period| period.to > fault || period.lasts);
-    let is_migrating = |period: &OutagePeriod| period.service.asked_by.is_some();
+    let downtime = history.downtime().filter(|period| period.to > fault || period.is_ongoing);
+    let is_migrating = |period: &OutagePeriod| period.service.ask_source.is_some();
     let broken: SlotSet =
         downtime.filter(|period| is_migrating(period) && period.from < fault).slots();
     downtime.filter(|period| !(is_migrating(period) && broken.contains(period.first)))

@@ -97,7 +97,7 @@ impl<'a> HealLog<'a> {
         let voters = self.plan.masters.iter().filter(|master| !master.slots.is_empty());
         let count_voters =
             |side: &Vec<NodeNo>| voters.clone().filter(|voter| side.contains(&voter.node)).count();
-        let largest = paths.sides().into_iter().max_by_key(count_voters).unwrap_or_default();
+        let largest = paths.components().into_iter().max_by_key(count_voters).unwrap_or_default();
         let is_hidden = |&node: &NodeNo| {
             let client_paths = [(Site::Clients, node.into()), (node.into(), Site::Clients)];
             client_paths.iter().any(|path| self.severed.contains(path))

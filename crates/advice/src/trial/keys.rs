@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use sim_engine::network::NodeNo;
 use sim_engine::world::data::KeyName;
-use sim_engine::world::{ClientNo, FormedMaster, World};
+use sim_engine::world::{ClientNo, InitialMaster, World};
 use sim_scenario::hash_tag::hash_tag;
 use sim_scenario::plan::Plan;
 use sim_store::resp::args;
@@ -107,7 +107,7 @@ impl KeyCensus {
     }
 
     /// Counts for each shard how many of the trial's keys were written, kept and stranded.
-    pub(super) fn count(&self, masters: &[FormedMaster], world: &World) -> Vec<KeyCount> {
+    pub(super) fn count(&self, masters: &[InitialMaster], world: &World) -> Vec<KeyCount> {
         let record = world.data_record();
         let lost = record.lost();
         let mut counts = vec![KeyCount::default(); masters.len()];

@@ -11,8 +11,8 @@ use crate::trial::roles::ShardRoles;
 use crate::trial::script::PhaseTimes;
 use crate::trial::settling::ActivityWatch;
 use crate::trial::{NodeState, Run, ShardOutcome};
-use sim_engine::stage::Stage;
-use sim_engine::workload::Cause;
+use sim_engine::stage::Simulation;
+use sim_engine::workload::WriteLossCause;
 use sim_engine::world::{ClientNo, ProcessStatus, World};
 use sim_runner::runner::{self, Options, Sampler};
 use sim_scenario::plan::Plan;
@@ -55,7 +55,7 @@ struct TrialProbe<'a> {
     last_delay: Span,
     writes_until: Time,
     /// The cause of each lost write.
-    losses: Vec<Cause>,
+    losses: Vec<WriteLossCause>,
     next_sample: Time,
     next_slow_check: Time,
 }
@@ -96,8 +96,8 @@ impl Sampler for TrialProbe<'_> {
         INTERVAL
     }
 
-    fn sample(&mut self, stage: &mut Stage, is_idle: bool) -> ControlFlow<()> {
-        let now = stage.now();
+    fn sample(&mut self, simulation: &mut Simulation, is_idle: bool) -> ControlFlow<()> {
+        let now = simulation.now();
         if now < self.next_sample || self.marks.begin.get().is_none() {
             return ControlFlow::Continue(());
         }
@@ -105,8 +105,8 @@ impl Sampler for TrialProbe<'_> {
 
         // Until the fault, the cluster is filled with keys.
         let Some(fault_at) = self.marks.fault.get() else {
-            self.roles.update(&stage.world, Time::ZERO);
-            self.fill(&mut stage.world);
+            self.roles.update(&simulation.world, Time::ZERO);
+            self.fill(&mut simulation.world);
             return ControlFlow::Continue(());
         };
 
@@ -114,12 +114,16 @@ impl Sampler for TrialProbe<'_> {
             self.has_reached_fault = true;
             self.roles.restart_clock();
             // The script may have added keys since the trial wrote its own.
-            self.census.collect(&stage.world);
+            self.census.collect(&simulation.world);
         }
-        self.roles.update(&stage.world, fault_at);
-        self.heals.update(&stage.world, fault_at, self.activity.borrow().last_fault.max(fault_at));
-        self.pace_workloads(stage, fault_at);
-        self.finish_if_settled(stage, fault_at, is_idle)
+        self.roles.update(&simulation.world, fault_at);
+        self.heals.update(
+            &simulation.world,
+            fault_at,
+            self.activity.borrow().last_fault.max(fault_at),
+        );
+        self.pace_workloads(simulation, fault_at);
+        self.finish_if_settled(simulation, fault_at, is_idle)
     }
 }
 
@@ -127,27 +131,28 @@ impl TrialProbe<'_> {
     /// Ends the run during the script's final wait, once the cluster has settled or time is up.
     fn finish_if_settled(
         &mut self,
-        stage: &mut Stage,
+        simulation: &mut Simulation,
         fault_at: Time,
         is_idle: bool,
     ) -> ControlFlow<()> {
         let Some(final_wait_start) = self.marks.finish.get() else {
             return ControlFlow::Continue(());
         };
-        let now = stage.now();
+        let now = simulation.now();
         let is_last_sample = self.is_at_horizon(final_wait_start, now);
         if now < self.next_slow_check && !is_last_sample {
             return ControlFlow::Continue(());
         }
         self.next_slow_check = now + SLOW_INTERVAL;
 
-        let has_settled =
-            is_idle && self.activity.borrow_mut().has_settled(stage, fault_at, final_wait_start);
+        let has_settled = is_idle
+            && self.activity.borrow_mut().has_settled(simulation, fault_at, final_wait_start);
         if !is_last_sample && !has_settled {
             return ControlFlow::Continue(());
         }
 
-        let summaries = stage.crew.workloads().map(|workload| workload.summary(&stage.world));
+        let summaries =
+            simulation.workloads.workloads().map(|workload| workload.summary(&simulation.world));
         for summary in summaries {
             self.losses.extend(summary.losses.iter().map(|loss| summary.events[loss.event].cause));
         }
@@ -190,9 +195,9 @@ impl TrialProbe<'_> {
     /// Runs the workloads only while their writes could be lost, because they dominate the cost of
     /// a run. A write is safe once no fault is about to happen, the network is intact, no process
     /// is paused and every slot has a single master.
-    fn pace_workloads(&mut self, stage: &mut Stage, fault_at: Time) {
-        let Stage { world, crew, .. } = stage;
-        if crew.is_empty() {
+    fn pace_workloads(&mut self, simulation: &mut Simulation, fault_at: Time) {
+        let Simulation { world, workloads, .. } = simulation;
+        if workloads.is_empty() {
             return;
         }
 
@@ -207,7 +212,7 @@ impl TrialProbe<'_> {
 
         let should_run = now < self.writes_until;
         for planned in self.plan.workloads.iter().filter(|workload| workload.started) {
-            let Some(workload) = crew.named(&planned.settings.name) else { continue };
+            let Some(workload) = workloads.named(&planned.settings.name) else { continue };
             if should_run && !workload.is_running() {
                 workload.start_at(now);
             } else if !should_run && workload.is_running() {
@@ -235,7 +240,7 @@ impl TrialProbe<'_> {
         let mut down = Vec::new();
         for node in self.plan.roster.all() {
             let mut state = NodeState::of(world, node, self.first_ids[node.index()]);
-            state.has_lost_unsaved_writes = self.losses.contains(&Cause::Restart(node))
+            state.has_lost_unsaved_writes = self.losses.contains(&WriteLossCause::Restart(node))
                 && !self.plan.nodes[node.index()].config.appendonly;
             nodes.push(state);
             if !matches!(world.status(node), ProcessStatus::Running | ProcessStatus::Blocked) {

@@ -1,7 +1,7 @@
 //! Tracks which nodes are present, and which of them is the master of each shard.
 
 use sim_engine::network::NodeNo;
-use sim_engine::world::{FormedMaster, ProcessStatus, World};
+use sim_engine::world::{InitialMaster, ProcessStatus, World};
 use sim_node::Node;
 use sim_node::wire::packet::Epoch;
 use sim_store::slot::SlotSet;
@@ -32,14 +32,14 @@ pub(super) struct ShardHistory {
 /// The masters of every shard since the fault.
 #[derive(Debug)]
 pub(super) struct ShardRoles<'a> {
-    masters: &'a [FormedMaster],
+    masters: &'a [InitialMaster],
     presences: Vec<NodePresence>,
     pub(super) shards: Vec<ShardHistory>,
     pub(super) absences: Vec<(Span, Vec<NodeNo>)>,
 }
 
 impl<'a> ShardRoles<'a> {
-    pub(super) fn new(masters: &'a [FormedMaster]) -> ShardRoles<'a> {
+    pub(super) fn new(masters: &'a [InitialMaster]) -> ShardRoles<'a> {
         let shards = vec![ShardHistory::default(); masters.len()];
         ShardRoles { masters, presences: Vec::new(), shards, absences: Vec::new() }
     }

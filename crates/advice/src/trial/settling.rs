@@ -4,8 +4,8 @@ use crate::trial::availability::since_fault;
 use crate::trial::running_nodes;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::service::{Downtime, ServiceLog, UnavailableCause};
-use sim_engine::stage::Stage;
-use sim_engine::world::{Fault, Observer, Record, RecordPayload, View, Wants, World};
+use sim_engine::stage::Simulation;
+use sim_engine::world::{Fault, Observer, RecordPayload, Subscription, View, World, WorldRecord};
 use sim_node::bus::Bus;
 use sim_node::wire::flags::Flags;
 use sim_store::id::Ids;
@@ -31,22 +31,22 @@ pub(super) struct ActivityWatch {
 }
 
 impl Observer for ActivityWatch {
-    fn wants(&self) -> Wants {
-        View::FULL
+    fn subscription(&self) -> Subscription {
+        View::FULL_SUBSCRIPTION
     }
 
     fn wants_data_record(&self) -> bool {
         true
     }
 
-    fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        self.service.absorb(record.at, &record.what);
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
+        self.service.apply(record.at, &record.payload);
         self.cached_outages = None;
-        if View::BRIEF.covers(&record.what) {
+        if View::BRIEF_SUBSCRIPTION.covers(&record.payload) {
             self.last_event = record.at;
         }
 
-        match record.what {
+        match record.payload {
             RecordPayload::Fault(Fault::Start(_)) => {}
             RecordPayload::Fault(fault) => {
                 self.last_fault = record.at;
@@ -59,7 +59,7 @@ impl Observer for ActivityWatch {
                         .any(|&(from, to)| from == Site::Clients || to == Site::Clients);
                 }
             }
-            RecordPayload::Ended { node, .. } => self.terminating.retain(|&other| other != node),
+            RecordPayload::Exited { node, .. } => self.terminating.retain(|&other| other != node),
             _ => {}
         }
     }
@@ -70,14 +70,20 @@ impl ActivityWatch {
     /// Time before `since` does not count.
     ///
     /// Only mutates `self` to cache the ongoing outages.
-    pub(super) fn has_settled(&mut self, stage: &Stage, fault_at: Time, since: Time) -> bool {
-        let quiet_for = stage.now().since(self.last_event.max(since));
+    pub(super) fn has_settled(
+        &mut self,
+        simulation: &Simulation,
+        fault_at: Time,
+        since: Time,
+    ) -> bool {
+        let quiet_for = simulation.now().since(self.last_event.max(since));
         if quiet_for < QUIESCENT_FOR || !self.terminating.is_empty() {
             return false;
         }
 
         let ongoing_outages = self.cached_outages.get_or_insert_with(|| {
-            since_fault(&self.service.clients(stage.now()), fault_at).filter(|period| period.lasts)
+            since_fault(&self.service.clients(simulation.now()), fault_at)
+                .filter(|period| period.is_ongoing)
         });
         // A pause or a stall will end by itself, however quiet the cluster is until then.
         let mut causes =
@@ -89,26 +95,26 @@ impl ActivityWatch {
         }
 
         // A healthy cluster has settled as soon as it is quiescent.
-        let world = &stage.world;
-        if !ongoing_outages.lasts()
-            && stage.is_quiescent_ignoring_workloads()
+        let world = &simulation.world;
+        if !ongoing_outages.is_ongoing()
+            && simulation.is_quiescent_ignoring_workloads()
             && !awaits_pong(world)
         {
             return true;
         }
 
         // Otherwise, every timer that could still change the cluster must have expired.
-        let have_timers_expired = quiet_for >= longest_timer(stage) + QUIESCENT_FOR;
-        have_timers_expired && stage.may_be_stable() && !is_any_loading(world)
+        let have_timers_expired = quiet_for >= longest_timer(simulation) + QUIESCENT_FOR;
+        have_timers_expired && simulation.may_be_stable() && !is_any_loading(world)
     }
 }
 
 /// Returns the longest time that the protocol may wait before it acts again.
-fn longest_timer(stage: &Stage) -> Span {
+fn longest_timer(simulation: &Simulation) -> Span {
     // A FAIL flag is cleared two node timeouts after it was set, at the next pong (§6.5).
-    let clearing_fail = stage.node_timeout().times(3);
-    if members(&stage.world).any(|(_, bus)| may_start_election(bus)) {
-        return clearing_fail.max(stage.max_idle_interval());
+    let clearing_fail = simulation.node_timeout().times(3);
+    if members(&simulation.world).any(|(_, bus)| may_start_election(bus)) {
+        return clearing_fail.max(simulation.max_idle_interval());
     }
     clearing_fail
 }

@@ -18,7 +18,7 @@ use crate::whatif::{
     Answer, FaultOutcome, Reason, SortedSample, Trial, TrialRunner, WhatifQuestion, roles_at_end,
 };
 use sim_engine::network::NodeNo;
-use sim_engine::world::FormedMaster;
+use sim_engine::world::InitialMaster;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 use sim_store::time::Span;
@@ -245,7 +245,7 @@ impl Advisor<'_> {
 
     /// Returns the best running replica to promote. Replicas with automatic failover enabled are
     /// preferred.
-    fn promotion_candidate(&self, master: &FormedMaster) -> Option<NodeNo> {
+    fn promotion_candidate(&self, master: &InitialMaster) -> Option<NodeNo> {
         let mut left =
             master.replicas.iter().copied().filter(|&replica| self.is_promotable(replica));
         left.clone().find(|&replica| self.may_take_over(replica)).or_else(|| left.next())

@@ -20,18 +20,18 @@ pub(super) const DEBUG_REFUSED: &str = "ERR DEBUG command not allowed. If the en
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DebugAccess {
-    Nobody,
+    Disabled,
     Local,
-    Everybody,
+    Enabled,
 }
 
 impl DebugAccess {
     #[must_use]
     pub fn of(config: &Config) -> DebugAccess {
         match config.get("enable-debug-command").as_deref() {
-            Some("yes") => DebugAccess::Everybody,
+            Some("yes") => DebugAccess::Enabled,
             Some("local") => DebugAccess::Local,
-            _ => DebugAccess::Nobody,
+            _ => DebugAccess::Disabled,
         }
     }
 
@@ -42,9 +42,9 @@ impl DebugAccess {
             return true;
         }
         match self {
-            DebugAccess::Nobody => false,
+            DebugAccess::Disabled => false,
             DebugAccess::Local => address.ip().is_loopback(),
-            DebugAccess::Everybody => true,
+            DebugAccess::Enabled => true,
         }
     }
 }

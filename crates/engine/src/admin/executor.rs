@@ -1,18 +1,18 @@
 //! A minimal single-threaded executor for redis-cli futures.
 //!
-//! The caller already knows which request a [`Task`] is blocked on, and polls it when the response
+//! The caller already knows which request a [`LocalTask`] is blocked on, and polls it when the response
 //! is ready. No wakers or run queue are needed.
 
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
 
-pub struct Task<'a, T> {
+pub struct LocalTask<'a, T> {
     future: Pin<Box<dyn Future<Output = T> + 'a>>,
 }
 
-impl<'a, T> Task<'a, T> {
-    pub fn new(future: impl Future<Output = T> + 'a) -> Task<'a, T> {
-        Task { future: Box::pin(future) }
+impl<'a, T> LocalTask<'a, T> {
+    pub fn new(future: impl Future<Output = T> + 'a) -> LocalTask<'a, T> {
+        LocalTask { future: Box::pin(future) }
     }
 
     /// Polls the task once, returning its output if it has finished.
@@ -44,7 +44,7 @@ mod tests {
     #[test]
     fn task_resumes_after_blocking() {
         let open = Cell::new(false);
-        let mut task = Task::new(async {
+        let mut task = LocalTask::new(async {
             poll_fn(|_| if open.get() { Poll::Ready(()) } else { Poll::Pending }).await;
             7
         });

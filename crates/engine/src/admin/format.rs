@@ -2,8 +2,8 @@
 
 mod json;
 
-use super::options::{ReplyFormat, ToolOptions};
-use super::release::ToolRelease;
+use super::options::{CliOptions, ReplyFormat};
+use super::release::CliRelease;
 use sim_store::resp3::Reply;
 use sim_store::rules::Since;
 use sim_store::text::quoted;
@@ -14,8 +14,8 @@ const BREAKS_BEFORE_NESTED_VALUES: Since = Since::redis(7, 0);
 /// `CLUSTER NODES`, the reply is printed raw in every mode.
 pub(super) fn reply(
     reply: &Reply,
-    options: &ToolOptions,
-    release: ToolRelease,
+    options: &CliOptions,
+    release: CliRelease,
     verbatim: bool,
 ) -> Vec<u8> {
     let mut text = Vec::new();
@@ -35,11 +35,11 @@ pub(super) fn reply(
             text.push(b'\n');
         }
         ReplyFormat::Json => {
-            json::push(reply, json::Strings::Unicode, &mut text);
+            json::push(reply, json::StringEscaping::Unicode, &mut text);
             text.push(b'\n');
         }
         ReplyFormat::QuotedJson => {
-            json::push(reply, json::Strings::Quoted, &mut text);
+            json::push(reply, json::StringEscaping::Quoted, &mut text);
             text.push(b'\n');
         }
     }
@@ -55,7 +55,7 @@ pub fn raw(reply: &sim_store::resp::Reply) -> Vec<u8> {
 
 /// The human-readable format, with quoted strings, type annotations and numbered elements.
 struct Formatter {
-    release: ToolRelease,
+    release: CliRelease,
 }
 
 impl Formatter {
@@ -211,7 +211,7 @@ mod tests {
 
     fn formatted(reply: &Reply) -> String {
         let mut text = Vec::new();
-        Formatter { release: ToolRelease::ANY }.push(reply, "", &mut text);
+        Formatter { release: CliRelease::ANY }.push(reply, "", &mut text);
         String::from_utf8(text).unwrap()
     }
 
@@ -273,14 +273,14 @@ mod tests {
             String::from_utf8(text).unwrap()
         };
         assert_eq!(
-            shown(ToolRelease::ANY),
+            shown(CliRelease::ANY),
             "1# \"one\" => \"1\"\n2# \"set\" => \n   1~ \"a\"\n   2~ \"b\"\n"
         );
         let mut raw = Vec::new();
         push_raw(&map, "\n", &mut raw);
         assert_eq!(raw, b"one 1\nset a\nb");
         let mut json = Vec::new();
-        json::push(&map, json::Strings::Unicode, &mut json);
+        json::push(&map, json::StringEscaping::Unicode, &mut json);
         assert_eq!(json, br#"{"one":"1","set":["a","b"]}"#);
     }
 }

@@ -40,7 +40,7 @@ pub struct Connection(pub u32);
 
 /// The error returned when a connection is lost before the reply arrives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Lost;
+pub struct ConnectionLost;
 
 /// The reason a connection was lost. The messages match those of hiredis.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, thiserror::Error)]
@@ -62,7 +62,7 @@ pub enum ConnectionLoss {
 
 /// An output stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Channel {
+pub enum OutputStream {
     Stdout,
     Stderr,
 }
@@ -106,19 +106,23 @@ pub trait Host {
 
     /// Sends a command and waits indefinitely for the reply (cli §3.8). Fails immediately if the
     /// connection is already lost.
-    async fn call(&mut self, connection: Connection, command: Args) -> Result<Reply, Lost>;
+    async fn call(
+        &mut self,
+        connection: Connection,
+        command: Args,
+    ) -> Result<Reply, ConnectionLost>;
 
     /// Like [`call`](Host::call), but keeps the RESP3 types of the reply if the host supports them.
     async fn call_typed(
         &mut self,
         connection: Connection,
         command: Args,
-    ) -> Result<resp3::Reply, Lost> {
+    ) -> Result<resp3::Reply, ConnectionLost> {
         self.call(connection, command).await.map(Into::into)
     }
 
     /// Returns the cause of a connection loss.
-    fn loss(&self, _: Connection) -> ConnectionLoss {
+    fn loss_reason(&self, _: Connection) -> ConnectionLoss {
         ConnectionLoss::Closed
     }
 
@@ -130,18 +134,18 @@ pub trait Host {
     fn now(&self) -> Wall;
 
     /// Writes to stdout or stderr. Output order is preserved across both streams.
-    fn print(&mut self, channel: Channel, text: &[u8]);
+    fn print(&mut self, stream: OutputStream, text: &[u8]);
 
     /// Reads up to `limit` bytes from stdin with a single `read` call, and returns an empty buffer
     /// at EOF (cli §2.9). If stdin is a terminal, at most one line is read and the input is echoed.
     async fn read(&mut self, limit: usize, echo: Echo) -> Vec<u8>;
 
-    /// Reseeds [`Host::draw`] with the current time in seconds, like `srand(time(NULL))` (cli
+    /// Reseeds [`Host::random_below`] with the current time in seconds, like `srand(time(NULL))` (cli
     /// §3.4).
-    fn seed_draws(&mut self);
+    fn seed_rng(&mut self);
 
     /// Returns a random number in `0..bound`.
-    fn draw(&mut self, bound: u32) -> u32;
+    fn random_below(&mut self, bound: u32) -> u32;
 
     /// Writes a file, returning the OS error message on failure.
     fn write_file(&mut self, path: &str, contents: &[u8]) -> Result<(), String>;

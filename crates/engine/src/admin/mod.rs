@@ -26,18 +26,18 @@ mod uri;
 
 pub use crate::codec::split_args;
 pub use debug_access::DebugAccess;
-pub use host::{Address, Channel, Connection, ConnectionLoss, Echo, Host, Lost};
+pub use host::{Address, Connection, ConnectionLoss, ConnectionLost, Echo, Host, OutputStream};
 pub use session::is_simulated;
 
-use options::{OptionError, ToolOptions};
-use release::ToolRelease;
+use options::{CliOptions, OptionError};
+use release::CliRelease;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ExitCode(pub u8);
 
 /// The terminal and environment variables of a `redis-cli` process (cli §2.4, cli §2.8).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Shell {
+pub struct ShellEnvironment {
     /// Whether stdin is a terminal. If so, prompts are shown and the client starts a REPL when no
     /// command is given.
     pub stdin_is_terminal: bool,
@@ -58,23 +58,23 @@ pub enum CliRunError {
     Unsupported(String),
     /// Stdin is at EOF, so `redis-cli` would repeat the prompt forever (cli §2.9).
     #[error("no input for the prompt `{0}`: redis-cli would repeat it forever")]
-    AsksForEver(String),
+    PromptAtEof(String),
 }
 
 /// The reason an operation ended early.
 #[derive(Debug)]
-enum Stop {
+enum EarlyExit {
     /// The operation failed and has already printed its error. Most callers exit with status 1, but
     /// some continue.
     Failed,
     Exit(ExitCode),
     Unsupported(String),
-    EndlessPrompt(String),
+    PromptAtEof(String),
 }
 
-impl Stop {
-    fn exit(code: u8) -> Stop {
-        Stop::Exit(ExitCode(code))
+impl EarlyExit {
+    fn exit(code: u8) -> EarlyExit {
+        EarlyExit::Exit(ExitCode(code))
     }
 }
 
@@ -82,9 +82,9 @@ impl Stop {
 /// is empty if it exits before connecting.
 #[must_use]
 pub fn initial_addresses(words: &[String]) -> Vec<Address> {
-    match ToolOptions::parse(words, &Shell::default(), ToolRelease::ANY) {
-        Ok(ToolOptions { cluster: Some(command), .. }) => cluster::initial_addresses(&command),
-        Ok(ToolOptions { socket: None, address, .. }) => vec![address],
+    match CliOptions::parse(words, &ShellEnvironment::default(), CliRelease::ANY) {
+        Ok(CliOptions { cluster: Some(command), .. }) => cluster::initial_addresses(&command),
+        Ok(CliOptions { socket: None, address, .. }) => vec![address],
         Ok(_) | Err(_) => Vec::new(),
     }
 }
@@ -93,7 +93,7 @@ pub fn initial_addresses(words: &[String]) -> Vec<Address> {
 /// there is none or parsing stops before it.
 #[must_use]
 pub fn unsimulated_mode(words: &[String]) -> Option<String> {
-    match ToolOptions::parse(words, &Shell::default(), ToolRelease::ANY) {
+    match CliOptions::parse(words, &ShellEnvironment::default(), CliRelease::ANY) {
         Err(OptionError::Unsupported(option)) => Some(option),
         Ok(_) | Err(_) => None,
     }
@@ -105,47 +105,51 @@ pub fn unsimulated_mode(words: &[String]) -> Option<String> {
 /// Returns an error if the invocation needs behaviour that is not simulated.
 pub async fn run<H: Host>(
     host: &mut H,
-    shell: &Shell,
+    shell: &ShellEnvironment,
     words: &[String],
 ) -> Result<ExitCode, CliRunError> {
     match try_run(host, shell, words).await {
         Ok(()) => Ok(ExitCode(0)),
-        Err(Stop::Failed) => Ok(ExitCode(1)),
-        Err(Stop::Exit(code)) => Ok(code),
-        Err(Stop::Unsupported(what)) => Err(CliRunError::Unsupported(what)),
-        Err(Stop::EndlessPrompt(question)) => Err(CliRunError::AsksForEver(question)),
+        Err(EarlyExit::Failed) => Ok(ExitCode(1)),
+        Err(EarlyExit::Exit(code)) => Ok(code),
+        Err(EarlyExit::Unsupported(what)) => Err(CliRunError::Unsupported(what)),
+        Err(EarlyExit::PromptAtEof(question)) => Err(CliRunError::PromptAtEof(question)),
     }
 }
 
-async fn try_run<H: Host>(host: &mut H, shell: &Shell, words: &[String]) -> Result<(), Stop> {
-    let release = ToolRelease(host.release());
-    let mut options = match ToolOptions::parse(words, shell, release) {
+async fn try_run<H: Host>(
+    host: &mut H,
+    shell: &ShellEnvironment,
+    words: &[String],
+) -> Result<(), EarlyExit> {
+    let release = CliRelease(host.release());
+    let mut options = match CliOptions::parse(words, shell, release) {
         Ok(options) => options,
         Err(OptionError::Error(text)) => {
-            host.print(Channel::Stderr, text.as_bytes());
-            return Err(Stop::exit(1));
+            host.print(OutputStream::Stderr, text.as_bytes());
+            return Err(EarlyExit::exit(1));
         }
         Err(OptionError::Help(text)) => {
-            host.print(Channel::Stdout, text.as_bytes());
+            host.print(OutputStream::Stdout, text.as_bytes());
             return Ok(());
         }
         Err(OptionError::Version) => {
-            host.print(Channel::Stdout, (release.title() + "\n").as_bytes());
+            host.print(OutputStream::Stdout, (release.title() + "\n").as_bytes());
             return Ok(());
         }
-        Err(OptionError::Unsupported(word)) => return Err(Stop::Unsupported(word)),
+        Err(OptionError::Unsupported(word)) => return Err(EarlyExit::Unsupported(word)),
     };
 
     // A password from the environment causes no warning, so it is applied afterwards.
     if options.should_warn_about_password() {
         let warning = b"Warning: Using a password with '-a' or '-u' option on the command line \
             interface may not be safe.\n";
-        host.print(Channel::Stderr, warning);
+        host.print(OutputStream::Stderr, warning);
     }
     if options.credentials.password.is_none() {
         options.credentials.password.clone_from(&shell.password);
     }
-    ask_passwords(host, shell, &mut options).await;
+    prompt_passwords(host, shell, &mut options).await;
 
     if let Some(timeout) = options.connect_timeout {
         host.set_connect_timeout(timeout);
@@ -157,23 +161,31 @@ async fn try_run<H: Host>(host: &mut H, shell: &Shell, words: &[String]) -> Resu
 }
 
 /// Handles `--askpass` and `--cluster-from-askpass`. The prompts are only shown on a terminal.
-async fn ask_passwords<H: Host>(host: &mut H, shell: &Shell, options: &mut ToolOptions) {
+async fn prompt_passwords<H: Host>(
+    host: &mut H,
+    shell: &ShellEnvironment,
+    options: &mut CliOptions,
+) {
     if options.ask_password {
-        let password = ask_password(host, shell, "Please input password: ").await;
+        let password = prompt_password(host, shell, "Please input password: ").await;
         options.credentials.password = Some(password);
     }
     if let Some(command) = &mut options.cluster
         && command.options.from_ask_password
     {
         let question = "Please input import source node password: ";
-        let password = ask_password(host, shell, question).await;
+        let password = prompt_password(host, shell, question).await;
         command.options.from_credentials.password = Some(password);
     }
 }
 
-async fn ask_password<H: Host>(host: &mut H, shell: &Shell, question: &str) -> String {
+async fn prompt_password<H: Host>(
+    host: &mut H,
+    shell: &ShellEnvironment,
+    question: &str,
+) -> String {
     if shell.stdin_is_terminal {
-        host.print(Channel::Stdout, question.as_bytes());
+        host.print(OutputStream::Stdout, question.as_bytes());
     }
     let line = host.read(4096, Echo::Masked).await;
     String::from_utf8_lossy(&line).trim_end_matches('\n').to_owned()

@@ -4,11 +4,11 @@
 //! right, so an invalid argument is only reported once the parser reaches it. The
 //! [layout](super::layout) decides which arguments belong together.
 
-use super::Shell;
+use super::ShellEnvironment;
 use super::host::Address;
 use super::layout::{Argument, arguments};
 use super::numbers::{atof, atoi, strtod, strtol};
-use super::release::{MOVES_SLOT_RANGES, ToolRelease, USES_PRIMARY};
+use super::release::{CliRelease, MOVES_SLOT_RANGES, USES_PRIMARY};
 use sim_store::resp::{Args, args};
 use sim_store::rules::Since;
 use sim_store::time::Span;
@@ -19,12 +19,12 @@ const HAS_RESP2_FLAG: Since = Since::redis(7, 0);
 const HAS_CONNECT_TIMEOUT: Since = Since::redis(7, 4).and_valkey(8, 0);
 
 #[derive(Debug, Clone)]
-pub(super) struct ToolOptions {
+pub(super) struct CliOptions {
     pub(super) address: Address,
     pub(super) socket: Option<String>,
     /// The limit that `-t` puts on each connection attempt. It does not apply to replies.
     pub(super) connect_timeout: Option<Span>,
-    pub(super) credentials: Credentials,
+    pub(super) credentials: CliCredentials,
     pub(super) ask_password: bool,
     pub(super) no_auth_warning: bool,
     pub(super) database: i32,
@@ -39,7 +39,7 @@ pub(super) struct ToolOptions {
     pub(super) element_delimiter: String,
     /// The terminator after each reply in raw mode.
     pub(super) reply_delimiter: String,
-    pub(super) resp3: Resp3,
+    pub(super) resp3: Resp3Mode,
     /// Set by `-2`, which overrides any option that would enable RESP3.
     pub(super) resp2: bool,
     pub(super) quoted_input: bool,
@@ -52,12 +52,12 @@ pub(super) struct ToolOptions {
 
 /// The credentials sent with `AUTH` on each new connection.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Credentials {
+pub(super) struct CliCredentials {
     pub(super) user: Option<String>,
     pub(super) password: Option<String>,
 }
 
-impl Credentials {
+impl CliCredentials {
     /// Returns the `AUTH` command, or `None` if no password is set.
     pub(super) fn auth_command(&self) -> Option<Args> {
         let password = self.password.as_deref()?;
@@ -91,12 +91,12 @@ pub(super) enum ReplyFormat {
 
 /// Whether to switch new connections to RESP3.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Resp3 {
-    No,
+pub(super) enum Resp3Mode {
+    Disabled,
     /// Use RESP3 if the server supports it, as the JSON modes do.
     IfPossible,
     /// Require RESP3 (`-3`).
-    Yes,
+    Required,
 }
 
 /// A `--cluster` subcommand with its arguments and options (cli §2.3).
@@ -131,7 +131,7 @@ pub(super) struct ClusterOptions {
     pub(super) only_masters: bool,
     pub(super) only_replicas: bool,
     pub(super) use_atomic_slot_migration: bool,
-    pub(super) from_credentials: Credentials,
+    pub(super) from_credentials: CliCredentials,
     pub(super) from_ask_password: bool,
 }
 
@@ -154,13 +154,13 @@ pub(super) enum OptionError {
     Unsupported(String),
 }
 
-impl ToolOptions {
-    fn new(shell: &Shell) -> ToolOptions {
-        ToolOptions {
+impl CliOptions {
+    fn new(shell: &ShellEnvironment) -> CliOptions {
+        CliOptions {
             address: Address::new("127.0.0.1", 6379),
             socket: None,
             connect_timeout: None,
-            credentials: Credentials::default(),
+            credentials: CliCredentials::default(),
             ask_password: false,
             no_auth_warning: false,
             database: 0,
@@ -175,7 +175,7 @@ impl ToolOptions {
             },
             element_delimiter: "\n".to_owned(),
             reply_delimiter: "\n".to_owned(),
-            resp3: Resp3::No,
+            resp3: Resp3Mode::Disabled,
             resp2: false,
             quoted_input: false,
             last_argument_from_stdin: false,
@@ -188,12 +188,12 @@ impl ToolOptions {
     /// Parses the arguments, excluding the program name.
     pub(super) fn parse(
         words: &[String],
-        shell: &Shell,
-        release: ToolRelease,
-    ) -> Result<ToolOptions, OptionError> {
+        shell: &ShellEnvironment,
+        release: CliRelease,
+    ) -> Result<CliOptions, OptionError> {
         let mut parser = Parser {
             release,
-            options: ToolOptions::new(shell),
+            options: CliOptions::new(shell),
             cluster: ClusterOptions { pipeline: 10, threshold: 2.0, ..ClusterOptions::default() },
             name: None,
             arguments: Vec::new(),
@@ -211,8 +211,8 @@ impl ToolOptions {
 }
 
 struct Parser {
-    release: ToolRelease,
-    options: ToolOptions,
+    release: CliRelease,
+    options: CliOptions,
     cluster: ClusterOptions,
     /// The subcommand name, once `--cluster` has been parsed.
     name: Option<String>,
@@ -281,11 +281,11 @@ impl Parser {
                 let is_quoted = word == "--quoted-json";
                 options.format =
                     if is_quoted { ReplyFormat::QuotedJson } else { ReplyFormat::Json };
-                if options.resp3 == Resp3::No {
-                    options.resp3 = Resp3::IfPossible;
+                if options.resp3 == Resp3Mode::Disabled {
+                    options.resp3 = Resp3Mode::IfPossible;
                 }
             }
-            "-3" => options.resp3 = Resp3::Yes,
+            "-3" => options.resp3 = Resp3Mode::Required,
             "-2" if self.release.has(HAS_RESP2_FLAG) => options.resp2 = true,
             "--quoted-input" => options.quoted_input = true,
             "--verbose" => options.verbose = true,
@@ -414,7 +414,7 @@ impl Parser {
         Ok(())
     }
 
-    fn finish(self, shell: &Shell) -> ToolOptions {
+    fn finish(self, shell: &ShellEnvironment) -> CliOptions {
         let mut options = self.options;
         let mut cluster = self.cluster;
         cluster.yes |= shell.cluster_yes;
@@ -446,11 +446,11 @@ mod tests {
     use super::*;
     use sim_store::rules::version::Release;
 
-    const FIRST: ToolRelease = ToolRelease(Release::Redis(6, 2, 3));
+    const FIRST: CliRelease = CliRelease(Release::Redis(6, 2, 3));
 
-    fn parse(line: &str) -> ToolOptions {
+    fn parse(line: &str) -> CliOptions {
         let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-        ToolOptions::parse(&words, &Shell::default(), FIRST).unwrap()
+        CliOptions::parse(&words, &ShellEnvironment::default(), FIRST).unwrap()
     }
 
     fn cluster(line: &str) -> ClusterCommand {
@@ -459,7 +459,7 @@ mod tests {
 
     fn parse_error(line: &str) -> String {
         let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-        match ToolOptions::parse(&words, &Shell::default(), FIRST) {
+        match CliOptions::parse(&words, &ShellEnvironment::default(), FIRST) {
             Err(OptionError::Error(text)) => text,
             other => panic!("{line}: {other:?}"),
         }
@@ -515,7 +515,7 @@ mod tests {
 
     fn timeout(value: &str, release: Release) -> Result<Option<Span>, String> {
         let words = ["-t", value, "ping"].map(str::to_owned);
-        match ToolOptions::parse(&words, &Shell::default(), ToolRelease(release)) {
+        match CliOptions::parse(&words, &ShellEnvironment::default(), CliRelease(release)) {
             Ok(options) => Ok(options.connect_timeout),
             Err(OptionError::Error(text)) => Err(text),
             Err(other) => panic!("{value}: {other:?}"),
@@ -548,7 +548,7 @@ mod tests {
     fn unsupported_modes_are_rejected() {
         let words = ["--scan".to_owned()];
         assert!(matches!(
-            ToolOptions::parse(&words, &Shell::default(), FIRST),
+            CliOptions::parse(&words, &ShellEnvironment::default(), FIRST),
             Err(OptionError::Unsupported(word)) if word == "--scan"
         ));
     }

@@ -16,12 +16,12 @@ const REMOVES_UNREACHABLE: ByRelease<bool> = ByRelease(
 pub(super) const MOVES_SLOT_RANGES: Since = Since::valkey(9, 1);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct ToolRelease(pub(super) Release);
+pub(super) struct CliRelease(pub(super) Release);
 
 /// The product names and role names used in output.
 #[derive(Debug)]
 pub(super) struct CliTerms {
-    pub(super) tool: &'static str,
+    pub(super) cli_name: &'static str,
     pub(super) server: &'static str,
     pub(super) master: &'static str,
     pub(super) masters: &'static str,
@@ -32,7 +32,7 @@ pub(super) struct CliTerms {
 }
 
 static REDIS: CliTerms = CliTerms {
-    tool: "redis-cli",
+    cli_name: "redis-cli",
     server: "Redis",
     master: "master",
     masters: "masters",
@@ -41,10 +41,11 @@ static REDIS: CliTerms = CliTerms {
     replicas: "slaves",
 };
 
-static EARLY_VALKEY: CliTerms = CliTerms { tool: VALKEY.tool, server: VALKEY.server, ..REDIS };
+static EARLY_VALKEY: CliTerms =
+    CliTerms { cli_name: VALKEY.cli_name, server: VALKEY.server, ..REDIS };
 
 static VALKEY: CliTerms = CliTerms {
-    tool: "valkey-cli",
+    cli_name: "valkey-cli",
     server: "Valkey",
     master: "primary",
     masters: "primaries",
@@ -53,7 +54,7 @@ static VALKEY: CliTerms = CliTerms {
     replicas: "replicas",
 };
 
-impl ToolRelease {
+impl CliRelease {
     pub(super) const fn has(self, behaviour: Since) -> bool {
         behaviour.is_in(self.0)
     }
@@ -75,12 +76,12 @@ impl ToolRelease {
 
     /// The release that accepts the most options. It is used to parse the arguments before the
     /// actual release is known.
-    pub(super) const ANY: ToolRelease = ToolRelease(Release::Valkey(9, 1, 2));
+    pub(super) const ANY: CliRelease = CliRelease(Release::Valkey(9, 1, 2));
 
     /// Returns the usage text that is printed for `--help` and for invalid options.
     pub(super) fn usage(self) -> String {
         let title = self.title();
-        let tool = self.terms().tool;
+        let tool = self.terms().cli_name;
         let options = help::lines("redis-cli", self.0).join("\n  ");
         format!("{title}\n\nUsage: {tool} [OPTIONS] [cmd [arg [arg ...]]]\n  {options}\n")
     }
@@ -88,6 +89,6 @@ impl ToolRelease {
     /// Returns the program name and version, as printed by `--version`.
     pub(super) fn title(self) -> String {
         let (major, minor, patch) = self.0.number();
-        format!("{} {major}.{minor}.{patch}", self.terms().tool)
+        format!("{} {major}.{minor}.{patch}", self.terms().cli_name)
     }
 }

@@ -1,10 +1,10 @@
 //! Parsing of the `-u` option, `redis://[[user:]password@]host[:port][/database]` (cli §18.0).
 
 use super::numbers::atoi;
-use super::options::ToolOptions;
+use super::options::CliOptions;
 
 /// Applies a URI to the options, returning redis-cli's error message if it is invalid.
-pub(super) fn apply(options: &mut ToolOptions, uri: &str) -> Result<(), String> {
+pub(super) fn apply(options: &mut CliOptions, uri: &str) -> Result<(), String> {
     let scheme = "redis://";
     if uri.to_ascii_lowercase().starts_with("rediss://") {
         return Err("rediss:// is only supported when redis-cli is compiled with OpenSSL\n".into());
@@ -57,12 +57,16 @@ fn percent_decode(text: &str) -> Result<String, String> {
 
 #[cfg(test)]
 mod tests {
-    use crate::admin::Shell;
-    use crate::admin::options::{OptionError, ToolOptions};
-    use crate::admin::release::ToolRelease;
+    use crate::admin::ShellEnvironment;
+    use crate::admin::options::{CliOptions, OptionError};
+    use crate::admin::release::CliRelease;
 
-    fn parse(uri: &str) -> Result<ToolOptions, OptionError> {
-        ToolOptions::parse(&["-u".to_owned(), uri.to_owned()], &Shell::default(), ToolRelease::ANY)
+    fn parse(uri: &str) -> Result<CliOptions, OptionError> {
+        CliOptions::parse(
+            &["-u".to_owned(), uri.to_owned()],
+            &ShellEnvironment::default(),
+            CliRelease::ANY,
+        )
     }
 
     #[test]

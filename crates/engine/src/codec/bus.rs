@@ -38,7 +38,7 @@ pub enum WireError {
     /// The signature is wrong or the length is shorter than a header. A node closes the link in
     /// this case (§3.6).
     #[error("bad message length or signature")]
-    Signature,
+    InvalidSignature,
     /// The protocol version is wrong or the length does not match the contents. A node ignores such
     /// a packet (§4.2.3).
     #[error("malformed packet or unsupported protocol version")]
@@ -77,19 +77,19 @@ fn encode_with(packet: &Packet, extensions: EncodedExtensions, ids: &Ids) -> Vec
 /// Returns the length of the packet at the start of `bytes`, or `None` if more bytes are needed.
 ///
 /// # Errors
-/// Returns [`WireError::Signature`] if the prefix is invalid. The stream cannot be resynchronised
+/// Returns [`WireError::InvalidSignature`] if the prefix is invalid. The stream cannot be resynchronised
 /// after that.
 pub fn length(bytes: &[u8]) -> Result<Option<usize>, WireError> {
     // Reject a wrong signature even if only a part of it has arrived.
     let signature = &bytes[..SIGNATURE.len().min(bytes.len())];
     if !SIGNATURE.starts_with(signature) {
-        return Err(WireError::Signature);
+        return Err(WireError::InvalidSignature);
     }
 
     let Some(prefix) = bytes.get(..PREFIX_BYTES) else { return Ok(None) };
     let length = FieldReader(&prefix[SIGNATURE.len()..]).u32()?;
     if length < HEADER_BYTES {
-        return Err(WireError::Signature);
+        return Err(WireError::InvalidSignature);
     }
     Ok(Some(length as usize))
 }
@@ -105,7 +105,7 @@ pub fn sender_port(packet: &[u8]) -> Option<u16> {
 /// # Errors
 /// Returns an error unless `bytes` is exactly one valid packet.
 pub fn decode(bytes: &[u8], ids: &mut Ids) -> Result<Packet, WireError> {
-    let declared_length = length(bytes)?.ok_or(WireError::Signature)?;
+    let declared_length = length(bytes)?.ok_or(WireError::InvalidSignature)?;
     if declared_length != bytes.len() {
         return Err(WireError::Malformed);
     }
@@ -137,7 +137,7 @@ pub fn decode(bytes: &[u8], ids: &mut Ids) -> Result<Packet, WireError> {
 pub fn decode_known_parts(bytes: &[u8], ids: &mut Ids) -> Result<Option<Packet>, WireError> {
     let mut input = FieldReader(bytes);
     if !input.take(PREFIX_BYTES)?.starts_with(SIGNATURE) {
-        return Err(WireError::Signature);
+        return Err(WireError::InvalidSignature);
     }
     if input.u16()? != VERSION {
         return Err(WireError::Malformed);

@@ -6,36 +6,36 @@ pub(super) const LINE_END: &[u8] = b"\r\n";
 #[derive(Debug, Clone, Default)]
 pub(super) struct ByteQueue {
     bytes: Vec<u8>,
-    taken: usize,
+    consumed: usize,
 }
 
 impl ByteQueue {
     pub(super) fn push(&mut self, bytes: &[u8]) {
         // Compact only once half the buffer is consumed, which keeps the amortised cost constant.
-        if self.taken * 2 >= self.bytes.len() {
-            self.bytes.drain(..self.taken);
-            self.taken = 0;
+        if self.consumed * 2 >= self.bytes.len() {
+            self.bytes.drain(..self.consumed);
+            self.consumed = 0;
         }
         self.bytes.extend_from_slice(bytes);
     }
 
     /// Returns the unconsumed bytes.
-    pub(super) fn rest(&self) -> &[u8] {
-        &self.bytes[self.taken..]
+    pub(super) fn remaining(&self) -> &[u8] {
+        &self.bytes[self.consumed..]
     }
 
     /// Consumes `count` bytes, which must already be in the buffer.
     pub(super) fn take(&mut self, count: usize) -> &[u8] {
-        let from = self.taken;
-        self.taken += count;
-        &self.bytes[from..self.taken]
+        let from = self.consumed;
+        self.consumed += count;
+        &self.bytes[from..self.consumed]
     }
 
     /// Returns the next line without its type byte, and the offset just past its CRLF. Returns
     /// `None` if the line is incomplete.
     pub(super) fn line(&self) -> Option<(&[u8], usize)> {
-        let rest = self.rest();
-        let end = rest.windows(LINE_END.len()).position(|two| two == LINE_END)?;
+        let rest = self.remaining();
+        let end = rest.windows(LINE_END.len()).position(|window| window == LINE_END)?;
         Some((&rest[end.min(1)..end], end + LINE_END.len()))
     }
 }

@@ -12,6 +12,6 @@ mod incoming;
 mod replies;
 mod requests;
 
-pub use replies::{BadReply, Replies, write_frame, write_reply, write_resp3};
-pub use requests::{ProtocolError, Requests, write_command};
+pub use replies::{ReplyDecodeError, ReplyDecoder, write_frame, write_reply, write_resp3};
+pub use requests::{ProtocolError, RequestDecoder, write_command};
 pub use sim_store::text::split_args::split_args;

@@ -14,15 +14,15 @@ const TYPE_BYTES: &[u8] = b"+-:$*_,(#=%~>";
 
 /// An error from decoding a RESP reply.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum BadReply {
+pub enum ReplyDecodeError {
     #[error("invalid reply type byte {:?}", char::from(*.0))]
-    Type(u8),
+    InvalidType(u8),
     #[error("invalid integer or length {0:?}")]
-    Number(String),
+    InvalidNumber(String),
     #[error("bulk string is not terminated by CRLF at its declared length")]
-    End,
+    MissingCrlf,
     #[error("arrays are nested more than {DEPTH_MAX} levels deep")]
-    Depth,
+    TooDeep,
 }
 
 /// Encodes a reply in RESP2.
@@ -113,7 +113,7 @@ pub(super) fn write_number(kind: u8, number: i64, out: &mut Vec<u8>) {
 /// assert_eq!(replies.take(), Ok(Some(array)));
 /// ```
 #[derive(Debug, Clone, Default)]
-pub struct Replies {
+pub struct ReplyDecoder {
     incoming: ByteQueue,
     /// The stack of partially decoded aggregates, outermost first.
     open: Vec<OpenAggregate>,
@@ -121,25 +121,25 @@ pub struct Replies {
 
 #[derive(Debug, Clone)]
 struct OpenAggregate {
-    build: Build,
+    constructor: AggregateConstructor,
     elements: Vec<resp3::Reply>,
-    missing: usize,
+    remaining: usize,
 }
 
 /// Turns the elements of an array, set, map or push message into a reply.
-type Build = fn(Vec<resp3::Reply>) -> resp3::Reply;
+type AggregateConstructor = fn(Vec<resp3::Reply>) -> resp3::Reply;
 
 /// The result of parsing one RESP item.
 enum RespItem {
     Value(resp3::Reply),
     /// The header of a non-empty aggregate.
     Header {
-        build: Build,
+        constructor: AggregateConstructor,
         elements: usize,
     },
 }
 
-impl Replies {
+impl ReplyDecoder {
     /// Appends bytes received from the server.
     pub fn push(&mut self, bytes: &[u8]) {
         self.incoming.push(bytes);
@@ -150,20 +150,20 @@ impl Replies {
     ///
     /// # Errors
     /// Returns an error if the input is malformed. Later calls return the same error.
-    pub fn take(&mut self) -> Result<Option<Reply>, BadReply> {
+    pub fn take(&mut self) -> Result<Option<Reply>, ReplyDecodeError> {
         Ok(self.take_typed()?.map(resp3::Reply::into_resp2))
     }
 
-    /// Like [`Replies::take`], but keeps the RESP3 types.
+    /// Like [`ReplyDecoder::take`], but keeps the RESP3 types.
     ///
     /// # Errors
     /// Returns an error if the input is malformed. Later calls return the same error.
-    pub fn take_typed(&mut self) -> Result<Option<resp3::Reply>, BadReply> {
+    pub fn take_typed(&mut self) -> Result<Option<resp3::Reply>, ReplyDecodeError> {
         while let Some((item, encoded_len)) = self.peek_item()? {
             self.incoming.take(encoded_len);
             match item {
-                RespItem::Header { build, elements: missing } => {
-                    self.open.push(OpenAggregate { build, elements: Vec::new(), missing });
+                RespItem::Header { constructor, elements: remaining } => {
+                    self.open.push(OpenAggregate { constructor, elements: Vec::new(), remaining });
                 }
                 RespItem::Value(value) => {
                     if let Some(reply) = self.add_value(value) {
@@ -180,24 +180,24 @@ impl Replies {
     fn add_value(&mut self, mut reply: resp3::Reply) -> Option<resp3::Reply> {
         while let Some(aggregate) = self.open.last_mut() {
             aggregate.elements.push(reply);
-            aggregate.missing -= 1;
-            if aggregate.missing > 0 {
+            aggregate.remaining -= 1;
+            if aggregate.remaining > 0 {
                 return None;
             }
-            let OpenAggregate { build, elements, .. } = self.open.pop()?;
-            reply = build(elements);
+            let OpenAggregate { constructor, elements, .. } = self.open.pop()?;
+            reply = constructor(elements);
         }
         Some(reply)
     }
 
     /// Parses the next item and returns it with its encoded length, or `None` if it is incomplete.
-    fn peek_item(&self) -> Result<Option<(RespItem, usize)>, BadReply> {
+    fn peek_item(&self) -> Result<Option<(RespItem, usize)>, ReplyDecodeError> {
         use resp3::Reply::*;
 
-        let input = self.incoming.rest();
+        let input = self.incoming.remaining();
         let Some(&kind) = input.first() else { return Ok(None) };
         if !TYPE_BYTES.contains(&kind) {
-            return Err(BadReply::Type(kind));
+            return Err(ReplyDecodeError::InvalidType(kind));
         }
         let Some((line, line_end)) = self.incoming.line() else { return Ok(None) };
 
@@ -222,11 +222,11 @@ impl Replies {
     }
 
     /// Parses the first line of an aggregate. A null or empty aggregate is a complete value.
-    fn parse_aggregate_header(&self, kind: u8, line: &[u8]) -> Result<RespItem, BadReply> {
+    fn parse_aggregate_header(&self, kind: u8, line: &[u8]) -> Result<RespItem, ReplyDecodeError> {
         let Some(count) = parse_length(line)? else {
             return Ok(RespItem::Value(resp3::Reply::NilArray));
         };
-        let build: Build = match kind {
+        let constructor: AggregateConstructor = match kind {
             b'%' => resp3::Reply::Map,
             b'~' => resp3::Reply::Set,
             b'>' => resp3::Reply::Push,
@@ -234,15 +234,15 @@ impl Replies {
         };
 
         if count == 0 {
-            return Ok(RespItem::Value(build(Vec::new())));
+            return Ok(RespItem::Value(constructor(Vec::new())));
         }
         if self.open.len() == DEPTH_MAX {
-            return Err(BadReply::Depth);
+            return Err(ReplyDecodeError::TooDeep);
         }
 
         // A map's header counts key-value pairs.
         let elements = if kind == b'%' { count.saturating_mul(2) } else { count };
-        Ok(RespItem::Header { build, elements })
+        Ok(RespItem::Header { constructor, elements })
     }
 }
 
@@ -253,13 +253,13 @@ fn parse_string(
     input: &[u8],
     body_start: usize,
     length: usize,
-) -> Result<Option<(RespItem, usize)>, BadReply> {
+) -> Result<Option<(RespItem, usize)>, ReplyDecodeError> {
     let Some((body, after_body)) = input[body_start..].split_at_checked(length) else {
         return Ok(None);
     };
     let Some(terminator) = after_body.get(..LINE_END.len()) else { return Ok(None) };
     if terminator != LINE_END {
-        return Err(BadReply::End);
+        return Err(ReplyDecodeError::MissingCrlf);
     }
 
     // A verbatim string starts with a three-letter format, as in `txt:`.
@@ -274,16 +274,18 @@ fn parse_string(
 }
 
 /// Parses the length of a string or aggregate. Returns `None` for -1, which encodes a null.
-fn parse_length(line: &[u8]) -> Result<Option<usize>, BadReply> {
+fn parse_length(line: &[u8]) -> Result<Option<usize>, ReplyDecodeError> {
     let length = parse_integer(line)?;
     if length == -1 {
         return Ok(None);
     }
-    usize::try_from(length).map(Some).map_err(|_| BadReply::Number(lossy_string(line)))
+    usize::try_from(length)
+        .map(Some)
+        .map_err(|_| ReplyDecodeError::InvalidNumber(lossy_string(line)))
 }
 
-fn parse_integer(line: &[u8]) -> Result<i64, BadReply> {
-    number::parse(line).ok_or_else(|| BadReply::Number(lossy_string(line)))
+fn parse_integer(line: &[u8]) -> Result<i64, ReplyDecodeError> {
+    number::parse(line).ok_or_else(|| ReplyDecodeError::InvalidNumber(lossy_string(line)))
 }
 
 fn lossy_string(bytes: &[u8]) -> String {
@@ -310,23 +312,23 @@ mod tests {
     }
 
     /// Decodes the first reply in `bytes`.
-    fn read(bytes: &[u8]) -> Result<Option<Reply>, BadReply> {
-        let mut replies = Replies::default();
-        replies.push(bytes);
-        let first = replies.take();
+    fn read(bytes: &[u8]) -> Result<Option<Reply>, ReplyDecodeError> {
+        let mut decoder = ReplyDecoder::default();
+        decoder.push(bytes);
+        let first = decoder.take();
         if first.is_err() {
-            assert_eq!(replies.take(), first, "errors should be sticky");
+            assert_eq!(decoder.take(), first, "errors should be sticky");
         }
         first
     }
 
     #[test]
     fn malformed_replies_are_rejected() {
-        assert_eq!(read(b"HTTP/1.1 400 Bad Request\r\n"), Err(BadReply::Type(b'H')));
-        assert_eq!(read(b":+1\r\n"), Err(BadReply::Number("+1".to_owned())));
-        assert_eq!(read(b"$-2\r\n"), Err(BadReply::Number("-2".to_owned())));
-        assert_eq!(read(b"$2\r\nabcd"), Err(BadReply::End));
-        assert_eq!(read(&b"*1\r\n".repeat(100_000)), Err(BadReply::Depth));
+        assert_eq!(read(b"HTTP/1.1 400 Bad Request\r\n"), Err(ReplyDecodeError::InvalidType(b'H')));
+        assert_eq!(read(b":+1\r\n"), Err(ReplyDecodeError::InvalidNumber("+1".to_owned())));
+        assert_eq!(read(b"$-2\r\n"), Err(ReplyDecodeError::InvalidNumber("-2".to_owned())));
+        assert_eq!(read(b"$2\r\nabcd"), Err(ReplyDecodeError::MissingCrlf));
+        assert_eq!(read(&b"*1\r\n".repeat(100_000)), Err(ReplyDecodeError::TooDeep));
         assert_eq!(read(b"*9223372036854775807\r\n$9223372036854775807\r\n"), Ok(None));
     }
 
@@ -346,9 +348,9 @@ mod tests {
         let mut bytes = Vec::new();
         write_resp3(&Push(items.clone()), &mut bytes);
         assert_eq!(bytes, b">4\r\n%1\r\n:1\r\n~1\r\n_\r\n#t\r\n,1.5\r\n=7\r\ntxt:a\nb\r\n");
-        let mut replies = Replies::default();
-        replies.push(&bytes);
-        assert_eq!(replies.take_typed(), Ok(Some(Push(items))));
+        let mut decoder = ReplyDecoder::default();
+        decoder.push(&bytes);
+        assert_eq!(decoder.take_typed(), Ok(Some(Push(items))));
     }
 
     proptest! {
@@ -361,7 +363,7 @@ mod tests {
             for reply in &replies {
                 write_reply(reply, &mut bytes);
             }
-            let mut reader = Replies::default();
+            let mut reader = ReplyDecoder::default();
             let mut back = Vec::new();
             for piece in bytes.chunks(piece) {
                 reader.push(piece);

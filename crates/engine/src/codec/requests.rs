@@ -9,27 +9,27 @@ use sim_store::text::number;
 /// The maximum length of an unterminated line (`PROTO_INLINE_MAX_SIZE`).
 const LINE_BYTES_MAX: usize = 64 * 1024;
 /// The maximum number of arguments in a command.
-const WORDS_MAX: i64 = 1024 * 1024;
+const ARGS_MAX: i64 = 1024 * 1024;
 /// The maximum size of an argument, which is the default `proto-max-bulk-len`.
-const WORD_BYTES_MAX: i64 = 512 * 1024 * 1024;
+const ARG_BYTES_MAX: i64 = 512 * 1024 * 1024;
 
 /// A malformed request. Redis replies with `-ERR` and this message, then closes the connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ProtocolError {
     #[error("Protocol error: too big inline request")]
-    EndlessLine,
+    InlineTooLong,
     #[error("Protocol error: unbalanced quotes in request")]
     UnbalancedQuotes,
     #[error("Protocol error: too big mbulk count string")]
-    EndlessCount,
+    CountTooLong,
     #[error("Protocol error: invalid multibulk length")]
-    Count,
+    InvalidCount,
     #[error("Protocol error: too big bulk count string")]
-    EndlessLength,
+    LengthTooLong,
     #[error("Protocol error: expected '$', got '{}'", char::from(*.0))]
-    NoLength(u8),
+    ExpectedBulk(u8),
     #[error("Protocol error: invalid bulk length")]
-    Length,
+    InvalidLength,
 }
 
 /// Encodes a command as an array of bulk strings.
@@ -61,17 +61,17 @@ pub(super) fn write_string(bytes: &[u8], out: &mut Vec<u8>) {
 /// assert_eq!(requests.take(), Ok(Some(args(["PING"]))));
 /// ```
 #[derive(Debug, Clone, Default)]
-pub struct Requests {
+pub struct RequestDecoder {
     incoming: ByteQueue,
     /// The arguments decoded so far for the current command.
-    words: Args,
+    args: Args,
     /// The number of arguments still to be decoded.
-    missing_words: usize,
+    remaining_args: usize,
     /// The total size of `words` in bytes.
-    word_bytes: usize,
+    bulk_len: usize,
 }
 
-impl Requests {
+impl RequestDecoder {
     /// Appends bytes received from the client.
     pub fn push(&mut self, bytes: &[u8]) {
         self.incoming.push(bytes);
@@ -80,7 +80,7 @@ impl Requests {
     /// Returns the number of buffered bytes, including any partially decoded command.
     #[must_use]
     pub fn buffered_bytes(&self) -> usize {
-        self.word_bytes + self.incoming.rest().len()
+        self.bulk_len + self.incoming.remaining().len()
     }
 
     /// Returns the next complete command, if any. Empty commands are skipped, as in Redis.
@@ -89,10 +89,10 @@ impl Requests {
     /// Returns an error if the input is malformed. Later calls return the same error.
     pub fn take(&mut self) -> Result<Option<Args>, ProtocolError> {
         loop {
-            let made_progress = if self.missing_words > 0 {
-                self.read_word()?
+            let made_progress = if self.remaining_args > 0 {
+                self.read_arg()?
             } else {
-                match self.incoming.rest().first() {
+                match self.incoming.remaining().first() {
                     Some(b'*') => self.read_array_header()?,
                     Some(_) => self.read_inline_command()?,
                     None => false,
@@ -102,22 +102,22 @@ impl Requests {
                 return Ok(None);
             }
 
-            let has_command = self.missing_words == 0 && !self.words.is_empty();
+            let has_command = self.remaining_args == 0 && !self.args.is_empty();
             if has_command {
-                self.word_bytes = 0;
-                return Ok(Some(std::mem::take(&mut self.words)));
+                self.bulk_len = 0;
+                return Ok(Some(std::mem::take(&mut self.args)));
             }
         }
     }
 
     /// Parses an inline command. Returns false if more input is needed.
     fn read_inline_command(&mut self) -> Result<bool, ProtocolError> {
-        let rest = self.incoming.rest();
+        let rest = self.incoming.remaining();
         let Some(end) = rest.iter().position(|&byte| byte == b'\n') else {
-            return self.wait_for_line(ProtocolError::EndlessLine);
+            return self.wait_for_line(ProtocolError::InlineTooLong);
         };
         let line = rest[..end].strip_suffix(b"\r").unwrap_or(&rest[..end]);
-        self.words = split_args(line).ok_or(ProtocolError::UnbalancedQuotes)?;
+        self.args = split_args(line).ok_or(ProtocolError::UnbalancedQuotes)?;
         self.incoming.take(end + 1);
         Ok(true)
     }
@@ -125,30 +125,30 @@ impl Requests {
     /// Parses a multibulk header. Returns false if more input is needed.
     fn read_array_header(&mut self) -> Result<bool, ProtocolError> {
         let Some((text, end)) = self.incoming.line() else {
-            return self.wait_for_line(ProtocolError::EndlessCount);
+            return self.wait_for_line(ProtocolError::CountTooLong);
         };
-        let count = number::parse(text).filter(|count| *count <= WORDS_MAX);
-        let count = count.ok_or(ProtocolError::Count)?;
+        let count = number::parse(text).filter(|count| *count <= ARGS_MAX);
+        let count = count.ok_or(ProtocolError::InvalidCount)?;
 
         // A negative count is an empty command.
-        self.missing_words = usize::try_from(count).unwrap_or(0);
+        self.remaining_args = usize::try_from(count).unwrap_or(0);
         self.incoming.take(end);
         Ok(true)
     }
 
     /// Parses one bulk argument. Returns false if more input is needed.
-    fn read_word(&mut self) -> Result<bool, ProtocolError> {
+    fn read_arg(&mut self) -> Result<bool, ProtocolError> {
         // The format is `$<length>\r\n<word>\r\n`.
         let Some((length_text, word_start)) = self.incoming.line() else {
-            return self.wait_for_line(ProtocolError::EndlessLength);
+            return self.wait_for_line(ProtocolError::LengthTooLong);
         };
-        let input = self.incoming.rest();
+        let input = self.incoming.remaining();
         if input[0] != b'$' {
-            return Err(ProtocolError::NoLength(input[0]));
+            return Err(ProtocolError::ExpectedBulk(input[0]));
         }
         let length = match number::parse(length_text) {
-            Some(length @ 0..=WORD_BYTES_MAX) => length as usize,
-            _ => return Err(ProtocolError::Length),
+            Some(length @ 0..=ARG_BYTES_MAX) => length as usize,
+            _ => return Err(ProtocolError::InvalidLength),
         };
 
         let word_end = word_start + length;
@@ -158,16 +158,16 @@ impl Requests {
         }
 
         let encoded = self.incoming.take(encoded_len);
-        self.words.push(encoded[word_start..word_end].to_vec());
-        self.word_bytes += length;
-        self.missing_words -= 1;
+        self.args.push(encoded[word_start..word_end].to_vec());
+        self.bulk_len += length;
+        self.remaining_args -= 1;
         Ok(true)
     }
 
     /// Returns `Ok(false)` to wait for more input, or fails if the unterminated line is already too
     /// long.
     fn wait_for_line(&self, error: ProtocolError) -> Result<bool, ProtocolError> {
-        if self.incoming.rest().len() > LINE_BYTES_MAX { Err(error) } else { Ok(false) }
+        if self.incoming.remaining().len() > LINE_BYTES_MAX { Err(error) } else { Ok(false) }
     }
 }
 
@@ -180,7 +180,7 @@ mod tests {
 
     /// Decodes all commands in `bytes`, stopping at the first error.
     fn read(bytes: &[u8]) -> (Vec<Args>, Option<ProtocolError>) {
-        let mut requests = Requests::default();
+        let mut requests = RequestDecoder::default();
         requests.push(bytes);
         let mut commands = Vec::new();
         loop {
@@ -243,7 +243,7 @@ mod tests {
                 let length = StreamCommand::write(command.clone()).wire_bytes();
                 prop_assert_eq!((bytes.len() - before) as u64, length, "length should match the replication offset accounting");
             }
-            let mut requests = Requests::default();
+            let mut requests = RequestDecoder::default();
             let mut back = Vec::new();
             for piece in bytes.chunks(piece) {
                 requests.push(piece);

@@ -59,15 +59,15 @@ invariants! {
         "an election winner has the votes of a majority of the masters that own slots";
     OneWinnerPerEpoch = "one-winner-per-epoch", Safety, None,
         "at most one replica wins an election in each epoch";
-    WinnerIsNewest = "winner-has-highest-epoch" | "winner-is-newest", Safety, None,
+    WinnerHasHighestEpoch = "winner-has-highest-epoch" | "winner-is-newest", Safety, None,
         "a promoted replica has a higher config epoch than every previous owner of its slots";
-    OwnEpochsNeverFall = "own-epochs-monotonic" | "own-epochs-never-fall", Safety, None,
+    OwnEpochsMonotonic = "own-epochs-monotonic" | "own-epochs-never-fall", Safety, None,
         "a node's own epochs never decrease, even across restarts";
-    KnownEpochsNeverFall = "peer-epochs-monotonic" | "known-epochs-never-fall", Safety, None,
+    PeerEpochsMonotonic = "peer-epochs-monotonic" | "known-epochs-never-fall", Safety, None,
         "the config epoch that a node records for a peer never decreases";
     OnlyMastersOwnSlots = "only-masters-own-slots", Safety, None,
         "in every node's view, slots are owned only by masters";
-    NewerClaimsWin = "higher-epoch-wins-slot" | "newer-claims-win", Safety, None,
+    HigherEpochWinsSlot = "higher-epoch-wins-slot" | "newer-claims-win", Safety, None,
         "a slot changes owner only through a claim with a higher config epoch or an admin \
             command";
     OwnedSlotsStayAssigned = "owned-slots-stay-assigned", Safety, None,
@@ -75,47 +75,47 @@ invariants! {
     ReplicasFollowMasters = "replicas-follow-masters", Safety, Some(Convergence),
         "among nodes that reach each other, every replica comes to follow a master, never \
             another replica or a replaced node";
-    FailNeedsAMajority = "fail-requires-quorum" | "fail-needs-a-majority", Safety, None,
+    FailRequiresQuorum = "fail-requires-quorum" | "fail-needs-a-majority", Safety, None,
         "a node is marked as FAIL only after a majority of masters has reported it";
-    MinoritiesStopServing = "minority-stops-serving" | "minorities-stop-serving",
+    MinorityStopsServing = "minority-stops-serving" | "minorities-stop-serving",
         Safety, Some(SingleOwner),
         "a master that cannot reach a majority of masters stops serving within a bounded \
             time";
-    RejoiningMastersWait = "rejoin-delay" | "rejoining-masters-wait", Safety, None,
+    RejoinDelay = "rejoin-delay" | "rejoining-masters-wait", Safety, None,
         "a master that rejoins the majority waits before it serves clients again";
-    ManualFailoversLoseNothing = "lossless-manual-failover" | "manual-failovers-lose-nothing",
+    LosslessManualFailover = "lossless-manual-failover" | "manual-failovers-lose-nothing",
         Safety, Some(Durability),
         "CLUSTER FAILOVER without FORCE or TAKEOVER loses no acknowledged write";
-    StrangersStayOut = "join-requires-meet" | "strangers-stay-out", Safety, None,
+    JoinRequiresMeet = "join-requires-meet" | "strangers-stay-out", Safety, None,
         "two clusters merge only through CLUSTER MEET";
-    ForgottenNodesStayAway = "forget-blacklist" | "forgotten-nodes-stay-away", Safety, None,
+    ForgetBlacklist = "forget-blacklist" | "forgotten-nodes-stay-away", Safety, None,
         "a forgotten node is not added back for one minute";
     ReplicatedWritesSurvive = "replicated-writes-survive", Safety, Some(Durability),
         "an acknowledged write survives a restart of its master and the promotion of an \
             empty replica";
     BestReplicaWins = "best-replica-wins", Safety, None,
         "the eligible replica with the most data wins the election";
-    SavedBeforeSaid = "persist-before-send" | "saved-before-said", Safety, None,
+    PersistBeforeSend = "persist-before-send" | "saved-before-said", Safety, None,
         "a node persists its epochs and votes before it sends them to other nodes";
-    OneCopyOfEachKey = "no-duplicate-keys" | "one-copy-of-each-key", Safety, None,
+    NoDuplicateKeys = "no-duplicate-keys" | "one-copy-of-each-key", Safety, None,
         "during a slot migration, no key exists on both the source and the target";
-    DeadNodesAreDetected = "failure-detection" | "dead-nodes-are-detected",
+    FailureDetection = "failure-detection" | "dead-nodes-are-detected",
         Liveness, Some(Convergence),
         "every node that can reach a majority of masters eventually marks a dead node as \
             FAIL";
-    ShardsGetNewMasters = "failover-completes" | "shards-get-new-masters",
+    FailoverCompletes = "failover-completes" | "shards-get-new-masters",
         Liveness, Some(Availability),
         "a replica with the shard's data replaces a lost master if a majority of masters can \
             vote";
-    NodesComeToAgree = "slot-maps-converge" | "nodes-come-to-agree", Liveness, Some(Convergence),
+    SlotMapsConverge = "slot-maps-converge" | "nodes-come-to-agree", Liveness, Some(Convergence),
         "nodes that reach each other and the owner of a slot come to agree on that owner";
-    ClustersComeBack = "cluster-state-recovers" | "clusters-come-back",
+    ClusterStateRecovers = "cluster-state-recovers" | "clusters-come-back",
         Liveness, Some(Availability),
         "a node that reaches a majority of masters comes to report cluster_state:ok if all \
             slots have a live owner that it has heard from";
     OldMastersBecomeReplicas = "old-masters-become-replicas", Liveness, Some(Convergence),
         "a master that was replaced during an outage rejoins as a replica";
-    EpochsComeToDiffer = "unique-config-epochs" | "epochs-come-to-differ",
+    UniqueConfigEpochs = "unique-config-epochs" | "epochs-come-to-differ",
         Liveness, Some(Convergence),
         "two masters with slots that reach each other do not keep the same config epoch";
     OrphansGetReplicas = "orphans-get-replicas", Liveness, Some(Convergence),
@@ -124,7 +124,7 @@ invariants! {
         "a node does not keep a failure flag on a live node that it reaches";
     MembershipIsMutual = "membership-is-mutual", Liveness, Some(Convergence),
         "if two nodes reach each other and one knows the other, both come to know each other";
-    MovedSlotsStayMoved = "no-ownership-rollback" | "moved-slots-stay-moved",
+    NoOwnershipRollback = "no-ownership-rollback" | "moved-slots-stay-moved",
         Liveness, Some(Convergence),
         "a confirmed slot migration or failover is never reverted";
     Durability = "durability", Safety, Some(Durability),

@@ -51,7 +51,7 @@ violation_kinds! {
             "a master lost its vote in a restart and voted again in the same epoch";
     }
     ElectedByMajority {
-        WonAgainWithoutRequest = "won-again-without-request",
+        WonWithoutNewVoteRequest = "won-again-without-request",
             "a replica won a second time without requesting new votes";
         WonTwiceInEpoch = "won-twice-in-epoch",
             "a replica won twice in one epoch";
@@ -68,17 +68,17 @@ violation_kinds! {
         WinnerVotedForRival = "winner-voted-for-rival",
             "two replicas won in the same epoch, and the first voted for the second";
     }
-    WinnerIsNewest {
-        TakeoverNotAboveMaster = "takeover-not-above-master",
+    WinnerHasHighestEpoch {
+        TakeoverEpochNotAboveMaster = "takeover-not-above-master",
             "a TAKEOVER chose an epoch no higher than the old master's";
-        TakeoverNotAboveOwner = "takeover-not-above-owner",
+        TakeoverEpochNotAboveOwner = "takeover-not-above-owner",
             "a TAKEOVER chose an epoch no higher than that of a newer slot owner";
-        WinnerNotAboveMaster = "winner-not-above-master",
+        WinnerEpochNotAboveMaster = "winner-not-above-master",
             "the winner's epoch is no higher than the old master's";
-        WinnerNotAboveOwner = "winner-not-above-owner",
+        WinnerEpochNotAboveOwner = "winner-not-above-owner",
             "the winner's epoch is no higher than that of a newer slot owner";
     }
-    OwnEpochsNeverFall {
+    OwnEpochsMonotonic {
         CurrentEpochDecreased = "current-epoch-decreased",
             "a node's currentEpoch decreased";
         ConfigEpochDecreased = "config-epoch-decreased",
@@ -86,7 +86,7 @@ violation_kinds! {
         RestartedWithOldEpoch = "restarted-with-old-epoch",
             "a master restarted with a lower configEpoch than it had announced";
     }
-    KnownEpochsNeverFall {
+    PeerEpochsMonotonic {
         PeerEpochDecreased = "peer-epoch-decreased",
             "a node accepted a lower configEpoch for a peer";
     }
@@ -98,7 +98,7 @@ violation_kinds! {
         DemotedOwnerKeptSlots = "demoted-owner-kept-slots",
             "a node still lists slots for a master that has become a replica";
     }
-    NewerClaimsWin {
+    HigherEpochWinsSlot {
         ClaimWithoutHigherEpoch = "claim-without-higher-epoch",
             "a slot changed owner without a higher configEpoch";
     }
@@ -111,14 +111,14 @@ violation_kinds! {
         UnassignedWhileOwned = "unassigned-while-owned",
             "a node unassigned slots that their owner still claims";
     }
-    FailNeedsAMajority {
+    FailRequiresQuorum {
         ReplicaReportsCounted = "replica-reports-counted",
             "failure reports from replicas counted towards the quorum";
         NonOwnerReportsCounted = "non-owner-reports-counted",
             "failure reports from nodes without slots counted towards the quorum";
         ExpiredReportsCounted = "expired-reports-counted",
             "expired failure reports counted towards the quorum";
-        FailBeforeClusterSize = "fail-before-cluster-size",
+        FailBeforeClusterSizeKnown = "fail-before-cluster-size",
             "a node marked a peer as FAIL right after starting, before it had computed the \
                 cluster size";
         FailWithStaleMasterSet = "fail-with-stale-master-set",
@@ -126,17 +126,17 @@ violation_kinds! {
         FailByMinority = "fail-by-minority",
             "a node was marked as FAIL on reports from fewer than a majority of masters";
     }
-    RejoiningMastersWait {
+    RejoinDelay {
         ServedEarlyAfterStart = "served-early-after-start",
             "a master served clients too soon after starting";
         ServedEarlyAfterMinority = "served-early-after-minority",
             "a master served clients too soon after leaving a minority";
     }
-    StrangersStayOut {
+    JoinRequiresMeet {
         HandshakeWithoutMeet = "handshake-without-meet",
             "nodes of two clusters met without a CLUSTER MEET command";
     }
-    ForgottenNodesStayAway {
+    ForgetBlacklist {
         BlacklistLostInRestart = "blacklist-lost-in-restart",
             "a node lost its blacklist in a restart and added a forgotten node back";
         ForgottenNodeReloaded = "forgotten-node-reloaded",
@@ -147,10 +147,10 @@ violation_kinds! {
     BestReplicaWins {
         WinnerLackedData = "winner-lacked-data",
             "the winner did not have its master's data";
-        BetterReplicaWaiting = "better-replica-waiting",
+        BetterReplicaPreempted = "better-replica-waiting",
             "a replica with a higher offset was about to request votes";
     }
-    SavedBeforeSaid {
+    PersistBeforeSend {
         ConfigEpochSentUnsaved = "config-epoch-sent-unsaved",
             "a master announced its configEpoch before persisting it";
         VoteRequestSentUnsaved = "vote-request-sent-unsaved",
@@ -158,14 +158,14 @@ violation_kinds! {
         VoteSentUnsaved = "vote-sent-unsaved",
             "a master sent its vote before persisting it";
     }
-    OneCopyOfEachKey {
+    NoDuplicateKeys {
         KeyOnBothMasters = "key-on-both-masters",
             "a key exists on both the source and the target";
     }
     Durability {
         WinnerLackedWrite = "winner-lacked-write",
             "the promoted replica lacked a write that reached another replica";
-        StaleSideDiscarded = "stale-side-discarded",
+        OldOwnerWriteDiscarded = "stale-side-discarded",
             "the new owner of a slot lacks a write that the old owner had replicated";
         LostAfterMigration = "lost-after-migration",
             "a replicated write was lost after its key had migrated to another shard";
@@ -175,16 +175,16 @@ violation_kinds! {
             "a master restarted without a replicated write before any replica took over";
         EmptyReplicaPromoted = "empty-replica-promoted",
             "a replica without the shard's data was promoted, and the data was discarded";
-        EmptyReplicaCutOff = "empty-replica-cut-off",
+        IsolatedEmptyReplicaPromoted = "empty-replica-cut-off",
             "a replica without the shard's data was promoted while a fault separated it from a copy";
-        DroppedByWinner = "dropped-by-winner",
+        WinnerDroppedWrite = "dropped-by-winner",
             "the elected replica had received a write but no longer has it";
         UnexplainedLoss = "unexplained-loss",
             "a write was lost for no known reason";
         ReplacedMasterKeptWriting = "replaced-master-kept-writing",
             "a master kept accepting writes long after it was replaced";
     }
-    ManualFailoversLoseNothing {
+    LosslessManualFailover {
         NewMasterLacksWrites = "new-master-lacks-writes",
             "the new master is missing acknowledged writes";
     }
@@ -192,20 +192,20 @@ violation_kinds! {
         SlotsWithoutOwner = "slots-without-owner",
             "slots stay down because no master in the healthy majority claims them";
     }
-    ShardsGetNewMasters {
+    FailoverCompletes {
         MasterNotReplaced = "master-not-replaced",
             "a shard stays down although a replica has its data and a quorum is healthy";
     }
-    ClustersComeBack {
-        DownOwnerFailing = "down-owner-failing",
+    ClusterStateRecovers {
+        DownWithFailingOwner = "down-owner-failing",
             "a node stays down because it has flagged a slot owner as failing";
-        DownSlotsUnassigned = "down-slots-unassigned",
+        DownWithUnassignedSlots = "down-slots-unassigned",
             "a node stays down because slots are unassigned in its view";
         DownWithoutReason = "down-without-reason",
             "a node stays down although its view of the cluster is healthy";
     }
     Convergence {
-        RolesKeepChanging = "roles-keep-changing",
+        RepeatedFailovers = "roles-keep-changing",
             "a shard failed over repeatedly after the last fault";
         ReplicaUsesWrongAddress = "replica-uses-wrong-address",
             "a replica keeps connecting to an address that is not its master's";
@@ -214,8 +214,8 @@ violation_kinds! {
         ReplicaDataDiffers = "replica-data-differs",
             "a replica's data differs from its master's at the same offset";
     }
-    NodesComeToAgree {
-        SlotsDisowned = "slots-disowned",
+    SlotMapsConverge {
+        ListedOwnerLacksClaim = "slots-disowned",
             "a node lists a slot owner that does not claim the slot";
         UnassignedOnSomeNodes = "unassigned-on-some-nodes",
             "slots are assigned on some nodes and unassigned on others";
@@ -230,8 +230,8 @@ violation_kinds! {
         FollowsDeadNode = "follows-dead-node",
             "a replica keeps following a lost master that has been replaced";
     }
-    DeadNodesAreDetected {
-        NeverPfail = "never-pfail",
+    FailureDetection {
+        FailureUndetected = "never-pfail",
             "a dead or unreachable node is not flagged as PFAIL";
         StuckInPfail = "stuck-in-pfail",
             "a dead node stays in PFAIL and is not marked as FAIL";
@@ -245,22 +245,22 @@ violation_kinds! {
             "a reachable node is still marked as FAIL";
     }
     OldMastersBecomeReplicas {
-        StaysEmptyMaster = "stays-empty-master",
+        OldMasterNotDemoted = "stays-empty-master",
             "a replaced master remains a master without slots";
     }
-    EpochsComeToDiffer {
+    UniqueConfigEpochs {
         EpochCollision = "epoch-collision",
             "two masters have the same configEpoch";
     }
     OrphansGetReplicas {
-        NoReplicaMigrates = "no-replica-migrates",
+        NoReplicaMigration = "no-replica-migrates",
             "no replica migrates to an orphaned master";
     }
     MembershipIsMutual {
         OneSidedMembership = "one-sided-membership",
             "a node knows a peer that does not know it";
     }
-    MovedSlotsStayMoved {
+    NoOwnershipRollback {
         MovedSlotReverted = "moved-slot-reverted",
             "a migrated slot did not stay with its new shard";
         MovedSlotUnassigned = "moved-slot-unassigned",
@@ -271,11 +271,11 @@ violation_kinds! {
             "CLUSTER FAILOVER was accepted, but no failover happened";
     }
     SingleOwner {
-        TwoMastersServe = "two-masters-serve",
+        TwoMastersServeSlot = "two-masters-serve",
             "two masters kept serving the same slots";
     }
-    MinoritiesStopServing {
-        BothSidesServe = "both-sides-serve",
+    MinorityStopsServing {
+        BothPartitionSidesServe = "both-sides-serve",
             "masters on both sides of a partition kept serving the same slots";
         ServesInMinority = "serves-in-minority",
             "a master keeps serving although it cannot reach a majority of masters";
@@ -312,7 +312,7 @@ impl ViolationKind {
 }
 
 /// Earlier messages, which stored snapshots may contain.
-const FORMER_MESSAGES: [(ViolationKind, &str); 8] = [
+const LEGACY_MESSAGES: [(ViolationKind, &str); 8] = [
     (
         ViolationKind::OwnerSeenAsReplica,
         "a stale message made a node treat a slot owner as a replica",
@@ -322,21 +322,21 @@ const FORMER_MESSAGES: [(ViolationKind, &str); 8] = [
         ViolationKind::UnassignedByStaleMessage,
         "a stale message made a node treat a master as a replica and unassign its slots",
     ),
-    (ViolationKind::BetterReplicaWaiting, "a replica with more data was about to request votes"),
+    (ViolationKind::BetterReplicaPreempted, "a replica with more data was about to request votes"),
     (
-        ViolationKind::StaleSideDiscarded,
+        ViolationKind::OldOwnerWriteDiscarded,
         "a write was discarded after a replaced master had replicated it",
     ),
     (ViolationKind::SlotsWithoutOwner, "slots stay down because no master claims them"),
-    (ViolationKind::RolesKeepChanging, "a shard keeps failing over after the last fault"),
-    (ViolationKind::NeverPfail, "a dead node was not flagged as PFAIL"),
+    (ViolationKind::RepeatedFailovers, "a shard keeps failing over after the last fault"),
+    (ViolationKind::FailureUndetected, "a dead node was not flagged as PFAIL"),
 ];
 
 /// Replaces each former violation message in `text` with the current one.
 #[must_use]
 pub fn migrate_violation_messages(text: &str) -> String {
     let mut text = text.to_owned();
-    for (kind, former) in FORMER_MESSAGES {
+    for (kind, former) in LEGACY_MESSAGES {
         text = text.replace(former, kind.message());
     }
     text

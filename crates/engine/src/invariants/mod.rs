@@ -27,7 +27,7 @@ pub use catalogue::{Exemption, Invariant, InvariantKind};
 pub use messages::{ViolationKind, migrate_violation_messages};
 pub use properties::replication::ReplicaState;
 pub use properties::{PropertyChecker, recovery_bound, settling_bound};
-pub use report::{Harm, Report, Violation, WritesDone};
+pub use report::{Harm, Report, Violation, WriteTotals};
 pub use sampled::SampledChecker;
 
 use crate::invariants::safety::{EventContext, SafetyChecks};
@@ -36,7 +36,7 @@ use crate::service::Downtime;
 use crate::workload::{AuditedWrites, ClientGroups};
 use crate::world::RecordPayload;
 use crate::world::data::{DataRecord, KeyName};
-use crate::world::observe::{Observer, Record, Wants};
+use crate::world::observe::{Observer, Subscription, WorldRecord};
 use crate::world::{ProcessStatus, Program, View, World};
 use sim_store::id::Ids;
 use sim_store::time::{Span, Time};
@@ -73,7 +73,7 @@ pub struct InvariantChecker {
     /// The time until which the cluster is known not to change.
     stable_until: Time,
     /// The virtual time that the run has skipped by ending early.
-    skipped: Span,
+    skipped_time: Span,
     /// The downtime up to some time, unless a record has arrived since it was computed.
     downtime: Option<(Time, Downtime)>,
 }
@@ -94,7 +94,7 @@ impl InvariantChecker {
             data: Cached(None),
             last_event_at: world.now(),
             stable_until: Time::ZERO,
-            skipped: Span::ZERO,
+            skipped_time: Span::ZERO,
             downtime: None,
         }
     }
@@ -121,7 +121,7 @@ impl InvariantChecker {
             self.properties.report_unless_stalled(evaluated_at, audits, &deleted_at, is_stalled);
         self.report.merge(property_report);
 
-        self.report_downtime(world.now() + self.skipped);
+        self.report_downtime(world.now() + self.skipped_time);
         let data = self.data.get_or_compute((fingerprint, evaluated_at), || world.data_record());
         self.report.data = data.clone();
 
@@ -135,7 +135,7 @@ impl InvariantChecker {
         // The cached downtime only depends on the end time if an outage is ongoing.
         if let Some((until, downtime)) = &self.downtime
             && *until != end
-            && downtime.lasts()
+            && downtime.is_ongoing()
         {
             self.downtime = None;
         }
@@ -160,7 +160,7 @@ impl InvariantChecker {
 
     /// Returns the results of the safety checks so far. Unlike [`InvariantChecker::report`], this
     /// costs nothing, and its violations are final.
-    pub fn report_so_far(&self) -> &Report {
+    pub fn partial_report(&self) -> &Report {
         &self.safety_report
     }
 
@@ -185,12 +185,12 @@ impl InvariantChecker {
         }
         let log = &self.properties.service_log;
         let (_, downtime) = self.downtime.get_or_insert_with(|| (now, log.clients(now).downtime()));
-        !downtime.lasts() && self.properties.holds_now(now)
+        !downtime.is_ongoing() && self.properties.is_satisfied(now)
     }
 
     /// Extends the ongoing outages over time that is not simulated, because nothing would change.
     pub fn skip(&mut self, span: Span) {
-        self.skipped = self.skipped + span;
+        self.skipped_time = self.skipped_time + span;
     }
 
     /// Returns true if the cluster has already recovered and converged. A quiescent cluster in this
@@ -227,21 +227,21 @@ impl InvariantChecker {
 }
 
 impl Observer for InvariantChecker {
-    fn wants(&self) -> Wants {
-        Wants { disk: true, ..View::FULL }
+    fn subscription(&self) -> Subscription {
+        Subscription { disk: true, ..View::FULL_SUBSCRIPTION }
     }
 
-    fn record(&mut self, record: &Record<'_>, ids: &Ids) {
+    fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
         self.downtime = None;
         // This only describes the result of other events, and must not delay the end of a run.
-        if let RecordPayload::Service(..) = record.what {
-            return self.properties.record(record.at, &record.what);
+        if let RecordPayload::Service(..) = record.payload {
+            return self.properties.record(record.at, &record.payload);
         }
 
         self.last_event_at = record.at;
         self.stable_until = Time::ZERO;
-        let epoch_before = safety::epoch_before(&self.properties.state.view, &record.what);
-        self.properties.record(record.at, &record.what);
+        let epoch_before = safety::epoch_before(&self.properties.state.view, &record.payload);
+        self.properties.record(record.at, &record.payload);
         let ctx = EventContext { record, ids, epoch_before, state: &self.properties.state };
         self.safety.record(&ctx, &mut self.safety_report);
     }

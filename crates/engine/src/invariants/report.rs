@@ -10,7 +10,7 @@ use crate::invariants::{Exemption, Invariant, InvariantKind};
 use crate::network::NodeNo;
 use crate::service::{Downtime, OutagePeriod, ServiceLog, ServiceRecord, UnavailableCause};
 use crate::world::data::DataRecord;
-use crate::world::observe::Record;
+use crate::world::observe::WorldRecord;
 use sim_store::slot::{Slot, SlotSet};
 use sim_store::time::{EventId, Span, Time};
 
@@ -54,16 +54,16 @@ impl Violation {
 
 /// Counts of acknowledged and lost writes, including losses that violate no invariant.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WritesDone {
+pub struct WriteTotals {
     /// The number of acknowledged writes.
     pub acknowledged: u64,
     /// The number of lost writes, keyed by cause.
     pub lost: BTreeMap<String, u64>,
 }
 
-impl WritesDone {
+impl WriteTotals {
     /// Adds the counts of another run.
-    pub fn add(&mut self, other: &WritesDone) {
+    pub fn add(&mut self, other: &WriteTotals) {
         self.acknowledged += other.acknowledged;
         for (cause, lost) in &other.lost {
             *self.lost.entry(cause.clone()).or_default() += lost;
@@ -85,7 +85,8 @@ pub struct Harm {
     pub downtime: Span,
     /// The longest period during which two masters served the same slot.
     #[serde(with = "micros")]
-    pub served_twice: Span,
+    #[serde(rename = "served_twice")]
+    pub dual_master_time: Span,
 }
 
 mod micros {
@@ -101,7 +102,7 @@ mod micros {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct LostWrite {
+pub(super) struct LostWriteRecord {
     /// The time of the failover, restart or resync that lost the write.
     pub(super) at: Time,
     /// A number that identifies the key among those of all workloads.
@@ -125,13 +126,13 @@ pub struct Report {
     pub(super) unobservable: BTreeSet<Invariant>,
     pub(super) is_sampled: bool,
     exemptions: BTreeSet<Exemption>,
-    pub(super) writes: WritesDone,
+    pub(super) writes: WriteTotals,
     pub(super) harm: Harm,
     /// The log of service, and the time at which it ends.
     service: Option<Box<(ServiceLog, Time)>>,
     outages: Vec<OutagePeriod>,
     pub(super) shards: Option<ShardLog>,
-    pub(super) lost_writes: Vec<LostWrite>,
+    pub(super) lost_writes: Vec<LostWriteRecord>,
     /// The keys that the run has lost, whether or not that violates an invariant.
     pub data: DataRecord,
 }
@@ -163,7 +164,7 @@ impl Report {
     pub(super) fn add_violation(
         &mut self,
         kind: ViolationKind,
-        record: &Record<'_>,
+        record: &WorldRecord<'_>,
         nodes: Vec<NodeNo>,
     ) {
         self.add(kind, record.at, record.event, nodes);
@@ -250,18 +251,18 @@ impl Report {
         use UnavailableCause::{ClusterDown, Stopped, Suspended, Unclaimed, Unreachable};
 
         self.harm.downtime = downtime.total();
-        self.harm.is_down = downtime.lasts();
+        self.harm.is_down = downtime.is_ongoing();
         self.outages = downtime.periods().to_vec();
         self.service = Some(Box::new((log, end)));
 
         // The availability check judges failovers and cluster states. It is no evidence that slots
         // are served if their master turns clients away for another reason.
-        let ongoing = downtime.periods().iter().filter(|period| period.lasts);
-        let mut causes = ongoing.filter_map(|period| period.service.access.cause());
-        let are_all_judged = causes.all(|cause| {
-            matches!(cause, ClusterDown(_) | Suspended | Stopped | Unclaimed | Unreachable)
+        let ongoing = downtime.periods().iter().filter(|period| period.is_ongoing);
+        let mut down_causes = ongoing.filter_map(|period| period.service.access.cause());
+        let are_all_covered = down_causes.all(|down_cause| {
+            matches!(down_cause, ClusterDown(_) | Suspended | Stopped | Unclaimed | Unreachable)
         });
-        if !are_all_judged {
+        if !are_all_covered {
             // A count of zero marks the invariant as never checked.
             self.checked.resize(Invariant::ALL.len(), 0);
             self.checked[Invariant::Availability as usize] = 0;
@@ -300,7 +301,7 @@ impl Report {
         Some(first)
     }
 
-    pub(super) fn leave_undecided(&mut self, invariant: Invariant) {
+    pub(super) fn mark_undecided(&mut self, invariant: Invariant) {
         self.undecided.insert(invariant);
     }
 
@@ -321,7 +322,7 @@ impl Report {
 
     /// Returns the write counts of all workloads.
     #[must_use]
-    pub fn writes(&self) -> &WritesDone {
+    pub fn writes(&self) -> &WriteTotals {
         &self.writes
     }
 
@@ -366,12 +367,12 @@ impl Report {
             if from <= violation.at && window_start <= to {
                 harm.downtime = to.since(from);
                 harm.is_down =
-                    downtime.periods().iter().any(|period| period.lasts && period.from <= to);
+                    downtime.periods().iter().any(|period| period.is_ongoing && period.from <= to);
             }
         }
 
         if violation.violates(Invariant::SingleOwner) {
-            harm.served_twice = self.harm.served_twice;
+            harm.dual_master_time = self.harm.dual_master_time;
         }
         harm
     }
@@ -399,8 +400,8 @@ impl Report {
 
     /// Returns the longest period during which two masters served the same slot.
     #[must_use]
-    pub fn served_twice(&self) -> Span {
-        self.harm.served_twice
+    pub fn dual_master_time(&self) -> Span {
+        self.harm.dual_master_time
     }
 
     /// Returns true if no invariant was violated.

@@ -6,7 +6,7 @@ use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
 use crate::network::graph::Paths;
 use crate::world::View;
-use crate::world::observe::Record;
+use crate::world::observe::WorldRecord;
 use sim_node::config::Config;
 use sim_node::wire::packet::Epoch;
 use sim_store::id::Ids;
@@ -38,9 +38,9 @@ impl SampledChecker {
     }
 
     /// Processes a record, which neither passes nor violates the `uncertain` rules.
-    pub fn record(&mut self, record: &Record<'_>, ids: &Ids, uncertain: &[Invariant]) {
-        let epoch_before = safety::epoch_before(&self.state.view, &record.what);
-        self.state.apply(record.at, &record.what);
+    pub fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids, uncertain: &[Invariant]) {
+        let epoch_before = safety::epoch_before(&self.state.view, &record.payload);
+        self.state.apply(record.at, &record.payload);
 
         let mut results = Report::default();
         let ctx = EventContext { record, ids, epoch_before, state: &self.state };

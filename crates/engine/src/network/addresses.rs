@@ -8,18 +8,18 @@ pub(crate) struct AddressIx(pub(crate) u32);
 
 /// The table of interned IP addresses.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct AddressBook {
+pub(crate) struct AddressTable {
     all: Vec<IpAddr>,
     /// The index of each address. The keys are integers because they are faster to compare than
     /// `IpAddr`.
-    numbers: BTreeMap<u128, AddressIx>,
+    indices: BTreeMap<u128, AddressIx>,
 }
 
-impl AddressBook {
+impl AddressTable {
     /// Interns an address and returns its index.
     pub(crate) fn intern(&mut self, ip: IpAddr) -> AddressIx {
         let all = &mut self.all;
-        *self.numbers.entry(bits(ip)).or_insert_with(|| {
+        *self.indices.entry(address_bits(ip)).or_insert_with(|| {
             all.push(ip);
             AddressIx(all.len() as u32 - 1)
         })
@@ -32,7 +32,7 @@ impl AddressBook {
 }
 
 /// Converts an address to 128 bits, mapping IPv4 into IPv6.
-pub(crate) fn bits(ip: IpAddr) -> u128 {
+pub(crate) fn address_bits(ip: IpAddr) -> u128 {
     match ip {
         IpAddr::V4(v4) => v4.to_ipv6_mapped().to_bits(),
         IpAddr::V6(v6) => v6.to_bits(),
@@ -45,10 +45,10 @@ mod tests {
 
     #[test]
     fn interning_is_stable() {
-        let mut book = AddressBook::default();
+        let mut table = AddressTable::default();
         let (a, b) = (IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2]));
-        let numbers = [a, b, a].map(|ip| book.intern(ip));
+        let numbers = [a, b, a].map(|ip| table.intern(ip));
         assert_eq!(numbers, [AddressIx(0), AddressIx(1), AddressIx(0)]);
-        assert_eq!(numbers.map(|number| book.ip(number)), [a, b, a]);
+        assert_eq!(numbers.map(|number| table.ip(number)), [a, b, a]);
     }
 }

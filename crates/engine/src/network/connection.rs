@@ -4,12 +4,12 @@
 //! every packet. Sites and addresses are therefore stored as integers to keep the struct small.
 
 use crate::network::addresses::AddressIx;
-use crate::network::kernel::{Segments, TimerWheel};
+use crate::network::kernel::{Segmentation, TimerWheel};
 use crate::network::latencies::Latencies;
-use crate::network::message::Kind;
-use crate::network::nagle::{Nagle, Pass};
+use crate::network::message::LinkKind;
+use crate::network::nagle::{LoopIteration, Nagle};
 use crate::network::ports::PortIx;
-use crate::network::send_buffers::HeldList;
+use crate::network::send_buffers::SendBuffer;
 use crate::network::{NodeNo, Site};
 use sim_node::effect::LinkId;
 use sim_store::rng::{SmallRngStream, SmoothNoise};
@@ -30,7 +30,7 @@ pub enum EndState {
     /// The socket was closed locally, or the peer's close was received.
     Closed,
     /// The machine lost power, so the socket disappeared without notifying the peer.
-    Vanished,
+    PoweredOff,
 }
 
 impl EndState {
@@ -50,15 +50,15 @@ pub(crate) struct ConnectionEnd {
     /// Whether the return path is blocked, so that no ACKs arrive.
     pub(crate) return_blocked: bool,
     /// Whether this end's use of the impaired path has already been recorded.
-    pub(crate) hit: bool,
+    pub(crate) has_recorded_hit: bool,
 }
 
-/// Sentinel values for `site_code`. `CLIENTS` is the default client site, and `NOWHERE` is an
+/// Sentinel values for `site_code`. `CLIENTS_SITE` is the default client site, and `NO_SITE` is an
 /// address with no node.
-const CLIENTS: u32 = u32::MAX;
-const NOWHERE: u32 = u32::MAX - 1;
+const CLIENTS_SITE: u32 = u32::MAX;
+const NO_SITE: u32 = u32::MAX - 1;
 /// The offset added to a node number to encode `Site::Beside`.
-const BESIDE: u32 = 1 << 31;
+const COLOCATED_OFFSET: u32 = 1 << 31;
 
 /// Returns the number that identifies a site in [`Latencies`].
 #[inline]
@@ -69,11 +69,11 @@ pub(super) fn site_number(site: Site) -> u64 {
 impl ConnectionEnd {
     fn new(site: Option<Site>, state: EndState) -> ConnectionEnd {
         let mut end = ConnectionEnd {
-            site_code: NOWHERE,
+            site_code: NO_SITE,
             state,
             impaired: false,
             return_blocked: false,
-            hit: false,
+            has_recorded_hit: false,
         };
         end.set_site(site);
         end
@@ -82,9 +82,11 @@ impl ConnectionEnd {
     #[inline]
     pub(crate) fn site(&self) -> Option<Site> {
         match self.site_code {
-            NOWHERE => None,
-            CLIENTS => Some(Site::Clients),
-            beside if beside >= BESIDE => Some(Site::Beside(NodeNo(beside - BESIDE))),
+            NO_SITE => None,
+            CLIENTS_SITE => Some(Site::Clients),
+            beside if beside >= COLOCATED_OFFSET => {
+                Some(Site::Beside(NodeNo(beside - COLOCATED_OFFSET)))
+            }
             node => Some(Site::Node(NodeNo(node))),
         }
     }
@@ -98,10 +100,10 @@ impl ConnectionEnd {
 
     pub(crate) fn set_site(&mut self, site: Option<Site>) {
         self.site_code = match site {
-            None => NOWHERE,
-            Some(Site::Clients) => CLIENTS,
+            None => NO_SITE,
+            Some(Site::Clients) => CLIENTS_SITE,
             Some(Site::Node(node)) => node.0,
-            Some(Site::Beside(node)) => BESIDE + node.0,
+            Some(Site::Beside(node)) => COLOCATED_OFFSET + node.0,
         };
     }
 }
@@ -111,29 +113,29 @@ pub(crate) struct TcpConnection {
     /// The arrival time of the most recently sent message in each direction.
     last_arrivals: [Time; 2],
     /// The messages buffered in the kernel at each end.
-    held: [HeldList; 2],
+    held: [SendBuffer; 2],
     ends: [ConnectionEnd; 2],
     pub(crate) nagle: Nagle,
     /// The number of queued events and buffered inputs that refer to this connection.
     pub(crate) references: u32,
-    pub(crate) opener_ip: AddressIx,
+    pub(crate) source_ip: AddressIx,
     /// The destination address and port.
-    pub(crate) dialled: PortIx,
-    pub(crate) opener_port: u16,
-    pub(crate) kind: Kind,
+    pub(crate) destination: PortIx,
+    pub(crate) source_port: u16,
+    pub(crate) kind: LinkKind,
     /// How messages on this connection are split into segments.
-    pub(crate) segments: Segments,
+    pub(crate) segments: Segmentation,
     /// Whether the connection's ID has been released for reuse.
     pub(crate) retired: bool,
 }
 
 impl TcpConnection {
     pub(crate) fn new(
-        kind: Kind,
+        kind: LinkKind,
         from: Option<Site>,
         to: Option<Site>,
-        opener_ip: AddressIx,
-        dialled: PortIx,
+        source_ip: AddressIx,
+        destination: PortIx,
     ) -> TcpConnection {
         TcpConnection {
             last_arrivals: Default::default(),
@@ -144,23 +146,24 @@ impl TcpConnection {
             ],
             nagle: Nagle::default(),
             references: 0,
-            opener_ip,
-            dialled,
-            opener_port: EPHEMERAL_FIRST,
+            source_ip,
+            destination,
+            source_port: EPHEMERAL_FIRST,
             kind,
-            segments: Segments::One,
+            segments: Segmentation::Single,
             retired: false,
         }
     }
 
     /// Picks a random ephemeral port for the connecting side.
-    pub(crate) fn draw_port(&mut self, mut rng: SmallRngStream) {
-        self.opener_port = EPHEMERAL_FIRST + rng.below(EPHEMERAL_COUNT) as u16;
+    pub(crate) fn pick_source_port(&mut self, mut rng: SmallRngStream) {
+        self.source_port = EPHEMERAL_FIRST + rng.below(EPHEMERAL_COUNT) as u16;
     }
 
     /// Returns a placeholder for an unused connection ID.
     pub(crate) fn placeholder() -> TcpConnection {
-        let mut connection = TcpConnection::new(Kind::Call, None, None, AddressIx(0), PortIx(0));
+        let mut connection =
+            TcpConnection::new(LinkKind::Call, None, None, AddressIx(0), PortIx(0));
         connection.ends[0].state = EndState::Absent;
         connection.retired = true;
         connection
@@ -195,7 +198,7 @@ impl TcpConnection {
     /// Returns the arrival time of the next message, delayed if necessary to preserve ordering, and
     /// records it.
     #[inline]
-    pub(crate) fn in_order(&mut self, from: LinkId, at: Time) -> Time {
+    pub(crate) fn ordered_arrival(&mut self, from: LinkId, at: Time) -> Time {
         let last = &mut self.last_arrivals[from.side()];
         *last = at.max(*last);
         *last
@@ -203,28 +206,28 @@ impl TcpConnection {
 
     /// Returns the kernel send buffer for one end of the connection.
     #[inline]
-    pub(crate) fn held(&self, from: LinkId) -> &HeldList {
+    pub(crate) fn held(&self, from: LinkId) -> &SendBuffer {
         &self.held[from.side()]
     }
 
     #[inline]
-    pub(crate) fn held_mut(&mut self, from: LinkId) -> &mut HeldList {
+    pub(crate) fn held_mut(&mut self, from: LinkId) -> &mut SendBuffer {
         &mut self.held[from.side()]
     }
 
     /// Returns true if Nagle's algorithm applies to the connecting side.
     #[inline]
     pub(crate) fn uses_nagle(&self) -> bool {
-        self.segments == Segments::OneAtATime
+        self.segments == Segmentation::SingleWithNagle
     }
 
     /// Returns the earliest time at which data written in this event loop iteration can be sent.
     #[inline]
-    pub(crate) fn may_send_at(&self, from: LinkId, pass: Pass) -> Time {
+    pub(crate) fn may_send_at(&self, from: LinkId, iteration: LoopIteration) -> Time {
         if self.uses_nagle() && from.is_initiator() {
-            self.nagle.may_send_at(pass)
+            self.nagle.may_send_at(iteration)
         } else {
-            pass.at
+            iteration.at
         }
     }
 
@@ -234,11 +237,11 @@ impl TcpConnection {
     pub(super) fn record_send(
         &mut self,
         from: LinkId,
-        pass: Pass,
+        iteration: LoopIteration,
         delay: Span,
         wheel: TimerWheel,
     ) -> Time {
-        let arrival = self.in_order(from, pass.at + delay);
+        let arrival = self.ordered_arrival(from, iteration.at + delay);
         if !self.uses_nagle() {
             return arrival;
         }
@@ -246,10 +249,10 @@ impl TcpConnection {
         // Nagle's algorithm only applies to the opener. The other end's data carries its ACKs.
         if from.is_initiator() {
             // Assume that the ACK has the same latency as the message.
-            self.nagle.sent(pass, arrival, delay, wheel);
+            self.nagle.on_send(iteration, arrival, delay, wheel);
         } else {
             let last_received = self.last_arrival(from.other());
-            self.nagle.answered(pass.at, last_received, arrival);
+            self.nagle.on_reply(iteration.at, last_received, arrival);
         }
         arrival
     }
@@ -257,11 +260,11 @@ impl TcpConnection {
     /// Returns true if the connecting side has data that was waiting for an ACK and can now be
     /// sent.
     #[inline]
-    pub(crate) fn can_flush(&self, pass: Pass) -> bool {
+    pub(crate) fn can_flush(&self, iteration: LoopIteration) -> bool {
         self.uses_nagle()
             && !self.held[0].is_empty()
             && !self.ends[0].impaired
-            && self.nagle.may_send_at(pass) <= pass.at
+            && self.nagle.may_send_at(iteration) <= iteration.at
     }
 
     /// Returns true if the connection is fully closed and unreferenced, so its ID can be reused.
@@ -269,7 +272,7 @@ impl TcpConnection {
     pub(crate) fn is_finished(&self) -> bool {
         self.references == 0
             && self.ends.iter().all(|end| !end.state.is_in_use())
-            && self.held.iter().all(HeldList::is_empty)
+            && self.held.iter().all(SendBuffer::is_empty)
     }
 }
 

@@ -3,7 +3,7 @@
 
 use crate::network::NetworkConfig;
 use crate::network::graph::Path;
-use crate::network::kernel::{RETRANSMIT_LONGEST, RetransmitSchedule};
+use crate::network::kernel::{RTO_MAX, RetransmitSchedule};
 use sim_store::rng::{SmallRngStream, SmoothNoise};
 use sim_store::time::{Span, Time};
 
@@ -22,13 +22,13 @@ pub enum SendDecision {
 
 /// The state of the receiving end of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Receiver {
+pub enum PeerSocket {
     /// The socket is open.
-    There,
+    Open,
     /// The socket is closed, and its FIN is already on the way to the sender.
-    Gone,
+    Closed,
     /// Connection state lost: the machine lost power and has no record of the connection.
-    Forgetful,
+    StateLost,
 }
 
 /// The inputs to a delivery decision.
@@ -39,12 +39,12 @@ pub struct SendContext {
     pub latency: SmoothNoise,
     /// The send time of the first unacknowledged message, if the return path is cut.
     pub unanswered_since: Option<Time>,
-    pub receiver: Receiver,
+    pub receiver: PeerSocket,
     /// Whether earlier messages in this direction are still buffered. If so, the new message must
     /// queue behind them.
-    pub behind_others: bool,
+    pub has_queued_data: bool,
     /// The sender's retransmission schedule.
-    pub resending: RetransmitSchedule,
+    pub retransmit_schedule: RetransmitSchedule,
 }
 
 impl SendContext {
@@ -58,10 +58,10 @@ impl SendContext {
     /// immediately and the rest arrives after the path heals.
     #[inline(always)]
     pub fn decide(self, network: &NetworkConfig) -> SendDecision {
-        if self.receiver == Receiver::Gone {
+        if self.receiver == PeerSocket::Closed {
             return SendDecision::Drop;
         }
-        if self.path.is_closed() || self.behind_others || self.is_stalled() {
+        if self.path.is_closed() || self.has_queued_data || self.is_stalled() {
             return SendDecision::Hold;
         }
 
@@ -70,7 +70,7 @@ impl SendContext {
             delay = delay + self.loss_delay();
         }
 
-        if self.receiver == Receiver::Forgetful {
+        if self.receiver == PeerSocket::StateLost {
             // The RST arrives after a round trip.
             return SendDecision::Reject(delay + delay);
         }
@@ -80,16 +80,17 @@ impl SendContext {
     /// Returns true if the sender has stopped sending because it receives no ACKs.
     #[inline(always)]
     fn is_stalled(&self) -> bool {
-        self.unanswered_since.is_some_and(|since| self.now >= self.resending.stalls_at(since))
+        self.unanswered_since
+            .is_some_and(|since| self.now >= self.retransmit_schedule.stalls_at(since))
     }
 
     /// Returns the extra delay caused by retransmitting lost segments.
     fn loss_delay(self) -> Span {
         let mut rng = self.latency.stream_at(self.now);
-        let mut retransmissions = self.resending.times(self.now);
+        let mut retransmissions = self.retransmit_schedule.times(self.now);
 
         let mut delay = Span::ZERO;
-        while delay < RETRANSMIT_LONGEST && is_lost(self.path, &mut rng) {
+        while delay < RTO_MAX && is_lost(self.path, &mut rng) {
             if let Some(resent_at) = retransmissions.next() {
                 delay = resent_at.elapsed_since(self.now);
             }
@@ -134,7 +135,7 @@ pub(crate) fn is_lost(path: Path, rng: &mut SmallRngStream) -> bool {
 mod tests {
     use super::*;
     use crate::network::graph::Delay;
-    use crate::network::kernel::{Segments, TimerWheel};
+    use crate::network::kernel::{Segmentation, TimerWheel};
     use sim_store::rng::{RngPurpose, Seed};
 
     fn rule(path: Path) -> SendContext {
@@ -143,12 +144,12 @@ mod tests {
             path,
             latency: Seed(1).noise(RngPurpose::Latency, 0),
             unanswered_since: None,
-            receiver: Receiver::There,
-            behind_others: false,
-            resending: RetransmitSchedule {
+            receiver: PeerSocket::Open,
+            has_queued_data: false,
+            retransmit_schedule: RetransmitSchedule {
                 wheel: TimerWheel::default(),
                 back_off: true,
-                segments: Segments::One,
+                segments: Segmentation::Single,
             },
         }
     }
@@ -168,28 +169,32 @@ mod tests {
     fn slow_path_adds_its_delay() {
         let network = NetworkConfig::default();
         let delay = Delay { low: Span::millis(50), high: Span::millis(80) };
-        let SendDecision::Deliver(took) = decide(Path { delay, ..Path::INTACT }) else {
+        let SendDecision::Deliver(elapsed) = decide(Path { delay, ..Path::INTACT }) else {
             panic!("not delivered")
         };
         assert!(
-            (network.latency_low + delay.low..=network.latency_high + delay.high).contains(&took)
+            (network.latency_low + delay.low..=network.latency_high + delay.high)
+                .contains(&elapsed)
         );
     }
 
     #[test]
     fn cut_path_buffers_and_closed_receiver_drops() {
         assert_eq!(decide(Path { cut: true, ..Path::INTACT }), SendDecision::Hold);
-        let gone =
-            SendContext { receiver: Receiver::Gone, behind_others: true, ..rule(Path::INTACT) };
+        let gone = SendContext {
+            receiver: PeerSocket::Closed,
+            has_queued_data: true,
+            ..rule(Path::INTACT)
+        };
         assert_eq!(gone.decide(&NetworkConfig::default()), SendDecision::Drop);
     }
 
     #[test]
     fn sender_stops_at_first_timeout_without_acks() {
-        for (segments, stops) in [(Segments::One, 412), (Segments::Several, 212)] {
+        for (segmentation, stops) in [(Segmentation::Single, 412), (Segmentation::Multiple, 212)] {
             let after = |ms| {
                 let mut rule = rule(Path::INTACT);
-                rule.resending.segments = segments;
+                rule.retransmit_schedule.segments = segmentation;
                 rule.unanswered_since = Some(rule.now);
                 rule.now += Span::millis(ms);
                 rule.decide(&NetworkConfig::default())
@@ -223,10 +228,10 @@ mod tests {
     #[test]
     fn loss_delay_is_bounded_without_backoff() {
         let mut rule = rule(Path { loss_per_mille: 999, ..Path::INTACT });
-        rule.resending.back_off = false;
+        rule.retransmit_schedule.back_off = false;
         let SendDecision::Deliver(delay) = rule.decide(&NetworkConfig::default()) else {
             panic!("not delivered")
         };
-        assert!(delay < RETRANSMIT_LONGEST + Span::secs(1), "{delay}");
+        assert!(delay < RTO_MAX + Span::secs(1), "{delay}");
     }
 }

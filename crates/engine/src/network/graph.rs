@@ -277,7 +277,7 @@ impl Paths {
 
     /// Returns the complete graph, with an edge for every ordered pair of sites.
     #[must_use]
-    pub fn complete(&self) -> DiGraph<Site, Path> {
+    pub fn complete_graph(&self) -> DiGraph<Site, Path> {
         let mut graph = DiGraph::new();
         let sites: Vec<_> = self.graph.nodes().map(|site| (site, graph.add_node(site))).collect();
         for &(from, from_ix) in &sites {
@@ -291,7 +291,7 @@ impl Paths {
     /// Renders the graph in DOT format. Two sites with intact paths in both directions are joined
     /// by a plain line. An impaired path is drawn as a labelled arrow.
     #[must_use]
-    pub fn dot(&self, name: impl Fn(Site) -> String) -> String {
+    pub fn to_dot(&self, name: impl Fn(Site) -> String) -> String {
         let graph = self.graph_to_draw();
         let node_attributes = |_: &DiGraph<Site, Path>, (_, site): (_, &Site)| {
             format!("label = \"{}\"", name(*site).escape_default())
@@ -338,10 +338,11 @@ impl Paths {
     /// Returns the strongly connected components of the node graph, in sorted order. A single
     /// component means there is no partition.
     #[must_use]
-    pub fn sides(&self) -> Vec<Vec<NodeNo>> {
+    pub fn components(&self) -> Vec<Vec<NodeNo>> {
         // Leave out the client sites and the cut paths.
-        let reachable =
-            self.complete().filter_map(|_, site| site.node(), |_, path| (!path.cut).then_some(()));
+        let reachable = self
+            .complete_graph()
+            .filter_map(|_, site| site.node(), |_, path| (!path.cut).then_some(()));
 
         let mut sides = Vec::new();
         for component in tarjan_scc(&reachable) {
@@ -385,7 +386,7 @@ mod tests {
         assert!(!paths.between(site(0), site(1)).cut && !paths.between(site(3), site(4)).cut);
         assert!(paths.between(site(1), site(3)).cut, "unlisted nodes should form their own group");
         assert!(!paths.between(Site::Clients, site(2)).cut, "clients should reach every node");
-        assert_eq!(paths.sides(), [group(&[0, 1]), group(&[2]), group(&[3, 4])]);
+        assert_eq!(paths.components(), [group(&[0, 1]), group(&[2]), group(&[3, 4])]);
     }
 
     #[test]
@@ -399,7 +400,7 @@ mod tests {
         assert_eq!(paths.impaired().count(), 1);
         paths.change(site(0), site(1), |path| path.delay = Delay::NONE);
         assert!(paths.all_intact());
-        assert_eq!(paths.sides(), [group(&[0, 1, 2])]);
+        assert_eq!(paths.components(), [group(&[0, 1, 2])]);
     }
 
     #[test]
@@ -428,7 +429,7 @@ mod tests {
         let mut paths = Paths::new(2);
         paths.change(site(0), site(1), |path| path.cut = true);
         paths.change(site(1), Site::Clients, |path| path.delay = Span::millis(3).into());
-        let dot = paths.dot(|site| format!("{site:?}"));
+        let dot = paths.to_dot(|site| format!("{site:?}"));
         assert_eq!(
             dot,
             "digraph {
@@ -449,7 +450,7 @@ mod tests {
     fn complete_graph_has_every_ordered_pair() {
         let mut paths = Paths::new(3);
         paths.change(site(0), site(1), |path| path.cut = true);
-        let graph = paths.complete();
+        let graph = paths.complete_graph();
         assert_eq!((graph.node_count(), graph.edge_count()), (4, 12));
         assert_eq!(graph.edge_weights().filter(|path| path.cut).count(), 1);
     }

@@ -49,26 +49,26 @@ impl Kernel {
 }
 
 /// The number of SYNs sent before a connect fails when SYN backoff is disabled.
-pub(crate) const STEADY_ATTEMPTS: u32 = 127;
+pub(crate) const SYN_ATTEMPTS_NO_BACKOFF: u32 = 127;
 
 /// The delayed ACK timeout (§3.9.3).
 pub const DELAYED_ACK: Span = Span::millis(40);
 
 /// The initial retransmission timeout: 200 ms plus one round trip, rounded up to whole jiffies.
-pub const RETRANSMIT_FIRST: Span = Span::millis(204);
+pub const RTO_INITIAL: Span = Span::millis(204);
 
 /// The maximum retransmission timeout.
-pub const RETRANSMIT_LONGEST: Span = Span::secs(120);
+pub const RTO_MAX: Span = Span::secs(120);
 
 /// The delay before a tail loss probe for a message that spans several segments.
 const LOSS_PROBE: Span = Span::millis(4);
 
 /// The retransmission interval when `back-off` is disabled.
-const STEADY_RETRANSMIT: Span = Span::millis(200);
+const RTO_NO_BACKOFF: Span = Span::millis(200);
 
 /// How long Linux keeps a closed socket that still has unsent data: eight retransmissions plus the
 /// final timeout (§3.9.2).
-pub const ORPHAN_LIFE: Span = Span::millis(107_400);
+pub const ORPHAN_TIMEOUT: Span = Span::millis(107_400);
 
 /// A model of the Linux timer wheel.
 #[derive(Debug, Clone, Copy, Default)]
@@ -85,7 +85,7 @@ impl TimerWheel {
     /// for timeouts under 64 jiffies, and grows eightfold at each level of the wheel.
     #[inline]
     #[must_use]
-    pub fn fires(self, now: Time, after: Span) -> Time {
+    pub fn fires_at(self, now: Time, after: Span) -> Time {
         let mut granularity = JIFFY.0;
         while after.0 >= granularity * 64 {
             granularity *= 8;
@@ -100,14 +100,14 @@ impl TimerWheel {
 
 /// How a message is split into TCP segments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Segments {
+pub enum Segmentation {
     /// A single segment. Nagle's algorithm delays the next message until this segment is
     /// acknowledged.
-    OneAtATime,
+    SingleWithNagle,
     /// One segment, sent immediately.
-    One,
+    Single,
     /// Multiple segments.
-    Several,
+    Multiple,
 }
 
 /// A TCP retransmission schedule.
@@ -116,7 +116,7 @@ pub struct RetransmitSchedule {
     pub wheel: TimerWheel,
     /// Whether the timeout doubles after each attempt. If false, it is fixed at 200 ms.
     pub back_off: bool,
-    pub segments: Segments,
+    pub segments: Segmentation,
 }
 
 impl RetransmitSchedule {
@@ -126,18 +126,18 @@ impl RetransmitSchedule {
     pub fn times(self, sent: Time) -> impl Iterator<Item = Time> {
         let mut last_sent = sent;
         let mut timeout = match self.segments {
-            Segments::OneAtATime | Segments::One => RETRANSMIT_FIRST,
-            Segments::Several => LOSS_PROBE,
+            Segmentation::SingleWithNagle | Segmentation::Single => RTO_INITIAL,
+            Segmentation::Multiple => LOSS_PROBE,
         };
-        let mut next_timeout = RETRANSMIT_FIRST;
+        let mut next_timeout = RTO_INITIAL;
 
         std::iter::from_fn(move || {
             if self.back_off {
-                last_sent = self.wheel.fires(last_sent, timeout);
+                last_sent = self.wheel.fires_at(last_sent, timeout);
                 timeout = next_timeout;
-                next_timeout = Span(next_timeout.0 * 2).min(RETRANSMIT_LONGEST);
+                next_timeout = Span(next_timeout.0 * 2).min(RTO_MAX);
             } else {
-                last_sent += STEADY_RETRANSMIT;
+                last_sent += RTO_NO_BACKOFF;
             }
             Some(last_sent)
         })
@@ -148,8 +148,8 @@ impl RetransmitSchedule {
     #[must_use]
     pub fn next(self, sent: Time, now: Time) -> Time {
         if !self.back_off {
-            let times = now.since(sent).0.div_ceil(STEADY_RETRANSMIT.0).max(1);
-            return sent + Span(STEADY_RETRANSMIT.0 * times);
+            let times = now.since(sent).0.div_ceil(RTO_NO_BACKOFF.0).max(1);
+            return sent + Span(RTO_NO_BACKOFF.0 * times);
         }
         self.times(sent).find(|&at| at >= now).unwrap_or(now)
     }
@@ -158,7 +158,7 @@ impl RetransmitSchedule {
     /// retransmission timeout, but with Nagle's algorithm the sender stalls immediately.
     #[must_use]
     pub fn stalls_at(self, sent: Time) -> Time {
-        if self.segments == Segments::OneAtATime {
+        if self.segments == Segmentation::SingleWithNagle {
             return sent + Span::micros(1);
         }
         // With backoff, a tail loss probe precedes the first timeout.
@@ -173,8 +173,8 @@ mod tests {
 
     const SENT: Time = Time(1_000_000);
 
-    fn resending(segments: Segments) -> RetransmitSchedule {
-        RetransmitSchedule { wheel: TimerWheel::default(), back_off: true, segments }
+    fn resending(segmentation: Segmentation) -> RetransmitSchedule {
+        RetransmitSchedule { wheel: TimerWheel::default(), back_off: true, segments: segmentation }
     }
 
     /// Asserts that the times are within about 5% of those measured on Linux.
@@ -216,30 +216,30 @@ mod tests {
     #[test]
     fn single_segment_retransmissions_match_linux() {
         let measured = [210, 420, 830, 1_670, 3_350, 6_800, 13_400, 26_800];
-        assert_near(resending(Segments::One).times(SENT), &measured);
+        assert_near(resending(Segmentation::Single).times(SENT), &measured);
     }
 
     #[test]
     fn multi_segment_retransmissions_match_linux() {
         let measured = [7, 215, 650, 1_480, 3_150, 6_630, 13_300, 26_600];
-        assert_near(resending(Segments::Several).times(SENT), &measured);
+        assert_near(resending(Segmentation::Multiple).times(SENT), &measured);
     }
 
     #[test]
     fn next_returns_first_pending_retransmission() {
-        let resending = resending(Segments::One);
+        let resending = resending(Segmentation::Single);
         let times: Vec<Time> = resending.times(SENT).take(5).collect();
         assert_eq!(resending.next(SENT, SENT), times[0]);
         assert_eq!(resending.next(SENT, times[2]), times[2]);
         assert_eq!(resending.next(SENT, times[2] + Span(1)), times[3]);
         assert_eq!(resending.stalls_at(SENT), times[1]);
-        let waits = RetransmitSchedule { segments: Segments::OneAtATime, ..resending };
+        let waits = RetransmitSchedule { segments: Segmentation::SingleWithNagle, ..resending };
         assert!(waits.stalls_at(SENT) <= SENT + Span::micros(1));
     }
 
     #[test]
     fn interval_is_fixed_without_backoff() {
-        let steady = RetransmitSchedule { back_off: false, ..resending(Segments::Several) };
+        let steady = RetransmitSchedule { back_off: false, ..resending(Segmentation::Multiple) };
         let at = |ms: u64| steady.next(SENT, SENT + Span::millis(ms)).since(SENT);
         assert_eq!([0, 200, 201, 10_001].map(at), [200, 200, 400, 10_200].map(Span::millis));
         let times: Vec<u64> = steady.times(SENT).take(3).map(|at| at.since(SENT).0).collect();
@@ -253,7 +253,7 @@ mod tests {
             for ms in [1, 40, 255, 256, 1_000, 13_000, 100_000] {
                 for start in 0..50 {
                     let now = Time(start * 77_777);
-                    let late = wheel.fires(now, Span::millis(ms)).since(now + Span::millis(ms));
+                    let late = wheel.fires_at(now, Span::millis(ms)).since(now + Span::millis(ms));
                     assert!(late > Span::ZERO && late.0 <= (ms * 125).max(4_000), "{ms}: {late}");
                 }
             }

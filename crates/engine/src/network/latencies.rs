@@ -12,20 +12,23 @@ const EMPTY_KEY: u64 = u64::MAX;
 /// be too slow.
 #[derive(Debug, Clone)]
 pub(crate) struct Latencies {
-    all: NoiseFamily,
-    recent: Box<[(u64, SmoothNoise); CACHE_SIZE]>,
+    noise: NoiseFamily,
+    cache: Box<[(u64, SmoothNoise); CACHE_SIZE]>,
 }
 
 impl Latencies {
     pub(crate) fn new(seed: Seed) -> Latencies {
-        let all = seed.noise_family(RngPurpose::Latency);
-        Latencies { all, recent: Box::new([(EMPTY_KEY, all.for_subject(EMPTY_KEY)); CACHE_SIZE]) }
+        let noise = seed.noise_family(RngPurpose::Latency);
+        Latencies {
+            noise,
+            cache: Box::new([(EMPTY_KEY, noise.for_subject(EMPTY_KEY)); CACHE_SIZE]),
+        }
     }
 
     /// Like `between`, for pairs that are unlikely to be cached.
     #[inline(always)]
     pub(crate) fn compute(&self, from: u64, to: u64) -> SmoothNoise {
-        self.all.for_subject((from << 32) | to)
+        self.noise.for_subject((from << 32) | to)
     }
 
     /// Returns the latency between two sites, which are identified by their numbers.
@@ -34,10 +37,10 @@ impl Latencies {
         let key = (from << 32) | to;
         let index = ((from << 4) ^ to) as usize % CACHE_SIZE;
 
-        let (cached_key, latency) = &mut self.recent[index];
+        let (cached_key, latency) = &mut self.cache[index];
         if *cached_key != key {
             *cached_key = key;
-            *latency = self.all.for_subject(key);
+            *latency = self.noise.for_subject(key);
         }
         *latency
     }

@@ -47,7 +47,7 @@ impl Message {
 
 /// The type of a connection. Some variants carry the connecting side's handle for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum LinkKind {
     /// A cluster bus link (§3), with the peer's index in the connecting node's table.
     Bus(PeerIx),
     /// A replica's link to its master (Appendix A).

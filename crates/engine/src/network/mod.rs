@@ -31,8 +31,8 @@ use std::net::{IpAddr, Ipv4Addr};
 
 pub use crate::network::transport::Network;
 
-use crate::network::kernel::{Kernel, Segments};
-use crate::network::message::{Kind, Message};
+use crate::network::kernel::{Kernel, Segmentation};
+use crate::network::message::{LinkKind, Message};
 use sim_node::effect::LinkId;
 use sim_store::time::{Span, Time};
 
@@ -104,14 +104,14 @@ pub struct NetworkConfig {
     pub handshake: Option<(Span, Span)>,
     /// How long the kernel keeps retransmitting data after the process has closed the socket
     /// (§3.9.2).
-    pub orphan_life: Span,
+    pub orphan_timeout: Span,
     /// The source address of client connections.
     pub client_ip: IpAddr,
     /// Whether to model Nagle's algorithm and delayed ACKs on bus links within one host (§3.9.3).
     /// Between hosts, a bus message spans several segments and is acknowledged immediately.
     pub nagle: bool,
     /// Whether unsent data is still delivered after the socket is closed (§3.9.2).
-    pub orphans: bool,
+    pub delivers_orphaned_data: bool,
     /// The Linux version whose TCP timers are modelled.
     pub kernel: Kernel,
     /// Whether SYN retries back off exponentially (§3.9.1). If false, a SYN is sent every second.
@@ -124,13 +124,13 @@ impl NetworkConfig {
     /// Returns how bus packets are split into segments. A packet exceeds the MTU between hosts,
     /// and on one host it is small enough for Nagle's algorithm to delay it.
     #[inline]
-    fn bus_segments(&self, is_same_host: bool) -> Segments {
+    fn bus_segments(&self, is_same_host: bool) -> Segmentation {
         if !is_same_host {
-            Segments::Several
+            Segmentation::Multiple
         } else if self.nagle {
-            Segments::OneAtATime
+            Segmentation::SingleWithNagle
         } else {
-            Segments::One
+            Segmentation::Single
         }
     }
 }
@@ -141,10 +141,10 @@ impl Default for NetworkConfig {
             latency_low: Span::micros(200),
             latency_high: Span::millis(1),
             handshake: None,
-            orphan_life: kernel::ORPHAN_LIFE,
+            orphan_timeout: kernel::ORPHAN_TIMEOUT,
             client_ip: IpAddr::V4(Ipv4Addr::LOCALHOST),
             nagle: true,
-            orphans: true,
+            delivers_orphaned_data: true,
             kernel: Kernel::default(),
             syn_back_off: true,
             back_off: true,
@@ -154,7 +154,7 @@ impl Default for NetworkConfig {
 
 /// The outcome of sending a message.
 #[derive(Debug)]
-pub enum Sent {
+pub enum SendOutcome {
     /// The message arrives at the given time.
     Arrives(Time, Message),
     /// The message is buffered in the sender's kernel.
@@ -179,7 +179,7 @@ pub(crate) struct Retransmission {
 
 /// The outcome of a TCP keepalive probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Probe {
+pub enum ProbeOutcome {
     /// The peer acknowledged the probe.
     Answered,
     /// The peer is powered off, or the path is blocked in at least one direction.
@@ -190,7 +190,7 @@ pub enum Probe {
 
 /// The state of a connection as the TCP stack of one of its ends would find it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TcpReach {
+pub enum TcpReachability {
     /// Segments are acknowledged.
     Acknowledged,
     /// Segments arrive, but the path back is closed.
@@ -198,16 +198,16 @@ pub enum TcpReach {
     /// Segments do not arrive.
     Dropped,
     /// The peer no longer has the connection, and answers with RST.
-    Forgotten,
+    Reset,
 }
 
 /// The outcome of sending a SYN.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Attempt {
+pub enum ConnectOutcome {
     /// A process is listening, and the SYN arrives at the given time.
     Arrives(Time),
     /// Connection refused: no process is listening, and the refusal arrives at the given time.
-    Unheard(Time),
+    Refused(Time),
     /// The SYN was lost and is retried at the given time.
     RetryAt(Time),
     /// The final SYN was lost, and the connect fails at the given time.
@@ -216,10 +216,10 @@ pub enum Attempt {
 
 /// The parameters of an outgoing connection.
 #[derive(Debug, Clone, Copy)]
-pub struct Dial {
+pub struct ConnectRequest {
     /// The initiator's end of the link.
     pub link: LinkId,
-    pub kind: Kind,
+    pub kind: LinkKind,
     pub from: Site,
     pub to_ip: IpAddr,
     pub to_port: u16,
@@ -227,14 +227,14 @@ pub struct Dial {
 
 /// The course of a connection attempt to a closed port.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct RefusedDial {
+pub(crate) struct RefusedConnect {
     port: ports::PortIx,
     /// The delays of the SYN and the RST, in microseconds.
     syn_delay: u16,
     rst_delay: u16,
 }
 
-impl RefusedDial {
+impl RefusedConnect {
     #[inline]
     pub(crate) fn round_trip(self) -> Span {
         Span(u64::from(self.syn_delay) + u64::from(self.rst_delay))

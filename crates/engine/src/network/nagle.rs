@@ -7,7 +7,7 @@ use sim_store::time::{Span, Time};
 /// One iteration of a process's event loop. Writes to a socket within one iteration are sent
 /// together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Pass {
+pub struct LoopIteration {
     pub at: Time,
     /// Distinguishes iterations that occur at the same instant.
     pub number: u8,
@@ -22,11 +22,11 @@ pub struct Pass {
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Nagle {
     /// The time of the connecting side's last write.
-    written: Time,
+    last_write_at: Time,
     /// The delay in microseconds until the last write is ACKed. A reply may acknowledge it sooner.
     round_trip: u32,
     /// The event loop iteration of the last write.
-    pass: u8,
+    iteration: u8,
     /// Whether the accepting side is delaying ACKs (pingpong mode in Linux).
     delays_acks: bool,
     /// Whether a delayed ACK is pending.
@@ -36,35 +36,43 @@ pub(crate) struct Nagle {
 impl Nagle {
     /// Returns the earliest time at which data written in this event loop iteration can be sent.
     #[inline]
-    pub(crate) fn may_send_at(&self, pass: Pass) -> Time {
-        let joins_last_write = pass.at == self.written && pass.number == self.pass;
-        if joins_last_write { pass.at } else { self.acknowledged().max(pass.at) }
+    pub(crate) fn may_send_at(&self, iteration: LoopIteration) -> Time {
+        let joins_last_write =
+            iteration.at == self.last_write_at && iteration.number == self.iteration;
+        if joins_last_write { iteration.at } else { self.acknowledged().max(iteration.at) }
     }
 
     fn acknowledged(&self) -> Time {
-        self.written + Span(self.round_trip.into())
+        self.last_write_at + Span(self.round_trip.into())
     }
 
     fn acknowledged_at(&mut self, time: Time) {
-        self.round_trip = u32::try_from(time.since(self.written).0).unwrap_or(u32::MAX);
+        self.round_trip = u32::try_from(time.since(self.last_write_at).0).unwrap_or(u32::MAX);
     }
 
     /// Records a send from the connecting side. `back` is the latency of the return path.
     #[inline]
-    pub(crate) fn sent(&mut self, pass: Pass, arrival: Time, back: Span, wheel: TimerWheel) {
-        self.expire_delayed_ack(pass.at);
-        self.written = pass.at;
-        self.pass = pass.number;
+    pub(crate) fn on_send(
+        &mut self,
+        iteration: LoopIteration,
+        arrival: Time,
+        back: Span,
+        wheel: TimerWheel,
+    ) {
+        self.expire_delayed_ack(iteration.at);
+        self.last_write_at = iteration.at;
+        self.iteration = iteration.number;
 
         self.ack_pending = self.delays_acks;
-        let ack_sent = if self.ack_pending { wheel.fires(arrival, DELAYED_ACK) } else { arrival };
+        let ack_sent =
+            if self.ack_pending { wheel.fires_at(arrival, DELAYED_ACK) } else { arrival };
         self.acknowledged_at(ack_sent + back);
     }
 
     /// Records a message from the accepting side. If the connecting side's last write has already
     /// arrived, the ACK is piggybacked on this message.
     #[inline]
-    pub(crate) fn answered(&mut self, now: Time, received: Time, arrival: Time) {
+    pub(crate) fn on_reply(&mut self, now: Time, received: Time, arrival: Time) {
         if now < received {
             return;
         }
@@ -97,13 +105,13 @@ mod tests {
         Time(ms * 1_000)
     }
 
-    fn pass(ms: u64) -> Pass {
-        Pass { at: at(ms), number: 0 }
+    fn pass(ms: u64) -> LoopIteration {
+        LoopIteration { at: at(ms), number: 0 }
     }
 
     /// Sends a message at time `ms` and returns how many milliseconds the next one has to wait.
     fn acknowledged_after(nagle: &mut Nagle, ms: u64) -> u64 {
-        nagle.sent(pass(ms), at(ms), BACK, TimerWheel::default());
+        nagle.on_send(pass(ms), at(ms), BACK, TimerWheel::default());
         nagle.may_send_at(pass(ms + 1)).since(at(ms)).as_millis()
     }
 
@@ -111,7 +119,7 @@ mod tests {
     fn answered() -> Nagle {
         let mut nagle = Nagle::default();
         assert_eq!(acknowledged_after(&mut nagle, 10), 1, "the first ACK should be immediate");
-        nagle.answered(at(10), at(10), at(11));
+        nagle.on_reply(at(10), at(10), at(11));
         nagle
     }
 
@@ -126,7 +134,7 @@ mod tests {
         let mut nagle = answered();
         acknowledged_after(&mut nagle, 100);
         assert_eq!(acknowledged_after(&mut nagle, 200), 1);
-        nagle.answered(at(201), at(200), at(202));
+        nagle.on_reply(at(201), at(200), at(202));
         assert!(acknowledged_after(&mut nagle, 300) >= 40);
     }
 
@@ -134,7 +142,7 @@ mod tests {
     fn reply_piggybacks_ack_3_9_3() {
         let mut nagle = answered();
         acknowledged_after(&mut nagle, 100);
-        nagle.answered(at(105), at(100), at(106));
+        nagle.on_reply(at(105), at(100), at(106));
         assert_eq!(nagle.may_send_at(pass(101)), at(106));
         assert!(acknowledged_after(&mut nagle, 200) >= 40, "ACKs should still be delayed");
     }
@@ -142,17 +150,17 @@ mod tests {
     #[test]
     fn crossing_message_does_not_ack() {
         let mut nagle = answered();
-        nagle.sent(pass(100), at(101), BACK, TimerWheel::default());
-        nagle.answered(at(100), at(101), at(102));
+        nagle.on_send(pass(100), at(101), BACK, TimerWheel::default());
+        nagle.on_reply(at(100), at(101), at(102));
         assert!(nagle.may_send_at(pass(103)) > at(140));
     }
 
     #[test]
     fn writes_in_one_pass_are_sent_together() {
         let mut nagle = answered();
-        nagle.sent(pass(100), at(100), BACK, TimerWheel::default());
+        nagle.on_send(pass(100), at(100), BACK, TimerWheel::default());
         assert_eq!(nagle.may_send_at(pass(100)), at(100));
-        let next = Pass { number: 1, ..pass(100) };
+        let next = LoopIteration { number: 1, ..pass(100) };
         assert!(nagle.may_send_at(next) > at(140));
     }
 }

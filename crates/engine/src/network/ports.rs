@@ -7,9 +7,9 @@ use std::net::IpAddr;
 use indexmap::IndexSet;
 
 use crate::network::NodeNo;
-use crate::network::addresses::bits;
+use crate::network::addresses::address_bits;
 use crate::network::graph::SiteHasher;
-use crate::network::message::Kind;
+use crate::network::message::LinkKind;
 use sim_store::time::Time;
 
 /// An index into `Ports`.
@@ -25,10 +25,10 @@ pub(crate) enum PortService {
 
 impl PortService {
     /// Returns the service that a connection of this kind expects.
-    pub(crate) const fn of(kind: Kind) -> PortService {
+    pub(crate) const fn of(kind: LinkKind) -> PortService {
         match kind {
-            Kind::Bus(_) => PortService::Bus,
-            Kind::Client(_) | Kind::Call | Kind::Replication => PortService::Clients,
+            LinkKind::Bus(_) => PortService::Bus,
+            LinkKind::Client(_) | LinkKind::Call | LinkKind::Replication => PortService::Clients,
         }
     }
 }
@@ -61,7 +61,7 @@ impl Port {
 
     /// Returns the port's listener if it accepts this kind of connection.
     #[inline]
-    pub(crate) fn listener(&self, kind: Kind) -> Option<PortListener> {
+    pub(crate) fn listener(&self, kind: LinkKind) -> Option<PortListener> {
         self.listener.filter(|listener| listener.service == PortService::of(kind))
     }
 }
@@ -72,17 +72,17 @@ pub(crate) struct Ports {
     all: Vec<Port>,
     /// The lookup index for `all`. Addresses are stored as integers because they are faster to
     /// compare.
-    numbers: IndexSet<(u128, u16), BuildHasherDefault<SiteHasher>>,
+    indices: IndexSet<(u128, u16), BuildHasherDefault<SiteHasher>>,
     /// A direct-mapped cache of lookups, because nodes retry the ports of dead peers repeatedly. Its
     /// length is zero or a power of two.
-    recent: Vec<PortIx>,
+    cache: Vec<PortIx>,
 }
 
 impl Ports {
     /// Interns an address and port and returns the index.
     #[inline(always)]
     pub(crate) fn index(&mut self, ip: IpAddr, port: u16) -> PortIx {
-        if let Some(&cached) = self.recent.get(self.cache_slot(ip, port))
+        if let Some(&cached) = self.cache.get(self.cache_slot(ip, port))
             && self.get(cached).number == port
             && self.get(cached).ip == ip
         {
@@ -94,21 +94,21 @@ impl Ports {
     /// Nodes usually have consecutive addresses or ports, whose sums do not collide.
     #[inline(always)]
     fn cache_slot(&self, ip: IpAddr, port: u16) -> usize {
-        (bits(ip) as usize).wrapping_add(port.into()) & self.recent.len().wrapping_sub(1)
+        (address_bits(ip) as usize).wrapping_add(port.into()) & self.cache.len().wrapping_sub(1)
     }
 
     /// The slow path of `index`.
     #[inline(never)]
     fn find(&mut self, ip: IpAddr, port: u16) -> PortIx {
-        let (position, is_new) = self.numbers.insert_full((bits(ip), port));
+        let (position, is_new) = self.indices.insert_full((address_bits(ip), port));
         let index = PortIx(position as u32);
         if is_new {
             self.all.push(Port { ip, number: port, owner: None, listener: None, is_silent: false });
-            self.recent.resize(self.all.len().next_power_of_two(), index);
+            self.cache.resize(self.all.len().next_power_of_two(), index);
         }
 
         let slot = self.cache_slot(ip, port);
-        self.recent[slot] = index;
+        self.cache[slot] = index;
         index
     }
 
@@ -129,12 +129,12 @@ impl Ports {
 
     /// Returns the node that owns a port.
     pub(crate) fn owner(&self, ip: IpAddr, port: u16) -> Option<NodeNo> {
-        self.all[self.numbers.get_index_of(&(bits(ip), port))?].owner
+        self.all[self.indices.get_index_of(&(address_bits(ip), port))?].owner
     }
 
     /// Returns true if no machine has this address any more.
     pub(crate) fn is_silent(&self, ip: IpAddr, port: u16) -> bool {
-        let index = self.numbers.get_index_of(&(bits(ip), port));
+        let index = self.indices.get_index_of(&(address_bits(ip), port));
         index.is_some_and(|index| self.all[index].is_silent)
     }
 
@@ -221,12 +221,12 @@ mod tests {
         let listener = |ports: &Ports, kind| {
             ports.get(port).listener(kind).map(|listener| (listener.node, listener.since))
         };
-        assert_eq!(listener(&ports, Kind::Bus(PeerIx(3))), Some((A, Time(5))));
-        assert_eq!(listener(&ports, Kind::Client(ClientNo(0))), None);
+        assert_eq!(listener(&ports, LinkKind::Bus(PeerIx(3))), Some((A, Time(5))));
+        assert_eq!(listener(&ports, LinkKind::Client(ClientNo(0))), None);
         ports.stop_listening(B);
-        assert_eq!(listener(&ports, Kind::Bus(PeerIx(3))), Some((A, Time(5))));
+        assert_eq!(listener(&ports, LinkKind::Bus(PeerIx(3))), Some((A, Time(5))));
         ports.stop_listening(A);
-        assert_eq!(listener(&ports, Kind::Bus(PeerIx(3))), None);
+        assert_eq!(listener(&ports, LinkKind::Bus(PeerIx(3))), None);
     }
 
     #[test]

@@ -9,24 +9,24 @@ use std::net::IpAddr;
 
 use indexmap::IndexMap;
 
-use crate::network::addresses::{AddressBook, AddressIx};
+use crate::network::addresses::{AddressIx, AddressTable};
 use crate::network::connection::{EndState, TcpConnection};
-use crate::network::delivery::{Receiver, SendContext, SendDecision};
+use crate::network::delivery::{PeerSocket, SendContext, SendDecision};
 use crate::network::graph::{Path, Paths, SiteHasher};
-use crate::network::kernel::{RetransmitSchedule, Segments, TimerWheel};
+use crate::network::kernel::{RetransmitSchedule, Segmentation, TimerWheel};
 use crate::network::latencies::Latencies;
-use crate::network::message::{Kind, Message};
-use crate::network::nagle::Pass;
+use crate::network::message::{LinkKind, Message};
+use crate::network::nagle::LoopIteration;
 use crate::network::ports::{PortListener, Ports};
-use crate::network::send_buffers::{Held, HeldList};
-use crate::network::{NetworkConfig, NodeNo, Retransmission, Sent, Site};
+use crate::network::send_buffers::{SendBuffer, SendBufferSlab};
+use crate::network::{NetworkConfig, NodeNo, Retransmission, SendOutcome, Site};
 use sim_node::effect::{LinkEnd, LinkId};
 use sim_store::rng::{RngPurpose, Seed};
 use sim_store::time::{EventId, Span, Time};
 
 /// The time of first use of each impaired path since the last network change. Each connection
 /// records its own first use, and the latest one is kept.
-type FirstHits = IndexMap<(Site, Site), Time, BuildHasherDefault<SiteHasher>>;
+type PathHitTimes = IndexMap<(Site, Site), Time, BuildHasherDefault<SiteHasher>>;
 
 /// The connections and network paths.
 #[derive(Debug, Clone)]
@@ -38,18 +38,18 @@ pub struct Network {
     connections: Vec<TcpConnection>,
     /// The [`site_tag`] of each connection end. A search reads these instead of the connections.
     site_tags: Vec<[u16; 2]>,
-    addresses: AddressBook,
+    addresses: AddressTable,
     /// The address of each node, indexed by node number.
     node_addresses: Vec<AddressIx>,
     /// The address of clients that are not colocated with a node.
     clients_address: AddressIx,
     ports: Ports,
-    held: Held,
+    held: SendBufferSlab,
     /// The send time of the first unacknowledged message for each sender whose return path is cut.
     unacked_since: BTreeMap<LinkId, Time>,
     /// The nodes whose machines are powered off.
     powered_off: BTreeSet<NodeNo>,
-    hits: FirstHits,
+    path_hits: PathHitTimes,
     /// The connection ends that may not send until `resume` is called.
     stopped: BTreeSet<LinkId>,
 }
@@ -62,7 +62,7 @@ impl Network {
         seed: Seed,
         nodes: impl IntoIterator<Item = IpAddr>,
     ) -> Network {
-        let mut addresses = AddressBook::default();
+        let mut addresses = AddressTable::default();
         let clients_address = addresses.intern(config.client_ip);
         let node_addresses: Vec<AddressIx> =
             nodes.into_iter().map(|ip| addresses.intern(ip)).collect();
@@ -81,10 +81,10 @@ impl Network {
             node_addresses,
             clients_address,
             ports: Ports::default(),
-            held: Held::default(),
+            held: SendBufferSlab::default(),
             unacked_since: BTreeMap::new(),
             powered_off: BTreeSet::new(),
-            hits: FirstHits::default(),
+            path_hits: PathHitTimes::default(),
             stopped: BTreeSet::new(),
         }
     }
@@ -105,7 +105,7 @@ impl Network {
         let acknowledged_by = Time(now.0.saturating_sub(Span::millis(100).0));
         self.paths.all_intact()
             && self.stopped.is_empty()
-            && self.held.is_younger_than(acknowledged_by)
+            && self.held.all_sent_after(acknowledged_by)
     }
 
     #[inline]
@@ -120,16 +120,16 @@ impl Network {
 
     /// Returns the connection ends at a site that are open or still connecting, in ascending order.
     pub(crate) fn ends_at(&self, site: Site) -> Vec<LinkId> {
-        const GROUP: usize = 128;
+        const CHUNK_LEN: usize = 128;
 
         let tag = site_tag(site);
         let mut links = Vec::new();
-        for (group, tags) in self.site_tags.as_flattened().chunks(GROUP).enumerate() {
+        for (group, tags) in self.site_tags.as_flattened().chunks(CHUNK_LEN).enumerate() {
             if !tags.contains(&tag) {
                 continue;
             }
             for (index, _) in tags.iter().enumerate().filter(|&(_, &other)| other == tag) {
-                let link = LinkId((group * GROUP + index) as u32);
+                let link = LinkId((group * CHUNK_LEN + index) as u32);
                 let end = self.connection(link).end(link);
                 if end.site() == Some(site) && end.state.is_in_use() {
                     links.push(link);
@@ -143,13 +143,13 @@ impl Network {
     #[inline]
     pub(crate) fn link_end(&self, link: LinkId) -> LinkEnd {
         let connection = self.connection(link);
-        let opener_ip = self.addresses.ip(connection.opener_ip);
-        let dialled = self.ports.get(connection.dialled);
+        let opener_ip = self.addresses.ip(connection.source_ip);
+        let dialled = self.ports.get(connection.destination);
 
         if link.is_initiator() {
             let peer = match connection.kind {
-                Kind::Bus(peer) => Some(peer),
-                Kind::Replication | Kind::Client(_) | Kind::Call => None,
+                LinkKind::Bus(peer) => Some(peer),
+                LinkKind::Replication | LinkKind::Client(_) | LinkKind::Call => None,
             };
             LinkEnd {
                 id: link,
@@ -164,7 +164,7 @@ impl Network {
                 peer: None,
                 local_ip: dialled.ip,
                 remote_ip: opener_ip,
-                remote_port: connection.opener_port,
+                remote_port: connection.source_port,
             }
         }
     }
@@ -194,7 +194,7 @@ impl Network {
     #[inline]
     pub(crate) fn listener(&self, link: LinkId) -> Option<PortListener> {
         let connection = self.connection(link);
-        self.ports.get(connection.dialled).listener(connection.kind)
+        self.ports.get(connection.destination).listener(connection.kind)
     }
 
     pub(crate) fn ports(&self) -> &Ports {
@@ -209,17 +209,17 @@ impl Network {
     #[inline]
     pub(crate) fn send(
         &mut self,
-        pass: Pass,
+        iteration: LoopIteration,
         sent_by: EventId,
         from: LinkId,
         message: Message,
-    ) -> Sent {
-        let now = pass.at;
+    ) -> SendOutcome {
+        let now = iteration.at;
         let connection = &mut self.connections[from.connection()];
         debug_assert!(!connection.retired, "send on a released connection");
         if connection.end(from).state == EndState::Connecting {
             self.hold(now, sent_by, from, message);
-            return Sent::Held;
+            return SendOutcome::Held;
         }
 
         // Look up the path only if a fault affects this connection.
@@ -233,21 +233,21 @@ impl Network {
                 unanswered_since = Some(*first_unacked);
             }
             // Record the connection's first use of the impaired path.
-            if path != Path::INTACT && !connection.end(from).hit {
-                connection.end_mut(from).hit = true;
-                note_hit(&mut self.hits, connection, from, now);
+            if path != Path::INTACT && !connection.end(from).has_recorded_hit {
+                connection.end_mut(from).has_recorded_hit = true;
+                record_path_hit(&mut self.path_hits, connection, from, now);
             }
         }
 
         let peer = connection.end(from.other());
-        let receiver = match peer.state {
-            EndState::Connecting | EndState::Open => Receiver::There,
+        let socket = match peer.state {
+            EndState::Connecting | EndState::Open => PeerSocket::Open,
             // The peer has lost its socket without sending a FIN or RST.
-            EndState::Vanished => Receiver::Forgetful,
-            EndState::Absent | EndState::Closed => Receiver::Gone,
+            EndState::PoweredOff => PeerSocket::StateLost,
+            EndState::Absent | EndState::Closed => PeerSocket::Closed,
         };
         // A powered-off machine sends no ACKs, so it behaves like a cut path.
-        if receiver == Receiver::Forgetful && lacks_power(&self.powered_off, peer.site()) {
+        if socket == PeerSocket::StateLost && is_powered_off(&self.powered_off, peer.site()) {
             path.cut = true;
         }
 
@@ -256,26 +256,26 @@ impl Network {
             path,
             latency: connection.latency(from, &mut self.latencies),
             unanswered_since,
-            receiver,
-            behind_others: !connection.held(from).is_empty(),
-            resending: retransmit_schedule(&self.config, self.wheel, connection, from),
+            receiver: socket,
+            has_queued_data: !connection.held(from).is_empty(),
+            retransmit_schedule: retransmit_schedule(&self.config, self.wheel, connection, from),
         };
         match context.decide(&self.config) {
             SendDecision::Deliver(delay) => {
                 // Nagle's algorithm can delay data, but not a FIN or RST.
-                let may_send_at = connection.may_send_at(from, pass);
+                let may_send_at = connection.may_send_at(from, iteration);
                 if may_send_at > now && !matches!(message, Message::Close | Message::Reset) {
                     self.hold(now, sent_by, from, message);
-                    return Sent::HeldUntil(may_send_at);
+                    return SendOutcome::HeldUntil(may_send_at);
                 }
-                let arrival = connection.record_send(from, pass, delay, self.wheel);
-                Sent::Arrives(arrival, message)
+                let arrival = connection.record_send(from, iteration, delay, self.wheel);
+                SendOutcome::Arrives(arrival, message)
             }
-            SendDecision::Drop => Sent::Lost(message),
-            SendDecision::Reject(delay) => Sent::Rejected(now + delay, message),
+            SendDecision::Drop => SendOutcome::Lost(message),
+            SendDecision::Reject(delay) => SendOutcome::Rejected(now + delay, message),
             SendDecision::Hold => {
                 self.hold(unanswered_since.unwrap_or(now), sent_by, from, message);
-                Sent::Held
+                SendOutcome::Held
             }
         }
     }
@@ -313,8 +313,8 @@ impl Network {
         if let Message::Packet(packet) = &mut message {
             packet.gossip.shrink();
         }
-        let list = self.connections[from.connection()].held_mut(from);
-        self.held.push(list, now, by, message);
+        let buffer = self.connections[from.connection()].held_mut(from);
+        self.held.push(buffer, now, by, message);
     }
 
     /// Stops sending on a connection end. Messages stay in the send buffer until `resume` is
@@ -331,7 +331,7 @@ impl Network {
     /// Returns true if a connection end might be stopped or have buffered messages. This check is
     /// fast, but can return false positives.
     #[inline]
-    pub(crate) fn may_hold(&self, from: LinkId) -> bool {
+    pub(crate) fn may_be_buffering(&self, from: LinkId) -> bool {
         !self.stopped.is_empty() || !self.connection(from).held(from).is_empty()
     }
 
@@ -355,32 +355,36 @@ impl Network {
 
     /// Returns true if a message sent now would be buffered because the connection is still being
     /// established, is on hold or is cut.
-    pub(crate) fn is_held_back(&self, from: LinkId) -> bool {
+    pub(crate) fn would_buffer(&self, from: LinkId) -> bool {
         let is_connecting = self.connection(from).end(from).state == EndState::Connecting;
-        is_connecting || self.is_stopped(from) || self.is_closed_either_way(from)
+        is_connecting || self.is_stopped(from) || self.is_closed_in_any_direction(from)
     }
 
-    fn is_closed_either_way(&self, from: LinkId) -> bool {
+    fn is_closed_in_any_direction(&self, from: LinkId) -> bool {
         self.path(from).is_closed() || self.path(from.other()).is_closed()
     }
 
     /// Takes the send buffer of a connection end, leaving it empty.
-    pub(crate) fn take_held(&mut self, from: LinkId) -> HeldList {
+    pub(crate) fn take_held(&mut self, from: LinkId) -> SendBuffer {
         std::mem::take(self.connection_mut(from).held_mut(from))
     }
 
     /// Pops the next message from a buffer returned by `take_held`, along with the event that sent
     /// the message.
-    pub(crate) fn next_held(&mut self, list: &mut HeldList) -> Option<(EventId, Message)> {
-        self.held.pop(list)
+    pub(crate) fn next_held(&mut self, buffer: &mut SendBuffer) -> Option<(EventId, Message)> {
+        self.held.pop(buffer)
     }
 
     /// Returns the time at which the kernel discards the unsent data of a closed socket, or `None`
     /// if there is no unsent data.
     pub(crate) fn orphan_deadline(&self, closed: LinkId) -> Option<Time> {
         let since = self.held.oldest(self.connection(closed).held(closed))?;
-        let life = if self.config.orphans { self.config.orphan_life } else { Span::ZERO };
-        Some(since + life)
+        let orphan_timeout = if self.config.delivers_orphaned_data {
+            self.config.orphan_timeout
+        } else {
+            Span::ZERO
+        };
+        Some(since + orphan_timeout)
     }
 
     /// Returns the next retransmission, or `None` if there is nothing to send or the peer is
@@ -388,7 +392,7 @@ impl Network {
     fn next_retransmission(&self, now: Time, from: LinkId) -> Option<Retransmission> {
         let connection = self.connection(from);
         let since = self.held.oldest(connection.held(from))?;
-        if self.lacks_power(self.peer_site(from)) || self.is_held_back(from) {
+        if self.is_powered_off(self.peer_site(from)) || self.would_buffer(from) {
             return None;
         }
 
@@ -436,7 +440,7 @@ impl Network {
         let mut retransmissions = Vec::new();
         for link in (0..self.connections.len() as u32 * 2).map(LinkId) {
             let peer = self.connection(link).end(link.other());
-            if peer.state == EndState::Vanished && peer.site() == Some(Site::Node(node)) {
+            if peer.state == EndState::PoweredOff && peer.site() == Some(Site::Node(node)) {
                 retransmissions.extend(self.next_retransmission(now, link));
             }
         }
@@ -456,19 +460,19 @@ impl Network {
         !self.powered_off.contains(&node)
     }
 
-    fn lacks_power(&self, site: Option<Site>) -> bool {
-        lacks_power(&self.powered_off, site)
+    fn is_powered_off(&self, site: Option<Site>) -> bool {
+        is_powered_off(&self.powered_off, site)
     }
 
-    fn note_hit(&mut self, now: Time, from: LinkId, path: Path) {
+    fn record_path_hit(&mut self, now: Time, from: LinkId, path: Path) {
         if path != Path::INTACT {
-            note_hit(&mut self.hits, &self.connections[from.connection()], from, now);
+            record_path_hit(&mut self.path_hits, &self.connections[from.connection()], from, now);
         }
     }
 
     /// Returns the impaired paths that have carried traffic, each with a timestamp.
-    pub(crate) fn hits(&self) -> impl Iterator<Item = (Site, Site, Time)> {
-        self.hits.iter().map(|(&(from, to), &at)| (from, to, at))
+    pub(crate) fn path_hits(&self) -> impl Iterator<Item = (Site, Site, Time)> {
+        self.path_hits.iter().map(|(&(from, to), &at)| (from, to, at))
     }
 
     /// Initialises the cached path state for both ends of a new connection.
@@ -490,7 +494,7 @@ impl Network {
         let end = self.connection_mut(from).end_mut(from);
         end.impaired = is_impaired;
         end.return_blocked = back.is_closed();
-        end.hit = false;
+        end.has_recorded_hit = false;
         if !end.return_blocked && !self.unacked_since.is_empty() {
             self.unacked_since.remove(&from);
         }
@@ -545,12 +549,12 @@ fn retransmit_schedule(
     connection: &TcpConnection,
     from: LinkId,
 ) -> RetransmitSchedule {
-    let segments = match connection.end(from).state {
+    let segmentation = match connection.end(from).state {
         // The FIN counts as an extra segment.
-        EndState::Closed => Segments::Several,
+        EndState::Closed => Segmentation::Multiple,
         _ => connection.segments,
     };
-    RetransmitSchedule { wheel, back_off: config.back_off, segments }
+    RetransmitSchedule { wheel, back_off: config.back_off, segments: segmentation }
 }
 
 #[inline]
@@ -571,7 +575,7 @@ fn path_between(paths: &Paths, connection: &TcpConnection, from: LinkId) -> Path
 }
 
 /// Records that a connection sent traffic over an impaired path.
-fn note_hit(hits: &mut FirstHits, connection: &TcpConnection, from: LinkId, now: Time) {
+fn record_path_hit(hits: &mut PathHitTimes, connection: &TcpConnection, from: LinkId, now: Time) {
     if let Some(sender) = connection.end(from).site()
         && let Some(receiver) = connection.end(from.other()).site()
     {
@@ -579,6 +583,6 @@ fn note_hit(hits: &mut FirstHits, connection: &TcpConnection, from: LinkId, now:
     }
 }
 
-fn lacks_power(powered_off: &BTreeSet<NodeNo>, site: Option<Site>) -> bool {
+fn is_powered_off(powered_off: &BTreeSet<NodeNo>, site: Option<Site>) -> bool {
     site.and_then(Site::node).is_some_and(|node| powered_off.contains(&node))
 }

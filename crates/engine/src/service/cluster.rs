@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use crate::network::NodeNo;
-use crate::service::log::NodeChange;
+use crate::service::log::NodeServiceChange;
 use crate::service::{FailoverVeto, SlotService};
 use sim_node::effect::admission::{Access, AskTarget, SlotRoute, UnavailableCause};
 use sim_node::wire::packet::Epoch;
@@ -28,8 +28,8 @@ pub(super) struct ServingNodes<'a> {
 #[derive(Debug, Clone, Default)]
 pub(super) struct ServingNode {
     /// `None` while the node does not listen.
-    admitted: Option<Access>,
-    pub(super) holds_writes: bool,
+    admission: Option<Access>,
+    pub(super) pauses_writes: bool,
     /// True if the process has lost slots to a peer.
     has_handed_over: bool,
     /// The slots whose owner the node has dropped. It denies owning them in any cluster state.
@@ -49,31 +49,33 @@ pub(super) struct ServingNode {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SlotClient {
     /// The node that last served the client.
-    pub(super) home: Option<NodeNo>,
+    pub(super) current_node: Option<NodeNo>,
     /// The pause in which `home` holds a write of the client.
     pub(super) held_by: Option<UnavailableCause>,
     pub(super) service: SlotService,
 }
 
 impl ServingNode {
-    pub(super) fn apply(&mut self, change: NodeChange) {
+    pub(super) fn apply(&mut self, change: NodeServiceChange) {
         match change {
-            NodeChange::Stopped => {
-                self.admitted = None;
-                self.holds_writes = false;
+            NodeServiceChange::Stopped => {
+                self.admission = None;
+                self.pauses_writes = false;
                 self.is_frozen = false;
             }
-            NodeChange::Admission { access, holds_writes } => {
-                self.admitted = Some(access);
-                self.holds_writes = holds_writes;
+            NodeServiceChange::Admission { access, pauses_writes } => {
+                self.admission = Some(access);
+                self.pauses_writes = pauses_writes;
             }
-            NodeChange::Frozen(is_frozen) => self.is_frozen = is_frozen,
-            NodeChange::Blocked(is_blocked) => self.is_blocked = is_blocked,
-            NodeChange::Avoided(is_avoided) => self.is_avoided = is_avoided,
-            NodeChange::HandedOver(has_handed_over) => self.has_handed_over = has_handed_over,
-            NodeChange::Moved(address) => self.moved_to = Some(address),
-            NodeChange::Epoch(epoch) => self.epoch = epoch,
-            NodeChange::Veto(veto) => self.veto = veto,
+            NodeServiceChange::Frozen(is_frozen) => self.is_frozen = is_frozen,
+            NodeServiceChange::Blocked(is_blocked) => self.is_blocked = is_blocked,
+            NodeServiceChange::Avoided(is_avoided) => self.is_avoided = is_avoided,
+            NodeServiceChange::HandedOver(has_handed_over) => {
+                self.has_handed_over = has_handed_over
+            }
+            NodeServiceChange::AddressChanged(address) => self.moved_to = Some(address),
+            NodeServiceChange::Epoch(epoch) => self.epoch = epoch,
+            NodeServiceChange::Veto(veto) => self.veto = veto,
         }
     }
 
@@ -84,7 +86,7 @@ impl ServingNode {
     }
 
     pub(super) fn access(&self) -> Access {
-        match self.admitted {
+        match self.admission {
             None => Access::Down(UnavailableCause::Stopped),
             Some(_) if self.is_frozen => Access::Down(UnavailableCause::Suspended),
             Some(loading @ Access::Down(UnavailableCause::Loading)) => loading,
@@ -183,18 +185,18 @@ impl<'a> ServingNodes<'a> {
         let (serving_node, best_service) = self.best_service(slot, claimants, reach);
 
         // A held write is released when the pause on the client's node ends.
-        if client.home.is_some_and(|home| !self.nodes[home.index()].holds_writes) {
+        if client.current_node.is_some_and(|home| !self.nodes[home.index()].pauses_writes) {
             client.held_by = None;
         }
 
         // The client stays with its node, even if another one would serve it better.
-        if let Some(service) = self.service_at_home(client, slot, claimants, reach) {
+        if let Some(service) = self.service_at_current_node(client, slot, claimants, reach) {
             client.service = service;
             // Note which node could have served the client instead.
             if !service.is_served() {
                 client.service.served_by = serving_node;
             }
-            if let Some(home) = client.home
+            if let Some(home) = client.current_node
                 && let Access::WritesPostponed(pause) = self.nodes[home.index()].access()
             {
                 client.held_by = Some(pause);
@@ -203,16 +205,16 @@ impl<'a> ServingNodes<'a> {
         }
 
         if serving_node.is_some() {
-            return SlotClient { home: serving_node, held_by: None, service: best_service };
+            return SlotClient { current_node: serving_node, held_by: None, service: best_service };
         }
 
         // No node serves the slot. The client keeps trying its node until that node shows that it
         // does not claim the slot.
-        if let Some(home) = client.home
+        if let Some(home) = client.current_node
             && !claimants.contains(&home)
             && self.access(home, reach).is_responsive()
         {
-            client.home = None;
+            client.current_node = None;
         }
         client.service = best_service;
         client
@@ -242,14 +244,14 @@ impl<'a> ServingNodes<'a> {
 
     /// Returns the service that a client gets from its current node (its home), or `None` if the
     /// client would look for another node.
-    fn service_at_home(
+    fn service_at_current_node(
         &self,
         client: SlotClient,
         slot: Slot,
         claimants: &[NodeNo],
         reach: &[bool],
     ) -> Option<SlotService> {
-        let home = client.home?;
+        let home = client.current_node?;
         if !self.access(home, reach).is_responsive() {
             return None;
         }
@@ -305,7 +307,7 @@ impl<'a> ServingNodes<'a> {
                 if after_ask <= access {
                     return at_owner;
                 }
-                SlotService { access: after_ask, node, asked_by: Some(owner), ..at_owner }
+                SlotService { access: after_ask, node, ask_source: Some(owner), ..at_owner }
             }
             Some(SlotRoute::Importing) | None => at_owner,
         }

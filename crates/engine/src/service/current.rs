@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use crate::network::NodeNo;
 use crate::service::SlotService;
 use crate::service::cluster::ServingNodes;
-use crate::service::log::NodeChange;
+use crate::service::log::NodeServiceChange;
 use sim_node::effect::admission::Admission;
 use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeIx;
@@ -64,13 +64,14 @@ pub fn first_unserved(
 
 impl NodeService {
     fn add_to(&self, cluster: &mut ServingNodes<'_>) {
-        let Admission { access, has_postponed_writes, ref open_slots } = self.admission;
+        let Admission { access, has_postponed_writes: pauses_writes, ref open_slots } =
+            self.admission;
         let state = &mut cluster.nodes[self.node.index()];
-        state.apply(NodeChange::Admission { access, holds_writes: has_postponed_writes });
-        state.apply(NodeChange::Epoch(self.epoch));
-        state.apply(NodeChange::Blocked(self.is_blocked));
+        state.apply(NodeServiceChange::Admission { access, pauses_writes });
+        state.apply(NodeServiceChange::Epoch(self.epoch));
+        state.apply(NodeServiceChange::Blocked(self.is_blocked));
         if let Some(address) = self.moved_to {
-            state.apply(NodeChange::Moved(address));
+            state.apply(NodeServiceChange::AddressChanged(address));
         }
 
         for &(first, last) in &self.claims {

@@ -16,42 +16,44 @@ use sim_store::time::{Span, Time};
 /// the replica that went on to replace it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct DoomedWrites {
+pub struct StaleMasterPeriod {
     pub node: NodeNo,
     pub successor: NodeNo,
     pub slots: SlotSet,
     pub from: Time,
     pub to: Time,
     /// The nodes that cannot have received the writes.
-    cut_off: Vec<NodeNo>,
+    cut_off_nodes: Vec<NodeNo>,
 }
 
-impl DoomedWrites {
+impl StaleMasterPeriod {
     #[must_use]
     pub fn length(&self) -> Span {
         self.to.since(self.from)
     }
 
     /// Returns true if `holder` may still have the writes, given its last sync.
-    fn may_be_on(&self, holder: NodeNo, synced_at: Time, synced_with: Option<NodeNo>) -> bool {
+    fn may_survive_on(&self, holder: NodeNo, synced_at: Time, synced_with: Option<NodeNo>) -> bool {
         if holder == self.node {
             return synced_at <= self.from;
         }
-        synced_with == Some(self.node) && synced_at <= self.to && !self.cut_off.contains(&holder)
+        synced_with == Some(self.node)
+            && synced_at <= self.to
+            && !self.cut_off_nodes.contains(&holder)
     }
 }
 
 /// A promotion whose old master has not given up its slots yet.
 struct Takeover {
-    old: NodeNo,
+    old_master: NodeNo,
     new: NodeNo,
     slots: SlotSet,
-    first: Slot,
+    first_slot: Slot,
     promoted_at: Time,
     /// The time from which nothing passed from the old master to the new one.
     diverged_at: Time,
     /// The nodes that were cut off from the old master by that time.
-    cut_off: Vec<NodeNo>,
+    cut_off_nodes: Vec<NodeNo>,
 }
 
 pub(super) struct Takeovers {
@@ -61,7 +63,7 @@ pub(super) struct Takeovers {
     /// The new and old master of each promotion whose slots have not been announced yet.
     promotions: BTreeMap<NodeNo, NodeNo>,
     contested: Vec<Takeover>,
-    doomed: Vec<DoomedWrites>,
+    stale_periods: Vec<StaleMasterPeriod>,
 }
 
 impl Takeovers {
@@ -71,7 +73,7 @@ impl Takeovers {
             closed_since: BTreeMap::new(),
             promotions: BTreeMap::new(),
             contested: Vec::new(),
-            doomed: Vec::new(),
+            stale_periods: Vec::new(),
         }
     }
 
@@ -95,17 +97,17 @@ impl Takeovers {
                     let is_writable = cluster.nodes[node.index()].access() == Access::Served;
                     self.set_writable(at, node, is_writable);
                 }
-                ServiceChange::Promoted { new, old, synced_at, synced_with } => {
-                    self.rescue_writes(at, new, synced_at, synced_with);
-                    self.promotions.insert(new, old);
+                ServiceChange::Promoted { new, old_master, synced_at, synced_with } => {
+                    self.exclude_surviving_writes(at, new, synced_at, synced_with);
+                    self.promotions.insert(new, old_master);
                 }
                 _ => {}
             }
         }
 
         // Both steps put back the entries that have to wait for a later instant.
-        for (new, old) in std::mem::take(&mut self.promotions) {
-            self.start_takeover(at, new, old, cluster);
+        for (new, old_master) in std::mem::take(&mut self.promotions) {
+            self.start_takeover(at, new, old_master, cluster);
         }
         for takeover in std::mem::take(&mut self.contested) {
             self.try_decide(at, takeover, cluster);
@@ -114,16 +116,19 @@ impl Takeovers {
 
     /// Stops counting the writes that a promoted node may have. They survive if the replaced
     /// master, or a replica that stayed with it, is promoted before it has resynced.
-    fn rescue_writes(
+    fn exclude_surviving_writes(
         &mut self,
         at: Time,
         promoted: NodeNo,
         synced_at: Time,
         synced_with: Option<NodeNo>,
     ) {
-        self.doomed.retain(|period| !period.may_be_on(promoted, synced_at, synced_with));
+        self.stale_periods
+            .retain(|period| !period.may_survive_on(promoted, synced_at, synced_with));
         for takeover in &mut self.contested {
-            if synced_with == Some(takeover.old) && !takeover.cut_off.contains(&promoted) {
+            if synced_with == Some(takeover.old_master)
+                && !takeover.cut_off_nodes.contains(&promoted)
+            {
                 takeover.diverged_at = at;
             }
         }
@@ -132,40 +137,45 @@ impl Takeovers {
     /// Decides a takeover if one side has given up its slots, and keeps it contested otherwise.
     fn try_decide(&mut self, at: Time, mut takeover: Takeover, cluster: &ServingNodes<'_>) {
         // The first slot stands for all the contested slots.
-        let (claimants, _) = cluster.claimants(takeover.first, takeover.first);
-        if claimants.len() > 1 && claimants.contains(&takeover.old) {
+        let (claimants, _) = cluster.claimants(takeover.first_slot, takeover.first_slot);
+        if claimants.len() > 1 && claimants.contains(&takeover.old_master) {
             self.contested.push(takeover);
             return;
         }
 
         // The first slot can be deleted or migrated without deciding the others.
         let remaining =
-            shared_claims(cluster, takeover.old, takeover.new).intersection(&takeover.slots);
+            shared_claims(cluster, takeover.old_master, takeover.new).intersection(&takeover.slots);
         if let Some(first) = remaining.first_from(0) {
-            takeover.first = first;
+            takeover.first_slot = first;
             takeover.slots = remaining;
             self.contested.push(takeover);
             return;
         }
 
-        let winner = if claimants == [takeover.old] { takeover.old } else { takeover.new };
+        let winner =
+            if claimants == [takeover.old_master] { takeover.old_master } else { takeover.new };
         self.decide(at, &takeover, winner);
     }
 
-    pub(super) fn finish(mut self, end: Time, cluster: &ServingNodes<'_>) -> Vec<DoomedWrites> {
+    pub(super) fn finish(
+        mut self,
+        end: Time,
+        cluster: &ServingNodes<'_>,
+    ) -> Vec<StaleMasterPeriod> {
         for takeover in std::mem::take(&mut self.contested) {
             // The higher config epoch will win (§7.1). A tie is still undecided.
             let new_epoch = cluster.nodes[takeover.new.index()].epoch;
-            let old_epoch = cluster.nodes[takeover.old.index()].epoch;
+            let old_epoch = cluster.nodes[takeover.old_master.index()].epoch;
             match new_epoch.cmp(&old_epoch) {
                 Ordering::Greater => self.decide(end, &takeover, takeover.new),
-                Ordering::Less => self.decide(end, &takeover, takeover.old),
+                Ordering::Less => self.decide(end, &takeover, takeover.old_master),
                 Ordering::Equal => {}
             }
         }
 
-        self.doomed.shared_sort_by_key(|period| period.from);
-        self.doomed
+        self.stale_periods.shared_sort_by_key(|period| period.from);
+        self.stale_periods
     }
 
     fn set_writable(&mut self, at: Time, node: NodeNo, is_writable: bool) {
@@ -187,42 +197,44 @@ impl Takeovers {
         }
 
         let slots = shared_claims(cluster, old, new);
-        let Some(first) = slots.first_from(0) else { return };
+        let Some(first_slot) = slots.first_from(0) else { return };
 
         // If two replicas replace the same master, its writes must not be counted twice. The
         // second replica therefore competes with the first.
-        let rival = self.contested.iter().find(|takeover| takeover.old == old);
-        let (opponent, diverged_at) = match rival {
+        let rival = self.contested.iter().find(|takeover| takeover.old_master == old);
+        let (other_claimant, diverged_at) = match rival {
             Some(rival) => (rival.new, rival.promoted_at),
             // The data diverged when the path between the two closed, or else at the promotion.
             None => (old, self.closed_since.get(&(old, new)).copied().unwrap_or(at)),
         };
-        if opponent == new || cluster.nodes[opponent.index()].claims.owner(first).is_none() {
+        if other_claimant == new
+            || cluster.nodes[other_claimant.index()].claims.owner(first_slot).is_none()
+        {
             return;
         }
 
         // Find the nodes that cannot have received the opponent's writes since the divergence.
-        let mut cut_off = vec![new];
+        let mut cut_off_nodes = vec![new];
         for (&(from, to), &since) in &self.closed_since {
-            if from == opponent && since <= diverged_at {
-                cut_off.push(to);
+            if from == other_claimant && since <= diverged_at {
+                cut_off_nodes.push(to);
             }
         }
         self.contested.push(Takeover {
-            old: opponent,
+            old_master: other_claimant,
             new,
             slots,
-            first,
+            first_slot,
             promoted_at: at,
             diverged_at,
-            cut_off,
+            cut_off_nodes,
         });
     }
 
     /// Records the writes of the master that has lost a takeover.
     fn decide(&mut self, at: Time, takeover: &Takeover, successor: NodeNo) {
-        let (loser, diverged_at, cut_off) = if successor == takeover.new {
-            (takeover.old, takeover.diverged_at, takeover.cut_off.clone())
+        let (loser, diverged_at, cut_off_nodes) = if successor == takeover.new {
+            (takeover.old_master, takeover.diverged_at, takeover.cut_off_nodes.clone())
         } else {
             (takeover.new, takeover.promoted_at, Vec::new())
         };
@@ -237,8 +249,15 @@ impl Takeovers {
             }
             if from < to {
                 let slots = takeover.slots.clone();
-                let cut_off = cut_off.clone();
-                self.doomed.push(DoomedWrites { node: loser, successor, slots, from, to, cut_off });
+                let cut_off_nodes = cut_off_nodes.clone();
+                self.stale_periods.push(StaleMasterPeriod {
+                    node: loser,
+                    successor,
+                    slots,
+                    from,
+                    to,
+                    cut_off_nodes,
+                });
             }
         }
     }

@@ -21,7 +21,7 @@ pub struct SlotsOutage {
     /// The longest downtime in the group.
     pub time: Span,
     /// True if the slots were still unavailable at the end of the run.
-    pub lasts: bool,
+    pub is_ongoing: bool,
 }
 
 /// The outages that have the same reason.
@@ -38,7 +38,7 @@ pub struct OutageCause {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct SlotDowntime {
     time: Span,
-    lasts: bool,
+    is_ongoing: bool,
 }
 
 impl ServiceHistory {
@@ -70,8 +70,8 @@ impl Downtime {
 
     /// Returns true if an outage has not ended.
     #[must_use]
-    pub fn lasts(&self) -> bool {
-        self.0.iter().any(|period| period.lasts)
+    pub fn is_ongoing(&self) -> bool {
+        self.0.iter().any(|period| period.is_ongoing)
     }
 
     /// Returns the start and end of each interval in which at least one slot was not served.
@@ -124,16 +124,16 @@ impl Downtime {
         // A range joins the previous group if their downtimes are nearly equal.
         let mut groups: Vec<SlotsOutage> = Vec::new();
         for run in runs {
-            let SlotDowntime { time, lasts } = run.owner;
+            let SlotDowntime { time, is_ongoing } = run.owner;
             if let Some(group) = groups.last_mut()
-                && group.lasts == lasts
-                && is_alike(group.time, time)
+                && group.is_ongoing == is_ongoing
+                && is_similar(group.time, time)
             {
                 group.slots.insert_run(run.first, run.last);
             } else {
                 let mut slots = SlotSet::default();
                 slots.insert_run(run.first, run.last);
-                groups.push(SlotsOutage { slots, time, lasts });
+                groups.push(SlotsOutage { slots, time, is_ongoing });
             }
         }
         groups
@@ -145,7 +145,7 @@ impl Downtime {
         for period in &self.0 {
             // Overwrite the whole range, and then add the earlier totals back.
             let earlier: Vec<_> = totals.within(period.first, period.last).collect();
-            let added = SlotDowntime { time: period.length(), lasts: period.lasts };
+            let added = SlotDowntime { time: period.length(), is_ongoing: period.is_ongoing };
             totals.assign(period.first, period.last, Some(added));
             for run in earlier {
                 let sum = SlotDowntime { time: run.owner.time + added.time, ..added };
@@ -173,7 +173,7 @@ impl Downtime {
             causes.push(OutageCause { service, nodes, downtime });
         }
         causes.shared_sort_by_cached_key(|cause| {
-            Reverse((cause.downtime.lasts(), cause.downtime.total()))
+            Reverse((cause.downtime.is_ongoing(), cause.downtime.total()))
         });
         causes
     }
@@ -181,7 +181,7 @@ impl Downtime {
 
 /// Returns true if two downtimes are close enough to be reported together. They can differ slightly
 /// because masters learn about the same event at different times.
-fn is_alike(longer: Span, shorter: Span) -> bool {
-    let apart = longer.as_micros() - shorter.as_micros();
-    apart <= (longer.as_micros() / 20).max(20_000)
+fn is_similar(longer: Span, shorter: Span) -> bool {
+    let difference = longer.as_micros() - shorter.as_micros();
+    difference <= (longer.as_micros() / 20).max(20_000)
 }

@@ -17,7 +17,7 @@ pub struct SlotService {
     /// Another master that would serve the client if the client left `node`.
     pub served_by: Option<NodeNo>,
     /// The source of a migration, if only the keys that it redirects with ASK are affected.
-    pub asked_by: Option<NodeNo>,
+    pub ask_source: Option<NodeNo>,
     /// The reason why no replica may replace `node`, if `node` has stopped.
     pub veto: Option<FailoverVeto>,
 }
@@ -34,7 +34,7 @@ impl SlotService {
         access: Access::Down(UnavailableCause::Unclaimed),
         node: None,
         served_by: None,
-        asked_by: None,
+        ask_source: None,
         veto: None,
     };
 
@@ -73,7 +73,7 @@ pub struct OutagePeriod {
     pub to: Time,
     pub service: SlotService,
     /// True if the period lasts until the end of the history.
-    pub lasts: bool,
+    pub is_ongoing: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -85,7 +85,14 @@ struct OngoingOutage {
 impl OutagePeriod {
     fn ending_at(to: Time, run: OwnedRun<OngoingOutage>) -> OutagePeriod {
         let OwnedRun { first, last, owner: outage } = run;
-        OutagePeriod { first, last, from: outage.since, to, service: outage.service, lasts: false }
+        OutagePeriod {
+            first,
+            last,
+            from: outage.since,
+            to,
+            service: outage.service,
+            is_ongoing: false,
+        }
     }
 
     #[must_use]
@@ -160,7 +167,8 @@ impl ServiceHistory {
         }
 
         for &run in ongoing.runs() {
-            periods.push(OutagePeriod { lasts: true, ..OutagePeriod::ending_at(self.end, run) });
+            periods
+                .push(OutagePeriod { is_ongoing: true, ..OutagePeriod::ending_at(self.end, run) });
         }
         periods.shared_sort_by_key(|period| (period.from, period.first));
         periods

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use crate::network::NodeNo;
-use crate::service::majority::{Exclusion, SilentMaster};
-use crate::service::replay::{Detail, replay};
+use crate::service::majority::{MinorityPeriod, UnresponsiveMaster};
+use crate::service::replay::{ReplayDetail, replay};
 use crate::service::{FailoverVeto, ServiceHistory, ServiceRecord};
 use crate::world::observe::{LONG_STALL, ServiceUpdate};
-use crate::world::{Fault, Observer, Record, RecordPayload, View, Wants};
+use crate::world::{Fault, Observer, RecordPayload, Subscription, View, WorldRecord};
 use sim_node::effect::Notice;
 use sim_node::effect::admission::{Access, Admission, SlotRoute};
 use sim_node::effect::notice::{AdminCommand, NodeRole};
@@ -24,7 +24,7 @@ pub struct ServiceLog {
     pub(super) changes: Vec<(Time, ServiceChange)>,
     /// The node that has or had each ID.
     pub(super) names: BTreeMap<NodeIx, NodeNo>,
-    nodes: Vec<LoggedNode>,
+    nodes: Vec<NodeServiceState>,
     has_claims: bool,
     has_total_loss: bool,
     pub(super) is_partial: bool,
@@ -34,7 +34,7 @@ pub struct ServiceLog {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum ServiceChange {
-    Node(NodeNo, NodeChange),
+    Node(NodeNo, NodeServiceChange),
     /// A node starts or ceases to consider itself the owner of a slot range.
     Claim {
         node: NodeNo,
@@ -53,7 +53,7 @@ pub(super) enum ServiceChange {
     Network(Box<Fault>),
     Promoted {
         new: NodeNo,
-        old: NodeNo,
+        old_master: NodeNo,
         /// The last time at which the new master finished a sync.
         synced_at: Time,
         /// The master in that sync.
@@ -62,25 +62,25 @@ pub(super) enum ServiceChange {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum NodeChange {
+pub(super) enum NodeServiceChange {
     Stopped,
     Admission {
         access: Access,
-        holds_writes: bool,
+        pauses_writes: bool,
     },
     Frozen(bool),
     Blocked(bool),
-    /// See [`SilentMaster`].
+    /// See [`UnresponsiveMaster`].
     Avoided(bool),
     /// See `ServingNode::has_handed_over`.
     HandedOver(bool),
-    Moved(SocketAddr),
+    AddressChanged(SocketAddr),
     Epoch(Epoch),
     Veto(Option<FailoverVeto>),
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct LoggedNode {
+struct NodeServiceState {
     name: Option<NodeIx>,
     admission: Option<Admission>,
     /// The index of the change that began the current stall.
@@ -88,8 +88,8 @@ struct LoggedNode {
     master: Option<NodeIx>,
     has_handed_over: bool,
     has_unassigned: bool,
-    never_fails_over: bool,
-    has_old_data: bool,
+    nofailover: bool,
+    has_stale_data: bool,
     synced_at: Time,
     synced_with: Option<NodeIx>,
     /// The setting that keeps this node's replicas from replacing it.
@@ -105,14 +105,15 @@ impl ServiceLog {
 
     /// Like [`Self::to_record`], but clients on the majority side also avoid the `silent` masters.
     #[must_use]
-    pub fn to_record_without(&self, end: Time, silent: &[SilentMaster]) -> ServiceRecord {
-        let (mut record, exclusions) = replay(self, end, Detail::Everything, Vec::new());
-        if exclusions.is_empty() && silent.is_empty() {
+    pub fn to_record_without(&self, end: Time, silent: &[UnresponsiveMaster]) -> ServiceRecord {
+        let (mut record, periods) = replay(self, end, ReplayDetail::Full, Vec::new());
+        if periods.is_empty() && silent.is_empty() {
             return record;
         }
 
-        let followed = Exclusion::harmful(exclusions, &record);
-        let (majority, _) = replay(&self.avoiding(silent), end, Detail::Clients, followed);
+        let followed = MinorityPeriod::retain_harmful(periods, &record);
+        let (majority, _) =
+            replay(&self.excluding_masters(silent), end, ReplayDetail::ClientsOnly, followed);
         // A master that is avoided from the beginning does not prolong the startup.
         let majority = ServiceHistory { start: record.clients.start, ..majority.clients };
         record.majority = Some(majority).filter(|majority| *majority != record.clients);
@@ -120,12 +121,12 @@ impl ServiceLog {
     }
 
     /// Returns a copy of the log in which no client reaches the `silent` masters.
-    fn avoiding(&self, silent: &[SilentMaster]) -> ServiceLog {
+    fn excluding_masters(&self, silent: &[UnresponsiveMaster]) -> ServiceLog {
         let mut log = self.clone();
         for master in silent {
-            log.push(master.from, master.node, NodeChange::Avoided(true));
+            log.push(master.from, master.node, NodeServiceChange::Avoided(true));
             if let Some(to) = master.to {
-                log.push(to, master.node, NodeChange::Avoided(false));
+                log.push(to, master.node, NodeServiceChange::Avoided(false));
             }
         }
         log.changes.shared_sort_by_key(|(at, _)| *at);
@@ -135,13 +136,13 @@ impl ServiceLog {
     /// Returns only [`ServiceRecord::clients`], which costs less.
     #[must_use]
     pub fn clients(&self, end: Time) -> ServiceHistory {
-        let (record, _) = replay(self, end, Detail::Clients, Vec::new());
+        let (record, _) = replay(self, end, ReplayDetail::ClientsOnly, Vec::new());
         record.clients
     }
 
     /// Processes a record of the run.
     #[inline]
-    pub fn absorb(&mut self, at: Time, payload: &RecordPayload<'_>) {
+    pub fn apply(&mut self, at: Time, payload: &RecordPayload<'_>) {
         match *payload {
             RecordPayload::Notice { node, notice } => self.record_notice(at, node, notice),
             RecordPayload::Service(node, ServiceUpdate::Admission(admission)) => {
@@ -150,7 +151,7 @@ impl ServiceLog {
             RecordPayload::Service(node, ServiceUpdate::Blocked) => self.begin_stall(at, node),
             RecordPayload::Service(node, ServiceUpdate::Unblocked) => self.end_stall(at, node),
             RecordPayload::Service(_, ServiceUpdate::Unobservable) => self.is_partial = true,
-            RecordPayload::Crashed { node } | RecordPayload::Ended { node, .. } => {
+            RecordPayload::Crashed { node } | RecordPayload::Exited { node, .. } => {
                 self.stop(at, node);
             }
             RecordPayload::Fault(fault) => self.record_fault(at, fault),
@@ -176,14 +177,14 @@ impl ServiceLog {
         nodes.filter(|(_, state)| state.name.is_some()).map(|(node, _)| node).collect()
     }
 
-    fn node(&mut self, node: NodeNo) -> &mut LoggedNode {
+    fn node(&mut self, node: NodeNo) -> &mut NodeServiceState {
         if node.index() >= self.nodes.len() {
-            self.nodes.resize_with(node.index() + 1, LoggedNode::default);
+            self.nodes.resize_with(node.index() + 1, NodeServiceState::default);
         }
         &mut self.nodes[node.index()]
     }
 
-    fn push(&mut self, at: Time, node: NodeNo, change: NodeChange) {
+    fn push(&mut self, at: Time, node: NodeNo, change: NodeServiceChange) {
         self.changes.push((at, ServiceChange::Node(node, change)));
     }
 
@@ -213,10 +214,12 @@ impl ServiceLog {
         match *fault {
             Fault::Pause(node) | Fault::Resume(node) => {
                 let is_frozen = matches!(fault, Fault::Pause(_));
-                self.push(at, node, NodeChange::Frozen(is_frozen));
+                self.push(at, node, NodeServiceChange::Frozen(is_frozen));
                 self.note_disturbance(at);
             }
-            Fault::Move(node, address) => self.push(at, node, NodeChange::Moved(address)),
+            Fault::Move(node, address) => {
+                self.push(at, node, NodeServiceChange::AddressChanged(address))
+            }
             Fault::Partition(_)
             | Fault::Heal
             | Fault::Cut(_)
@@ -235,7 +238,7 @@ impl ServiceLog {
         if let Some(admission) = self.node(node).admission.take() {
             self.record_routes(at, node, &admission.open_slots, &[]);
         }
-        self.push(at, node, NodeChange::Stopped);
+        self.push(at, node, NodeServiceChange::Stopped);
         self.set_master(at, node, None);
     }
 
@@ -248,7 +251,7 @@ impl ServiceLog {
                 self.record_owner_change(at, node, (first, last), from, to)
             }
             Notice::ConfigEpoch { node: of, epoch } if Some(of) == own_id => {
-                self.push(at, node, NodeChange::Epoch(epoch));
+                self.push(at, node, NodeServiceChange::Epoch(epoch));
             }
             Notice::Promoted { old_master, .. } => self.record_promotion(at, node, old_master),
             Notice::AdminCommandReceived(AdminCommand::ForceFailOver | AdminCommand::TakeOver) => {
@@ -261,16 +264,16 @@ impl ServiceLog {
                 self.set_master(at, node, master);
             }
             Notice::Settings(settings) => {
-                self.node(node).never_fails_over = settings.replica_no_failover;
+                self.node(node).nofailover = settings.replica_no_failover;
                 self.update_veto(at, self.nodes[node.index()].master);
             }
-            Notice::DataTooOld { .. } => self.set_has_old_data(at, node, true),
-            Notice::ElectionScheduled { .. } => self.set_has_old_data(at, node, false),
+            Notice::DataTooOld { .. } => self.set_has_stale_data(at, node, true),
+            Notice::ElectionScheduled { .. } => self.set_has_stale_data(at, node, false),
             Notice::MasterLink { up: true } => {
                 let state = self.node(node);
                 state.synced_at = at;
                 state.synced_with = state.master;
-                self.set_has_old_data(at, node, false);
+                self.set_has_stale_data(at, node, false);
             }
             _ => {}
         }
@@ -319,27 +322,28 @@ impl ServiceLog {
     }
 
     fn record_promotion(&mut self, at: Time, new: NodeNo, old_id: NodeIx) {
-        let Some(&old) = self.names.get(&old_id) else { return };
+        let Some(&old_master) = self.names.get(&old_id) else { return };
         let synced_at = self.node(new).synced_at;
         let synced_with = self.node(new).synced_with.and_then(|id| self.names.get(&id).copied());
-        self.changes.push((at, ServiceChange::Promoted { new, old, synced_at, synced_with }));
+        self.changes
+            .push((at, ServiceChange::Promoted { new, old_master, synced_at, synced_with }));
     }
 
-    fn set_has_old_data(&mut self, at: Time, replica: NodeNo, has_old_data: bool) {
-        self.node(replica).has_old_data = has_old_data;
+    fn set_has_stale_data(&mut self, at: Time, replica: NodeNo, has_old_data: bool) {
+        self.node(replica).has_stale_data = has_old_data;
         self.update_veto(at, self.nodes[replica.index()].master);
     }
 
     fn set_handed_over(&mut self, at: Time, node: NodeNo, has_handed_over: bool) {
         if self.node(node).has_handed_over != has_handed_over {
             self.node(node).has_handed_over = has_handed_over;
-            self.push(at, node, NodeChange::HandedOver(has_handed_over));
+            self.push(at, node, NodeServiceChange::HandedOver(has_handed_over));
         }
     }
 
     fn set_master(&mut self, at: Time, node: NodeNo, master: Option<NodeIx>) {
         let state = self.node(node);
-        state.has_old_data = false;
+        state.has_stale_data = false;
         let previous = std::mem::replace(&mut state.master, master);
         self.update_veto(at, previous);
         self.update_veto(at, master);
@@ -350,31 +354,27 @@ impl ServiceLog {
         let Some(&node) = master.and_then(|name| self.names.get(&name)) else { return };
         let replicas = self.nodes.iter().filter(|replica| replica.master == master);
         // `None` sorts first, so one eligible replica lifts the veto.
-        let veto = replicas.map(LoggedNode::own_veto).min().flatten();
+        let veto = replicas.map(NodeServiceState::own_veto).min().flatten();
         if self.node(node).veto != veto {
             self.node(node).veto = veto;
-            self.push(at, node, NodeChange::Veto(veto));
+            self.push(at, node, NodeServiceChange::Veto(veto));
         }
     }
 
     /// Logs the differences from a node's previous admission state.
     fn record_admission(&mut self, at: Time, node: NodeNo, admission: &Admission) {
-        let Admission { access, has_postponed_writes, ref open_slots } = *admission;
+        let Admission { access, has_postponed_writes: pauses_writes, ref open_slots } = *admission;
         let previous = self.node(node).admission.replace(admission.clone());
         if previous.is_none() {
             // The replicas may have started before their master's ID was known.
             self.update_veto(at, self.nodes[node.index()].name);
         }
 
-        let has_changed = previous.as_ref().is_none_or(|old| {
-            old.access != access || old.has_postponed_writes != has_postponed_writes
-        });
+        let has_changed = previous
+            .as_ref()
+            .is_none_or(|old| old.access != access || old.has_postponed_writes != pauses_writes);
         if has_changed {
-            self.push(
-                at,
-                node,
-                NodeChange::Admission { access, holds_writes: has_postponed_writes },
-            );
+            self.push(at, node, NodeServiceChange::Admission { access, pauses_writes });
         }
 
         let previously_open = previous.map(|old| old.open_slots).unwrap_or_default();
@@ -410,7 +410,7 @@ impl ServiceLog {
     fn begin_stall(&mut self, at: Time, node: NodeNo) {
         if self.node(node).stall.is_none() {
             self.node(node).stall = Some(self.changes.len());
-            self.push(at, node, NodeChange::Blocked(true));
+            self.push(at, node, NodeServiceChange::Blocked(true));
         }
     }
 
@@ -419,31 +419,32 @@ impl ServiceLog {
         let Some(index) = self.node(node).stall.take() else { return };
         let (began, _) = self.changes[index];
         if at.since(began) >= LONG_STALL {
-            self.push(at, node, NodeChange::Blocked(false));
+            self.push(at, node, NodeServiceChange::Blocked(false));
         } else if index + 1 == self.changes.len() {
             self.changes.pop();
         } else {
             // Removing the entry would invalidate the indices of other stalls.
-            self.changes[index] = (began, ServiceChange::Node(node, NodeChange::Blocked(false)));
+            self.changes[index] =
+                (began, ServiceChange::Node(node, NodeServiceChange::Blocked(false)));
         }
     }
 }
 
-impl LoggedNode {
+impl NodeServiceState {
     fn own_veto(&self) -> Option<FailoverVeto> {
-        if self.never_fails_over {
+        if self.nofailover {
             return Some(FailoverVeto::NoFailover);
         }
-        self.has_old_data.then_some(FailoverVeto::DataTooOld)
+        self.has_stale_data.then_some(FailoverVeto::DataTooOld)
     }
 }
 
 impl Observer for ServiceLog {
-    fn wants(&self) -> Wants {
-        View::FULL
+    fn subscription(&self) -> Subscription {
+        View::FULL_SUBSCRIPTION
     }
 
-    fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        self.absorb(record.at, &record.what);
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
+        self.apply(record.at, &record.payload);
     }
 }

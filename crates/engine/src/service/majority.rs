@@ -9,7 +9,7 @@ use sim_store::time::Time;
 
 /// A period in which the majority got no timely replies from a running master, and replaced it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SilentMaster {
+pub struct UnresponsiveMaster {
     pub node: NodeNo,
     pub from: Time,
     /// The time at which the master gave up its slots, if it did.
@@ -18,45 +18,49 @@ pub struct SilentMaster {
 
 /// A period between two changes of the network, in which a majority of masters excludes the others.
 #[derive(Debug, Clone)]
-pub(super) struct Exclusion {
+pub(super) struct MinorityPeriod {
     pub(super) from: Time,
     pub(super) to: Time,
     /// False for each node that is cut off from a majority of masters.
-    pub(super) is_inside: Vec<bool>,
+    pub(super) is_in_majority: Vec<bool>,
     excluded_masters: Vec<NodeNo>,
 }
 
-impl Exclusion {
+impl MinorityPeriod {
     /// Returns the exclusion that begins at `from`, if there is one. It has no end yet.
     pub(super) fn find(
         from: Time,
         node_count: usize,
         masters: &BTreeSet<NodeNo>,
         is_connected: impl Fn(NodeNo, NodeNo) -> bool,
-    ) -> Option<Exclusion> {
+    ) -> Option<MinorityPeriod> {
         let needed = majority(masters.len());
-        let mut is_inside = Vec::new();
+        let mut is_in_majority = Vec::new();
         for node in (0..node_count as u32).map(NodeNo) {
             // A master that is cut off from exactly half of the masters refuses clients, but the
             // others lack the quorum to replace it.
             let cut_off =
                 masters.iter().filter(|&&master| master != node && !is_connected(node, master));
-            is_inside.push(cut_off.count() < needed);
+            is_in_majority.push(cut_off.count() < needed);
         }
 
-        let excluded_masters =
-            Vec::from_iter(masters.iter().copied().filter(|master| !is_inside[master.index()]));
+        let excluded_masters = Vec::from_iter(
+            masters.iter().copied().filter(|master| !is_in_majority[master.index()]),
+        );
         if excluded_masters.is_empty() || masters.len() - excluded_masters.len() < needed {
             return None;
         }
-        Some(Exclusion { from, to: Time(u64::MAX), is_inside, excluded_masters })
+        Some(MinorityPeriod { from, to: Time(u64::MAX), is_in_majority, excluded_masters })
     }
 
     /// Keeps the exclusions that lead to an outage or to doomed writes. Clients that reach both sides
     /// never notice the others.
-    pub(super) fn harmful(all: Vec<Exclusion>, record: &ServiceRecord) -> Vec<Exclusion> {
+    pub(super) fn retain_harmful(
+        all: Vec<MinorityPeriod>,
+        record: &ServiceRecord,
+    ) -> Vec<MinorityPeriod> {
         let outages = record.clients.outages();
-        let mut harmful: Vec<Exclusion> = Vec::new();
+        let mut harmful: Vec<MinorityPeriod> = Vec::new();
         for exclusion in all.into_iter().rev() {
             let overlaps = |from, to| from < exclusion.to && exclusion.from < to;
             let excludes = |node: &NodeNo| exclusion.excluded_masters.contains(node);
@@ -73,15 +77,15 @@ impl Exclusion {
                         _ => false,
                     }
                 });
-            let dooms_writes = record
-                .doomed
+            let loses_writes = record
+                .stale_periods
                 .iter()
                 .any(|period| overlaps(period.from, period.to) && excludes(&period.node));
             let leads_to_next = harmful.last().is_some_and(|next| {
                 next.from == exclusion.to && next.excluded_masters.iter().any(excludes)
             });
 
-            if has_outage || dooms_writes || leads_to_next {
+            if has_outage || loses_writes || leads_to_next {
                 harmful.push(exclusion);
             }
         }

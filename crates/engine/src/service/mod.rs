@@ -19,11 +19,11 @@ mod majority;
 mod replay;
 
 pub use current::{NodeService, first_unserved};
-pub use doomed::DoomedWrites;
+pub use doomed::StaleMasterPeriod;
 pub use downtime::{Downtime, OutageCause, SlotsOutage};
 pub use history::{FailoverVeto, OutagePeriod, ServiceCursor, ServiceHistory, SlotService};
 pub use log::ServiceLog;
-pub use majority::SilentMaster;
+pub use majority::UnresponsiveMaster;
 pub use sim_node::effect::admission::{Access, DownReason, PauseReason, UnavailableCause};
 
 use crate::network::NodeNo;
@@ -36,16 +36,16 @@ pub struct ServiceRecord {
     pub clients: ServiceHistory,
     /// The sides of all partitions, in the order in which they formed.
     pub sides: Vec<SideService>,
-    pub doomed: Vec<DoomedWrites>,
+    pub stale_periods: Vec<StaleMasterPeriod>,
     /// The service for clients that move to the majority side whenever a master is cut off for long
-    /// enough to matter, or is a [`SilentMaster`]. `None` if the scenario's clients get the same.
+    /// enough to matter, or is a [`UnresponsiveMaster`]. `None` if the scenario's clients get the same.
     pub majority: Option<ServiceHistory>,
 }
 
 impl ServiceRecord {
     /// Returns the history that shows the progress of failovers, which happen on the majority side.
     #[must_use]
-    pub fn of_majority(&self) -> &ServiceHistory {
+    pub fn majority_history(&self) -> &ServiceHistory {
         self.majority.as_ref().unwrap_or(&self.clients)
     }
 }

@@ -5,7 +5,7 @@ use crate::network::{NodeNo, Site};
 use crate::service::cluster::{ServingNodes, SlotClient};
 use crate::service::doomed::Takeovers;
 use crate::service::log::ServiceChange;
-use crate::service::majority::Exclusion;
+use crate::service::majority::MinorityPeriod;
 use crate::service::{ServiceHistory, ServiceLog, ServiceRecord, SideService, SlotService};
 use crate::world::Fault;
 use sim_store::shared_sort::SharedSort;
@@ -16,31 +16,31 @@ use sim_store::time::Time;
 const ALL_SLOTS: (Slot, Slot) = (Slot::FIRST, Slot::LAST);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Detail {
-    Clients,
-    Everything,
+pub(super) enum ReplayDetail {
+    ClientsOnly,
+    Full,
 }
 
 /// The clients at one place in the network.
 struct Viewpoint {
     /// Whether each node is reachable.
-    reach: Vec<bool>,
+    is_reachable: Vec<bool>,
     clients: Owners<SlotClient>,
     history: ServiceHistory,
 }
 
 struct ServiceReplay<'a> {
     cluster: ServingNodes<'a>,
-    detail: Detail,
-    /// With [`Detail::Clients`], only the paths to and from the clients are up to date.
+    detail: ReplayDetail,
+    /// With [`ReplayDetail::ClientsOnly`], only the paths to and from the clients are up to date.
     paths: Paths,
     clients: Viewpoint,
     sides: Vec<(Vec<NodeNo>, Viewpoint)>,
     past_sides: Vec<SideService>,
     /// The periods in which the clients reach only the majority side, in time order.
-    followed: Vec<Exclusion>,
-    /// The exclusions so far. They are only collected with [`Detail::Everything`].
-    exclusions: Vec<Exclusion>,
+    majority_only_periods: Vec<MinorityPeriod>,
+    /// The exclusions so far. They are only collected with [`ReplayDetail::Full`].
+    exclusions: Vec<MinorityPeriod>,
     takeovers: Takeovers,
     /// The slot ranges that the changes of the current instant may have affected.
     affected: Vec<(Slot, Slot)>,
@@ -51,9 +51,9 @@ struct ServiceReplay<'a> {
 pub(super) fn replay(
     log: &ServiceLog,
     end: Time,
-    detail: Detail,
-    followed: Vec<Exclusion>,
-) -> (ServiceRecord, Vec<Exclusion>) {
+    detail: ReplayDetail,
+    majority_only_periods: Vec<MinorityPeriod>,
+) -> (ServiceRecord, Vec<MinorityPeriod>) {
     let node_count = log.node_count();
     let members = log.members();
     let all_reachable = vec![true; node_count];
@@ -64,7 +64,7 @@ pub(super) fn replay(
         clients: Viewpoint::new(Time::ZERO, all_reachable),
         sides: Vec::new(),
         past_sides: Vec::new(),
-        followed,
+        majority_only_periods,
         exclusions: Vec::new(),
         takeovers: Takeovers::new(node_count),
         affected: Vec::new(),
@@ -88,15 +88,19 @@ impl ServiceReplay<'_> {
         }
 
         if has_network_changed {
-            for (node, is_reachable) in (0..).map(NodeNo).zip(&mut self.clients.reach) {
+            for (node, is_reachable) in (0..).map(NodeNo).zip(&mut self.clients.is_reachable) {
                 *is_reachable = is_connected(&self.paths, Site::Clients, node.into());
             }
-            if let Ok(index) = self.followed.binary_search_by_key(&at, |exclusion| exclusion.from) {
-                self.clients.reach.clone_from(&self.followed[index].is_inside);
+            if let Ok(index) =
+                self.majority_only_periods.binary_search_by_key(&at, |period| period.from)
+            {
+                self.clients
+                    .is_reachable
+                    .clone_from(&self.majority_only_periods[index].is_in_majority);
             }
         }
 
-        if self.detail == Detail::Everything {
+        if self.detail == ReplayDetail::Full {
             if has_network_changed {
                 self.set_sides(at, sides(&self.paths, members));
                 self.track_exclusion(at);
@@ -113,7 +117,7 @@ impl ServiceReplay<'_> {
             last.to = last.to.min(at);
         }
         let masters = self.cluster.masters();
-        self.exclusions.extend(Exclusion::find(
+        self.exclusions.extend(MinorityPeriod::find(
             at,
             self.cluster.nodes.len(),
             &masters,
@@ -122,7 +126,7 @@ impl ServiceReplay<'_> {
     }
 
     /// Ends all histories at `end`, and cuts the cluster's startup from them.
-    fn finish(mut self, log: &ServiceLog, end: Time) -> (ServiceRecord, Vec<Exclusion>) {
+    fn finish(mut self, log: &ServiceLog, end: Time) -> (ServiceRecord, Vec<MinorityPeriod>) {
         self.set_sides(end, Vec::new());
 
         let mut clients = self.clients.history;
@@ -138,8 +142,8 @@ impl ServiceReplay<'_> {
         sides.retain(|side| side.history.start < side.history.end);
         sides.shared_sort_by_key(|side| (side.history.start, side.nodes[0]));
 
-        let doomed = self.takeovers.finish(end, &self.cluster);
-        (ServiceRecord { clients, sides, doomed, majority: None }, self.exclusions)
+        let stale_periods = self.takeovers.finish(end, &self.cluster);
+        (ServiceRecord { clients, sides, stale_periods, majority: None }, self.exclusions)
     }
 
     /// Applies a change to the cluster, and notes the slots whose service it may affect.
@@ -147,7 +151,7 @@ impl ServiceReplay<'_> {
         match *change {
             ServiceChange::Node(node, change) => {
                 let state = &mut self.cluster.nodes[node.index()];
-                let was_retaining_clients = state.holds_writes || state.withholds_redirects();
+                let was_retaining_clients = state.pauses_writes || state.withholds_redirects();
                 state.apply(change);
 
                 // Held writes, CLUSTERDOWN and ASK tie clients to nodes that do not own their slots.
@@ -181,7 +185,7 @@ impl ServiceReplay<'_> {
             }
             ServiceChange::Network(ref fault) => {
                 // The paths between nodes only matter for partition sides and takeovers.
-                if self.detail == Detail::Everything || !is_between_nodes(fault) {
+                if self.detail == ReplayDetail::Full || !is_between_nodes(fault) {
                     fault.change_paths(&mut self.paths);
                 }
                 self.affected.push(ALL_SLOTS);
@@ -226,10 +230,17 @@ impl ServiceReplay<'_> {
 }
 
 impl Viewpoint {
-    fn new(start: Time, reach: Vec<bool>) -> Viewpoint {
-        let clients =
-            Owners::full(SlotClient { home: None, held_by: None, service: SlotService::UNCLAIMED });
-        Viewpoint { reach, clients, history: ServiceHistory { start, ..ServiceHistory::default() } }
+    fn new(start: Time, is_reachable: Vec<bool>) -> Viewpoint {
+        let clients = Owners::full(SlotClient {
+            current_node: None,
+            held_by: None,
+            service: SlotService::UNCLAIMED,
+        });
+        Viewpoint {
+            is_reachable,
+            clients,
+            history: ServiceHistory { start, ..ServiceHistory::default() },
+        }
     }
 
     fn evaluate(&mut self, at: Time, (from, to): (Slot, Slot), cluster: &ServingNodes<'_>) {
@@ -238,7 +249,7 @@ impl Viewpoint {
         while let Some(first) = next {
             let before = self.clients.within(first, to).next().expect("the map covers all slots");
             let (claimants, last) = cluster.claimants(first, before.last);
-            let client = cluster.serve(before.owner, first, claimants, &self.reach);
+            let client = cluster.serve(before.owner, first, claimants, &self.is_reachable);
 
             if client != before.owner {
                 self.clients.assign(first, last, Some(client));

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::network::{ClientNo, Site, TcpReach};
+use crate::network::{ClientNo, Site, TcpReachability};
 use crate::world::remote::{RemoteAction, RemoteLink};
 use crate::world::{ClientEvent, ClientOwner, World};
 use sim_store::connection_map::ConnectionMap;
@@ -40,7 +40,7 @@ impl ExternalAction {
             ExternalAction::Client(_, ClientAction::Send(words)) => {
                 words.iter().map(Vec::len).sum()
             }
-            ExternalAction::Server(_, RemoteAction::Say(message)) => message.len(),
+            ExternalAction::Server(_, RemoteAction::Send(message)) => message.len(),
             _ => 0,
         }
     }
@@ -50,7 +50,7 @@ impl ExternalAction {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordedAction {
     pub at: Time,
-    pub act: ExternalAction,
+    pub action: ExternalAction,
 }
 
 /// The external clients of a simulation.
@@ -72,12 +72,12 @@ pub struct ExternalClients {
 impl ExternalClients {
     /// Creates clients that replay a recording and discard their replies.
     #[must_use]
-    pub fn recorded(acts: Vec<RecordedAction>) -> ExternalClients {
-        ExternalClients { pending: acts.into(), ..ExternalClients::default() }
+    pub fn from_recording(actions: Vec<RecordedAction>) -> ExternalClients {
+        ExternalClients { pending: actions.into(), ..ExternalClients::default() }
     }
 
     /// Starts queueing client events for [`Self::take`].
-    pub fn listen(&mut self) {
+    pub fn collect_events(&mut self) {
         self.collects_events = true;
     }
 
@@ -104,14 +104,14 @@ impl ExternalClients {
 
     /// Returns what happens to the segments that a client sends, or `None` if it has no connection.
     #[must_use]
-    pub fn reach(&self, world: &World, client: u32) -> Option<TcpReach> {
-        world.client_reach(*self.open.get(&client)?)
+    pub fn reachability(&self, world: &World, client: u32) -> Option<TcpReachability> {
+        world.client_reachability(*self.open.get(&client)?)
     }
 
     /// Queues an action for replay. Its time must be in the future, and actions must be queued in
     /// time order.
-    pub fn enqueue(&mut self, act: RecordedAction) {
-        self.pending.push_back(act);
+    pub fn enqueue(&mut self, action: RecordedAction) {
+        self.pending.push_back(action);
     }
 
     /// Prepares a client's node for commands that it is about to receive. This only affects speed.
@@ -126,11 +126,11 @@ impl ExternalClients {
 
     /// Returns the time of the last queued action.
     #[must_use]
-    pub fn last(&self) -> Option<Time> {
+    pub fn last_action_at(&self) -> Option<Time> {
         self.pending.back().map(|last| last.at + self.delay)
     }
 
-    pub(super) fn next(&self) -> Option<Time> {
+    pub(super) fn next_action_at(&self) -> Option<Time> {
         let recorded = self.pending.front()?.at;
         if self.held_after.is_some_and(|last| recorded > last) {
             return None;
@@ -167,9 +167,9 @@ impl ExternalClients {
     }
 
     /// Replays the next recorded action.
-    pub(super) fn do_next(&mut self, world: &mut World) {
-        if let Some(RecordedAction { act, .. }) = self.pending.pop_front() {
-            self.act(world, act);
+    pub(super) fn replay_next(&mut self, world: &mut World) {
+        if let Some(RecordedAction { action, .. }) = self.pending.pop_front() {
+            self.apply_action(world, action);
         }
     }
 
@@ -182,14 +182,16 @@ impl ExternalClients {
         }
     }
 
-    pub(super) fn act(&mut self, world: &mut World, act: ExternalAction) {
-        match act {
-            ExternalAction::Client(client, act) => self.act_as_client(world, client, act),
-            ExternalAction::Server(link, act) => world.remote_act(link, act),
+    pub(super) fn apply_action(&mut self, world: &mut World, action: ExternalAction) {
+        match action {
+            ExternalAction::Client(client, action) => {
+                self.apply_client_action(world, client, action)
+            }
+            ExternalAction::Server(link, action) => world.apply_remote_action(link, action),
         }
     }
 
-    fn act_as_client(&mut self, world: &mut World, client: u32, action: ClientAction) {
+    fn apply_client_action(&mut self, world: &mut World, client: u32, action: ClientAction) {
         match action {
             ClientAction::Connect(to, source_port) => {
                 let owner = ClientOwner::External(client);

@@ -28,7 +28,7 @@ pub trait Machines {
     ///
     /// # Errors
     /// Returns an error if the machine has a process or is already off.
-    fn switch_off(&mut self, node: NodeNo) -> Result<(), FaultError>;
+    fn power_off_cleanly(&mut self, node: NodeNo) -> Result<(), FaultError>;
 }
 
 impl Machines for World {
@@ -56,8 +56,8 @@ impl Machines for World {
         World::apply(self, fault)
     }
 
-    fn switch_off(&mut self, node: NodeNo) -> Result<(), FaultError> {
-        World::switch_off(self, node)
+    fn power_off_cleanly(&mut self, node: NodeNo) -> Result<(), FaultError> {
+        World::power_off_cleanly(self, node)
     }
 }
 
@@ -142,7 +142,7 @@ impl MachineActions {
         self.stop(machines, node, vec![(SHUTDOWN_DELAY, Fault::PowerOff(node))])
     }
 
-    /// Stops a node's process, and schedules the faults in `then` relative to its exit.
+    /// Stops a node's process, and schedules the faults in `follow_ups` relative to its exit.
     ///
     /// # Errors
     /// Returns an error if the node does not exist.
@@ -150,7 +150,7 @@ impl MachineActions {
         &mut self,
         machines: &mut dyn Machines,
         node: NodeNo,
-        then: Vec<(Span, Fault)>,
+        follow_ups: Vec<(Span, Fault)>,
     ) -> Result<(), FaultError> {
         let status = machines.status(node);
         if !matches!(status, ProcessStatus::Down | ProcessStatus::Crashing) {
@@ -162,7 +162,7 @@ impl MachineActions {
 
         // This request supersedes an earlier restart that is waiting for the same exit.
         self.pending_starts.retain(|&other| other != node);
-        self.exit_actions.push(ExitAction { node, faults: then });
+        self.exit_actions.push(ExitAction { node, faults: follow_ups });
         self.schedule_exit_actions(machines);
         Ok(())
     }
@@ -177,7 +177,7 @@ impl MachineActions {
             && let Some(index) = self.shutting_down.iter().position(|&other| other == node)
         {
             self.shutting_down.swap_remove(index);
-            return machines.switch_off(node);
+            return machines.power_off_cleanly(node);
         }
         machines.apply(fault)
     }

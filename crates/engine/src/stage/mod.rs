@@ -1,6 +1,6 @@
 //! The top-level simulation loop.
 //!
-//! A [`Stage`] owns the world and the actors that operate on it: redis-cli processes, workloads,
+//! A [`Simulation`] owns the world and the actors that operate on it: redis-cli processes, workloads,
 //! external clients and the fault schedule. It advances virtual time for all of them. After each
 //! event in the world, the actors get a chance to react.
 
@@ -11,7 +11,7 @@ mod quiescence;
 #[cfg(test)]
 mod tests;
 
-use crate::admin::tools::Tools;
+use crate::admin::tools::CliProcesses;
 use crate::network::NodeNo;
 use crate::stage::external::{ExternalAction, ExternalClients};
 use crate::stage::machines::MachineActions;
@@ -30,16 +30,16 @@ pub const SHUTDOWN_DELAY: Span = Span::secs(1);
 
 /// A simulated world together with the actors that operate on it.
 #[derive(Debug)]
-pub struct Stage {
+pub struct Simulation {
     /// The nodes, the network and the virtual clock.
     pub world: World,
-    pub tools: Tools,
+    pub cli: CliProcesses,
     /// The client groups of the workloads.
-    pub crew: ClientGroups,
+    pub workloads: ClientGroups,
     pub external: ExternalClients,
     pub actions: MachineActions,
     /// Whether the cluster can be quiescent while a node runs outside it, as after `del-node`.
-    pub ignores_outsiders: bool,
+    pub ignores_non_members: bool,
     /// The active fault patterns, in start order.
     patterns: Vec<FaultPattern>,
     rejected_faults: Vec<RejectedFault>,
@@ -53,61 +53,61 @@ pub struct RejectedFault {
     pub error: FaultError,
 }
 
-impl Stage {
+impl Simulation {
     /// Creates a new world with no actors.
     #[must_use]
-    pub fn new(setup: Setup) -> Stage {
+    pub fn new(setup: Setup) -> Simulation {
         let seed = setup.seed;
-        Stage::from_world(World::new(setup), seed)
+        Simulation::from_world(World::new(setup), seed)
     }
 
     /// Creates a stage from an existing world, with no actors. `seed` is used for redis-cli's
     /// random choices.
     #[must_use]
-    pub fn from_world(world: World, seed: Seed) -> Stage {
-        Stage {
+    pub fn from_world(world: World, seed: Seed) -> Simulation {
+        Simulation {
             world,
-            tools: Tools::new(seed),
-            crew: ClientGroups::default(),
+            cli: CliProcesses::new(seed),
+            workloads: ClientGroups::default(),
             external: ExternalClients::default(),
             actions: MachineActions::default(),
             patterns: Vec::new(),
             rejected_faults: Vec::new(),
-            ignores_outsiders: false,
+            ignores_non_members: false,
         }
     }
 
     /// Copies the world and its scheduled faults, but none of the clients.
     #[must_use]
-    pub fn fork(&self) -> Stage {
-        Stage {
+    pub fn fork(&self) -> Simulation {
+        Simulation {
             world: self.world.clone(),
-            tools: self.tools.successor(),
-            crew: ClientGroups::default(),
+            cli: self.cli.successor(),
+            workloads: ClientGroups::default(),
             external: ExternalClients::default(),
             actions: self.actions.clone(),
             patterns: self.patterns.clone(),
             rejected_faults: Vec::new(),
-            ignores_outsiders: false,
+            ignores_non_members: false,
         }
     }
 
-    /// Like [`Stage::fork`], but also copies the workloads and the redis-cli processes.
+    /// Like [`Simulation::fork`], but also copies the workloads and the redis-cli processes.
     ///
     /// # Panics
-    /// Panics if a running redis-cli has no [journal](Tools::keep_journals).
+    /// Panics if a running redis-cli has no [journal](CliProcesses::keep_journals).
     #[must_use]
-    pub fn duplicate(&self) -> Stage {
+    pub fn duplicate(&self) -> Simulation {
         let mut world = self.world.duplicate();
-        Stage {
-            crew: self.crew.duplicate(&mut world),
+        Simulation {
+            workloads: self.workloads.duplicate(&mut world),
             world,
-            tools: self.tools.duplicate(),
+            cli: self.cli.duplicate(),
             external: ExternalClients::default(),
             actions: self.actions.clone(),
             patterns: self.patterns.clone(),
             rejected_faults: self.rejected_faults.clone(),
-            ignores_outsiders: self.ignores_outsiders,
+            ignores_non_members: self.ignores_non_members,
         }
     }
 
@@ -119,31 +119,31 @@ impl Stage {
     /// Returns true if no actor needs to be polled after each event.
     #[must_use]
     pub fn has_no_actors(&self) -> bool {
-        self.crew.is_empty() && self.only_workloads_act()
+        self.workloads.is_empty() && self.has_only_workloads()
     }
 
     /// Returns true if there are no running tools, external clients or pending exit actions.
-    fn only_workloads_act(&self) -> bool {
-        !self.tools.any_running() && self.external.is_empty() && self.has_no_exit_actions()
+    fn has_only_workloads(&self) -> bool {
+        !self.cli.any_running() && self.external.is_empty() && self.has_no_exit_actions()
     }
 
     /// Returns the time of the next event of any kind.
     #[must_use]
     pub fn next_event(&self) -> Option<Time> {
-        let nexts = [
+        let next_times = [
             self.world.next_event(),
             self.actors_wake_at(),
             self.next_fault(),
-            self.external.next(),
+            self.external.next_action_at(),
         ];
-        nexts.into_iter().flatten().min()
+        next_times.into_iter().flatten().min()
     }
 
     /// Runs the events before `end` for as long as they are refused bus connections that change
     /// nothing but the state of their link.
-    pub fn run_quiet_refusals(&mut self, end: Time) {
-        let others = [self.actors_wake_at(), self.next_fault(), self.external.next()];
-        self.world.run_quiet_refusals(others.into_iter().flatten().fold(end, Time::min));
+    pub fn run_trivial_refusals(&mut self, end: Time) {
+        let others = [self.actors_wake_at(), self.next_fault(), self.external.next_action_at()];
+        self.world.run_trivial_refusals(others.into_iter().flatten().fold(end, Time::min));
     }
 
     /// Adds faults to the schedule and immediately applies any that are already due.
@@ -172,17 +172,17 @@ impl Stage {
     }
 
     /// Stops a node's process with SIGTERM, followed by SIGCONT if the process is paused. The
-    /// faults in `then` are scheduled relative to the time at which the process exits.
+    /// faults in `follow_ups` are scheduled relative to the time at which the process exits.
     ///
     /// # Errors
     /// Returns an error if the node does not exist.
-    pub fn end(&mut self, node: NodeNo, then: Vec<(Span, Fault)>) -> Result<(), FaultError> {
-        self.actions.stop(&mut self.world, node, then)
+    pub fn end(&mut self, node: NodeNo, follow_ups: Vec<(Span, Fault)>) -> Result<(), FaultError> {
+        self.actions.stop(&mut self.world, node, follow_ups)
     }
 
-    /// Returns true if a node is being [stopped](Stage::end) or still has follow-up faults pending.
+    /// Returns true if a node is being [stopped](Simulation::end) or still has follow-up faults pending.
     #[must_use]
-    pub fn is_ending(&self, node: NodeNo) -> bool {
+    pub fn is_stopping(&self, node: NodeNo) -> bool {
         self.actions.is_shutting_down(node)
     }
 
@@ -234,14 +234,14 @@ impl Stage {
     /// # Errors
     /// Returns an error if the event budget is exhausted.
     pub fn step(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
-        let Some(action_at) = self.external.next().filter(|&due| due <= limit) else {
+        let Some(action_at) = self.external.next_action_at().filter(|&due| due <= limit) else {
             return self.step_before_external(limit);
         };
 
         // An external action runs after every other event up to and including its time.
         let had_event = self.step_before_external(action_at)?;
         if !had_event {
-            self.external.do_next(&mut self.world);
+            self.external.replay_next(&mut self.world);
         }
         Ok(true)
     }
@@ -272,21 +272,21 @@ impl Stage {
     /// Returns the earliest time at which a tool or workload client needs to wake up.
     #[inline]
     fn actors_wake_at(&self) -> Option<Time> {
-        self.tools.next_wake().into_iter().chain(self.crew.wakes_at()).min()
+        self.cli.next_wake().into_iter().chain(self.workloads.wakes_at()).min()
     }
 
     /// Delivers pending client events to the actors and lets them react.
     fn advance_actors(&mut self) {
         while let Some((owner, notification)) = self.world.take_notification() {
             match owner {
-                ClientOwner::Tool(tool) => self.tools.deliver(tool, notification),
-                ClientOwner::Workload(client) => self.crew.deliver(client, notification),
+                ClientOwner::Cli(tool) => self.cli.deliver(tool, notification),
+                ClientOwner::Workload(client) => self.workloads.deliver(client, notification),
                 ClientOwner::External(client) => self.external.deliver(client, notification.event),
             }
         }
 
-        self.tools.advance(&mut self.world);
-        self.crew.advance(&mut self.world);
+        self.cli.advance(&mut self.world);
+        self.workloads.advance(&mut self.world);
         self.actions.handle_exits(&mut self.world);
     }
 
@@ -295,9 +295,9 @@ impl Stage {
     /// # Errors
     /// Returns an error if the event budget is exhausted.
     pub fn run_until(&mut self, time: Time) -> Result<(), BudgetSpent> {
-        while let Some(due) = self.external.next().filter(|due| *due <= time) {
+        while let Some(due) = self.external.next_action_at().filter(|due| *due <= time) {
             self.run_before_external(due)?;
-            self.external.do_next(&mut self.world);
+            self.external.replay_next(&mut self.world);
         }
         self.run_before_external(time)
     }
@@ -307,17 +307,17 @@ impl Stage {
     ///
     /// # Errors
     /// Returns an error if the event budget is exhausted.
-    pub fn apply_external(&mut self, act: ExternalAction) -> Result<(), BudgetSpent> {
+    pub fn apply_external(&mut self, action: ExternalAction) -> Result<(), BudgetSpent> {
         // Between the commands of a pipeline, there is usually nothing to run.
-        let is_caught_up = self.crew.is_empty()
-            && !self.tools.any_running()
+        let is_caught_up = self.workloads.is_empty()
+            && !self.cli.any_running()
             && self.has_no_exit_actions()
             && !self.world.has_notifications()
             && self.next_event().is_none_or(|next| next > self.now());
         if !is_caught_up {
             self.run_until(self.now())?;
         }
-        self.external.act(&mut self.world, act);
+        self.external.apply_action(&mut self.world, action);
         Ok(())
     }
 
@@ -334,24 +334,25 @@ impl Stage {
     ///
     /// # Errors
     /// Returns an error if the event budget is exhausted.
-    pub fn run_until_tools(
+    pub fn run_until_cli_exits(
         &mut self,
         time: Time,
-        is_done: impl Fn(&Tools) -> bool,
+        is_done: impl Fn(&CliProcesses) -> bool,
     ) -> Result<bool, BudgetSpent> {
         while self.step_to_actor_event(time)? {
-            if is_done(&self.tools) {
+            if is_done(&self.cli) {
                 return Ok(true);
             }
         }
         Ok(false)
     }
 
-    /// Like [`Stage::step`], but fast-forwards through events that do not involve an actor.
+    /// Like [`Simulation::step`], but fast-forwards through events that do not involve an actor.
     fn step_to_actor_event(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         // Exit actions must be checked after every event, which rules out fast-forwarding.
         if self.has_no_exit_actions() {
-            let deadlines = [self.actors_wake_at(), self.next_fault(), self.external.next()];
+            let deadlines =
+                [self.actors_wake_at(), self.next_fault(), self.external.next_action_at()];
             let deadline = deadlines.into_iter().flatten().fold(limit, Time::min);
             let just_before = Time(deadline.0.saturating_sub(1));
 
@@ -389,9 +390,9 @@ impl Stage {
         }
 
         // Fast path: most events do not involve a client, so run them without polling the actors.
-        if !self.tools.any_running() && self.has_no_exit_actions() {
+        if !self.cli.any_running() && self.has_no_exit_actions() {
             loop {
-                let next_stop = self.crew.wakes_at().map_or(limit, |wakeup| wakeup.min(limit));
+                let next_stop = self.workloads.wakes_at().map_or(limit, |wakeup| wakeup.min(limit));
                 let was_notified = self.world.run_until_notification(next_stop)?;
                 self.advance_actors();
                 if !was_notified && next_stop == limit {
@@ -413,7 +414,7 @@ impl Stage {
     pub fn run_until_condition(
         &mut self,
         limit: Time,
-        mut condition: impl FnMut(&Stage) -> bool,
+        mut condition: impl FnMut(&Simulation) -> bool,
     ) -> Result<bool, BudgetSpent> {
         loop {
             if condition(self) {

@@ -4,7 +4,7 @@
 use fixedbitset::FixedBitSet;
 
 use crate::network::NodeNo;
-use crate::stage::Stage;
+use crate::stage::Simulation;
 use crate::world::{BudgetSpent, ProcessStatus, World};
 use sim_node::Node;
 use sim_node::bus::Bus;
@@ -18,32 +18,32 @@ use sim_store::time::{Millis, Span, Time};
 /// The polling interval for quiescence checks.
 const POLL_INTERVAL: Span = Span::millis(250);
 
-impl Stage {
+impl Simulation {
     /// Returns true if the cluster is quiescent.
     ///
     /// This means that no faults or actors are active, the running nodes are healthy and agree on
     /// the slot map, and every stopped node is marked FAIL and owns no slots. Once a cluster has
-    /// been quiescent for the [settling time](Stage::settling_time), it stays quiescent.
+    /// been quiescent for the [settling time](Simulation::settling_time), it stays quiescent.
     #[must_use]
     pub fn is_quiescent(&self) -> bool {
-        self.is_idle() && self.world.is_quiescent(self.ignores_outsiders)
+        self.is_idle() && self.world.is_quiescent(self.ignores_non_members)
     }
 
     /// Returns true if the preconditions for stability hold. The cluster must then also stay
-    /// unchanged for [`Stage::max_idle_interval`].
+    /// unchanged for [`Simulation::max_idle_interval`].
     ///
     /// The preconditions are that no faults or actors are active and that no blacklisted node can
     /// rejoin. A cluster that then stays unchanged for the interval will never change again, even
     /// if it is unhealthy. A redis-cli process that is waiting for nodes to join only polls them,
     /// so it does not count as active.
     pub fn may_be_stable(&self) -> bool {
-        self.only_tools_act()
-            && self.tools.all_waiting_for_join()
+        self.has_only_cli_actors()
+            && self.cli.all_waiting_for_join()
             && self.world.is_steady()
             && !self.world.has_blacklisted_members()
     }
 
-    /// Like [`Stage::may_be_stable`], but for a network in which some paths are cut for good.
+    /// Like [`Simulation::may_be_stable`], but for a network in which some paths are cut for good.
     pub fn may_be_stable_despite_cuts(&self) -> bool {
         let paths = self.world.graph();
         self.is_idle()
@@ -57,29 +57,29 @@ impl Stage {
     /// Returns the longest the cluster can stay idle before it retries an election (§8.2.4) or
     /// migrates a replica (§8.7).
     pub fn max_idle_interval(&self) -> Span {
-        self.longest(|config| basic_timing(config).max_idle_interval())
+        self.max_setting(|config| basic_timing(config).max_idle_interval())
     }
 
     /// Returns true if there are no active clients, running tools or pending faults.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        self.only_tools_act() && !self.tools.any_running()
+        self.has_only_cli_actors() && !self.cli.any_running()
     }
 
     /// Returns true if no actors other than redis-cli are active and no faults are pending.
-    fn only_tools_act(&self) -> bool {
-        self.crew.is_idle()
+    fn has_only_cli_actors(&self) -> bool {
+        self.workloads.is_idle()
             && self.external.is_empty()
             && self.has_no_exit_actions()
             && self.next_fault().is_none()
     }
 
-    /// Like [`Stage::is_quiescent`], but ignores running workloads.
+    /// Like [`Simulation::is_quiescent`], but ignores running workloads.
     #[must_use]
     pub fn is_quiescent_ignoring_workloads(&self) -> bool {
-        self.only_workloads_act()
+        self.has_only_workloads()
             && self.next_fault().is_none()
-            && self.world.is_quiescent(self.ignores_outsiders)
+            && self.world.is_quiescent(self.ignores_non_members)
     }
 
     /// Runs until the cluster has been quiescent for the settling time, or until `limit`. Returns
@@ -111,17 +111,17 @@ impl Stage {
     /// (§6.4).
     #[must_use]
     pub fn settling_time(&self) -> Span {
-        self.longest(|config| basic_timing(config).report_validity())
+        self.max_setting(|config| basic_timing(config).report_validity())
     }
 
     /// Returns the largest `cluster-node-timeout` among the running nodes.
     #[must_use]
     pub fn node_timeout(&self) -> Span {
-        self.longest(|config| config.node_timeout)
+        self.max_setting(|config| config.node_timeout)
     }
 
     /// Returns the largest value of a duration setting among the running nodes.
-    fn longest(&self, setting: impl Fn(&Config) -> Millis) -> Span {
+    fn max_setting(&self, setting: impl Fn(&Config) -> Millis) -> Span {
         let values = self.world.running_nodes().map(|node| setting(&node.config));
         values.max().unwrap_or(Millis(0)).span()
     }
@@ -163,14 +163,14 @@ impl World {
         (0..self.node_count() as u32).filter_map(|number| self.node(NodeNo(number)))
     }
 
-    fn is_quiescent(&self, ignores_outsiders: bool) -> bool {
+    fn is_quiescent(&self, ignores_non_members: bool) -> bool {
         if !self.is_steady() || self.running_nodes().any(|node| node.replication.lacks_master()) {
             return false;
         }
 
         let mut members: Vec<&Bus> = self.running_nodes().filter_map(Node::cluster).collect();
-        if ignores_outsiders {
-            members.retain(|bus| !self.is_outsider(bus));
+        if ignores_non_members {
+            members.retain(|bus| !self.is_non_member(bus));
         }
         let Some(first) = members.first() else { return false };
         if !members.iter().all(|bus| bus.state_ok && !bus.manual_failover.in_progress()) {
@@ -190,7 +190,7 @@ impl World {
     }
 
     /// Returns true for a node that has no slots, knows no other node, and is known to none.
-    fn is_outsider(&self, bus: &Bus) -> bool {
+    fn is_non_member(&self, bus: &Bus) -> bool {
         bus.table.order().len() == 1
             && bus.slots.assigned() == 0
             && !self.is_known_as_peer(bus.table.node(bus.myself))

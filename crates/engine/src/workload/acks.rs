@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 
 use crate::network::NodeNo;
-use crate::workload::event::{Cause, Event};
-use crate::workload::history::Loss;
-use crate::workload::summary::Summary;
+use crate::workload::event::{WriteLossCause, WriteLossEvent};
+use crate::workload::history::WriteLoss;
+use crate::workload::summary::WorkloadSummary;
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Time;
 
@@ -26,14 +26,14 @@ pub struct AckLog {
 pub struct Ack {
     pub value: u32,
     pub at: Time,
-    pub by: NodeNo,
+    pub node: NodeNo,
 }
 
 impl AckLog {
     pub(crate) fn acknowledge(&mut self, key: &[u8], ack: Ack) {
         let key = String::from_utf8_lossy(key);
         let acks = self.acknowledged.entry(key.to_string()).or_default();
-        lose_from(&key, acks, ack.value, &mut self.lost);
+        mark_lost_from(&key, acks, ack.value, &mut self.lost);
         acks.push(ack);
     }
 
@@ -44,7 +44,7 @@ impl AckLog {
 
     /// Adds the counts of kept and lost writes to a summary. `read` returns a key's current value,
     /// or `None` if no node serves it.
-    pub fn audit(self, summary: &mut Summary, read: impl FnMut(&str) -> Option<u32>) {
+    pub fn audit(self, summary: &mut WorkloadSummary, read: impl FnMut(&str) -> Option<u32>) {
         self.audit_with_causes(summary, read, |_, _| None);
     }
 
@@ -52,9 +52,9 @@ impl AckLog {
     /// without a cause are grouped by the node that acknowledged them, and dated at the last one.
     pub fn audit_with_causes(
         mut self,
-        summary: &mut Summary,
+        summary: &mut WorkloadSummary,
         mut read: impl FnMut(&str) -> Option<u32>,
-        explain: impl Fn(&str, Ack) -> Option<(Time, Cause)>,
+        explain: impl Fn(&str, Ack) -> Option<(Time, WriteLossCause)>,
     ) {
         summary.without_copy = None;
 
@@ -65,27 +65,28 @@ impl AckLog {
                 continue;
             };
             let first_lost = final_value.saturating_add(1);
-            lose_from(&key, &mut acks, first_lost, &mut self.lost);
+            mark_lost_from(&key, &mut acks, first_lost, &mut self.lost);
             let kept = acks.len() as u64;
             summary.kept += kept;
             // Each write adds one, so the rest of the value comes from unacknowledged writes.
-            summary.applied += u64::from(final_value).saturating_sub(kept);
+            summary.applied_unacked += u64::from(final_value).saturating_sub(kept);
         }
 
         // Attribute each lost write to an event.
         self.lost.shared_sort_by_key(|(_, ack)| ack.at);
         for (key, ack) in self.lost {
-            let (at, cause) = explain(&key, ack).unwrap_or((ack.at, Cause::Unseen(ack.by)));
+            let (at, cause) =
+                explain(&key, ack).unwrap_or((ack.at, WriteLossCause::Unknown(ack.node)));
             let event = count_loss(&mut summary.events, at, cause);
-            let acknowledged = Some((ack.at, ack.by));
-            summary.losses.push(Loss { key, value: ack.value, acknowledged, event });
+            let acknowledged = Some((ack.at, ack.node));
+            summary.losses.push(WriteLoss { key, value: ack.value, acknowledged, event });
         }
     }
 }
 
 /// Adds a lost write to its event, which is created if necessary. Returns the event's index.
-fn count_loss(events: &mut Vec<Event>, at: Time, cause: Cause) -> usize {
-    let is_unexplained = matches!(cause, Cause::Unseen(_));
+fn count_loss(events: &mut Vec<WriteLossEvent>, at: Time, cause: WriteLossCause) -> usize {
+    let is_unexplained = matches!(cause, WriteLossCause::Unknown(_));
     for (index, event) in events.iter_mut().enumerate() {
         if event.cause == cause && (event.at == at || is_unexplained) {
             event.at = at;
@@ -94,12 +95,12 @@ fn count_loss(events: &mut Vec<Event>, at: Time, cause: Cause) -> usize {
         }
     }
 
-    events.push(Event { at, cause, lost: 1 });
+    events.push(WriteLossEvent { at, cause, lost: 1 });
     events.len() - 1
 }
 
 /// Marks all writes with a value of `first` or higher as lost.
-fn lose_from(key: &str, acks: &mut Vec<Ack>, first: u32, lost: &mut Vec<(String, Ack)>) {
+fn mark_lost_from(key: &str, acks: &mut Vec<Ack>, first: u32, lost: &mut Vec<(String, Ack)>) {
     let from = acks.partition_point(|ack| ack.value < first);
     lost.extend(acks.drain(from..).map(|ack| (key.to_owned(), ack)));
 }
@@ -110,17 +111,20 @@ mod tests {
 
     #[test]
     fn repeated_value_means_lost_write() {
-        let (mut log, mut summary) = (AckLog::default(), Summary::default());
-        let ack = |value, by| Ack { value, at: Time(value.into()), by: NodeNo(by) };
+        let (mut log, mut summary) = (AckLog::default(), WorkloadSummary::default());
+        let ack = |value, by| Ack { value, at: Time(value.into()), node: NodeNo(by) };
         for (value, by) in [(1, 1), (2, 1), (3, 1), (2, 4), (3, 4), (4, 4)] {
             log.acknowledge(b"key", ack(value, by));
         }
         assert_eq!(log.lost.len(), 2);
         log.acknowledge(b"unserved", ack(1, 2));
         log.audit(&mut summary, |key| (key == "key").then_some(3));
-        let Summary { kept, applied, unknown, .. } = summary;
-        assert_eq!((kept, summary.losses.len(), applied, unknown), (3, 3, 0, 1));
+        let WorkloadSummary { kept, applied_unacked, unknown, .. } = summary;
+        assert_eq!((kept, summary.losses.len(), applied_unacked, unknown), (3, 3, 0, 1));
         let events: Vec<_> = summary.events.iter().map(|it| (it.cause, it.lost)).collect();
-        assert_eq!(events, [(Cause::Unseen(NodeNo(1)), 2), (Cause::Unseen(NodeNo(4)), 1)]);
+        assert_eq!(
+            events,
+            [(WriteLossCause::Unknown(NodeNo(1)), 2), (WriteLossCause::Unknown(NodeNo(4)), 1)]
+        );
     }
 }

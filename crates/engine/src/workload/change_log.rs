@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use crate::network::NodeNo;
-use crate::world::{Observer, Record, RecordPayload, Wants};
+use crate::world::{Observer, RecordPayload, Subscription, WorldRecord};
 use sim_node::effect::Notice;
 use sim_store::id::{Ids, NodeIx};
 use sim_store::slot::Slot;
@@ -16,9 +16,9 @@ pub(crate) enum DataChange {
     /// A replica was promoted.
     Promoted,
     /// A replica completed a full resync.
-    Loaded,
+    FullResync,
     /// A node received slots through an atomic migration.
-    Imported(SlotImport),
+    Imported(ImportedRange),
     /// A node flushed all of its keys.
     Flushed,
     /// A command may have changed the slots that a node claims, or their priority.
@@ -26,15 +26,15 @@ pub(crate) enum DataChange {
     /// A master lost a range of slots and discarded their keys.
     SlotsDiscarded { first: Slot, last: Slot },
     /// A process finished loading and started serving commands.
-    Serving,
+    StartedServing,
     /// A node lost its replication link, or started without one. Its data has not changed yet, but
     /// a full resync may follow.
-    Unlinked { is_start: bool },
+    MasterLinkLost { is_start: bool },
 }
 
 /// A slot range received through an atomic migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct SlotImport {
+pub(crate) struct ImportedRange {
     pub(crate) from: NodeIx,
     pub(crate) first: Slot,
     pub(crate) last: Slot,
@@ -47,41 +47,41 @@ pub(crate) struct DataChangeLog(pub(crate) Vec<(Time, NodeNo, DataChange)>);
 pub(crate) type SharedChangeLog = Rc<RefCell<DataChangeLog>>;
 
 impl Observer for DataChangeLog {
-    fn wants(&self) -> Wants {
-        Wants { notices: true, ..Wants::default() }
+    fn subscription(&self) -> Subscription {
+        Subscription { notices: true, ..Subscription::default() }
     }
 
-    fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        let RecordPayload::Notice { node, notice } = record.what else { return };
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
+        let RecordPayload::Notice { node, notice } = record.payload else { return };
         let change = match notice {
             Notice::Promoted { .. } => DataChange::Promoted,
-            Notice::Loaded => DataChange::Loaded,
+            Notice::Loaded => DataChange::FullResync,
             Notice::SlotsImported { from, first, last } => {
-                DataChange::Imported(SlotImport { from, first, last })
+                DataChange::Imported(ImportedRange { from, first, last })
             }
             Notice::Flushed => DataChange::Flushed,
             Notice::ClaimChanged => DataChange::ClaimChanged,
             Notice::SlotsDiscarded { first, last } => DataChange::SlotsDiscarded { first, last },
-            Notice::Serving => DataChange::Serving,
+            Notice::Serving => DataChange::StartedServing,
             _ => return,
         };
         self.0.push((record.at, node, change));
     }
 }
 
-/// Adds [`DataChange::Unlinked`] to a change log. This needs view notices, which are expensive.
-pub(crate) struct UnlinkObserver(pub(crate) SharedChangeLog);
+/// Adds [`DataChange::MasterLinkLost`] to a change log. This needs view notices, which are expensive.
+pub(crate) struct MasterLinkObserver(pub(crate) SharedChangeLog);
 
-impl Observer for UnlinkObserver {
-    fn wants(&self) -> Wants {
-        Wants { notices: true, beliefs: true, ..Wants::default() }
+impl Observer for MasterLinkObserver {
+    fn subscription(&self) -> Subscription {
+        Subscription { notices: true, views: true, ..Subscription::default() }
     }
 
-    fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        if let RecordPayload::Notice { node, notice } = record.what
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
+        if let RecordPayload::Notice { node, notice } = record.payload
             && matches!(notice, Notice::MasterLink { up: false } | Notice::Serving)
         {
-            let change = DataChange::Unlinked { is_start: notice == Notice::Serving };
+            let change = DataChange::MasterLinkLost { is_start: notice == Notice::Serving };
             self.0.borrow_mut().0.push((record.at, node, change));
         }
     }

@@ -8,7 +8,7 @@ use crate::workload::history::KeyNo;
 
 /// The discrepancies that clients have observed.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Checks {
+pub(crate) struct ConsistencyChecks {
     /// The last acknowledged value of each key.
     last_acked: Vec<Option<u32>>,
     /// The number of acknowledged increments that were missing, summed over all reads.
@@ -17,7 +17,7 @@ pub(crate) struct Checks {
     pub(crate) applied: u64,
 }
 
-impl Checks {
+impl ConsistencyChecks {
     /// Records the value returned by an acknowledged write.
     pub(crate) fn record_ack(&mut self, key: KeyNo, value: u32) {
         let index = key.0 as usize;
@@ -28,7 +28,7 @@ impl Checks {
     }
 
     /// Compares a read with the last acknowledged value.
-    pub(crate) fn read(&mut self, key: KeyNo, value: u32) {
+    pub(crate) fn check_read(&mut self, key: KeyNo, value: u32) {
         let Some(&Some(expected)) = self.last_acked.get(key.0 as usize) else { return };
         self.lost += u64::from(expected.saturating_sub(value));
         self.applied += u64::from(value.saturating_sub(expected));
@@ -41,24 +41,24 @@ mod tests {
 
     #[test]
     fn reads_are_compared_with_last_ack() {
-        let mut checks = Checks::default();
-        checks.read(KeyNo(3), 7);
+        let mut checks = ConsistencyChecks::default();
+        checks.check_read(KeyNo(3), 7);
         checks.record_ack(KeyNo(3), 8);
-        checks.read(KeyNo(2), 5);
-        checks.read(KeyNo(3), 8);
+        checks.check_read(KeyNo(2), 5);
+        checks.check_read(KeyNo(3), 8);
         assert_eq!((checks.lost, checks.applied), (0, 0));
-        checks.read(KeyNo(3), 6);
-        checks.read(KeyNo(3), 6);
+        checks.check_read(KeyNo(3), 6);
+        checks.check_read(KeyNo(3), 6);
         assert_eq!(
             (checks.lost, checks.applied),
             (4, 0),
             "both reads should count against the same ack"
         );
         checks.record_ack(KeyNo(3), 7);
-        checks.read(KeyNo(3), 10);
+        checks.check_read(KeyNo(3), 10);
         assert_eq!((checks.lost, checks.applied), (4, 3));
         checks.record_ack(KeyNo(3), 12);
-        checks.read(KeyNo(3), 12);
+        checks.check_read(KeyNo(3), 12);
         assert_eq!(
             (checks.lost, checks.applied),
             (4, 3),

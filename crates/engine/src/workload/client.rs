@@ -13,8 +13,8 @@ use crate::workload::client::rounds::ShardRounds;
 use crate::workload::endpoints::EndpointNo;
 use crate::workload::history::KeyNo;
 use crate::workload::outage::WriteAttempt;
-use crate::workload::settings::{Library, Pace, Settings};
-use crate::workload::shared::Shared;
+use crate::workload::settings::{ClientLibrary, Pace, WorkloadSettings};
+use crate::workload::shared::SharedClientState;
 use crate::workload::slot_map::{ClientSlotMap, Redirection};
 use crate::workload::transport::Transport;
 use crate::world::{ClientNo, WorkloadClient};
@@ -25,8 +25,8 @@ use sim_store::time::{EventId, Span, Time};
 pub(crate) struct VirtualClient {
     number: u32,
     rng: SmallRngStream,
-    map: ClientSlotMap,
-    refresh: Refresh,
+    slot_map: ClientSlotMap,
+    refresh: RefreshState,
     /// The open connections, indexed by `EndpointNo`.
     connections: Vec<Option<ClientConnection>>,
     /// The in-flight commands, with one entry per pipeline position.
@@ -39,20 +39,20 @@ pub(crate) struct VirtualClient {
     /// When the client lost contact with all nodes.
     disconnected_since: Option<Time>,
     /// The time at which the next command starts.
-    due: Time,
+    next_command_at: Time,
     rounds: ShardRounds,
     /// The sequence number of the last command or probe that was sent.
     last_sequence: u64,
     /// The event that delivered this client's most recent input. It is recorded as the cause of the
     /// client's next action.
-    reason: EventId,
+    cause: EventId,
 }
 
 /// The state of the slot map refresh.
 #[derive(Debug, Clone, Copy)]
-enum Refresh {
+enum RefreshState {
     Idle,
-    At(Time),
+    Scheduled(Time),
     /// A request was sent to this endpoint and times out at the given time.
     InFlight {
         to: EndpointNo,
@@ -64,7 +64,7 @@ enum Refresh {
 struct ClientConnection {
     client: ClientNo,
     /// The replies expected on this connection, in order.
-    awaited: VecDeque<ExpectedReply>,
+    expected_replies: VecDeque<ExpectedReply>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -100,7 +100,7 @@ struct ClientCommand {
     /// random node.
     is_routed: bool,
     /// For a read, the key's known value when the read started. A lower result is a stale read.
-    floor: u32,
+    min_expected_value: u32,
     redirections: u32,
     retries: u32,
     /// The number of times the command has been sent.
@@ -113,26 +113,28 @@ impl ClientCommand {
         WriteAttempt { sent: self.sent, to, is_routed: self.is_routed }
     }
 
-    fn retry_delay(&self, settings: &Settings) -> Span {
+    fn retry_delay(&self, settings: &WorkloadSettings) -> Span {
         match settings.library {
-            Library::Usual => settings.retry_delay(self.retries),
-            Library::RedisRbCluster if self.attempts > Library::ATTEMPTS / 2 => Library::LATE_PAUSE,
-            Library::RedisRbCluster => Span::ZERO,
+            ClientLibrary::Generic => settings.retry_delay(self.retries),
+            ClientLibrary::RedisRbCluster if self.attempts > ClientLibrary::ATTEMPTS_MAX / 2 => {
+                ClientLibrary::LATE_RETRY_DELAY
+            }
+            ClientLibrary::RedisRbCluster => Span::ZERO,
         }
     }
 
-    fn may_retry(&self, settings: &Settings) -> bool {
+    fn may_retry(&self, settings: &WorkloadSettings) -> bool {
         match settings.library {
-            Library::Usual => self.retries < settings.retries,
-            Library::RedisRbCluster => self.attempts < Library::ATTEMPTS,
+            ClientLibrary::Generic => self.retries < settings.retries,
+            ClientLibrary::RedisRbCluster => self.attempts < ClientLibrary::ATTEMPTS_MAX,
         }
     }
 
-    fn may_follow(&self, redirection: Redirection, settings: &Settings) -> bool {
+    fn may_follow_redirect(&self, redirection: Redirection, settings: &WorkloadSettings) -> bool {
         match settings.library {
-            Library::Usual => self.redirections < settings.redirections,
-            Library::RedisRbCluster => {
-                redirection != Redirection::TryAgain && self.attempts < Library::ATTEMPTS
+            ClientLibrary::Generic => self.redirections < settings.redirections,
+            ClientLibrary::RedisRbCluster => {
+                redirection != Redirection::TryAgain && self.attempts < ClientLibrary::ATTEMPTS_MAX
             }
         }
     }
@@ -141,7 +143,7 @@ impl ClientCommand {
 #[derive(Debug, Clone, Copy)]
 enum CommandStage {
     /// The command has not been sent yet.
-    Fresh(Time),
+    Unsent(Time),
     /// The command is waiting to be retried on a random node.
     BackingOff(Time),
     /// A `PING` is in flight to find a live node.
@@ -159,7 +161,7 @@ impl CommandStage {
     /// Returns the time at which the command should be sent or retried, or at which it times out.
     fn until(self) -> Time {
         match self {
-            CommandStage::Fresh(until)
+            CommandStage::Unsent(until)
             | CommandStage::BackingOff(until)
             | CommandStage::Probing { until, .. }
             | CommandStage::Sent { until, .. } => until,
@@ -169,39 +171,43 @@ impl CommandStage {
 
 /// Why a command got no reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum FailedCommand {
+enum CommandFailure {
     /// The connection could not be established.
     Unreachable,
-    Lost,
+    ConnectionLost,
 }
 
 impl VirtualClient {
-    pub(crate) fn new(number: u32, mut rng: SmallRngStream, shared: &Shared) -> VirtualClient {
+    pub(crate) fn new(
+        number: u32,
+        mut rng: SmallRngStream,
+        shared: &SharedClientState,
+    ) -> VirtualClient {
         // Spread the clients' first commands over one interval.
-        let due = match shared.settings.pace {
-            Pace::Every(span) => Time(rng.next_u64() % span.0.max(1)),
+        let next_command_at = match shared.settings.pace {
+            Pace::Interval(span) => Time(rng.next_u64() % span.0.max(1)),
             Pace::Unbounded => Time::ZERO,
         };
         VirtualClient {
             number,
             rng,
-            map: ClientSlotMap::default(),
-            refresh: Refresh::At(Time::ZERO),
+            slot_map: ClientSlotMap::default(),
+            refresh: RefreshState::Scheduled(Time::ZERO),
             connections: Vec::new(),
             commands: vec![None; shared.settings.pipeline as usize],
             untried: Vec::new(),
             refresh_attempts: 0,
             disconnected_since: None,
-            due,
+            next_command_at,
             rounds: ShardRounds::default(),
             last_sequence: 0,
-            reason: EventId::EXTERNAL,
+            cause: EventId::EXTERNAL,
         }
     }
 
     /// Starts the client. The initial value of `due` is treated as an offset from `now`.
     pub(crate) fn start(&mut self, now: Time) {
-        self.due = now + Span(self.due.0);
+        self.next_command_at = now + Span(self.next_command_at.0);
     }
 
     /// Returns true if no commands are in flight.
@@ -210,9 +216,9 @@ impl VirtualClient {
     }
 
     /// Returns the time of the client's next timeout, retry or new command.
-    pub(crate) fn alarm(&self, shared: &Shared) -> Option<Time> {
+    pub(crate) fn next_deadline(&self, shared: &SharedClientState) -> Option<Time> {
         let refresh = match self.refresh {
-            Refresh::At(time) | Refresh::InFlight { until: time, .. }
+            RefreshState::Scheduled(time) | RefreshState::InFlight { until: time, .. }
                 if self.needs_slot_map(shared) =>
             {
                 Some(time)
@@ -221,7 +227,8 @@ impl VirtualClient {
         };
 
         let may_begin = self.may_begin_command(shared);
-        let due = self.rounds.due().map_or(self.due, |round| round.min(self.due));
+        let due =
+            self.rounds.due().map_or(self.next_command_at, |round| round.min(self.next_command_at));
         let deadlines = self.commands.iter().filter_map(|command| match command {
             Some(command) => Some(command.stage.until()),
             None if may_begin => Some(due),
@@ -231,27 +238,27 @@ impl VirtualClient {
     }
 
     #[inline]
-    fn needs_slot_map(&self, shared: &Shared) -> bool {
+    fn needs_slot_map(&self, shared: &SharedClientState) -> bool {
         shared.is_running || !self.is_idle()
     }
 
     /// Returns false while the workload is stopped or the slot map is out of date.
     #[inline]
-    fn may_begin_command(&self, shared: &Shared) -> bool {
-        shared.is_running && matches!(self.refresh, Refresh::Idle)
+    fn may_begin_command(&self, shared: &SharedClientState) -> bool {
+        shared.is_running && matches!(self.refresh, RefreshState::Idle)
     }
 
     /// Handles any timeouts, retries and new commands that are due.
-    pub(crate) fn advance(&mut self, net: &mut impl Transport, shared: &mut Shared) {
+    pub(crate) fn advance(&mut self, net: &mut impl Transport, shared: &mut SharedClientState) {
         let now = net.now();
         // Attribute the following actions to the client's most recent input.
-        net.react_to(self.reason);
+        net.set_cause(self.cause);
 
         match self.refresh {
-            Refresh::At(due) if due <= now && self.needs_slot_map(shared) => {
+            RefreshState::Scheduled(due) if due <= now && self.needs_slot_map(shared) => {
                 self.request_slots(net, shared);
             }
-            Refresh::InFlight { to, until } if until <= now => self.time_out(net, shared, to),
+            RefreshState::InFlight { to, until } if until <= now => self.time_out(net, shared, to),
             _ => {}
         }
 
@@ -265,7 +272,7 @@ impl VirtualClient {
             };
 
             match command.stage {
-                CommandStage::Fresh(_) => self.send_first(net, shared, position),
+                CommandStage::Unsent(_) => self.send_first_attempt(net, shared, position),
                 CommandStage::BackingOff(until) => {
                     if until <= now {
                         self.retry(net, shared, position);
@@ -280,13 +287,13 @@ impl VirtualClient {
         }
     }
 
-    fn retry(&mut self, net: &mut impl Transport, shared: &mut Shared, position: usize) {
+    fn retry(&mut self, net: &mut impl Transport, shared: &mut SharedClientState, position: usize) {
         match shared.settings.library {
-            Library::Usual => {
+            ClientLibrary::Generic => {
                 let to = self.random_endpoint(net, shared);
                 self.send(net, shared, position, to, false);
             }
-            Library::RedisRbCluster => self.probe_next(net, shared, position),
+            ClientLibrary::RedisRbCluster => self.probe_next(net, shared, position),
         }
     }
 
@@ -296,31 +303,36 @@ impl VirtualClient {
     fn begin_due_command(
         &mut self,
         net: &mut impl Transport,
-        shared: &mut Shared,
+        shared: &mut SharedClientState,
         position: usize,
     ) {
         let now = net.now();
         let round_key = self.take_round_key(now, shared);
         if let Some(key) = round_key {
-            net.react_to(EventId::EXTERNAL);
+            net.set_cause(EventId::EXTERNAL);
             self.enqueue(now, shared, position, key, shared.settings.checks);
-            self.send_first(net, shared, position);
-            net.react_to(self.reason);
-        } else if self.due <= now {
+            self.send_first_attempt(net, shared, position);
+            net.set_cause(self.cause);
+        } else if self.next_command_at <= now {
             self.begin_command(net, shared, position);
         }
     }
 
     /// Sends a new random command from a free pipeline position.
-    fn begin_command(&mut self, net: &mut impl Transport, shared: &mut Shared, position: usize) {
+    fn begin_command(
+        &mut self,
+        net: &mut impl Transport,
+        shared: &mut SharedClientState,
+        position: usize,
+    ) {
         let now = net.now();
-        if let Pace::Every(interval) = shared.settings.pace {
+        if let Pace::Interval(interval) = shared.settings.pace {
             // Missed intervals are skipped.
-            let next = self.due + interval;
-            self.due = if next < now { now + interval } else { next };
+            let next = self.next_command_at + interval;
+            self.next_command_at = if next < now { now + interval } else { next };
             // Rate-limited commands are triggered by a timer, so do not attribute them to the
             // previous reply.
-            net.react_to(EventId::EXTERNAL);
+            net.set_cause(EventId::EXTERNAL);
         }
 
         let key = self.pick_key(shared.settings.keys);
@@ -330,9 +342,9 @@ impl VirtualClient {
         let is_read = is_random_read || shared.settings.checks;
 
         self.enqueue(now, shared, position, key, is_read);
-        self.send_first(net, shared, position);
+        self.send_first_attempt(net, shared, position);
         // Restore the attribution for the client's other actions.
-        net.react_to(self.reason);
+        net.set_cause(self.cause);
     }
 
     /// Picks one of this client's keys that has no command in flight, so that the value in a reply
@@ -356,44 +368,49 @@ impl VirtualClient {
     fn enqueue(
         &mut self,
         now: Time,
-        shared: &mut Shared,
+        shared: &mut SharedClientState,
         position: usize,
         key: KeyNo,
         is_read: bool,
     ) {
         if is_read {
-            shared.tally.reads += 1;
+            shared.stats.reads += 1;
         } else {
-            shared.tally.writes += 1;
+            shared.stats.writes += 1;
         }
 
         self.commands[position] = Some(ClientCommand {
             key,
             is_read,
-            number: shared.tally.writes,
+            number: shared.stats.writes,
             sent: now,
             is_routed: true,
             // A read that returns less than this is stale.
-            floor: shared.history.value(key),
+            min_expected_value: shared.history.value(key),
             redirections: 0,
             retries: 0,
             attempts: 0,
-            stage: CommandStage::Fresh(now),
+            stage: CommandStage::Unsent(now),
         });
     }
 
     /// Finishes a command. If it was the read for a consistency check, also queues the write that
     /// follows it.
-    fn finish(&mut self, now: Time, shared: &mut Shared, position: usize) {
+    fn finish(&mut self, now: Time, shared: &mut SharedClientState, position: usize) {
         let Some(command) = self.commands[position].take() else { return };
         if command.is_read && shared.settings.checks {
             self.enqueue(now, shared, position, command.key, false);
         }
     }
 
-    fn send_first(&mut self, net: &mut impl Transport, shared: &mut Shared, position: usize) {
+    fn send_first_attempt(
+        &mut self,
+        net: &mut impl Transport,
+        shared: &mut SharedClientState,
+        position: usize,
+    ) {
         let Some(ClientCommand { key, .. }) = self.commands[position] else { return };
-        let to = match self.map.get(shared.history.slot(key)) {
+        let to = match self.slot_map.get(shared.history.slot(key)) {
             Some(owner) => owner,
             None => self.random_endpoint(net, shared),
         };
@@ -404,7 +421,7 @@ impl VirtualClient {
     fn connection(
         &mut self,
         net: &mut impl Transport,
-        shared: &Shared,
+        shared: &SharedClientState,
         to: EndpointNo,
     ) -> &mut ClientConnection {
         let index = to.index();
@@ -412,10 +429,10 @@ impl VirtualClient {
             self.connections.resize_with(index + 1, || None);
         }
 
-        let owner = WorkloadClient { workload: shared.number, client: self.number, place: to.0 };
+        let owner = WorkloadClient { workload: shared.number, client: self.number, endpoint: to.0 };
         self.connections[index].get_or_insert_with(|| {
             let client = net.connect_for(owner, shared.settings.site, shared.endpoints.address(to));
-            ClientConnection { client, awaited: VecDeque::new() }
+            ClientConnection { client, expected_replies: VecDeque::new() }
         })
     }
 
@@ -424,7 +441,7 @@ impl VirtualClient {
     fn send(
         &mut self,
         net: &mut impl Transport,
-        shared: &mut Shared,
+        shared: &mut SharedClientState,
         position: usize,
         to: EndpointNo,
         asking: bool,
@@ -450,32 +467,37 @@ impl VirtualClient {
 
         let connection = self.connection(net, shared, to);
         if asking {
-            connection.awaited.push_back(ExpectedReply::Asking);
+            connection.expected_replies.push_back(ExpectedReply::Asking);
             net.send(connection.client, Arc::clone(&shared.commands.asking));
         }
-        connection.awaited.push_back(ExpectedReply::Command { position, sequence });
+        connection.expected_replies.push_back(ExpectedReply::Command { position, sequence });
         net.send(connection.client, args);
         if !is_read && let Some(wait) = &shared.commands.wait {
-            connection.awaited.push_back(ExpectedReply::Wait { position, sequence });
+            connection.expected_replies.push_back(ExpectedReply::Wait { position, sequence });
             net.send(connection.client, Arc::clone(wait));
         }
     }
 
     /// Closes a connection after a timeout and fails its outstanding commands.
-    fn time_out(&mut self, net: &mut impl Transport, shared: &mut Shared, on: EndpointNo) {
+    fn time_out(
+        &mut self,
+        net: &mut impl Transport,
+        shared: &mut SharedClientState,
+        on: EndpointNo,
+    ) {
         if let Some(Some(connection)) = self.connections.get(on.index()) {
             net.close(connection.client);
         }
-        self.disconnected(net, shared, on, FailedCommand::Lost);
+        self.disconnected(net, shared, on, CommandFailure::ConnectionLost);
     }
 
     /// Handles a lost connection by failing or retrying its outstanding commands.
     fn disconnected(
         &mut self,
         net: &impl Transport,
-        shared: &mut Shared,
+        shared: &mut SharedClientState,
         from: EndpointNo,
-        failure: FailedCommand,
+        failure: CommandFailure,
     ) {
         let connection = self.connections.get_mut(from.index()).and_then(Option::take);
         let Some(connection) = connection else { return };
@@ -484,19 +506,21 @@ impl VirtualClient {
         // Every client repeats a failed slot map refresh. A typical client also starts one after
         // any other disconnect, unless one is already scheduled.
         let was_refreshing =
-            connection.awaited.iter().any(|reply| matches!(reply, ExpectedReply::Slots));
+            connection.expected_replies.iter().any(|reply| matches!(reply, ExpectedReply::Slots));
         let library = shared.settings.library;
         if was_refreshing {
             self.handle_failed_refresh(net, shared);
             self.refresh = match library {
-                Library::Usual => Refresh::At(now + shared.settings.back_off),
-                Library::RedisRbCluster => Refresh::At(now),
+                ClientLibrary::Generic => RefreshState::Scheduled(now + shared.settings.back_off),
+                ClientLibrary::RedisRbCluster => RefreshState::Scheduled(now),
             };
-        } else if library == Library::Usual && !matches!(self.refresh, Refresh::At(_)) {
-            self.refresh = Refresh::At(now);
+        } else if library == ClientLibrary::Generic
+            && !matches!(self.refresh, RefreshState::Scheduled(_))
+        {
+            self.refresh = RefreshState::Scheduled(now);
         }
 
-        for awaited in connection.awaited {
+        for awaited in connection.expected_replies {
             match awaited {
                 ExpectedReply::Pong { position, sequence } => {
                     self.probe_failed(net, position, sequence)
@@ -514,18 +538,18 @@ impl VirtualClient {
     fn retry_or_fail(
         &mut self,
         now: Time,
-        shared: &mut Shared,
+        shared: &mut SharedClientState,
         position: usize,
         sequence: u64,
-        failure: FailedCommand,
+        failure: CommandFailure,
     ) {
         let Some((command, to)) = self.in_flight(position, sequence) else { return };
 
         shared.record_failure(command.key, command.attempt(to), command.is_read);
         if !command.is_read {
             match failure {
-                FailedCommand::Unreachable => shared.tally.unreachable += 1,
-                FailedCommand::Lost => shared.tally.unanswered += 1,
+                CommandFailure::Unreachable => shared.stats.unreachable += 1,
+                CommandFailure::ConnectionLost => shared.stats.unanswered += 1,
             }
         }
 
@@ -534,7 +558,7 @@ impl VirtualClient {
         command.stage = CommandStage::BackingOff(now + command.retry_delay(&shared.settings));
         command.retries += 1;
         command.is_routed = false;
-        if shared.settings.library == Library::RedisRbCluster {
+        if shared.settings.library == ClientLibrary::RedisRbCluster {
             self.reset_probe_list(shared, position);
         }
 
@@ -544,19 +568,23 @@ impl VirtualClient {
     }
 
     /// Abandons a command and counts it as failed.
-    fn fail(&mut self, now: Time, shared: &mut Shared, position: usize) {
+    fn fail(&mut self, now: Time, shared: &mut SharedClientState, position: usize) {
         let is_read = self.commands[position].is_some_and(|command| command.is_read);
-        shared.tally.count_abandoned(is_read);
+        shared.stats.count_abandoned(is_read);
         self.finish(now, shared, position);
     }
 
     /// Recovers from a livelock by abandoning all commands and reconnecting after a delay.
-    pub(crate) fn start_over(&mut self, net: &mut impl Transport, shared: &mut Shared) {
+    pub(crate) fn reset_after_livelock(
+        &mut self,
+        net: &mut impl Transport,
+        shared: &mut SharedClientState,
+    ) {
         for command in self.commands.iter_mut().filter_map(Option::take) {
-            shared.tally.count_abandoned(command.is_read);
+            shared.stats.count_abandoned(command.is_read);
         }
         self.close(net);
-        self.refresh = Refresh::At(net.now() + Settings::BACK_OFF_MAX);
+        self.refresh = RefreshState::Scheduled(net.now() + WorkloadSettings::BACK_OFF_MAX);
     }
 
     /// Closes all connections. No commands may be in flight.
@@ -564,7 +592,7 @@ impl VirtualClient {
         for connection in self.connections.iter_mut().filter_map(Option::take) {
             net.close(connection.client);
         }
-        self.refresh = Refresh::At(Time::ZERO);
-        self.due = Time::ZERO;
+        self.refresh = RefreshState::Scheduled(Time::ZERO);
+        self.next_command_at = Time::ZERO;
     }
 }

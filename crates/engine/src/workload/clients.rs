@@ -5,16 +5,16 @@ use std::net::SocketAddr;
 use crate::network::NodeNo;
 use crate::workload::acks::AckLog;
 use crate::workload::change_log::DataChange;
-use crate::workload::checks::Checks;
+use crate::workload::checks::ConsistencyChecks;
 use crate::workload::client::VirtualClient;
 use crate::workload::command_cache::CommandCache;
 use crate::workload::endpoints::{EndpointNo, EndpointTable};
 use crate::workload::history::{WriteAudit, WriteHistory};
 use crate::workload::outage::WriteOutages;
-use crate::workload::settings::Settings;
-use crate::workload::shared::Shared;
-use crate::workload::summary::{AuditedWrites, ClientTally, Summary};
-use crate::workload::timers::Alarms;
+use crate::workload::settings::WorkloadSettings;
+use crate::workload::shared::SharedClientState;
+use crate::workload::summary::{AuditedWrites, ClientStats, WorkloadSummary};
+use crate::workload::timers::ClientTimers;
 use crate::workload::transport::Transport;
 use crate::world::{ClientNotification, WorkloadClient, World};
 use sim_store::rng::{RngPurpose, Seed};
@@ -26,13 +26,13 @@ const MAX_WAKES_PER_INSTANT: u32 = 100;
 
 /// A set of simulated clients and their write history.
 #[derive(Debug, Clone)]
-pub struct Workload {
+pub struct WorkloadDriver {
     clients: Vec<VirtualClient>,
-    shared: Shared,
-    alarms: Alarms,
+    shared: SharedClientState,
+    timers: ClientTimers,
 }
 
-impl Workload {
+impl WorkloadDriver {
     /// Creates a workload whose clients have not started yet.
     ///
     /// `number` is the workload's index, which selects its random streams. `addresses` contains the
@@ -42,20 +42,20 @@ impl Workload {
     pub fn new(
         seed: Seed,
         number: u32,
-        settings: Settings,
+        settings: WorkloadSettings,
         addresses: &[SocketAddr],
         members: &[NodeNo],
-    ) -> Workload {
+    ) -> WorkloadDriver {
         let client_count = settings.clients;
-        let shared = Shared {
+        let shared = SharedClientState {
             number,
             history: WriteHistory::new(&settings),
             acks: AckLog::default(),
-            checks: Checks::default(),
+            checks: ConsistencyChecks::default(),
             commands: CommandCache::new(&settings),
             settings,
             endpoints: EndpointTable::new(addresses, members),
-            tally: ClientTally::default(),
+            stats: ClientStats::default(),
             outages: WriteOutages::new(),
             is_running: false,
         };
@@ -67,11 +67,11 @@ impl Workload {
             let rng = seed.small_stream(RngPurpose::Workload, stream_id, 0);
             clients.push(VirtualClient::new(client, rng, &shared));
         }
-        Workload { clients, shared, alarms: Alarms::new(client_count) }
+        WorkloadDriver { clients, shared, timers: ClientTimers::new(client_count) }
     }
 
     #[must_use]
-    pub fn settings(&self) -> &Settings {
+    pub fn settings(&self) -> &WorkloadSettings {
         &self.shared.settings
     }
 
@@ -91,7 +91,7 @@ impl Workload {
         self.shared.is_running = true;
         for number in 0..self.clients.len() {
             self.clients[number].start(now);
-            self.set_alarm(number);
+            self.set_timer(number);
         }
     }
 
@@ -99,8 +99,8 @@ impl Workload {
     pub fn stop(&mut self) {
         self.shared.is_running = false;
         for number in 0..self.clients.len() {
-            let alarm = self.clients[number].alarm(&self.shared);
-            self.alarms.set(number, alarm);
+            let alarm = self.clients[number].next_deadline(&self.shared);
+            self.timers.set(number, alarm);
         }
     }
 
@@ -119,35 +119,35 @@ impl Workload {
     /// Returns the number of attempts that got an error, no reply or too few confirmations.
     #[must_use]
     pub fn failed_attempts(&self) -> u64 {
-        let tally = &self.shared.tally;
-        let refused: u64 = tally.refused.values().sum();
-        refused + tally.unanswered + tally.unreachable + tally.too_few_replicas + tally.failed_reads
+        let stats = &self.shared.stats;
+        let refused: u64 = stats.refused.values().sum();
+        refused + stats.unanswered + stats.unreachable + stats.too_few_replicas + stats.failed_reads
     }
 
     /// Closes all connections. Call this only when the workload is idle.
     pub fn close(&mut self, world: &mut World) {
-        self.close_on(world);
+        self.close_with(world);
     }
 
     /// Like [`Workload::close`], but for any transport.
-    pub fn close_on(&mut self, net: &mut impl Transport) {
+    pub fn close_with(&mut self, net: &mut impl Transport) {
         for client in &mut self.clients {
             client.close(net);
         }
         self.shared.outages.end(net.now());
-        self.alarms.clear();
+        self.timers.clear();
     }
 
     /// Returns the deadline for the next call to [`Workload::advance`].
     #[inline]
-    pub fn alarm(&self) -> Option<Time> {
-        self.alarms.first().map(|(time, _)| time)
+    pub fn next_deadline(&self) -> Option<Time> {
+        self.timers.first().map(|(time, _)| time)
     }
 
     #[inline(always)]
-    fn set_alarm(&mut self, number: usize) {
-        let alarm = self.clients[number].alarm(&self.shared);
-        self.alarms.bring_forward(number, alarm);
+    fn set_timer(&mut self, number: usize) {
+        let alarm = self.clients[number].next_deadline(&self.shared);
+        self.timers.set_if_earlier(number, alarm);
     }
 
     /// Delivers a connection event to a client.
@@ -158,10 +158,10 @@ impl Workload {
         notification: ClientNotification,
     ) {
         let number = client.client as usize;
-        let connection = (EndpointNo(client.place), notification.client);
-        net.react_to(notification.during);
+        let connection = (EndpointNo(client.endpoint), notification.client);
+        net.set_cause(notification.cause);
         self.clients[number].deliver(net, &mut self.shared, connection, notification.event);
-        self.set_alarm(number);
+        self.set_timer(number);
     }
 
     /// Runs every client whose timer has expired.
@@ -169,7 +169,7 @@ impl Workload {
     pub fn advance(&mut self, net: &mut impl Transport) {
         let mut last_woken = None;
         let mut consecutive_wakes = 0;
-        while let Some((time, client)) = self.alarms.first()
+        while let Some((time, client)) = self.timers.first()
             && time <= net.now()
         {
             if last_woken == Some(client) {
@@ -181,7 +181,7 @@ impl Workload {
 
             if consecutive_wakes > MAX_WAKES_PER_INSTANT {
                 // Reset a livelocked client, or virtual time would never advance.
-                self.clients[client as usize].start_over(net, &mut self.shared);
+                self.clients[client as usize].reset_after_livelock(net, &mut self.shared);
             }
             self.wake(net, client as usize);
         }
@@ -189,8 +189,8 @@ impl Workload {
 
     fn wake(&mut self, net: &mut impl Transport, number: usize) {
         self.clients[number].advance(net, &mut self.shared);
-        let alarm = self.clients[number].alarm(&self.shared);
-        self.alarms.set(number, alarm);
+        let alarm = self.clients[number].next_deadline(&self.shared);
+        self.timers.set(number, alarm);
     }
 
     pub(crate) fn record_change(
@@ -205,8 +205,8 @@ impl Workload {
 
     /// Audits the writes so far and returns the workload's summary.
     #[must_use]
-    pub fn summary(&self, world: &World) -> Summary {
-        Summary::new(&self.shared, self.shared.history.audit(world), world.now())
+    pub fn summary(&self, world: &World) -> WorkloadSummary {
+        WorkloadSummary::new(&self.shared, self.shared.history.audit(world), world.now())
     }
 
     /// Like [`Workload::summary`], but also finds the replicas that had received the lost writes.
@@ -214,7 +214,7 @@ impl Workload {
     pub fn audited_writes(&self, world: &World) -> AuditedWrites {
         let audit = self.shared.history.audit(world);
         let holders = self.shared.history.holders(world, &audit);
-        AuditedWrites { summary: Summary::new(&self.shared, audit, world.now()), holders }
+        AuditedWrites { summary: WorkloadSummary::new(&self.shared, audit, world.now()), holders }
     }
 
     /// Returns the writes that real servers have acknowledged.
@@ -225,7 +225,7 @@ impl Workload {
 
     /// Returns the summary for a run against real servers, along with the log needed to audit it.
     #[must_use]
-    pub fn unaudited(&self, now: Time) -> (Summary, AckLog) {
-        (Summary::new(&self.shared, WriteAudit::default(), now), self.shared.acks.clone())
+    pub fn unaudited_summary(&self, now: Time) -> (WorkloadSummary, AckLog) {
+        (WorkloadSummary::new(&self.shared, WriteAudit::default(), now), self.shared.acks.clone())
     }
 }

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use crate::workload::history::{KeyNo, WriteHistory};
-use crate::workload::settings::{Settings, Write};
+use crate::workload::settings::{WorkloadSettings, WriteCommand};
 use sim_store::resp::{Args, args};
 
 #[derive(Debug, Clone)]
 pub(crate) struct CommandCache {
-    write: Write,
+    write: WriteCommand,
     /// The `INCR` command for each key, built on first use. `RPUSH` commands differ every time and
     /// are not cached.
     writes: Vec<Option<Arc<Args>>>,
@@ -21,10 +21,10 @@ pub(crate) struct CommandCache {
 }
 
 impl CommandCache {
-    pub(crate) fn new(settings: &Settings) -> CommandCache {
-        let wait = settings.quorum.map(|quorum| {
-            let replicas = quorum.replicas.to_string();
-            let timeout = quorum.limit.as_millis().to_string();
+    pub(crate) fn new(settings: &WorkloadSettings) -> CommandCache {
+        let wait = settings.wait.map(|wait_args| {
+            let replicas = wait_args.replicas.to_string();
+            let timeout = wait_args.timeout.as_millis().to_string();
             args(["WAIT", &replicas, &timeout]).into()
         });
         CommandCache {
@@ -41,8 +41,8 @@ impl CommandCache {
     /// Returns the command that reads a key.
     pub(crate) fn read(&mut self, key: KeyNo, history: &WriteHistory) -> Arc<Args> {
         let verb = match self.write {
-            Write::Count => "GET",
-            Write::Push => "LLEN",
+            WriteCommand::Incr => "GET",
+            WriteCommand::Rpush => "LLEN",
         };
         CommandCache::get_or_build(&mut self.reads, verb, key, history)
     }
@@ -50,8 +50,10 @@ impl CommandCache {
     /// Returns the command for the write with the given sequence number.
     pub(crate) fn write(&mut self, key: KeyNo, number: u64, history: &WriteHistory) -> Arc<Args> {
         match self.write {
-            Write::Count => CommandCache::get_or_build(&mut self.writes, "INCR", key, history),
-            Write::Push => {
+            WriteCommand::Incr => {
+                CommandCache::get_or_build(&mut self.writes, "INCR", key, history)
+            }
+            WriteCommand::Rpush => {
                 args([b"RPUSH", history.name(key), number.to_string().as_bytes()]).into()
             }
         }

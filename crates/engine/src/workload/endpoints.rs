@@ -34,7 +34,7 @@ struct KnownEndpoint {
 #[derive(Debug, Clone)]
 pub(crate) struct EndpointTable {
     known: Vec<KnownEndpoint>,
-    numbers: BTreeMap<SocketAddr, EndpointNo>,
+    indices: BTreeMap<SocketAddr, EndpointNo>,
     /// The cluster members, excluding standalone servers.
     members: Vec<NodeNo>,
 }
@@ -44,7 +44,7 @@ impl EndpointTable {
     pub(crate) fn new(addresses: &[SocketAddr], members: &[NodeNo]) -> EndpointTable {
         let mut endpoints = EndpointTable {
             known: Vec::new(),
-            numbers: BTreeMap::new(),
+            indices: BTreeMap::new(),
             members: members.to_vec(),
         };
         for &member in members {
@@ -64,8 +64,8 @@ impl EndpointTable {
 
     /// Interns an address and returns its index.
     pub(crate) fn intern(&mut self, address: SocketAddr) -> EndpointNo {
-        let EndpointTable { known, numbers, .. } = self;
-        *numbers.entry(address).or_insert_with(|| {
+        let EndpointTable { known, indices, .. } = self;
+        *indices.entry(address).or_insert_with(|| {
             known.push(KnownEndpoint { address, node: None });
             EndpointNo(known.len() as u32 - 1)
         })

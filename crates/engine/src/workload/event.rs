@@ -5,22 +5,22 @@ use sim_store::time::Time;
 
 /// An event that caused, or could have caused, the loss of acknowledged writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Event {
-    /// The time of the event. For `Cause::Merge`, this is when the stale master discarded the
+pub struct WriteLossEvent {
+    /// The time of the event. For `WriteLossCause::StaleMaster`, this is when the stale master discarded the
     /// writes. Until then, it is the first time at which the slot's new owner lacked one of them.
     pub at: Time,
-    pub cause: Cause,
+    pub cause: WriteLossCause,
     /// The number of acknowledged writes lost.
     pub lost: u64,
 }
 
 /// The cause of a write loss.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Cause {
+pub enum WriteLossCause {
     /// A replica was promoted before it had received the writes.
     Failover {
         /// The promoted replica.
-        heir: NodeNo,
+        successor: NodeNo,
         /// The previous owner of the slots, if known.
         master: Option<NodeNo>,
         /// The promoted replica's new config epoch.
@@ -28,35 +28,35 @@ pub enum Cause {
     },
     /// A master acknowledged the writes after another node had replaced it. The writes are
     /// discarded when the stale master resyncs from its replacement.
-    Merge {
+    StaleMaster {
         /// The stale master.
         master: NodeNo,
         /// The node that replaced the stale master. This is the promoted replica, or the original
         /// master if the failover was undone.
-        heir: NodeNo,
+        successor: NodeNo,
         /// The config epoch of the node that replaced the stale master.
         epoch: u64,
         /// Whether the stale master has already resynced, or deleted the keys of the lost slots.
-        over: bool,
+        is_resolved: bool,
     },
     /// A process restarted, and the writes had not been saved to its disk.
     Restart(NodeNo),
     /// A node flushed all of its keys.
     Flush(NodeNo),
     /// No observed event explains the loss.
-    Unseen(NodeNo),
+    Unknown(NodeNo),
 }
 
-impl Cause {
+impl WriteLossCause {
     /// Returns the name of the cause, as used in reports.
     #[must_use]
-    pub const fn word(self) -> &'static str {
+    pub const fn label(self) -> &'static str {
         match self {
-            Cause::Failover { .. } => "failover",
-            Cause::Merge { .. } => "merge",
-            Cause::Restart(_) => "restart",
-            Cause::Flush(_) => "flush",
-            Cause::Unseen(_) => "unseen",
+            WriteLossCause::Failover { .. } => "failover",
+            WriteLossCause::StaleMaster { .. } => "merge",
+            WriteLossCause::Restart(_) => "restart",
+            WriteLossCause::Flush(_) => "flush",
+            WriteLossCause::Unknown(_) => "unseen",
         }
     }
 }

@@ -3,15 +3,15 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use crate::workload::Workload;
-use crate::workload::change_log::{SharedChangeLog, UnlinkObserver};
+use crate::workload::WorkloadDriver;
+use crate::workload::change_log::{MasterLinkObserver, SharedChangeLog};
 use crate::world::{ClientNotification, WorkloadClient, World};
 use sim_store::time::Time;
 
 /// The workloads of a simulation.
 #[derive(Debug, Default)]
 pub struct ClientGroups {
-    workloads: Vec<Workload>,
+    workloads: Vec<WorkloadDriver>,
     changes: SharedChangeLog,
     tracks_replicas: Cell<bool>,
     /// Connection events that have not been delivered to their clients yet.
@@ -22,7 +22,7 @@ impl ClientGroups {
     /// Creates a group from workloads that have not been started. Each workload's number must match
     /// its index in the list. If the list is not empty, this also registers an observer for data
     /// changes.
-    pub fn new(workloads: Vec<Workload>, world: &mut World) -> ClientGroups {
+    pub fn new(workloads: Vec<WorkloadDriver>, world: &mut World) -> ClientGroups {
         let groups = ClientGroups { workloads, ..ClientGroups::default() };
         if !groups.workloads.is_empty() {
             world.observe(Box::new(Rc::clone(&groups.changes)));
@@ -30,11 +30,11 @@ impl ClientGroups {
         groups
     }
 
-    /// Also records which writes each replica has received, as [`Workload::audited_writes`] needs.
+    /// Also records which writes each replica has received, as [`WorkloadDriver::audited_writes`] needs.
     pub fn track_replicas(&self, world: &mut World) {
         if !self.workloads.is_empty() {
             self.tracks_replicas.set(true);
-            world.observe(Box::new(UnlinkObserver(Rc::clone(&self.changes))));
+            world.observe(Box::new(MasterLinkObserver(Rc::clone(&self.changes))));
         }
     }
 
@@ -45,7 +45,7 @@ impl ClientGroups {
             world.reattach(Box::new(Rc::clone(&changes)));
         }
         if self.tracks_replicas.get() {
-            world.reattach(Box::new(UnlinkObserver(Rc::clone(&changes))));
+            world.reattach(Box::new(MasterLinkObserver(Rc::clone(&changes))));
         }
         ClientGroups {
             workloads: self.workloads.clone(),
@@ -66,11 +66,11 @@ impl ClientGroups {
         self.workloads.iter().all(|workload| !workload.is_running() && workload.is_idle())
     }
 
-    pub fn workloads(&self) -> impl ExactSizeIterator<Item = &Workload> {
+    pub fn workloads(&self) -> impl ExactSizeIterator<Item = &WorkloadDriver> {
         self.workloads.iter()
     }
 
-    pub fn named(&mut self, name: &str) -> Option<&mut Workload> {
+    pub fn named(&mut self, name: &str) -> Option<&mut WorkloadDriver> {
         self.workloads.iter_mut().find(|workload| workload.settings().name == name)
     }
 
@@ -78,7 +78,7 @@ impl ClientGroups {
     #[inline]
     #[must_use]
     pub fn wakes_at(&self) -> Option<Time> {
-        self.workloads.iter().filter_map(Workload::alarm).min()
+        self.workloads.iter().filter_map(WorkloadDriver::next_deadline).min()
     }
 
     /// Queues a connection event for delivery on the next [`ClientGroups::advance`].

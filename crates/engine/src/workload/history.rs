@@ -19,16 +19,18 @@ mod lineage;
 mod owners;
 
 use crate::network::NodeNo;
-use crate::workload::change_log::{DataChange, SlotImport};
-use crate::workload::event::Cause;
+use crate::workload::change_log::{DataChange, ImportedRange};
+use crate::workload::event::WriteLossCause;
 use crate::workload::history::copies::ReplicaCopy;
-use crate::workload::history::handovers::Handovers;
-use crate::workload::history::key_history::{AckedWrite, Element, KeyHistory, Origin, Tip};
+use crate::workload::history::handovers::OwnershipHistory;
+use crate::workload::history::key_history::{
+    AckedElement, AckedWrite, BranchTip, KeyForkPoint, KeyHistory,
+};
 use crate::workload::history::lineage::{DatasetLineages, LineageNo, LineageRole};
 use crate::workload::history::owners::{
     claimed_by_newer_masters, find_by_id, importers, imports, own_slots,
 };
-use crate::workload::settings::{Settings, Write};
+use crate::workload::settings::{WorkloadSettings, WriteCommand};
 use crate::world::World;
 use sim_node::Node;
 use sim_node::bus::Bus;
@@ -41,7 +43,7 @@ pub(crate) use key_history::parse_counter;
 
 /// An acknowledged write that was lost.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Loss {
+pub struct WriteLoss {
     pub key: String,
     /// The counter value or list length that the write returned.
     pub value: u32,
@@ -70,7 +72,7 @@ pub(crate) struct AckedValue {
 #[derive(Debug, Clone, Copy)]
 struct LossCause {
     at: Time,
-    cause: Cause,
+    cause: WriteLossCause,
 }
 
 /// A full resync, in which a node replaced its data with a copy of its master's data.
@@ -99,12 +101,12 @@ pub(crate) struct WriteHistory {
     lineages: DatasetLineages,
     /// The last known owner of each slot.
     last_owners: Owners<NodeNo>,
-    handovers: Handovers,
+    handovers: OwnershipHistory,
     incidents: Vec<LossCause>,
     resyncs: Vec<FullResyncRecord>,
     /// The data of replicas that have lost their link, if replicas are being tracked.
     copies: Vec<ReplicaCopy>,
-    /// The number of data changes seen so far, used to invalidate each key's cached `Tip`.
+    /// The number of data changes seen so far, used to invalidate each key's cached `BranchTip`.
     changes: u32,
     /// Whether the workload has ever been started. Before it starts, the history only tracks
     /// lineages.
@@ -113,16 +115,18 @@ pub(crate) struct WriteHistory {
 }
 
 impl WriteHistory {
-    pub(crate) fn new(settings: &Settings) -> WriteHistory {
+    pub(crate) fn new(settings: &WorkloadSettings) -> WriteHistory {
         let keys = (0..settings.clients).flat_map(|client| {
             let prefix = format!("{}:{client}:", settings.prefix);
             (0..settings.keys).map(move |key| [&prefix, itoa::Buffer::new().format(key)].concat())
         });
         WriteHistory {
-            keys: keys.map(|name| KeyHistory::new(name, settings.command == Write::Push)).collect(),
+            keys: keys
+                .map(|name| KeyHistory::new(name, settings.command == WriteCommand::Rpush))
+                .collect(),
             lineages: DatasetLineages::default(),
             last_owners: Owners::new(),
-            handovers: Handovers::default(),
+            handovers: OwnershipHistory::default(),
             incidents: Vec::new(),
             resyncs: Vec::new(),
             copies: Vec::new(),
@@ -159,58 +163,64 @@ impl WriteHistory {
         self.keys[key.0 as usize].value = value;
     }
 
-    /// Records a write that the node `by` has acknowledged.
+    /// Records a write that the node `node` has acknowledged.
     ///
     /// A lineage is one version of a shard's dataset, and a branch holds a key's writes within a
-    /// lineage. The key's `Tip` caches the branch of its last write.
+    /// lineage. The key's `BranchTip` caches the branch of its last write.
     pub(crate) fn record_ack(
         &mut self,
         world: &World,
         key: KeyNo,
         written: AckedValue,
-        by: NodeNo,
+        node: NodeNo,
     ) {
         let AckedValue { value, number, .. } = written;
 
         // Most writes continue the branch of the key's previous write.
-        let cached_tip = self.keys[key.0 as usize].continued_tip(by, self.changes, value);
+        let cached_tip = self.keys[key.0 as usize].continued_tip(node, self.changes, value);
         let tip = match cached_tip {
             Some(tip) => tip,
-            None => self.find_branch(world, key, written, by),
+            None => self.find_branch(world, key, written, node),
         };
         let branch = tip.branch;
 
-        // A reply can arrive after the node's data has been replaced. Don't cache the `Tip` in that
+        // A reply can arrive after the node's data has been replaced. Don't cache the `BranchTip` in that
         // case, because the next write will be applied to the new data.
         let key_history = &mut self.keys[key.0 as usize];
         let lineages = &self.lineages;
         let is_current =
-            lineages.current(by) == Some(key_history.branches[branch as usize].lineage);
+            lineages.current(node) == Some(key_history.branches[branch as usize].lineage);
         key_history.tip = if is_current { Some(tip) } else { None };
 
         if tip.is_owner {
             key_history.value = value.max(key_history.value);
         }
-        let write = AckedWrite { at: world.now(), value, by, branch };
+        let write = AckedWrite { at: world.now(), value, node, branch };
         // Old writes are compacted into runs, which must not span a fork of their lineage.
         key_history
             .record(write, |lineage, from, to| lineages[lineage].has_no_fork_between(from, to));
         if let Some(elements) = &mut key_history.elements {
-            elements.push(Element { length: value, branch, number });
+            elements.push(AckedElement { length: value, branch, number });
         }
     }
 
     /// Finds or creates the branch of the key's history that an acknowledged write belongs to, and
     /// updates the slot's owner and the key's home lineage along the way.
-    fn find_branch(&mut self, world: &World, key: KeyNo, written: AckedValue, by: NodeNo) -> Tip {
+    fn find_branch(
+        &mut self,
+        world: &World,
+        key: KeyNo,
+        written: AckedValue,
+        node: NodeNo,
+    ) -> BranchTip {
         let now = world.now();
         let value = written.value;
-        let (lineage, is_lineage_certain) = self.lineage_of(world, key, written, by);
+        let (lineage, is_lineage_certain) = self.lineage_of(world, key, written, node);
 
         let slot = self.slot(key);
-        let slot_owner = self.refresh_owner(world, slot, by);
-        let is_owner = slot_owner == Some(by) || imports(world, by, slot);
-        self.update_home(world, key, value, lineage, is_owner);
+        let slot_owner = self.refresh_owner(world, slot, node);
+        let is_owner = slot_owner == Some(node) || imports(world, node, slot);
+        self.update_home_lineage(world, key, value, lineage, is_owner);
 
         // Find the highest value that the key is known to have had in this lineage.
         let key_history = &mut self.keys[key.0 as usize];
@@ -225,13 +235,14 @@ impl WriteHistory {
         // new branch.
         if value == 0 || (is_lineage_certain && value <= highest_value) {
             let incident = Some(self.incidents.len());
-            self.incidents.push(LossCause { at: now, cause: Cause::Unseen(by) });
-            let origin = Origin { branch, inherited: value.saturating_sub(1), at: now, incident };
-            branch = key_history.add(lineage, Some(origin));
+            self.incidents.push(LossCause { at: now, cause: WriteLossCause::Unknown(node) });
+            let point =
+                KeyForkPoint { branch, inherited: value.saturating_sub(1), at: now, incident };
+            branch = key_history.add(lineage, Some(point));
             key_history.value = 0;
         }
 
-        Tip { by, changes: self.changes, branch: branch as u32, is_owner }
+        BranchTip { node, changes: self.changes, branch: branch as u32, is_owner }
     }
 
     /// Returns the owner of a slot. It is only looked up if `writer` is not the last known owner.
@@ -251,7 +262,7 @@ impl WriteHistory {
     ///
     /// A key's home is the version of the dataset in which it was last seen on the slot's owner.
     /// `is_owner` is true if the writing node owned the slot or was importing it.
-    fn update_home(
+    fn update_home_lineage(
         &mut self,
         world: &World,
         key: KeyNo,
@@ -261,7 +272,7 @@ impl WriteHistory {
     ) {
         // Unrelated lineages belong to different shards.
         let has_migrated = if is_owner {
-            let home = self.keys[key.0 as usize].home;
+            let home = self.keys[key.0 as usize].home_lineage;
             home.is_some_and(|home| !self.lineages.are_related(home, lineage))
         } else {
             self.migrated_before_reply(world, key, value, lineage)
@@ -272,7 +283,7 @@ impl WriteHistory {
             let value_before_write = value.saturating_sub(1);
             key_history.move_to(lineage, value_before_write, world.now(), None);
         } else if is_owner {
-            key_history.home = Some(lineage);
+            key_history.home_lineage = Some(lineage);
         }
     }
 
@@ -290,7 +301,7 @@ impl WriteHistory {
         let Some(owner) = self.last_owners.owner(key_history.slot) else { return false };
 
         let was_key_in_shard =
-            key_history.home.is_some_and(|home| lineages.are_related(home, source));
+            key_history.home_lineage.is_some_and(|home| lineages.are_related(home, source));
         let is_owner_in_shard =
             lineages.current(owner).is_some_and(|current| lineages.are_related(current, source));
         if was_key_in_shard || is_owner_in_shard {
@@ -346,18 +357,18 @@ impl WriteHistory {
     ) {
         let keeps_lineages = matches!(
             change,
-            DataChange::Unlinked { .. }
+            DataChange::MasterLinkLost { .. }
                 | DataChange::ClaimChanged
                 | DataChange::SlotsDiscarded { .. }
         );
         if !keeps_lineages {
-            // This invalidates each key's cached `Tip`.
+            // This invalidates each key's cached `BranchTip`.
             self.changes += 1;
         }
 
-        // `Unlinked` is only reported while invariants are checked. It is skipped here, so that a
+        // `MasterLinkLost` is only reported while invariants are checked. It is skipped here, so that a
         // loss gets the same time with and without the checks.
-        if self.has_started && !matches!(change, DataChange::Unlinked { .. }) {
+        if self.has_started && !matches!(change, DataChange::MasterLinkLost { .. }) {
             self.handovers.update(at, world.slot_owners());
         }
 
@@ -371,25 +382,25 @@ impl WriteHistory {
                 let slots = OwnedRun { first, last, owner: node };
                 self.handovers.record_discard(at, slots, server.replication.history.offset);
             }
-            DataChange::Loaded => {
+            DataChange::FullResync => {
                 self.discard_copy(node, at, server, bus);
                 self.record_full_resync(changed);
             }
             // A master that restarts holds only its own writes.
-            DataChange::Unlinked { is_start: true } if bus.is_master() => {}
-            DataChange::Unlinked { .. } => self.record_copy(node, server),
-            DataChange::Imported(import) => self.record_import(changed, import),
+            DataChange::MasterLinkLost { is_start: true } if bus.is_master() => {}
+            DataChange::MasterLinkLost { .. } => self.record_copy(node, server),
+            DataChange::Imported(range) => self.record_import(changed, range),
             DataChange::Flushed => {
                 self.drop_copy(node);
                 let parent = self.lineages.current(node);
-                self.record_replaced_data(changed, parent, Cause::Flush(node));
+                self.record_replaced_data(changed, parent, WriteLossCause::Flush(node));
             }
             // The process has started with the data on its disk.
-            DataChange::Serving => {
+            DataChange::StartedServing => {
                 self.drop_copy(node);
                 self.register_id_from_master(changed);
                 let parent = self.lineages.on_disk(server).or(self.lineages.current(node));
-                self.record_replaced_data(changed, parent, Cause::Restart(node));
+                self.record_replaced_data(changed, parent, WriteLossCause::Restart(node));
             }
         }
     }
@@ -422,11 +433,11 @@ impl WriteHistory {
                 runs.filter(|run| run.owner != node && slots.overlaps_range(run.first, run.last));
             let old_master = taken.map(|run| run.owner).min();
             let epoch = bus.table.peer(bus.myself).config_epoch.0;
-            cause = Some(Cause::Failover { heir: node, master: old_master, epoch });
+            cause = Some(WriteLossCause::Failover { successor: node, master: old_master, epoch });
         }
 
-        let parent = self.lineages.former(server).or(self.lineages.current(node));
-        self.branch_off(changed, parent, cause, &slots);
+        let parent = self.lineages.before_promotion(server).or(self.lineages.current(node));
+        self.fork_lineage(changed, parent, cause, &slots);
     }
 
     /// Handles a restart or flush that replaced a node's data. Slots that have already migrated or
@@ -435,7 +446,7 @@ impl WriteHistory {
         &mut self,
         changed: ChangedNode<'_>,
         parent: Option<LineageNo>,
-        cause: Cause,
+        cause: WriteLossCause,
     ) {
         let ChangedNode { world, at, node, server, bus } = changed;
         if let Some(lineage) = self.lineages.lookup(server) {
@@ -455,18 +466,18 @@ impl WriteHistory {
 
         // Only a change on a master can be blamed for lost writes.
         let cause = if bus.is_master() { Some(cause) } else { None };
-        self.branch_off(changed, parent, cause, &owned_slots);
+        self.fork_lineage(changed, parent, cause, &owned_slots);
     }
 
     /// Starts a new lineage from a node's current data, and makes the node the owner of `slots`.
     ///
     /// A lineage is one version of a shard's dataset. `cause` is blamed for the writes of `parent`
     /// that the new lineage lacks.
-    fn branch_off(
+    fn fork_lineage(
         &mut self,
         changed: ChangedNode<'_>,
         parent: Option<LineageNo>,
-        cause: Option<Cause>,
+        cause: Option<WriteLossCause>,
         slots: &SlotSet,
     ) {
         let ChangedNode { world, at, node, server, .. } = changed;
@@ -510,7 +521,7 @@ impl WriteHistory {
             }
 
             if let Some(parent) = fork.parent
-                && let Some(home) = key_history.home
+                && let Some(home) = key_history.home_lineage
                 && !self.lineages.are_related(home, parent)
             {
                 // The key arrived through a slot migration and has not been written since. It
@@ -518,7 +529,7 @@ impl WriteHistory {
                 let all_writes = u32::MAX;
                 key_history.move_to(parent, all_writes, at, None);
             }
-            key_history.home = Some(lineage);
+            key_history.home_lineage = Some(lineage);
             key_history.value = inherited_value;
         }
     }
@@ -543,24 +554,24 @@ impl WriteHistory {
 
     /// Handles an atomic slot migration. If the source was a stale master, the imported keys lack
     /// any writes that its replacement accepted.
-    fn record_import(&mut self, target: ChangedNode<'_>, import: SlotImport) {
-        let Some((source, _)) = find_by_id(target.world, import.from) else { return };
+    fn record_import(&mut self, target: ChangedNode<'_>, range: ImportedRange) {
+        let Some((source, _)) = find_by_id(target.world, range.from) else { return };
         let lineage = self.lineages.current_or_new(source);
 
         for key_history in &mut self.keys {
-            if !(import.first..=import.last).contains(&key_history.slot) {
+            if !(range.first..=range.last).contains(&key_history.slot) {
                 continue;
             }
             let last_owner = self.last_owners.owner(key_history.slot);
             let is_source_stale = last_owner.is_some_and(|owner| owner != source);
             if is_source_stale {
-                key_history.home = Some(lineage);
+                key_history.home_lineage = Some(lineage);
                 key_history.tip = None;
                 key_history.value = key_history.count(target.server);
             }
         }
 
-        self.last_owners.assign(import.first, import.last, Some(target.node));
+        self.last_owners.assign(range.first, range.last, Some(target.node));
     }
 
     /// Moves a replica that has completed a full resync to the lineage of its new data.

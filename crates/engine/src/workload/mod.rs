@@ -1,6 +1,6 @@
 //! Simulated clients that record their writes so that lost writes can be detected.
 //!
-//! A [`Workload`] is a set of clients that run `INCR` or `RPUSH` on their own keys. Like real
+//! A [`WorkloadDriver`] is a set of clients that run `INCR` or `RPUSH` on their own keys. Like real
 //! cluster clients, they cache the slot map, follow redirections, time out and retry. Each key has
 //! one writer and at most one command in flight, so a write is identified by its key and the value
 //! it returned.
@@ -14,7 +14,7 @@
 //!
 //! *Architecture invariant:* a workload may inspect nodes but only affects them through
 //! connections, and it does not depend on scenarios. All of its randomness comes from the
-//! [`Workload`](sim_store::rng::RngPurpose::Workload) stream.
+//! [`WorkloadDriver`](sim_store::rng::RngPurpose::Workload) stream.
 
 mod acks;
 mod change_log;
@@ -35,11 +35,11 @@ mod timers;
 mod transport;
 
 pub use acks::{Ack, AckLog};
-pub use clients::Workload;
-pub use event::{Cause, Event};
+pub use clients::WorkloadDriver;
+pub use event::{WriteLossCause, WriteLossEvent};
 pub use groups::ClientGroups;
-pub use history::Loss;
-pub use outage::Outage;
-pub use settings::{Library, Pace, Quorum, Settings, Write};
-pub use summary::{AuditedWrites, Figure, Summary};
+pub use history::WriteLoss;
+pub use outage::ClientOutage;
+pub use settings::{ClientLibrary, Pace, WaitArgs, WorkloadSettings, WriteCommand};
+pub use summary::{AuditedWrites, Counter, WorkloadSummary};
 pub use transport::Transport;

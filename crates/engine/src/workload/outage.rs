@@ -16,7 +16,7 @@ use sim_store::time::Time;
 
 /// A period during which every attempted write to a slot range failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Outage {
+pub struct ClientOutage {
     pub first: u16,
     pub last: u16,
     /// The send time of the first failed write.
@@ -27,7 +27,7 @@ pub struct Outage {
     pub recovered: bool,
 }
 
-impl Outage {
+impl ClientOutage {
     /// Returns the size of the outage in slot-microseconds (slots times duration).
     #[must_use]
     pub fn slot_micros(&self) -> u64 {
@@ -51,11 +51,11 @@ struct SlotGroup {
     first: u16,
     last: u16,
     /// The endpoint that last served a write in this range.
-    by: Option<EndpointNo>,
+    last_endpoint: Option<EndpointNo>,
     /// Whether a write to that endpoint has failed since the last successful write.
     has_failed: bool,
     /// The time of the last successful write.
-    served: Time,
+    last_served_at: Time,
     /// The send time of the first failed write since the last success.
     failing_since: Option<Time>,
 }
@@ -66,7 +66,7 @@ pub(crate) struct WriteOutages {
     ranges: Vec<SlotGroup>,
     /// The slot ranges in the most recent slot map.
     slot_map: Vec<(u16, u16)>,
-    completed: Vec<Outage>,
+    completed: Vec<ClientOutage>,
 }
 
 impl WriteOutages {
@@ -74,9 +74,9 @@ impl WriteOutages {
         let all = SlotGroup {
             first: 0,
             last: SLOTS - 1,
-            by: None,
+            last_endpoint: None,
             has_failed: false,
-            served: Time::ZERO,
+            last_served_at: Time::ZERO,
             failing_since: None,
         };
         WriteOutages { ranges: vec![all], slot_map: Vec::new(), completed: Vec::new() }
@@ -131,7 +131,7 @@ impl WriteOutages {
     /// Returns the time of the last successful write to the range of `slot`.
     pub(crate) fn last_success(&self, slot: Slot) -> Option<Time> {
         let range = &self.ranges[self.index_of(slot)];
-        range.by.map(|_| range.served)
+        range.last_endpoint.map(|_| range.last_served_at)
     }
 
     /// Returns true if a write to the range of `slot` has failed since its last successful one.
@@ -144,30 +144,30 @@ impl WriteOutages {
     }
 
     /// Records a failed write, unless it went to a random node or predates the last success.
-    pub(crate) fn failed(&mut self, slot: Slot, attempt: WriteAttempt) {
+    pub(crate) fn record_failure(&mut self, slot: Slot, attempt: WriteAttempt) {
         let range = self.range(slot);
-        if attempt.sent < range.served || !attempt.is_routed {
+        if attempt.sent < range.last_served_at || !attempt.is_routed {
             return;
         }
 
-        if range.by.is_none_or(|by| by == attempt.to) {
+        if range.last_endpoint.is_none_or(|by| by == attempt.to) {
             range.has_failed = true;
         }
         range.mark_failing(attempt.sent);
     }
 
     #[inline]
-    pub(crate) fn succeeded(&mut self, slot: Slot, by: EndpointNo, now: Time) {
+    pub(crate) fn record_success(&mut self, slot: Slot, by: EndpointNo, now: Time) {
         let range = self.range(slot);
-        range.served = now;
+        range.last_served_at = now;
         let Some(from) = range.failing_since.take() else {
-            range.by = Some(by);
+            range.last_endpoint = Some(by);
             return;
         };
 
         // If the same node has served all along, the failures were due to a stale slot map.
-        let was_outage = range.by != Some(by) || range.has_failed;
-        range.by = Some(by);
+        let was_outage = range.last_endpoint != Some(by) || range.has_failed;
+        range.last_endpoint = Some(by);
         range.has_failed = false;
         if was_outage {
             let outage = range.outage(from, now, true);
@@ -180,7 +180,7 @@ impl WriteOutages {
     pub(crate) fn mark_all_unreachable(&mut self, since: Time) {
         for range in &mut self.ranges {
             range.has_failed = true;
-            range.mark_failing(since.max(range.served));
+            range.mark_failing(since.max(range.last_served_at));
         }
     }
 
@@ -188,19 +188,19 @@ impl WriteOutages {
     pub(crate) fn end(&mut self, now: Time) {
         self.completed = self.until(now);
         for range in &mut self.ranges {
-            range.served = now;
+            range.last_served_at = now;
             range.failing_since = None;
             range.has_failed = false;
         }
     }
 
     /// Returns all outages up to `now`, ordered by start time.
-    pub(crate) fn until(&self, now: Time) -> Vec<Outage> {
+    pub(crate) fn until(&self, now: Time) -> Vec<ClientOutage> {
         let open = self
             .ranges
             .iter()
             .filter_map(|range| Some(range.outage(range.failing_since?, now, false)));
-        let mut all: Vec<Outage> = self.completed.iter().copied().chain(open).collect();
+        let mut all: Vec<ClientOutage> = self.completed.iter().copied().chain(open).collect();
         all.shared_sort_by_key(|outage| (outage.from, outage.first));
         all
     }
@@ -209,7 +209,7 @@ impl WriteOutages {
 impl SlotGroup {
     /// Appends the adjacent range `next`. The state of the more recently served range is kept.
     fn merge(&mut self, next: SlotGroup) {
-        if next.served > self.served {
+        if next.last_served_at > self.last_served_at {
             *self = SlotGroup { first: self.first, ..next };
         } else {
             self.last = next.last;
@@ -222,8 +222,8 @@ impl SlotGroup {
         }
     }
 
-    fn outage(&self, from: Time, to: Time, recovered: bool) -> Outage {
-        Outage { first: self.first, last: self.last, from, to, recovered }
+    fn outage(&self, from: Time, to: Time, recovered: bool) -> ClientOutage {
+        ClientOutage { first: self.first, last: self.last, from, to, recovered }
     }
 }
 
@@ -252,7 +252,7 @@ mod tests {
     }
 
     fn spans(outages: &WriteOutages, now: u64) -> Vec<(u16, u16, u64, u64, bool)> {
-        let span = |outage: Outage| {
+        let span = |outage: ClientOutage| {
             (outage.first, outage.last, outage.from.0, outage.to.0, outage.recovered)
         };
         outages.until(Time(now)).into_iter().map(span).collect()
@@ -261,11 +261,11 @@ mod tests {
     #[test]
     fn outage_spans_first_failure_to_next_success() {
         let mut outages = outages();
-        outages.failed(slot(5), at(10));
-        outages.failed(slot(6), at(20));
-        outages.succeeded(slot(200), A, Time(25));
-        outages.succeeded(slot(7), A, Time(40));
-        outages.failed(slot(200), at(50));
+        outages.record_failure(slot(5), at(10));
+        outages.record_failure(slot(6), at(20));
+        outages.record_success(slot(200), A, Time(25));
+        outages.record_success(slot(7), A, Time(40));
+        outages.record_failure(slot(200), at(50));
         let expected = [(0, 99, 10, 40, true), (100, 16_383, 50, 60, false)];
         assert_eq!(spans(&outages, 60), expected);
         assert_eq!(outages.until(Time(60))[0].slot_micros(), 3_000);
@@ -274,13 +274,13 @@ mod tests {
     #[test]
     fn failure_sent_before_last_success_is_ignored() {
         let mut outages = outages();
-        outages.succeeded(slot(5), A, Time(30));
-        outages.failed(slot(6), at(20));
+        outages.record_success(slot(5), A, Time(30));
+        outages.record_failure(slot(6), at(20));
         assert_eq!(spans(&outages, 60), []);
-        outages.failed(slot(6), at(45));
-        outages.failed(slot(7), at(35));
-        outages.succeeded(slot(5), A, Time(50));
-        outages.failed(slot(8), at(40));
+        outages.record_failure(slot(6), at(45));
+        outages.record_failure(slot(7), at(35));
+        outages.record_success(slot(5), A, Time(50));
+        outages.record_failure(slot(8), at(40));
         assert_eq!(
             spans(&outages, 60),
             [(0, 99, 35, 50, true)],
@@ -291,17 +291,17 @@ mod tests {
     #[test]
     fn stale_routing_is_not_an_outage() {
         let mut outages = outages();
-        outages.succeeded(slot(5), A, Time(10));
-        outages.failed(slot(5), at(20));
-        outages.succeeded(slot(5), B, Time(30));
-        outages.failed(slot(6), at(40));
-        outages.succeeded(slot(5), B, Time(45));
+        outages.record_success(slot(5), A, Time(10));
+        outages.record_failure(slot(5), at(20));
+        outages.record_success(slot(5), B, Time(30));
+        outages.record_failure(slot(6), at(40));
+        outages.record_success(slot(5), B, Time(45));
         assert_eq!(spans(&outages, 60), [(0, 99, 20, 30, true)]);
-        outages.failed(slot(7), WriteAttempt { sent: Time(50), to: B, is_routed: false });
-        outages.failed(slot(8), WriteAttempt { sent: Time(55), to: B, is_routed: true });
-        outages.succeeded(slot(5), B, Time(60));
-        outages.failed(slot(8), at(70));
-        outages.succeeded(slot(5), A, Time(80));
+        outages.record_failure(slot(7), WriteAttempt { sent: Time(50), to: B, is_routed: false });
+        outages.record_failure(slot(8), WriteAttempt { sent: Time(55), to: B, is_routed: true });
+        outages.record_success(slot(5), B, Time(60));
+        outages.record_failure(slot(8), at(70));
+        outages.record_success(slot(5), A, Time(80));
         let expected = [(0, 99, 20, 30, true), (0, 99, 55, 60, true), (0, 99, 70, 80, true)];
         assert_eq!(spans(&outages, 90), expected, "the slots should end up back on A");
     }
@@ -309,21 +309,21 @@ mod tests {
     #[test]
     fn unreachable_cluster_is_an_outage_of_all_slots() {
         let mut outages = outages();
-        outages.succeeded(slot(5), A, Time(10));
-        outages.succeeded(slot(200), B, Time(30));
+        outages.record_success(slot(5), A, Time(10));
+        outages.record_success(slot(200), B, Time(30));
         outages.mark_all_unreachable(Time(20));
         outages.mark_all_unreachable(Time(25));
-        outages.succeeded(slot(5), A, Time(50));
+        outages.record_success(slot(5), A, Time(50));
         assert_eq!(spans(&outages, 60), [(0, 99, 20, 50, true), (100, 16_383, 30, 60, false)]);
     }
 
     #[test]
     fn stopping_clients_ends_open_outages() {
         let mut outages = outages();
-        outages.failed(slot(5), at(10));
+        outages.record_failure(slot(5), at(10));
         outages.end(Time(20));
         assert_eq!(spans(&outages, 90), [(0, 99, 10, 20, false)]);
-        outages.succeeded(slot(5), A, Time(100));
+        outages.record_success(slot(5), A, Time(100));
         assert_eq!(spans(&outages, 200), [(0, 99, 10, 20, false)]);
     }
 
@@ -331,14 +331,14 @@ mod tests {
     fn migrated_slots_join_their_new_range() {
         let mut outages = outages();
         outages.regroup(vec![(0, 49), (50, 99), (100, 16_383)]);
-        outages.failed(slot(60), at(10));
+        outages.record_failure(slot(60), at(10));
         // The original slot map is restored during the outage.
         outages.regroup(vec![(0, 99), (100, 16_383)]);
-        outages.succeeded(slot(10), A, Time(20));
-        outages.succeeded(slot(60), A, Time(30));
+        outages.record_success(slot(10), A, Time(20));
+        outages.record_success(slot(60), A, Time(30));
         outages.regroup(vec![(0, 99), (100, 16_383)]);
-        outages.failed(slot(10), at(40));
-        outages.succeeded(slot(60), A, Time(50));
+        outages.record_failure(slot(10), at(40));
+        outages.record_success(slot(60), A, Time(50));
         assert_eq!(spans(&outages, 60), [(50, 99, 10, 30, true), (0, 99, 40, 50, true)]);
     }
 
@@ -375,9 +375,9 @@ mod tests {
                         outages.regroup(firsts.zip(ends).collect());
                     }
                     Step::Fail(number, ago) => {
-                        outages.failed(slot(number), at(now.saturating_sub(ago)));
+                        outages.record_failure(slot(number), at(now.saturating_sub(ago)));
                     }
-                    Step::Succeed(number) => outages.succeeded(slot(number), A, Time(now)),
+                    Step::Succeed(number) => outages.record_success(slot(number), A, Time(now)),
                     Step::End => outages.end(Time(now)),
                 }
                 let ranges = &outages.ranges;

@@ -5,7 +5,7 @@ use sim_store::time::Span;
 
 /// The configuration of a workload.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Settings {
+pub struct WorkloadSettings {
     pub name: String,
     pub clients: u32,
     /// The network location of the clients.
@@ -16,14 +16,14 @@ pub struct Settings {
     pub keys: u32,
     /// The prefix of every key name.
     pub prefix: String,
-    pub command: Write,
+    pub command: WriteCommand,
     /// The proportion of commands that are reads, in parts per thousand.
     pub reads_per_mille: u16,
     /// The maximum number of in-flight commands per client.
     pub pipeline: u32,
     /// Whether clients read and verify each key before writing it.
     pub checks: bool,
-    pub library: Library,
+    pub library: ClientLibrary,
     /// The maximum number of redirections per command.
     pub redirections: u32,
     /// The maximum number of retries for a command that gets no reply.
@@ -39,40 +39,41 @@ pub struct Settings {
     /// The reply timeout.
     pub timeout: Span,
     /// The `WAIT` to send after each write, if any.
-    pub quorum: Option<Quorum>,
+    pub wait: Option<WaitArgs>,
 }
 
 /// The command that clients use for writes. Both commands return the number of writes applied to
 /// the key so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Write {
+pub enum WriteCommand {
     /// Increments a counter with `INCR`.
     #[default]
-    Count,
+    Incr,
     /// Appends the write's sequence number with `RPUSH`, which lets the audit verify each element.
-    Push,
+    Rpush,
 }
 
-impl Write {
-    pub const NAMED: [(&'static str, Write); 2] = [("incr", Write::Count), ("rpush", Write::Push)];
+impl WriteCommand {
+    pub const BY_NAME: [(&'static str, WriteCommand); 2] =
+        [("incr", WriteCommand::Incr), ("rpush", WriteCommand::Rpush)];
 }
 
 /// The rate at which a client issues commands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pace {
     /// One command per interval. Missed intervals are skipped.
-    Every(Span),
+    Interval(Span),
     /// Each command is sent as soon as the previous reply arrives.
     Unbounded,
 }
 
 /// The client library to imitate, which determines the retry and redirection policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Library {
+pub enum ClientLibrary {
     /// A typical cluster client. Unanswered commands are retried on a random node with exponential
     /// backoff. The slot map is refreshed from a random node after a `MOVED` or a lost connection.
     #[default]
-    Usual,
+    Generic,
     /// redis-rb-cluster, the original reference client.
     ///
     /// `MOVED`, `ASK` and timeouts all count towards the same attempt limit. Other errors are not
@@ -82,43 +83,44 @@ pub enum Library {
     RedisRbCluster,
 }
 
-impl Library {
-    pub const NAMED: [(&'static str, Library); 1] = [("redis-rb-cluster", Library::RedisRbCluster)];
+impl ClientLibrary {
+    pub const BY_NAME: [(&'static str, ClientLibrary); 1] =
+        [("redis-rb-cluster", ClientLibrary::RedisRbCluster)];
     /// The maximum number of attempts per command in redis-rb-cluster.
-    pub(crate) const ATTEMPTS: u32 = 16;
+    pub(crate) const ATTEMPTS_MAX: u32 = 16;
     /// The delay between retries in redis-rb-cluster. It only applies to the second half of the
     /// attempts.
-    pub(crate) const LATE_PAUSE: Span = Span::millis(100);
+    pub(crate) const LATE_RETRY_DELAY: Span = Span::millis(100);
 }
 
 /// The arguments of the `WAIT` sent after each write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Quorum {
+pub struct WaitArgs {
     /// The number of replicas that must acknowledge the write.
     pub replicas: u32,
     /// The `WAIT` timeout.
-    pub limit: Span,
+    pub timeout: Span,
 }
 
-impl Settings {
+impl WorkloadSettings {
     /// The maximum retry delay.
     pub const BACK_OFF_MAX: Span = Span::secs(1);
 
     /// Returns the default settings: one client making 100 writes per second across 1,000 keys.
     #[must_use]
-    pub fn new(name: impl Into<String>) -> Settings {
+    pub fn new(name: impl Into<String>) -> WorkloadSettings {
         let name = name.into();
-        Settings {
+        WorkloadSettings {
             prefix: name.clone(),
             name,
             clients: 1,
             site: Site::Clients,
-            pace: Pace::Every(Span::millis(10)),
+            pace: Pace::Interval(Span::millis(10)),
             keys: 1_000,
-            command: Write::Count,
+            command: WriteCommand::Incr,
             reads_per_mille: 0,
             checks: false,
-            library: Library::Usual,
+            library: ClientLibrary::Generic,
             pipeline: 1,
             redirections: 16,
             retries: 8,
@@ -127,7 +129,7 @@ impl Settings {
             reuses_connections: false,
             shard_interval: None,
             timeout: Span::millis(500),
-            quorum: None,
+            wait: None,
         }
     }
 
@@ -139,6 +141,6 @@ impl Settings {
     #[must_use]
     pub fn retry_delay(&self, attempt: u32) -> Span {
         let doubled = self.back_off.0.saturating_mul(1 << attempt.min(20));
-        Span(doubled.min(Settings::BACK_OFF_MAX.0.max(self.back_off.0)))
+        Span(doubled.min(WorkloadSettings::BACK_OFF_MAX.0.max(self.back_off.0)))
     }
 }

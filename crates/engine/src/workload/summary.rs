@@ -3,22 +3,22 @@
 use std::collections::BTreeMap;
 
 use crate::network::NodeNo;
-use crate::workload::event::{Cause, Event};
-use crate::workload::history::{Loss, WriteAudit};
-use crate::workload::outage::Outage;
-use crate::workload::shared::Shared;
+use crate::workload::event::{WriteLossCause, WriteLossEvent};
+use crate::workload::history::{WriteAudit, WriteLoss};
+use crate::workload::outage::ClientOutage;
+use crate::workload::shared::SharedClientState;
 use sim_store::time::{Span, Time};
 
 /// The counters that clients update as they run.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct ClientTally {
+pub(crate) struct ClientStats {
     pub(crate) writes: u64,
     pub(crate) acknowledged: u64,
     pub(crate) refused: BTreeMap<String, u64>,
     pub(crate) too_few_replicas: u64,
     pub(crate) unanswered: u64,
     pub(crate) unreachable: u64,
-    pub(crate) given_up: u64,
+    pub(crate) abandoned: u64,
     pub(crate) reads: u64,
     pub(crate) failed_reads: u64,
     pub(crate) stale_reads: u64,
@@ -26,19 +26,19 @@ pub(crate) struct ClientTally {
     pub(crate) refreshes: u64,
 }
 
-impl ClientTally {
+impl ClientStats {
     pub(super) fn count_abandoned(&mut self, is_read: bool) {
         if is_read {
             self.failed_reads += 1;
         } else {
-            self.given_up += 1;
+            self.abandoned += 1;
         }
     }
 }
 
 /// The results of a workload's reads and writes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Summary {
+pub struct WorkloadSummary {
     /// The workload's name.
     pub name: String,
     /// The number of writes started.
@@ -60,9 +60,9 @@ pub struct Summary {
     /// The number of write attempts that failed to connect.
     pub unreachable: u64,
     /// The number of writes abandoned after all retries.
-    pub given_up: u64,
+    pub abandoned: u64,
     /// The number of writes that are present but were never acknowledged.
-    pub applied: u64,
+    pub applied_unacked: u64,
     /// The number of reads started.
     pub reads: u64,
     /// The number of reads that failed.
@@ -71,9 +71,9 @@ pub struct Summary {
     pub stale_reads: u64,
     /// The number of lost increments detected by client-side checks. The same loss is counted on
     /// every read until the next write is acknowledged.
-    pub noticed_lost: u64,
+    pub detected_lost: u64,
     /// The number of unacknowledged increments detected by client-side checks.
-    pub noticed_applied: u64,
+    pub detected_unacked: u64,
     /// The number of redirections followed.
     pub redirections: u64,
     /// The number of slot map refreshes.
@@ -81,24 +81,24 @@ pub struct Summary {
     /// The number of replica promotions.
     pub failovers: u64,
     /// The events that caused, or could have caused, writes to be lost.
-    pub events: Vec<Event>,
+    pub events: Vec<WriteLossEvent>,
     /// The acknowledged writes that were lost.
-    pub losses: Vec<Loss>,
+    pub losses: Vec<WriteLoss>,
     /// The periods during which writes were failing.
-    pub outages: Vec<Outage>,
+    pub outages: Vec<ClientOutage>,
 }
 
 /// A workload's summary, with the evidence that the durability check needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AuditedWrites {
-    pub summary: Summary,
+    pub summary: WorkloadSummary,
     /// For each of the summary's losses, a surviving replica that had received the write.
     pub holders: Vec<Option<NodeNo>>,
 }
 
-/// A numeric metric of a [`Summary`].
+/// A numeric metric of a [`WorkloadSummary`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Figure {
+pub enum Counter {
     Writes,
     Acknowledged,
     /// Acknowledged writes that are still present.
@@ -107,11 +107,11 @@ pub enum Figure {
     /// Writes lost because a promoted replica had not received them.
     LostByFailover,
     /// Writes that were acknowledged by a stale master and then lost.
-    LostByMerge,
+    LostByStaleMaster,
     /// Writes lost for an unknown reason.
-    LostUnseen,
+    LostUnexplained,
     /// Writes that were applied but never acknowledged.
-    Applied,
+    AppliedUnacked,
     /// Writes rejected with an error.
     Refused,
     /// Writes for which `WAIT` returned too few replicas.
@@ -123,9 +123,9 @@ pub enum Figure {
     Reads,
     StaleReads,
     /// Lost writes detected by client-side checks.
-    NoticedLost,
+    DetectedLost,
     /// Unacknowledged writes detected by client-side checks.
-    NoticedApplied,
+    DetectedUnacked,
     Failovers,
     /// Total write unavailability in slot-seconds, rounded down.
     SlotSeconds,
@@ -133,61 +133,61 @@ pub enum Figure {
     LongestOutage,
 }
 
-impl Figure {
+impl Counter {
     /// All metrics and the names used for them in scenario files.
-    pub const ALL: [(&'static str, Figure); 19] = [
-        ("writes", Figure::Writes),
-        ("acknowledged", Figure::Acknowledged),
-        ("kept", Figure::Kept),
-        ("lost", Figure::Lost),
-        ("lost-by-failover", Figure::LostByFailover),
-        ("lost-by-merge", Figure::LostByMerge),
-        ("lost-unseen", Figure::LostUnseen),
-        ("applied", Figure::Applied),
-        ("refused", Figure::Refused),
-        ("too-few-replicas", Figure::TooFewReplicas),
-        ("unanswered", Figure::Unanswered),
-        ("unknown", Figure::Unknown),
-        ("reads", Figure::Reads),
-        ("stale-reads", Figure::StaleReads),
-        ("noticed-lost", Figure::NoticedLost),
-        ("noticed-applied", Figure::NoticedApplied),
-        ("failovers", Figure::Failovers),
-        ("slot-seconds", Figure::SlotSeconds),
-        ("longest-outage-ms", Figure::LongestOutage),
+    pub const ALL: [(&'static str, Counter); 19] = [
+        ("writes", Counter::Writes),
+        ("acknowledged", Counter::Acknowledged),
+        ("kept", Counter::Kept),
+        ("lost", Counter::Lost),
+        ("lost-by-failover", Counter::LostByFailover),
+        ("lost-by-merge", Counter::LostByStaleMaster),
+        ("lost-unseen", Counter::LostUnexplained),
+        ("applied", Counter::AppliedUnacked),
+        ("refused", Counter::Refused),
+        ("too-few-replicas", Counter::TooFewReplicas),
+        ("unanswered", Counter::Unanswered),
+        ("unknown", Counter::Unknown),
+        ("reads", Counter::Reads),
+        ("stale-reads", Counter::StaleReads),
+        ("noticed-lost", Counter::DetectedLost),
+        ("noticed-applied", Counter::DetectedUnacked),
+        ("failovers", Counter::Failovers),
+        ("slot-seconds", Counter::SlotSeconds),
+        ("longest-outage-ms", Counter::LongestOutage),
     ];
 
     /// Returns the metric's name in scenario files.
     #[must_use]
     pub fn name(self) -> &'static str {
-        let found = Figure::ALL.iter().find(|(_, figure)| *figure == self);
+        let found = Counter::ALL.iter().find(|(_, counter)| *counter == self);
         found.map_or("", |(name, _)| name)
     }
 }
 
-impl Summary {
-    pub(crate) fn new(shared: &Shared, audit: WriteAudit, now: Time) -> Summary {
-        let tally = &shared.tally;
-        Summary {
+impl WorkloadSummary {
+    pub(crate) fn new(shared: &SharedClientState, audit: WriteAudit, now: Time) -> WorkloadSummary {
+        let stats = &shared.stats;
+        WorkloadSummary {
             name: shared.settings.name.clone(),
-            writes: tally.writes,
-            acknowledged: tally.acknowledged,
+            writes: stats.writes,
+            acknowledged: stats.acknowledged,
             kept: audit.kept,
             unknown: audit.unknown,
             without_copy: Some(audit.without_copy),
-            refused: tally.refused.clone(),
-            too_few_replicas: tally.too_few_replicas,
-            unanswered: tally.unanswered,
-            unreachable: tally.unreachable,
-            given_up: tally.given_up,
-            applied: audit.applied,
-            reads: tally.reads,
-            failed_reads: tally.failed_reads,
-            stale_reads: tally.stale_reads,
-            noticed_lost: shared.checks.lost,
-            noticed_applied: shared.checks.applied,
-            redirections: tally.redirections,
-            refreshes: tally.refreshes,
+            refused: stats.refused.clone(),
+            too_few_replicas: stats.too_few_replicas,
+            unanswered: stats.unanswered,
+            unreachable: stats.unreachable,
+            abandoned: stats.abandoned,
+            applied_unacked: audit.applied,
+            reads: stats.reads,
+            failed_reads: stats.failed_reads,
+            stale_reads: stats.stale_reads,
+            detected_lost: shared.checks.lost,
+            detected_unacked: shared.checks.applied,
+            redirections: stats.redirections,
+            refreshes: stats.refreshes,
             failovers: shared.history.failovers,
             events: audit.events,
             losses: audit.losses,
@@ -195,7 +195,7 @@ impl Summary {
         }
     }
 
-    fn lost_by(&self, matches_cause: impl Fn(Cause) -> bool) -> u64 {
+    fn lost_by(&self, matches_cause: impl Fn(WriteLossCause) -> bool) -> u64 {
         self.events.iter().filter(|event| matches_cause(event.cause)).map(|event| event.lost).sum()
     }
 
@@ -209,31 +209,37 @@ impl Summary {
     /// Returns the total write unavailability in slot-seconds, rounded down.
     #[must_use]
     pub fn slot_seconds(&self) -> u64 {
-        self.outages.iter().map(Outage::slot_micros).sum::<u64>() / 1_000_000
+        self.outages.iter().map(ClientOutage::slot_micros).sum::<u64>() / 1_000_000
     }
 
     #[must_use]
-    pub fn figure(&self, figure: Figure) -> u64 {
-        match figure {
-            Figure::Writes => self.writes,
-            Figure::Acknowledged => self.acknowledged,
-            Figure::Kept => self.kept,
-            Figure::Lost => self.losses.len() as u64,
-            Figure::LostByFailover => self.lost_by(|cause| matches!(cause, Cause::Failover { .. })),
-            Figure::LostByMerge => self.lost_by(|cause| matches!(cause, Cause::Merge { .. })),
-            Figure::LostUnseen => self.lost_by(|cause| matches!(cause, Cause::Unseen(_))),
-            Figure::Applied => self.applied,
-            Figure::Refused => self.refused.values().sum(),
-            Figure::TooFewReplicas => self.too_few_replicas,
-            Figure::Unanswered => self.unanswered,
-            Figure::Unknown => self.unknown,
-            Figure::Reads => self.reads,
-            Figure::StaleReads => self.stale_reads,
-            Figure::NoticedLost => self.noticed_lost,
-            Figure::NoticedApplied => self.noticed_applied,
-            Figure::Failovers => self.failovers,
-            Figure::SlotSeconds => self.slot_seconds(),
-            Figure::LongestOutage => self.longest_outage().as_millis(),
+    pub fn counter(&self, counter: Counter) -> u64 {
+        match counter {
+            Counter::Writes => self.writes,
+            Counter::Acknowledged => self.acknowledged,
+            Counter::Kept => self.kept,
+            Counter::Lost => self.losses.len() as u64,
+            Counter::LostByFailover => {
+                self.lost_by(|cause| matches!(cause, WriteLossCause::Failover { .. }))
+            }
+            Counter::LostByStaleMaster => {
+                self.lost_by(|cause| matches!(cause, WriteLossCause::StaleMaster { .. }))
+            }
+            Counter::LostUnexplained => {
+                self.lost_by(|cause| matches!(cause, WriteLossCause::Unknown(_)))
+            }
+            Counter::AppliedUnacked => self.applied_unacked,
+            Counter::Refused => self.refused.values().sum(),
+            Counter::TooFewReplicas => self.too_few_replicas,
+            Counter::Unanswered => self.unanswered,
+            Counter::Unknown => self.unknown,
+            Counter::Reads => self.reads,
+            Counter::StaleReads => self.stale_reads,
+            Counter::DetectedLost => self.detected_lost,
+            Counter::DetectedUnacked => self.detected_unacked,
+            Counter::Failovers => self.failovers,
+            Counter::SlotSeconds => self.slot_seconds(),
+            Counter::LongestOutage => self.longest_outage().as_millis(),
         }
     }
 }

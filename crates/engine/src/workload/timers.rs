@@ -10,15 +10,15 @@ const UNSET: (Time, u32) = (Time(u64::MAX), u32::MAX);
 /// A client's deadline changes with every command. It is cheaper to let the old alarm fire early
 /// than to reset the alarm each time.
 #[derive(Debug, Clone)]
-pub(crate) struct Alarms {
+pub(crate) struct ClientTimers {
     /// A tournament tree. The second half of the vector holds the alarm of each client. Entry `i`
     /// is the earlier of entries `2 * i` and `2 * i + 1`, so entry 1 is the earliest alarm.
     tree: Vec<(Time, u32)>,
 }
 
-impl Alarms {
-    pub(crate) fn new(clients: u32) -> Alarms {
-        Alarms { tree: vec![UNSET; 2 * clients.max(1) as usize] }
+impl ClientTimers {
+    pub(crate) fn new(clients: u32) -> ClientTimers {
+        ClientTimers { tree: vec![UNSET; 2 * clients.max(1) as usize] }
     }
 
     /// Returns the earliest alarm and its client.
@@ -27,19 +27,19 @@ impl Alarms {
         Some(self.tree[1]).filter(|&first| first != UNSET)
     }
 
-    /// Like [`set`](Alarms::set), but never postpones an existing alarm.
+    /// Like [`set`](ClientTimers::set), but never postpones an existing alarm.
     #[inline]
-    pub(crate) fn bring_forward(&mut self, client: usize, alarm: Option<Time>) {
+    pub(crate) fn set_if_earlier(&mut self, client: usize, deadline: Option<Time>) {
         let current = self.tree[self.tree.len() / 2 + client];
-        if alarm.is_none_or(|time| (time, client as u32) < current) {
-            self.set(client, alarm);
+        if deadline.is_none_or(|time| (time, client as u32) < current) {
+            self.set(client, deadline);
         }
     }
 
     /// Replaces the alarm of a client.
-    pub(crate) fn set(&mut self, client: usize, alarm: Option<Time>) {
+    pub(crate) fn set(&mut self, client: usize, deadline: Option<Time>) {
         let mut index = self.tree.len() / 2 + client;
-        let mut earliest = alarm.map_or(UNSET, |time| (time, client as u32));
+        let mut earliest = deadline.map_or(UNSET, |time| (time, client as u32));
 
         // Walk from the leaf towards the root, until an entry is already up to date.
         while self.tree[index] != earliest {
@@ -64,22 +64,22 @@ mod tests {
 
     #[test]
     fn bring_forward_never_postpones_an_alarm() {
-        let mut alarms = Alarms::new(2);
-        alarms.set(0, Some(Time(30)));
-        alarms.set(1, Some(Time(20)));
-        assert_eq!(alarms.first(), Some((Time(20), 1)));
-        alarms.bring_forward(0, Some(Time(10)));
-        assert_eq!(alarms.first(), Some((Time(10), 0)));
-        alarms.bring_forward(0, Some(Time(40)));
-        assert_eq!(alarms.first(), Some((Time(10), 0)));
-        alarms.set(0, Some(Time(40)));
-        assert_eq!(alarms.first(), Some((Time(20), 1)));
-        alarms.bring_forward(1, None);
-        assert_eq!(alarms.first(), Some((Time(40), 0)), "`None` should clear the alarm");
-        alarms.clear();
-        assert_eq!(alarms.first(), None);
-        alarms.bring_forward(1, Some(Time(50)));
-        assert_eq!(alarms.first(), Some((Time(50), 1)));
+        let mut timers = ClientTimers::new(2);
+        timers.set(0, Some(Time(30)));
+        timers.set(1, Some(Time(20)));
+        assert_eq!(timers.first(), Some((Time(20), 1)));
+        timers.set_if_earlier(0, Some(Time(10)));
+        assert_eq!(timers.first(), Some((Time(10), 0)));
+        timers.set_if_earlier(0, Some(Time(40)));
+        assert_eq!(timers.first(), Some((Time(10), 0)));
+        timers.set(0, Some(Time(40)));
+        assert_eq!(timers.first(), Some((Time(20), 1)));
+        timers.set_if_earlier(1, None);
+        assert_eq!(timers.first(), Some((Time(40), 0)), "`None` should clear the alarm");
+        timers.clear();
+        assert_eq!(timers.first(), None);
+        timers.set_if_earlier(1, Some(Time(50)));
+        assert_eq!(timers.first(), Some((Time(50), 1)));
     }
 
     proptest::proptest! {
@@ -88,7 +88,7 @@ mod tests {
             clients in 1..12_u32,
             changes in proptest::collection::vec((0..12_u32, proptest::option::of(0..9_u64)), 0..60),
         ) {
-            let (mut alarms, mut model) = (Alarms::new(clients), vec![None; clients as usize]);
+            let (mut alarms, mut model) = (ClientTimers::new(clients), vec![None; clients as usize]);
             for (client, time) in changes {
                 let client = client % clients;
                 alarms.set(client as usize, time.map(Time));

@@ -31,13 +31,13 @@ pub trait Transport {
     /// Closes a connection.
     fn close(&mut self, client: ClientNo);
 
-    /// Returns the event recorded as the cause of a client's next action. See [`World::reason`].
-    fn reason(&self) -> EventId {
+    /// Returns the event recorded as the cause of a client's next action. See [`World::current_cause`].
+    fn current_cause(&self) -> EventId {
         EventId::EXTERNAL
     }
 
     /// Sets the event recorded as the cause of a client's next action.
-    fn react_to(&mut self, _event: EventId) {}
+    fn set_cause(&mut self, _event: EventId) {}
 
     /// Returns the simulated world, or `None` if the servers are real.
     fn world(&self) -> Option<&World> {
@@ -67,19 +67,19 @@ impl Transport for World {
     }
 
     fn take(&mut self, client: ClientNo) -> Option<ClientEvent> {
-        self.client_take(client)
+        self.take_client_event(client)
     }
 
     fn close(&mut self, client: ClientNo) {
         self.client_close(client);
     }
 
-    fn reason(&self) -> EventId {
-        World::reason(self)
+    fn current_cause(&self) -> EventId {
+        World::current_cause(self)
     }
 
-    fn react_to(&mut self, event: EventId) {
-        World::react_to(self, event);
+    fn set_cause(&mut self, event: EventId) {
+        World::set_cause(self, event);
     }
 
     fn world(&self) -> Option<&World> {

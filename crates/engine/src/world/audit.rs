@@ -4,10 +4,10 @@
 //! at intervals proportional to their size, so that audits take a small, fixed share of any run.
 //! They do not affect the run, and do not allocate in an idle cluster without a workload.
 
-use crate::network::message::Kind;
+use crate::network::message::LinkKind;
 use crate::network::{NodeNo, Site};
 use crate::world::event::WorldEvent;
-use crate::world::machine::Busy;
+use crate::world::machine::BusyState;
 use crate::world::{Program, World};
 use sim_node::Node;
 use sim_node::bus::Bus;
@@ -104,7 +104,7 @@ impl<P: Program> World<P> {
         }
         assert_eq!(recorded_sum, actual_sum, "wrong reference count of a connection");
 
-        for &free in &self.out.free_connections {
+        for &free in &self.outbox.free_connections {
             // Each connection has two consecutive link IDs, one for each end.
             let link = LinkId(free * 2);
             assert!(self.network.connection(link).retired, "a free ID is in use");
@@ -114,7 +114,7 @@ impl<P: Program> World<P> {
     /// Returns a node if all its effects have been executed, so that the network must agree with it.
     fn node_without_pending_effects(&self, number: NodeNo) -> Option<&Node> {
         let running = self.machines[number.index()].running.as_ref()?;
-        if !running.deferred.is_empty() || matches!(running.busy, Busy::Crashing) {
+        if !running.deferred.is_empty() || matches!(running.busy, BusyState::Crashing) {
             return None;
         }
         running.program.as_node()
@@ -145,7 +145,11 @@ impl<P: Program> World<P> {
                 continue;
             }
             self.audit_socket(number, link);
-            assert_eq!(self.network.connection(link).kind, Kind::Bus(peer), "wrong peer of a link");
+            assert_eq!(
+                self.network.connection(link).kind,
+                LinkKind::Bus(peer),
+                "wrong peer of a link"
+            );
         }
     }
 
@@ -159,7 +163,7 @@ impl<P: Program> World<P> {
     fn audit_bus_connections(&self) {
         for (link, connection) in self.network.connections() {
             let end = connection.end(link);
-            if let Kind::Bus(peer) = connection.kind
+            if let LinkKind::Bus(peer) = connection.kind
                 && end.state.is_in_use()
                 && let Some(Site::Node(number)) = end.site()
                 && let Some(node) = self.node_without_pending_effects(number)
@@ -270,7 +274,7 @@ mod tests {
     #[should_panic(expected = "a free ID is in use")]
     fn detects_a_wrong_free_list() {
         let mut world = cluster();
-        world.out.free_connections.push(0);
+        world.outbox.free_connections.push(0);
         world.audit_at_end();
     }
 
@@ -286,7 +290,7 @@ mod tests {
     #[should_panic(expected = "belongs to no connection")]
     fn detects_a_leaked_message() {
         let mut world = cluster();
-        world.network.hold(world.now, world.current, LINK, Message::Close);
+        world.network.hold(world.now, world.current_event, LINK, Message::Close);
         world.network.take_held(LINK);
         world.audit_at_end();
     }

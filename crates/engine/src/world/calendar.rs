@@ -13,7 +13,7 @@ pub(super) const HORIZON: Span = Span::micros(BUCKETS as u64);
 
 #[derive(Debug, Clone)]
 pub(super) struct Calendar<T> {
-    entries: Vec<Entry<T>>,
+    entries: Vec<CalendarEntry<T>>,
     free: Vec<u16>,
     /// The last entry of each occupied bucket. Allocated on first use.
     tails: Vec<u16>,
@@ -25,7 +25,7 @@ pub(super) struct Calendar<T> {
 }
 
 #[derive(Debug, Clone)]
-struct Entry<T> {
+struct CalendarEntry<T> {
     key: EventKey,
     item: T,
     /// The next entry of the bucket. The last one points to the first.
@@ -84,12 +84,12 @@ impl<T> Calendar<T> {
     pub(super) fn push(&mut self, key: EventKey, item: T) -> usize {
         let position = match self.free.pop() {
             Some(position) => {
-                self.entries[usize::from(position)] = Entry { key, item, next: position };
+                self.entries[usize::from(position)] = CalendarEntry { key, item, next: position };
                 position
             }
             None => {
                 let position = u16::try_from(self.entries.len()).expect("the calendar has room");
-                self.entries.push(Entry { key, item, next: position });
+                self.entries.push(CalendarEntry { key, item, next: position });
                 self.tails.resize(BUCKETS, 0);
                 position
             }

@@ -1,10 +1,10 @@
 //! Blocking calls from one node to another, as made by `MIGRATE` (§11.16).
 
 use crate::network::NodeNo;
-use crate::network::message::{Kind, Message};
+use crate::network::message::{LinkKind, Message};
 use crate::world::event::ProcessTimer;
 use crate::world::fingerprint::EventTag;
-use crate::world::machine::{Busy, Pending, ProcessInput, SyncCall};
+use crate::world::machine::{BusyState, PendingInput, ProcessInput, SyncCall};
 use crate::world::{Program, World};
 use sim_node::clients::command::REPORTS_CONNECT_TIMEOUT;
 use sim_node::effect::{CallError, CallResult, LinkId};
@@ -15,10 +15,10 @@ use sim_store::time::Span;
 impl<P: Program> World<P> {
     /// Sends requests to another server and blocks the process until the replies arrive.
     pub(super) fn call(&mut self, node: NodeNo, to: Endpoint, requests: Vec<Args>, timeout: Span) {
-        let link = self.out.new_link();
+        let link = self.outbox.new_link();
         let call = SyncCall {
             link,
-            began: self.now(),
+            started_at: self.now(),
             connected: false,
             connect_timed_out: false,
             timeout,
@@ -26,11 +26,11 @@ impl<P: Program> World<P> {
             expected: requests.len(),
             replies: Vec::new(),
         };
-        self.make_busy(node, Busy::Calling(call));
+        self.make_busy(node, BusyState::Calling(call));
         self.report_stall_start(node);
 
         // The requests wait in the send buffer until the handshake completes.
-        self.dial_from(node, link, Kind::Call, to);
+        self.dial_from(node, link, LinkKind::Call, to);
         for request in requests {
             self.transmit(link, Message::Request(request.into()));
         }
@@ -40,7 +40,7 @@ impl<P: Program> World<P> {
     /// Resets the timeout for the next phase of a blocking call.
     fn reset_call_timeout(&mut self, node: NodeNo) {
         let Some(running) = &mut self.machines[node.index()].running else { return };
-        let Busy::Calling(call) = &mut running.busy else { return };
+        let BusyState::Calling(call) = &mut running.busy else { return };
         running.call_timeouts += 1;
         call.timeout_id = running.call_timeouts;
 
@@ -49,23 +49,23 @@ impl<P: Program> World<P> {
         self.set_timer(node, timeout, timer);
     }
 
-    fn calling(&mut self, node: NodeNo) -> Option<&mut SyncCall> {
+    fn active_call(&mut self, node: NodeNo) -> Option<&mut SyncCall> {
         match &mut self.machines[node.index()].running.as_mut()?.busy {
-            Busy::Calling(call) => Some(call),
+            BusyState::Calling(call) => Some(call),
             _ => None,
         }
     }
 
-    pub(super) fn call_connected(&mut self, node: NodeNo) {
-        let Some(call) = self.calling(node) else { return };
+    pub(super) fn on_call_connected(&mut self, node: NodeNo) {
+        let Some(call) = self.active_call(node) else { return };
         call.connected = true;
         self.reset_call_timeout(node);
     }
 
     /// Handles a message on the connection of a blocking call.
-    pub(super) fn call_message(&mut self, node: NodeNo, link: LinkId, message: Message) {
-        self.fingerprint.absorb_event(EventTag::CallAnswer, link.0);
-        let Some(call) = self.calling(node) else { return };
+    pub(super) fn on_call_message(&mut self, node: NodeNo, link: LinkId, message: Message) {
+        self.fingerprint.mix_event(EventTag::CallReply, link.0);
+        let Some(call) = self.active_call(node) else { return };
         let Message::Reply(reply) = message else {
             self.forget_end(link);
             self.end_call(node, Some(CallError::ConnectionLost));
@@ -82,10 +82,10 @@ impl<P: Program> World<P> {
     }
 
     /// Handles the timeout of a blocking call, unless a newer timeout has replaced it.
-    pub(super) fn call_timeout(&mut self, node: NodeNo, timeout_id: u32) {
-        self.fingerprint.absorb_event(EventTag::CallTimeout, node.0);
+    pub(super) fn on_call_timeout(&mut self, node: NodeNo, timeout_id: u32) {
+        self.fingerprint.mix_event(EventTag::CallTimeout, node.0);
         let release = self.machines[node.index()].setup.config.version.release();
-        let Some(call) = self.calling(node) else { return };
+        let Some(call) = self.active_call(node) else { return };
         if call.timeout_id != timeout_id {
             return;
         }
@@ -108,12 +108,12 @@ impl<P: Program> World<P> {
     pub(super) fn end_call(&mut self, node: NodeNo, error: Option<CallError>) {
         let Some(running) = &mut self.machines[node.index()].running else { return };
         // SIGSEGV may have interrupted the call.
-        let Busy::Calling(call) = &mut running.busy else { return };
+        let BusyState::Calling(call) = &mut running.busy else { return };
         let replies = std::mem::take(&mut call.replies);
-        running.busy = Busy::No;
+        running.busy = BusyState::Idle;
 
         let input = ProcessInput::CallDone(Box::new(CallResult { replies, error }));
-        running.inbox.push_front(Pending { id: self.current, cause: self.cause, input });
+        running.inbox.push_front(PendingInput { id: self.current_event, cause: self.cause, input });
         self.report_stall_end(node);
         self.wake(node);
     }

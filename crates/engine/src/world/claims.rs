@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use crate::network::NodeNo;
-use crate::world::activity::{Activity, Touched};
+use crate::world::activity::{ActivityCounter, ChangeScope};
 use crate::world::{Program, World};
 use sim_node::Node;
 use sim_node::bus::Bus;
@@ -65,7 +65,7 @@ pub fn slot_owners<'w>(masters: impl IntoIterator<Item = Claimant<'w>>) -> Owner
 }
 
 #[derive(Debug, Clone)]
-struct Claim {
+struct CachedClaim {
     priority: ClaimPriority,
     slots: Arc<SlotSet>,
 }
@@ -73,9 +73,9 @@ struct Claim {
 /// The last result of [`World::slot_owners`], and the claims that it was computed from.
 #[derive(Debug, Clone, Default)]
 pub(super) struct OwnerCache {
-    updated_at: Option<Activity>,
+    updated_at: Option<ActivityCounter>,
     /// Indexed by `NodeNo`.
-    claims: Vec<Option<Claim>>,
+    claims: Vec<Option<CachedClaim>>,
     owners: Arc<Owners<NodeNo>>,
 }
 
@@ -87,7 +87,7 @@ impl OwnerCache {
 
     /// Replaces a node's claim, and adds the slots whose owner may change to `affected`.
     fn set_claim(&mut self, node: NodeNo, claimant: Option<Claimant<'_>>, affected: &mut SlotSet) {
-        let new = claimant.map(|master| Claim {
+        let new = claimant.map(|master| CachedClaim {
             priority: master.priority,
             slots: Arc::clone(master.shared_slots()),
         });
@@ -159,8 +159,9 @@ impl<P: Program> World<P> {
     #[must_use]
     pub fn slot_owners(&self) -> Arc<Owners<NodeNo>> {
         let mut cache = self.owner_cache.borrow_mut();
-        let is_disrupted =
-            cache.updated_at.is_none_or(|then| self.activity.since(then) == Touched::Everything);
+        let is_disrupted = cache
+            .updated_at
+            .is_none_or(|updated_at| self.activity.changes_since(updated_at) == ChangeScope::All);
         cache.updated_at = Some(self.activity);
         cache.claims.resize(self.node_count(), None);
 

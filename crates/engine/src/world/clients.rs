@@ -4,7 +4,7 @@
 //! client at [`Site::Beside`] is on the same side of every partition as its node.
 //!
 //! Events on a connection with a [`ClientOwner`] are routed to that owner. Other connections queue
-//! their events for [`World::client_take`].
+//! their events for [`World::take_client_event`].
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 pub use crate::network::ClientNo;
 
-use crate::network::message::{Kind, Message};
-use crate::network::{Dial, NodeNo, Probe, Site, TcpReach};
+use crate::network::message::{LinkKind, Message};
+use crate::network::{ConnectRequest, NodeNo, ProbeOutcome, Site, TcpReachability};
 use crate::world::fingerprint::{EventTag, ExternalTag};
 use crate::world::traffic::TrafficRecord;
 use crate::world::{BudgetSpent, Program, RecordPayload, World};
@@ -39,7 +39,7 @@ pub enum ClientEvent {
 
 /// Identifies a `redis-cli` process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ToolNo(pub usize);
+pub struct CliId(pub usize);
 
 /// Identifies one connection of a workload client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,14 +48,14 @@ pub struct WorkloadClient {
     /// The client's index within the workload.
     pub client: u32,
     /// The endpoint index: the server's position in the workload's endpoint table.
-    pub place: u32,
+    pub endpoint: u32,
 }
 
-/// The actor that receives a connection's events. [`Stage`](crate::stage::Stage) does the routing,
+/// The actor that receives a connection's events. [`Simulation`](crate::stage::Simulation) does the routing,
 /// so it must handle every variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientOwner {
-    Tool(ToolNo),
+    Cli(CliId),
     Workload(WorkloadClient),
     /// An external client with the given ID.
     External(u32),
@@ -67,21 +67,21 @@ pub struct ClientNotification {
     pub client: ClientNo,
     pub event: ClientEvent,
     /// The simulation event that caused this client event. The owner passes it to
-    /// [`World::react_to`] before responding.
-    pub during: EventId,
+    /// [`World::set_cause`] before responding.
+    pub cause: EventId,
 }
 
 /// The clients that have an open connection or unread events.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct OpenClients {
-    present: ConnectionMap<ClientNo, OpenClient>,
+    clients: ConnectionMap<ClientNo, OpenClient>,
     /// The total number of clients created.
-    opened: u32,
+    opened_count: u32,
     /// The undelivered events of connections that have a `ClientOwner`.
     notifications: VecDeque<(ClientOwner, ClientNotification)>,
     /// The event to record as the cause of client actions, and when it was set. It expires when
     /// time advances.
-    reason: (Time, EventId),
+    cause: (Time, EventId),
 }
 
 #[derive(Debug, Clone)]
@@ -112,10 +112,10 @@ impl OpenClients {
         client: ClientNo,
         action: impl FnOnce(&mut OpenClient) -> Option<T>,
     ) -> Option<T> {
-        let state = self.present.get_mut(&client)?;
+        let state = self.clients.get_mut(&client)?;
         let outcome = action(state);
         if state.is_finished() {
-            self.present.remove(&client);
+            self.clients.remove(&client);
         }
         outcome
     }
@@ -124,7 +124,7 @@ impl OpenClients {
 /// The destination of a client's events.
 #[derive(Debug, Clone)]
 enum ClientEventSink {
-    /// Events are queued for `client_take`, along with the ID of the simulation event that caused
+    /// Events are queued for `take_client_event`, along with the ID of the simulation event that caused
     /// them.
     Mailbox(VecDeque<(EventId, ClientEvent)>),
     /// Events are routed to an owner.
@@ -133,7 +133,7 @@ enum ClientEventSink {
 
 impl<P: Program> World<P> {
     /// Opens a client connection. Commands are buffered until the connection is established. The
-    /// connection's events are queued for [`World::client_take`].
+    /// connection's events are queued for [`World::take_client_event`].
     pub fn client_connect(&mut self, ip: IpAddr, port: u16) -> ClientNo {
         self.client_connect_at(Site::Clients, ip, port)
     }
@@ -161,22 +161,28 @@ impl<P: Program> World<P> {
         port: u16,
         sink: ClientEventSink,
     ) -> ClientNo {
-        let client = ClientNo(self.clients.opened);
-        self.clients.opened += 1;
+        let client = ClientNo(self.clients.opened_count);
+        self.clients.opened_count += 1;
 
-        self.begin_client_act(ExternalTag::ClientConnect, client);
-        if self.observers.wants.commands {
+        self.begin_client_action(ExternalTag::ClientConnect, client);
+        if self.observers.subscription.commands {
             self.record_open(client, SocketAddr::new(ip, port), &sink);
         }
 
-        let link = self.out.new_link();
-        self.clients.present.insert(client, OpenClient { link: Some(link), port: None, sink });
-        self.dial(Dial { link, kind: Kind::Client(client), from, to_ip: ip, to_port: port });
+        let link = self.outbox.new_link();
+        self.clients.clients.insert(client, OpenClient { link: Some(link), port: None, sink });
+        self.dial(ConnectRequest {
+            link,
+            kind: LinkKind::Client(client),
+            from,
+            to_ip: ip,
+            to_port: port,
+        });
         client
     }
 
     fn record_open(&mut self, client: ClientNo, to: SocketAddr, sink: &ClientEventSink) {
-        self.record(RecordPayload::ClientDials { client, to });
+        self.record(RecordPayload::ClientConnecting { client, to });
 
         let owner = match *sink {
             ClientEventSink::Owner(owner) => Some(owner),
@@ -189,90 +195,90 @@ impl<P: Program> World<P> {
     /// Overrides a client's source port, so that the server reports the port of the client's real
     /// socket.
     pub fn client_set_source_port(&mut self, client: ClientNo, port: u16) {
-        if let Some(client) = self.clients.present.get_mut(&client) {
+        if let Some(client) = self.clients.clients.get_mut(&client) {
             client.port = Some(port);
         }
     }
 
     pub(super) fn port_of(&self, client: ClientNo) -> Option<u16> {
-        self.clients.present.get(&client)?.port
+        self.clients.clients.get(&client)?.port
     }
 
     /// Returns the site that a client's open connection leads to.
     pub(crate) fn client_peer(&self, client: ClientNo) -> Option<Site> {
-        let link = self.clients.present.get(&client)?.link?;
+        let link = self.clients.clients.get(&client)?.link?;
         self.network.peer_site(link)
     }
 
     /// Sends a command. It is silently dropped if the connection is closed.
     pub fn client_send(&mut self, client: ClientNo, args: impl Into<Arc<Args>>) {
-        self.begin_client_act(ExternalTag::ClientSend, client);
-        let Some(link) = self.clients.present.get(&client).and_then(|state| state.link) else {
+        self.begin_client_action(ExternalTag::ClientSend, client);
+        let Some(link) = self.clients.clients.get(&client).and_then(|state| state.link) else {
             return;
         };
 
         let args = args.into();
-        if self.observers.wants.commands {
-            self.record(RecordPayload::ClientSends { client, args: &args });
-            if self.observers.want_rehearsal() {
-                self.out.predictions.insert(&args);
+        if self.observers.subscription.commands {
+            self.record(RecordPayload::ClientCommand { client, args: &args });
+            if self.observers.wants_predicted_write() {
+                self.outbox.predictions.insert(&args);
             }
         }
 
-        self.out.memory.charge(args.footprint());
+        self.outbox.memory.charge(args.footprint());
         self.transmit(link, Message::Request(args));
         self.enforce_memory_budget();
     }
 
-    /// Begins a new event for a client action. Its cause is `World::reason`.
-    fn begin_client_act(&mut self, tag: ExternalTag, client: ClientNo) {
-        let reason = self.reason();
+    /// Begins a new event for a client action. Its cause is `World::current_cause`.
+    fn begin_client_action(&mut self, tag: ExternalTag, client: ClientNo) {
+        let reason = self.current_cause();
         self.begin_external(tag, client.0);
         self.cause = reason;
     }
 
     /// Returns the event that is recorded as the cause of client actions. It is set when
-    /// [`World::react_to`] is called or a client event is dequeued, and cleared when time advances.
+    /// [`World::set_cause`] is called or a client event is dequeued, and cleared when time advances.
     #[must_use]
-    pub fn reason(&self) -> EventId {
-        let (at, event) = self.clients.reason;
+    pub fn current_cause(&self) -> EventId {
+        let (at, event) = self.clients.cause;
         if at == self.now { event } else { EventId::EXTERNAL }
     }
 
     /// Sets the event that is recorded as the cause of client actions. If a client responds later
-    /// or interleaves several connections, it should save the [reason](World::reason) and restore
+    /// or interleaves several connections, it should save the [reason](World::current_cause) and restore
     /// it with this method.
-    pub fn react_to(&mut self, event: EventId) {
-        self.clients.reason = (self.now, event);
+    pub fn set_cause(&mut self, event: EventId) {
+        self.clients.cause = (self.now, event);
     }
 
     /// Returns the number of clients that are connecting, connected or have unread events.
     #[must_use]
     pub fn client_count(&self) -> usize {
-        self.clients.present.len()
+        self.clients.clients.len()
     }
 
-    /// Returns the outcome of a keepalive probe on a client's connection. Returns `Probe::Answered`
+    /// Returns the outcome of a keepalive probe on a client's connection. Returns `ProbeOutcome::Answered`
     /// if the connection is already closed.
     #[must_use]
-    pub fn client_probe(&self, client: ClientNo) -> Probe {
-        let link = self.clients.present.get(&client).and_then(|state| state.link);
-        link.map_or(Probe::Answered, |link| self.network.probe(self.now, link))
+    pub fn client_probe(&self, client: ClientNo) -> ProbeOutcome {
+        let link = self.clients.clients.get(&client).and_then(|state| state.link);
+        link.map_or(ProbeOutcome::Answered, |link| self.network.probe(self.now, link))
     }
 
     /// Returns what happens to the segments that a client sends, or `None` if its connection is
     /// closed.
-    pub(crate) fn client_reach(&self, client: ClientNo) -> Option<TcpReach> {
-        Some(self.network.reach(self.now, self.clients.present.get(&client)?.link?))
+    pub(crate) fn client_reachability(&self, client: ClientNo) -> Option<TcpReachability> {
+        Some(self.network.reachability(self.now, self.clients.clients.get(&client)?.link?))
     }
 
     /// Pops a client's next event. Returns `None` if the client has a `ClientOwner`.
-    pub fn client_take(&mut self, client: ClientNo) -> Option<ClientEvent> {
+    pub fn take_client_event(&mut self, client: ClientNo) -> Option<ClientEvent> {
         let (during, event) = self.clients.update(client, |state| match &mut state.sink {
             ClientEventSink::Mailbox(events) => events.pop_front(),
             ClientEventSink::Owner(_) => None,
         })?;
-        self.react_to(during);
+        self.set_cause(during);
         Some(event)
     }
 
@@ -292,9 +298,9 @@ impl<P: Program> World<P> {
     /// # Errors
     /// Returns an error if the event budget is exhausted.
     pub(crate) fn run_until_notification(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
-        let before = self.notices;
+        let before = self.notice_count;
         while self.step_or_advance(limit)? {
-            if !self.clients.notifications.is_empty() || self.notices != before {
+            if !self.clients.notifications.is_empty() || self.notice_count != before {
                 return Ok(true);
             }
         }
@@ -303,7 +309,7 @@ impl<P: Program> World<P> {
 
     /// Closes a client's connection. Events that are already queued can still be taken.
     pub fn client_close(&mut self, client: ClientNo) {
-        self.begin_client_act(ExternalTag::ClientClose, client);
+        self.begin_client_action(ExternalTag::ClientClose, client);
         if let Some(link) = self.clients.update(client, |state| state.link.take()) {
             self.record_close(client);
             self.close(link);
@@ -312,42 +318,42 @@ impl<P: Program> World<P> {
 
     /// Drops a client's connection without notifying either side, as after a keepalive failure.
     pub fn client_abort(&mut self, client: ClientNo) {
-        self.begin_client_act(ExternalTag::ClientClose, client);
+        self.begin_client_action(ExternalTag::ClientClose, client);
         if let Some(link) = self.clients.update(client, |state| state.link.take()) {
             self.record_close(client);
-            self.vanish(link);
+            self.drop_silently(link);
         }
     }
 
     /// Queues an event in a client's mailbox, or for the owner of its connection.
     pub(super) fn client_event(&mut self, client: ClientNo, event: ClientEvent) {
-        self.fingerprint.absorb_event(EventTag::Client, client.0);
-        if self.observers.wants.commands {
-            self.record(RecordPayload::ClientHears { client, event: &event });
+        self.fingerprint.mix_event(EventTag::Client, client.0);
+        if self.observers.subscription.commands {
+            self.record(RecordPayload::ClientEvent { client, event: &event });
         }
 
-        let Some(state) = self.clients.present.get_mut(&client) else { return };
+        let Some(state) = self.clients.clients.get_mut(&client) else { return };
         if matches!(event, ClientEvent::Refused | ClientEvent::Closed) {
             state.link = None;
         }
 
         match &mut state.sink {
-            ClientEventSink::Mailbox(events) => events.push_back((self.current, event)),
+            ClientEventSink::Mailbox(events) => events.push_back((self.current_event, event)),
             ClientEventSink::Owner(owner) => {
-                let notification = ClientNotification { client, event, during: self.current };
+                let notification = ClientNotification { client, event, cause: self.current_event };
                 self.clients.notifications.push_back((*owner, notification));
             }
         }
 
         if state.is_finished() {
-            self.clients.present.remove(&client);
+            self.clients.clients.remove(&client);
         }
     }
 
     /// Returns the owner of a client's connection.
     pub(super) fn owner_of(&self, link: LinkId) -> Option<ClientOwner> {
-        let Kind::Client(client) = self.network.connection(link).kind else { return None };
-        let ClientEventSink::Owner(owner) = self.clients.present.get(&client)?.sink else {
+        let LinkKind::Client(client) = self.network.connection(link).kind else { return None };
+        let ClientEventSink::Owner(owner) = self.clients.clients.get(&client)?.sink else {
             return None;
         };
         Some(owner)
@@ -355,7 +361,7 @@ impl<P: Program> World<P> {
 
     /// Delivers an incoming message to a client.
     pub(super) fn client_message(&mut self, link: LinkId, message: Message) {
-        let Kind::Client(client) = self.network.connection(link).kind else { return };
+        let LinkKind::Client(client) = self.network.connection(link).kind else { return };
         match message {
             Message::Reply(reply) => {
                 let reply = self.spare_replies.unpack(reply, Reply::Nil);

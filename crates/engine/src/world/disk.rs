@@ -11,11 +11,11 @@ use sim_store::time::{Span, Time, Wall};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DurationModel {
     /// A fixed duration.
-    Exactly(Span),
+    Fixed(Span),
     /// A random duration between 0.5 and 1.5 times the given value, plus a heavy tail that models
     /// real disk latency. One sample in 4 is at least doubled, one in 16 is at least quadrupled,
     /// and so on.
-    About(Span),
+    Jittered(Span),
 }
 
 impl DurationModel {
@@ -23,8 +23,8 @@ impl DurationModel {
     #[must_use]
     pub fn sample(self, mut rng: SmallRngStream) -> Span {
         match self {
-            DurationModel::Exactly(span) => span,
-            DurationModel::About(span) => {
+            DurationModel::Fixed(span) => span,
+            DurationModel::Jittered(span) => {
                 let doublings = (rng.next_u64().trailing_ones() / 2).min(MAX_DOUBLINGS);
                 rng.span(span.half(), span + span.half()).doubled(doublings)
             }
@@ -32,36 +32,36 @@ impl DurationModel {
     }
 }
 
-/// The maximum number of doublings in the tail of `DurationModel::About`.
+/// The maximum number of doublings in the tail of `DurationModel::Jittered`.
 const MAX_DOUBLINGS: u32 = 6;
 
 /// The behaviour of simulated disks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskConfig {
     /// Whether `fsync` is honoured. If false, data only becomes durable through kernel writeback.
-    pub syncs: bool,
+    pub honours_fsync: bool,
     /// Whether a power failure loses unsynced writes.
     pub loses_unsynced: bool,
     /// Whether a power failure leaves an unsynced nodes.conf half written. If false, the file
     /// reverts to its last synced contents.
-    pub tears: bool,
+    pub torn_writes: bool,
     /// Whether a process writes and syncs nodes.conf before sending any messages (§0.1.2).
-    pub save_first: bool,
+    pub saves_before_send: bool,
     /// The time to write nodes.conf.
-    pub write_takes: DurationModel,
+    pub write_latency: DurationModel,
     /// The time to complete an `fsync`.
-    pub sync_takes: DurationModel,
+    pub sync_latency: DurationModel,
 }
 
 impl Default for DiskConfig {
     fn default() -> DiskConfig {
         DiskConfig {
-            syncs: true,
+            honours_fsync: true,
             loses_unsynced: true,
-            tears: false,
-            save_first: true,
-            write_takes: DurationModel::About(Span::micros(30)),
-            sync_takes: DurationModel::About(Span::millis(1)),
+            torn_writes: false,
+            saves_before_send: true,
+            write_latency: DurationModel::Jittered(Span::micros(30)),
+            sync_latency: DurationModel::Jittered(Span::millis(1)),
         }
     }
 }
@@ -77,7 +77,7 @@ pub struct VirtualDisk {
     /// The time of the oldest unsynced write to nodes.conf.
     dirty_since: Option<Time>,
     /// The completion time of the `fsync` in progress on nodes.conf.
-    sync_ends: Option<Time>,
+    sync_ends_at: Option<Time>,
     config: DiskConfig,
 }
 
@@ -85,12 +85,12 @@ impl VirtualDisk {
     /// Creates a disk on which the given files are already durable.
     #[must_use]
     pub fn new(mut files: Disk, config: DiskConfig) -> VirtualDisk {
-        files.ignores_syncs = !config.syncs;
+        files.ignores_syncs = !config.honours_fsync;
         VirtualDisk {
             synced: files.nodes_conf.clone(),
             files,
             dirty_since: None,
-            sync_ends: None,
+            sync_ends_at: None,
             config,
         }
     }
@@ -107,28 +107,28 @@ impl VirtualDisk {
         self.write_back(now);
         self.files.nodes_conf = Some(text);
         self.dirty_since.get_or_insert(now);
-        self.sync_ends = match sync {
-            Some(duration) if self.config.syncs => Some(now + duration),
+        self.sync_ends_at = match sync {
+            Some(duration) if self.config.honours_fsync => Some(now + duration),
             _ => None,
         };
     }
 
     /// Completes any `fsync` in progress immediately.
     pub(crate) fn end_sync(&mut self, now: Time) {
-        self.sync_ends = self.sync_ends.map(|end| end.min(now));
+        self.sync_ends_at = self.sync_ends_at.map(|end| end.min(now));
     }
 
     /// Makes the current nodes.conf durable.
     pub(crate) fn sync(&mut self) {
         self.synced.clone_from(&self.files.nodes_conf);
         self.dirty_since = None;
-        self.sync_ends = None;
+        self.sync_ends_at = None;
     }
 
     /// Makes nodes.conf durable if its `fsync` has completed or the writeback delay has passed.
     fn write_back(&mut self, now: Time) {
         let is_old = self.dirty_since.is_some_and(|since| now.since(since) >= WRITE_BACK_AGE);
-        if is_old || self.sync_ends.is_some_and(|end| end <= now) {
+        if is_old || self.sync_ends_at.is_some_and(|end| end <= now) {
             self.sync();
         }
     }
@@ -142,7 +142,7 @@ impl VirtualDisk {
     }
 
     /// Deletes all files. Returns false if there were none.
-    pub(crate) fn lose_everything(&mut self) -> bool {
+    pub(crate) fn wipe(&mut self) -> bool {
         let had_keys = self.files.keys.is_some() || self.files.unused_file_keys.is_some();
         self.write_keys(None, None);
         let had_config = self.lose_config();
@@ -174,7 +174,7 @@ impl VirtualDisk {
     }
 
     /// Selects the other data file, because `appendonly` has changed in the config file.
-    pub(crate) fn select_other_file(&mut self) {
+    pub(crate) fn switch_data_file(&mut self) {
         std::mem::swap(&mut self.files.keys, &mut self.files.unused_file_keys);
     }
 
@@ -186,7 +186,7 @@ impl VirtualDisk {
         }
 
         self.write_back(now);
-        if self.config.tears
+        if self.config.torn_writes
             && self.dirty_since.is_some()
             && let Some(torn) = self.files.nodes_conf.as_deref().and_then(first_half)
         {
@@ -268,14 +268,14 @@ mod tests {
 
     #[test]
     fn ignored_fsync_relies_on_writeback() {
-        let config = DiskConfig { syncs: false, ..DiskConfig::default() };
+        let config = DiskConfig { honours_fsync: false, ..DiskConfig::default() };
         assert_eq!(surviving_text(config, true, Span::secs(29)), "the first one");
         assert_eq!(surviving_text(config, true, Span::secs(30)), "the second one");
     }
 
     #[test]
     fn power_failure_can_tear_or_keep_unsynced_writes() {
-        let tears = DiskConfig { tears: true, ..DiskConfig::default() };
+        let tears = DiskConfig { torn_writes: true, ..DiskConfig::default() };
         assert_eq!(surviving_text(tears, false, Span::ZERO), "the second");
         assert_eq!(surviving_text(tears, true, SYNC), "the second one");
         let keeps = DiskConfig { loses_unsynced: false, ..DiskConfig::default() };

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use crate::network::NodeNo;
-use crate::network::message::{Kind, Message};
+use crate::network::message::{LinkKind, Message};
 use crate::world::event::{ProcessTimer, WorldEvent};
 use crate::world::interception::MessageMatch;
-use crate::world::machine::Busy;
+use crate::world::machine::BusyState;
 use crate::world::observe::{LONG_STALL, ServiceUpdate};
 use crate::world::points::{DeathKind, write_before_sending};
 use crate::world::{ClientOwner, Program, RecordPayload, World};
@@ -19,7 +19,7 @@ use sim_store::text::file::FileText;
 use sim_store::time::Span;
 
 /// The delay between opening the listening ports and the first cron tick (§0.1.3).
-const FIRST_TICK: Span = Span::millis(1);
+const FIRST_TICK_DELAY: Span = Span::millis(1);
 
 /// What to do after executing an effect.
 enum EffectFlow {
@@ -50,14 +50,14 @@ fn writes_to_disk(effect: &Effect) -> bool {
 impl<P: Program> World<P> {
     /// Executes a node's pending effects in order.
     pub(super) fn execute_effects(&mut self, node: NodeNo) {
-        if self.observers.wants.commands {
+        if self.observers.subscription.commands {
             self.record_dataset(node);
         }
 
         // Fast path: the most common batch is a single ping or pong, with no crash point armed.
-        if self.armed.is_empty() && matches!(self.out.effects[..], [Effect::Send(..)]) {
-            self.pass = 0;
-            if let Some(Effect::Send(link, packet)) = self.out.effects.pop() {
+        if self.armed_crashes.is_empty() && matches!(self.outbox.effects[..], [Effect::Send(..)]) {
+            self.iteration = 0;
+            if let Some(Effect::Send(link, packet)) = self.outbox.effects.pop() {
                 self.send_packet(node, link, packet);
             }
             return;
@@ -65,19 +65,19 @@ impl<P: Program> World<P> {
 
         // `pass` counts the event loop iterations of a batch from zero. It affects Nagle's
         // algorithm, so a batch that exists only because of an observer must leave it alone.
-        if self.pass != 0 && !self.out.effects.iter().all(is_instant_record) {
-            self.pass = 0;
+        if self.iteration != 0 && !self.outbox.effects.iter().all(is_instant_record) {
+            self.iteration = 0;
         }
 
-        let mut effects = std::mem::take(&mut self.out.effects);
-        let death = self.prepare_effects(node, &mut effects);
-        let reaches_crash_point = death.is_some();
+        let mut effects = std::mem::take(&mut self.outbox.effects);
+        let termination = self.prepare_effects(node, &mut effects);
+        let reaches_crash_point = termination.is_some();
         self.drain_effects(node, &mut effects, reaches_crash_point);
         // Reuse the allocation for the next batch.
-        self.out.effects = effects;
+        self.outbox.effects = effects;
 
-        if let Some(death) = death {
-            self.kill_at_crash_point(node, death);
+        if let Some(termination) = termination {
+            self.kill_at_crash_point(node, termination);
         }
     }
 
@@ -122,9 +122,9 @@ impl<P: Program> World<P> {
     #[inline]
     fn prepare_effects(&mut self, node: NodeNo, effects: &mut Vec<Effect>) -> Option<DeathKind> {
         if effects.len() > 1 && effects.iter().any(writes_to_disk) {
-            write_before_sending(effects, self.disk_config.save_first);
+            write_before_sending(effects, self.disk_config.saves_before_send);
         }
-        if self.armed.is_empty() { None } else { self.apply_crash_point(node, effects) }
+        if self.armed_crashes.is_empty() { None } else { self.apply_crash_point(node, effects) }
     }
 
     /// Executes one effect, and returns whether the process continues, has blocked or has exited.
@@ -143,15 +143,17 @@ impl<P: Program> World<P> {
             }
 
             // Replication.
-            Effect::ReplConnect { link, to } => self.dial_from(node, link, Kind::Replication, to),
+            Effect::ReplConnect { link, to } => {
+                self.dial_from(node, link, LinkKind::Replication, to)
+            }
             Effect::ReplSend(link, message) => {
                 self.stats.replication += 1;
                 let message = Message::Replication(self.spare_messages.pack(message));
                 self.transmit_unless_intercepted(node, link, MessageMatch::Replication, message);
             }
             Effect::ReplClose(link) => self.close(link),
-            Effect::Transfer { number, duration: takes } => {
-                self.set_timer(node, takes, ProcessTimer::TransferDone(number));
+            Effect::Transfer { number, duration: latency } => {
+                self.set_timer(node, latency, ProcessTimer::TransferDone(number));
             }
 
             // Clients.
@@ -161,7 +163,7 @@ impl<P: Program> World<P> {
             // The process and its event loop.
             Effect::ScheduleBootStep(span) => self.set_timer(node, span, ProcessTimer::BootStep),
             Effect::Listen => self.listen(node),
-            Effect::EndOfIteration => self.pass = self.pass.saturating_add(1),
+            Effect::EndOfIteration => self.iteration = self.iteration.saturating_add(1),
             Effect::Fork { pid, duration: runs } => {
                 self.set_timer(node, runs, ProcessTimer::ChildExit(pid));
                 self.recount_memory_if_significant();
@@ -185,13 +187,13 @@ impl<P: Program> World<P> {
                 let (busy, duration) = self.begin_sync(node);
                 return self.wait(node, busy, duration);
             }
-            Effect::Sleep(span) => return self.wait(node, Busy::Sleeping, span),
+            Effect::Sleep(span) => return self.wait(node, BusyState::Sleeping, span),
             Effect::BlockOnLoad(span) => {
-                self.load_for(node, span);
+                self.block_on_load(node, span);
                 return EffectFlow::Defer;
             }
             Effect::BlockOnRead(link, timeout) => {
-                self.read_from(node, link, timeout);
+                self.block_on_read(node, link, timeout);
                 return EffectFlow::Defer;
             }
             Effect::BlockingCall { to, requests, timeout } => {
@@ -203,7 +205,9 @@ impl<P: Program> World<P> {
             Effect::Admission(admission) => {
                 self.record(RecordPayload::Service(node, ServiceUpdate::Admission(&admission)));
             }
-            Effect::WritePredicted(client, rehearsal) => self.record_rehearsal(client, &rehearsal),
+            Effect::WritePredicted(client, predicted_write) => {
+                self.record_predicted_write(client, &predicted_write)
+            }
             Effect::WriteApplied { client, offset } => self.record_write(node, client, offset),
             Effect::Log { level, role, text } => {
                 let pid = role.own_pid().or(self.pid(node)).unwrap_or_default();
@@ -232,8 +236,8 @@ impl<P: Program> World<P> {
         let sync_duration = fsync.then_some(duration);
         self.machines[node.index()].disk.write_config(text, sync_duration, self.now);
 
-        if self.observers.wants.disk {
-            self.record(RecordPayload::Saved { node, fsync, takes: duration });
+        if self.observers.subscription.disk {
+            self.record(RecordPayload::ConfigSaved { node, fsync, duration });
         }
         self.wait(node, busy, duration)
     }
@@ -243,13 +247,13 @@ impl<P: Program> World<P> {
         // `run_until_notification` returns when this count changes.
         let lost_master_link = matches!(notice, Notice::MasterLink { up: false });
         if lost_master_link || !notice.is_view_notice() {
-            self.notices += 1;
+            self.notice_count += 1;
         }
         self.record(RecordPayload::Notice { node, notice });
     }
 
     /// Blocks a process for the given duration.
-    fn wait(&mut self, node: NodeNo, busy: Busy, span: Span) -> EffectFlow {
+    fn wait(&mut self, node: NodeNo, busy: BusyState, span: Span) -> EffectFlow {
         if span == Span::ZERO {
             return EffectFlow::Continue;
         }
@@ -257,7 +261,7 @@ impl<P: Program> World<P> {
         if span >= LONG_STALL {
             self.report_stall_start(node);
         }
-        self.set_timer(node, span, ProcessTimer::Awake);
+        self.set_timer(node, span, ProcessTimer::Wake);
         EffectFlow::Defer
     }
 
@@ -283,7 +287,7 @@ impl<P: Program> World<P> {
         self.stats.sent[packet.kind as usize] += 1;
         self.stats.bytes += u64::from(packet.wire_bytes());
         self.stats.gossip_entries += packet.gossip.len() as u64;
-        if self.observers.wants.packets {
+        if self.observers.subscription.packets {
             let to = self.network.peer_site(link);
             self.record(RecordPayload::Sent { link, from: node, to, packet });
         }
@@ -322,8 +326,8 @@ impl<P: Program> World<P> {
             return;
         }
 
-        self.dial_from(node, link, Kind::Bus(peer), *to);
-        if self.observers.wants.links {
+        self.dial_from(node, link, LinkKind::Bus(peer), *to);
+        if self.observers.subscription.links {
             let to = self.network.peer_site(link);
             self.record(RecordPayload::Connecting { link, from: node, to });
         }
@@ -331,7 +335,7 @@ impl<P: Program> World<P> {
 
     fn close_bus_link(&mut self, node: NodeNo, link: LinkId) {
         self.materialise(link);
-        if self.observers.wants.links {
+        if self.observers.subscription.links {
             self.record(RecordPayload::LinkDown { link, node, loss: None });
         }
         self.close(link);
@@ -345,16 +349,16 @@ impl<P: Program> World<P> {
 
         // This replaces the reply with an error if printing it would exceed the memory budget.
         self.admit_reply(link, &mut frame.reply);
-        if self.observers.wants.commands {
-            self.record_answer(node, link, frame.ends_command);
+        if self.observers.subscription.commands {
+            self.record_reply(node, link, frame.ends_command);
         }
 
         // Only redis-cli and external clients distinguish RESP3 and out-of-band messages.
         let is_resp2_reply = frame.ends_command && !frame.is_resp3;
         if !is_resp2_reply
-            && let Some(ClientOwner::Tool(_) | ClientOwner::External(_)) = self.owner_of(link)
+            && let Some(ClientOwner::Cli(_) | ClientOwner::External(_)) = self.owner_of(link)
         {
-            if self.observers.wants.commands {
+            if self.observers.subscription.commands {
                 let reply = frame.reply.clone().into_resp2();
                 self.record(RecordPayload::Reply { node, client: link, reply: &reply });
             }
@@ -363,7 +367,7 @@ impl<P: Program> World<P> {
         }
 
         let reply = frame.reply.into_resp2();
-        if self.observers.wants.commands {
+        if self.observers.subscription.commands {
             self.record(RecordPayload::Reply { node, client: link, reply: &reply });
         }
         let boxed = self.spare_replies.pack(reply);
@@ -376,9 +380,9 @@ impl<P: Program> World<P> {
         self.schedule(self.now + delay, event);
     }
 
-    pub(super) fn make_busy(&mut self, node: NodeNo, busy: Busy) {
+    pub(super) fn make_busy(&mut self, node: NodeNo, busy: BusyState) {
         // In these two states, the process still counts as running.
-        if !matches!(busy, Busy::No | Busy::Working) {
+        if !matches!(busy, BusyState::Idle | BusyState::Working) {
             self.activity.touch(node);
         }
         if let Some(running) = &mut self.machines[node.index()].running {
@@ -402,7 +406,7 @@ impl<P: Program> World<P> {
     pub fn publish_pending_views(&mut self) {
         for index in 0..self.machines.len() {
             let Some(running) = &mut self.machines[index].running else { continue };
-            if running.is_stalled || !matches!(running.busy, Busy::Working) {
+            if running.is_stalled || !matches!(running.busy, BusyState::Working) {
                 continue;
             }
 
@@ -421,7 +425,7 @@ impl<P: Program> World<P> {
     pub fn is_stalled(&self, node: NodeNo) -> bool {
         let Some(running) = &self.machines[node.index()].running else { return false };
         match &running.busy {
-            Busy::Calling(call) => self.now().since(call.began) >= LONG_STALL,
+            BusyState::Calling(call) => self.now().since(call.started_at) >= LONG_STALL,
             _ => running.is_stalled,
         }
     }
@@ -439,7 +443,7 @@ impl<P: Program> World<P> {
     fn listen(&mut self, node: NodeNo) {
         self.open_ports(node);
         let Some(running) = &self.machines[node.index()].running else { return };
-        self.next_tick(node, running.incarnation, FIRST_TICK);
+        self.next_tick(node, running.incarnation, FIRST_TICK_DELAY);
     }
 
     fn exit(&mut self, node: NodeNo, exit: Exit) {

@@ -2,7 +2,7 @@
 
 use crate::network::NodeNo;
 use crate::network::message::Message;
-use crate::world::formation::Formation;
+use crate::world::formation::InitialTopology;
 use crate::world::queue::EventId;
 use sim_node::effect::LinkId;
 use sim_store::rng::Seed;
@@ -10,7 +10,7 @@ use sim_store::time::Time;
 
 /// A queued event and its cause.
 #[derive(Debug, Clone)]
-pub(crate) struct QueuedEvent {
+pub(crate) struct ScheduledEvent {
     pub(crate) cause: EventId,
     pub(crate) kind: WorldEvent,
 }
@@ -20,11 +20,11 @@ pub(crate) enum WorldEvent {
     /// Starts a member of a preformed cluster.
     Start(NodeNo),
     /// Brings up a preformed cluster in its converged state.
-    Settled(Box<Formation>),
+    StartConverged(Box<InitialTopology>),
     /// A process timer, which is ignored if the node has restarted since it was set.
     Timer(NodeNo, Incarnation, ProcessTimer),
     /// The kernel finishes closing the sockets of a killed process.
-    PortsClose(NodeNo, Incarnation),
+    ClosePorts(NodeNo, Incarnation),
     /// Reseeds the random streams, except those of network latencies.
     Reseed(Seed),
     /// An event on a connection. It holds a reference that keeps the connection alive.
@@ -50,7 +50,7 @@ pub(crate) enum LinkEvent {
     /// send time.
     Resend(Time),
     /// The kernel discards the unsent data of a closed socket.
-    Orphan,
+    OrphanTimeout,
     /// A keepalive timer, with the number of probes that have gone unanswered.
     Keepalive(u8),
 }
@@ -68,11 +68,11 @@ pub(crate) enum ProcessTimer {
     /// The given chunk of a dataset transfer has been written.
     TransferDone(u32),
     /// A sleep or other blocking operation ends.
-    Awake,
+    Wake,
     /// The timeout for a blocking read. It is ignored if a newer timeout has been set.
     ReadTimeout(u32),
     /// The crash report is complete and the process exits.
-    Death,
+    CrashExit,
     /// The timeout for a blocking call. It is ignored if a newer timeout has been set.
     CallTimeout(u32),
 }

@@ -86,8 +86,8 @@ impl Fault {
 
     /// Makes the node die when it next reaches a crash point.
     #[must_use]
-    pub const fn crash_at(node: NodeNo, point: Point, death: DeathKind) -> Fault {
-        Fault::Arm(node, Armed { point, blow: death })
+    pub const fn crash_at(node: NodeNo, point: Point, termination: DeathKind) -> Fault {
+        Fault::Arm(node, Armed { point, blow: termination })
     }
 
     /// Restores the given one-way paths.
@@ -161,7 +161,7 @@ impl Fault {
     /// remove them.
     #[doc(hidden)]
     #[must_use]
-    pub fn undone(&self, baseline: &NetworkBaseline) -> Option<Fault> {
+    pub fn inverse(&self, baseline: &NetworkBaseline) -> Option<Fault> {
         let inverse = match *self {
             Fault::Kill(node)
             | Fault::Crash(node)
@@ -172,7 +172,7 @@ impl Fault {
             Fault::ClockJump(node, by) => Fault::ClockJump(node, by.saturating_neg()),
             Fault::Drift(node, _) => Fault::Drift(node, 0),
             Fault::Partition(ref groups) => {
-                let paths = baseline.between(groups).into_iter();
+                let paths = baseline.paths_between(groups).into_iter();
                 Fault::Mend(paths.map(|(from, to)| (from.into(), to.into())).collect())
             }
             Fault::Cut(ref paths) => {
@@ -215,10 +215,10 @@ impl Fault {
             Fault::PowerOff(node) => (ExternalTag::PowerOff, node),
             Fault::Clock(node, _) | Fault::ClockJump(node, _) => (ExternalTag::Clock, node),
             Fault::Drift(node, _) => (ExternalTag::Drift, node),
-            Fault::Trap((from, ..), _) => (ExternalTag::Trap, from),
+            Fault::Trap((from, ..), _) => (ExternalTag::Intercept, from),
             Fault::Release(from, _) => (ExternalTag::Release, from),
-            Fault::Arm(node, _) => (ExternalTag::Arm, node),
-            Fault::Disarm(node) => (ExternalTag::Disarm, node),
+            Fault::Arm(node, _) => (ExternalTag::ArmCrash, node),
+            Fault::Disarm(node) => (ExternalTag::DisarmCrash, node),
             Fault::SlowDisk(node, _) => (ExternalTag::SlowDisk, node),
             Fault::LoseConfig(node) => (ExternalTag::LoseConfig, node),
             Fault::TearConfig(node) => (ExternalTag::TearConfig, node),
@@ -294,8 +294,8 @@ impl<P: Program> World<P> {
             Fault::Pause(node) => self.pause(node),
             Fault::Resume(node) => self.resume(node),
             Fault::PowerOff(node) => self.power_off(node),
-            Fault::Arm(node, armed) => self.arm(node, armed),
-            Fault::Disarm(node) => self.disarm(node),
+            Fault::Arm(node, armed) => self.arm_crash(node, armed),
+            Fault::Disarm(node) => self.disarm_crash(node),
 
             // Clocks.
             Fault::Clock(node, offset) => self.set_clock(node, offset),

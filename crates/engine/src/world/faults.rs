@@ -4,7 +4,7 @@ use crate::network::graph::Delay;
 use crate::network::{NodeNo, Retransmission, Site};
 use crate::world::event::LinkEvent;
 use crate::world::fingerprint::ExternalTag;
-use crate::world::machine::{Busy, ProcessInput, RunningProcess};
+use crate::world::machine::{BusyState, ProcessInput, RunningProcess};
 use crate::world::observe::Fault;
 use crate::world::{FaultError, Program, RecordPayload, World};
 use sim_store::rules::Rule;
@@ -20,7 +20,7 @@ impl<P: Program> World<P> {
         if machine.running.is_some() {
             return Err(FaultError::AlreadyRunning);
         }
-        if self.remote.has(node) {
+        if self.remote.contains(node) {
             return Err(FaultError::Real);
         }
         self.check_address(node, self.address(node))?;
@@ -34,7 +34,7 @@ impl<P: Program> World<P> {
     /// # Errors
     /// Returns an error if the node is not running.
     pub fn kill(&mut self, node: NodeNo) -> Result<(), FaultError> {
-        self.running(node)?;
+        self.running_process(node)?;
         self.begin_fault(&Fault::Kill(node));
         self.end_process(node, None);
         Ok(())
@@ -46,7 +46,7 @@ impl<P: Program> World<P> {
     /// # Errors
     /// Returns an error if the node is not running or is already crashing.
     pub fn crash(&mut self, node: NodeNo) -> Result<(), FaultError> {
-        if matches!(self.running(node)?.busy, Busy::Crashing) {
+        if matches!(self.running_process(node)?.busy, BusyState::Crashing) {
             return Err(FaultError::AlreadyCrashing);
         }
         self.begin_fault(&Fault::Crash(node));
@@ -59,7 +59,7 @@ impl<P: Program> World<P> {
     /// # Errors
     /// Returns an error if the node is not running.
     pub fn terminate(&mut self, node: NodeNo) -> Result<(), FaultError> {
-        self.running(node)?;
+        self.running_process(node)?;
         self.begin_fault(&Fault::Terminate(node));
         self.deliver_input(node, ProcessInput::Terminate);
         Ok(())
@@ -71,11 +71,11 @@ impl<P: Program> World<P> {
     /// # Errors
     /// Returns an error if the node is not running or is already paused.
     pub fn pause(&mut self, node: NodeNo) -> Result<(), FaultError> {
-        if self.running(node)?.paused {
+        if self.running_process(node)?.paused {
             return Err(FaultError::AlreadyPaused);
         }
         self.begin_fault(&Fault::Pause(node));
-        self.running(node)?.paused = true;
+        self.running_process(node)?.paused = true;
         Ok(())
     }
 
@@ -84,7 +84,7 @@ impl<P: Program> World<P> {
     /// # Errors
     /// Returns an error if the node is not running or is not paused.
     pub fn resume(&mut self, node: NodeNo) -> Result<(), FaultError> {
-        if !self.running(node)?.paused {
+        if !self.running_process(node)?.paused {
             return Err(FaultError::NotPaused(self.status(node)));
         }
         self.begin_fault(&Fault::Resume(node));
@@ -103,7 +103,7 @@ impl<P: Program> World<P> {
     /// # Errors
     /// Returns an error if the node is not running.
     pub fn power_off(&mut self, node: NodeNo) -> Result<(), FaultError> {
-        self.running(node)?;
+        self.running_process(node)?;
         self.begin_fault(&Fault::PowerOff(node));
         self.lose_power(node);
         Ok(())
@@ -114,7 +114,7 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if the node is running or the machine is already off.
-    pub fn switch_off(&mut self, node: NodeNo) -> Result<(), FaultError> {
+    pub fn power_off_cleanly(&mut self, node: NodeNo) -> Result<(), FaultError> {
         let machine = self.machines.get_mut(node.index()).ok_or(FaultError::NoSuchNode(node))?;
         if machine.running.is_some() {
             return Err(FaultError::AlreadyRunning);
@@ -125,7 +125,7 @@ impl<P: Program> World<P> {
         machine.disk.sync();
         self.begin_fault(&Fault::PowerOff(node));
         self.close_ports(node);
-        self.go_silent(node);
+        self.drop_connections_silently(node);
         Ok(())
     }
 
@@ -136,19 +136,19 @@ impl<P: Program> World<P> {
     }
 
     /// Drops all of a machine's connections and unsent data without notifying its peers.
-    fn go_silent(&mut self, node: NodeNo) {
+    fn drop_connections_silently(&mut self, node: NodeNo) {
         for link in self.sockets_of(node) {
-            self.vanish(link);
+            self.drop_silently(link);
         }
         self.network.power_off(node);
         self.arm_keepalives();
     }
 
     pub(super) fn lose_power(&mut self, node: NodeNo) {
-        self.go_silent(node);
+        self.drop_connections_silently(node);
         let clock = self.clock(node);
-        let death = self.machines[node.index()].disk.lose_power(self.now, clock);
-        self.reap(node, None, death);
+        let termination = self.machines[node.index()].disk.lose_power(self.now, clock);
+        self.reap(node, None, termination);
     }
 
     /// Sets the offset of a node's clock from true time, in microseconds.
@@ -216,8 +216,8 @@ impl<P: Program> World<P> {
 
     /// Returns the impaired paths that have carried traffic, each with a timestamp. The timestamp
     /// is refreshed the first time a connection uses the path after any network change.
-    pub fn hits(&self) -> impl Iterator<Item = (Site, Site, Time)> {
-        self.network.hits()
+    pub fn path_hits(&self) -> impl Iterator<Item = (Site, Site, Time)> {
+        self.network.path_hits()
     }
 
     /// Restores all cut paths, keeping any delay and packet loss.
@@ -233,7 +233,7 @@ impl<P: Program> World<P> {
 
     pub(crate) fn has_only_network_faults(&self) -> bool {
         self.interceptors.is_empty()
-            && self.armed.is_empty()
+            && self.armed_crashes.is_empty()
             && self.slow_disks.is_empty()
             && self.machines.iter().all(|machine| machine.drift == 0)
     }
@@ -253,11 +253,14 @@ impl<P: Program> World<P> {
         self.apply_network_fault(&Fault::Loss(from.into(), to.into(), per_mille));
     }
 
-    pub(super) fn running(&mut self, node: NodeNo) -> Result<&mut RunningProcess<P>, FaultError> {
+    pub(super) fn running_process(
+        &mut self,
+        node: NodeNo,
+    ) -> Result<&mut RunningProcess<P>, FaultError> {
         let machine = self.machines.get_mut(node.index()).ok_or(FaultError::NoSuchNode(node))?;
         match &mut machine.running {
             Some(running) => Ok(running),
-            None if self.remote.has(node) => Err(FaultError::Real),
+            None if self.remote.contains(node) => Err(FaultError::Real),
             None => Err(FaultError::NotRunning),
         }
     }
@@ -266,8 +269,8 @@ impl<P: Program> World<P> {
     pub(super) fn begin_fault(&mut self, fault: &Fault) {
         let (tag, subject) = fault.fingerprint_key();
         self.begin_external(tag, subject);
-        self.activity.touch_everything();
-        if self.observers.wants.faults {
+        self.activity.touch_all();
+        if self.observers.subscription.faults {
             self.record(RecordPayload::Fault(fault));
         }
     }

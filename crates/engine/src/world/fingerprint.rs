@@ -12,7 +12,7 @@ pub(crate) enum EventTag {
     SynAck = 3,
     Refused = 4,
     Resend = 5,
-    OrphanGivenUp = 6,
+    OrphanTimeout = 6,
     Keepalive = 7,
     BootStep = 16,
     CallDone = 17,
@@ -20,18 +20,18 @@ pub(crate) enum EventTag {
     Established = 19,
     Request = 20,
     /// A connection was closed or reset.
-    ConnectionOver = 21,
+    ConnectionClosed = 21,
     Tick = 22,
-    Awake = 23,
+    Wake = 23,
     ChildExit = 24,
     Replication = 25,
     TransferDone = 26,
     LoadStep = 27,
     ReadTimeout = 28,
-    FormedStart = 32,
+    PreformedStart = 32,
     CrashEnd = 33,
-    PortsClose = 34,
-    CallAnswer = 48,
+    ClosePorts = 34,
+    CallReply = 48,
     CallTimeout = 49,
     Client = 50,
 }
@@ -55,9 +55,9 @@ pub(crate) enum ExternalTag {
     PowerOff = 12,
     Drift = 13,
     Cuts = 14,
-    Trap = 15,
+    Intercept = 15,
     Release = 16,
-    Arm = 17,
+    ArmCrash = 17,
     SlowDisk = 18,
     LoseConfig = 19,
     TearConfig = 20,
@@ -65,7 +65,7 @@ pub(crate) enum ExternalTag {
     Snapshot = 22,
     Restore = 23,
     LoseDisk = 24,
-    Disarm = 25,
+    DisarmCrash = 25,
     Upgrade = 26,
     Remote = 27,
 }
@@ -83,35 +83,35 @@ impl Default for Fingerprint {
 impl Fingerprint {
     /// Mixes a word into the hash.
     #[inline]
-    pub fn absorb(&mut self, word: u64) {
+    pub fn mix(&mut self, word: u64) {
         let mixed = (self.0 ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         self.0 = mixed ^ (mixed >> 29);
     }
 
     /// Mixes an event into the hash, along with the ID of the node, link or client that it affects.
     #[inline]
-    pub(crate) fn absorb_event(&mut self, tag: EventTag, subject: u32) {
-        self.absorb(u64::from(subject) << 8 | tag as u64);
+    pub(crate) fn mix_event(&mut self, tag: EventTag, subject: u32) {
+        self.mix(u64::from(subject) << 8 | tag as u64);
     }
 
     /// Mixes an external action into the hash, along with the ID of the node or client that it
     /// affects.
-    pub(crate) fn absorb_external(&mut self, tag: ExternalTag, subject: u32) {
-        self.absorb((tag as u64) << 32 ^ u64::from(subject));
+    pub(crate) fn mix_external(&mut self, tag: ExternalTag, subject: u32) {
+        self.mix((tag as u64) << 32 ^ u64::from(subject));
     }
 
     /// Mixes a length-prefixed byte string into the hash.
-    pub fn absorb_bytes(&mut self, bytes: &[u8]) {
-        self.absorb(bytes.len() as u64);
+    pub fn mix_bytes(&mut self, bytes: &[u8]) {
+        self.mix(bytes.len() as u64);
 
         let (words, tail) = bytes.as_chunks();
         for word in words {
-            self.absorb(u64::from_le_bytes(*word));
+            self.mix(u64::from_le_bytes(*word));
         }
         if !tail.is_empty() {
             // Read the tail as a zero-padded little-endian word.
             let word = tail.iter().rev().fold(0, |word, &byte| (word << 8) | u64::from(byte));
-            self.absorb(word);
+            self.mix(word);
         }
     }
 
@@ -128,7 +128,7 @@ mod tests {
     fn of(words: &[u64]) -> u64 {
         let mut fingerprint = Fingerprint::default();
         for &word in words {
-            fingerprint.absorb(word);
+            fingerprint.mix(word);
         }
         fingerprint.value()
     }
@@ -145,7 +145,7 @@ mod tests {
     fn byte_length_affects_hash() {
         let of = |bytes: &[u8]| {
             let mut fingerprint = Fingerprint::default();
-            fingerprint.absorb_bytes(bytes);
+            fingerprint.mix_bytes(bytes);
             fingerprint.value()
         };
         assert_ne!(of(b"a"), of(b"a\0"));

@@ -20,32 +20,32 @@ use sim_store::time::Span;
 
 /// The membership and slot assignment of a preformed cluster.
 #[derive(Debug, Clone)]
-pub struct Formation {
-    pub masters: Vec<FormedMaster>,
+pub struct InitialTopology {
+    pub masters: Vec<InitialMaster>,
     /// The members that are down at the start.
     pub absent: Vec<NodeNo>,
     /// The initial `currentEpoch`. Defaults to the number of members, because
     /// `redis-cli --cluster create` gives every node a distinct config epoch starting from 1.
     pub current_epoch: Option<Epoch>,
-    pub start: Start,
+    pub start: StartState,
     /// The processes start at random times within this window, so that their cron ticks do not run
     /// in lockstep.
-    pub spread: Span,
+    pub start_window: Span,
 }
 
 /// The initial state of a preformed cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Start {
+pub enum StartState {
     /// The processes start from their nodes.conf files and connect to each other.
     #[default]
     Cold,
     /// The cluster is already connected and converged.
-    Settled,
+    Converged,
 }
 
 /// A master in a preformed cluster, with its slots and replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FormedMaster {
+pub struct InitialMaster {
     pub node: NodeNo,
     /// The master's config epoch, which must be unique among masters.
     pub config_epoch: Epoch,
@@ -66,16 +66,16 @@ fn slots(range: RangeInclusive<i32>) -> SlotSet {
     slots
 }
 
-impl Formation {
+impl InitialTopology {
     /// Creates a cluster with the slot ranges that `redis-cli --cluster create` would assign.
     /// Masters are numbered first, followed by the replicas.
     #[must_use]
-    pub fn even(masters: u32, replicas_each: u32) -> Formation {
+    pub fn evenly_split(masters: u32, replicas_per_master: u32) -> InitialTopology {
         let mut formed_masters = Vec::with_capacity(masters as usize);
         for (master, range) in (0..masters).zip(split_evenly(masters as usize)) {
             // Replicas are assigned to the masters round-robin.
-            let replicas = (1..=replicas_each).map(|round| NodeNo(round * masters + master));
-            formed_masters.push(FormedMaster {
+            let replicas = (1..=replicas_per_master).map(|round| NodeNo(round * masters + master));
+            formed_masters.push(InitialMaster {
                 node: NodeNo(master),
                 config_epoch: Epoch(u64::from(master) + 1),
                 slots: slots(range),
@@ -83,19 +83,19 @@ impl Formation {
             });
         }
 
-        Formation {
+        InitialTopology {
             masters: formed_masters,
             absent: Vec::new(),
             current_epoch: None,
-            start: Start::default(),
-            spread: Span::secs(1),
+            start: StartState::default(),
+            start_window: Span::secs(1),
         }
     }
 
     /// Starts the cluster in a converged state, with all links open and all replicas in sync.
     #[must_use]
-    pub fn settled(self) -> Formation {
-        Formation { start: Start::Settled, ..self }
+    pub fn converged(self) -> InitialTopology {
+        InitialTopology { start: StartState::Converged, ..self }
     }
 
     /// Returns all masters and replicas.
@@ -194,19 +194,19 @@ mod tests {
 
     #[test]
     fn even_cluster_covers_every_slot_once() {
-        let formation = Formation::even(7, 2);
+        let topology = InitialTopology::evenly_split(7, 2);
         let mut covered = SlotSet::default();
         let mut total = 0;
-        for master in &formation.masters {
+        for master in &topology.masters {
             total += u32::from(master.slots.len());
             master.slots.iter().for_each(|slot| covered.insert(slot));
             assert!((2_340..=2_341).contains(&master.slots.len()));
         }
         assert_eq!((total, covered.len()), (u32::from(SLOTS), SLOTS));
-        let mut members: Vec<NodeNo> = formation.members().collect();
+        let mut members: Vec<NodeNo> = topology.members().collect();
         members.sort_unstable();
         assert_eq!(members, (0..21).map(NodeNo).collect::<Vec<_>>());
-        assert_eq!(formation.masters[3].replicas, [NodeNo(10), NodeNo(17)]);
+        assert_eq!(topology.masters[3].replicas, [NodeNo(10), NodeNo(17)]);
     }
 
     #[test]
@@ -215,7 +215,7 @@ mod tests {
         let mut nodes = vec![NodeSetup::new(ip, Config::default()); 4];
         let id = "9f876cbd724438705f7a5ee8bfda9c4d7999aaba".parse().unwrap();
         nodes[1].id = Some(id);
-        Formation::even(2, 1).write_disks(Seed(1), &mut Ids::new(), &mut nodes);
+        InitialTopology::evenly_split(2, 1).write_disks(Seed(1), &mut Ids::new(), &mut nodes);
         let formed: Vec<_> = nodes.iter().filter_map(|node| node.disk.formed.as_ref()).collect();
         assert_eq!(formed.len(), 4);
         assert!(formed.iter().all(|other| Arc::ptr_eq(other, formed[0])));
@@ -229,7 +229,7 @@ mod tests {
         let mut nodes = vec![NodeSetup::new([127, 0, 0, 1].into(), Config::default()); 3];
         let host = ("cluster-announce-hostname", "b.example".to_owned());
         nodes[1].config.untyped.extend([host]);
-        Formation::even(3, 0).write_disks(Seed(1), &mut Ids::new(), &mut nodes);
+        InitialTopology::evenly_split(3, 0).write_disks(Seed(1), &mut Ids::new(), &mut nodes);
         let named = nodes[2].disk.formed.as_ref().unwrap().announced_names();
         let named: Vec<_> = named.iter().map(|(id, names)| (Some(*id), &*names.host)).collect();
         assert_eq!(named, [(nodes[1].id, "b.example")]);
@@ -240,7 +240,7 @@ mod tests {
         let ids = |given| {
             let mut nodes = vec![NodeSetup::new([127, 0, 0, 1].into(), Config::default()); 2];
             nodes[1].id = given;
-            Formation::even(1, 1).write_disks(Seed(1), &mut Ids::new(), &mut nodes);
+            InitialTopology::evenly_split(1, 1).write_disks(Seed(1), &mut Ids::new(), &mut nodes);
             [nodes[0].id, nodes[1].id]
         };
         let [first, _] = ids(None);

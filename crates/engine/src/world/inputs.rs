@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use crate::network::NodeNo;
-use crate::network::message::{Kind, Message};
+use crate::network::message::{LinkKind, Message};
 use crate::world::event::{Incarnation, ProcessTimer};
 use crate::world::fingerprint::EventTag;
-use crate::world::machine::{Busy, Pending, ProcessInput};
+use crate::world::machine::{BusyState, PendingInput, ProcessInput};
 use crate::world::queue::EventKey;
 use crate::world::{NextTick, Program, RecordPayload, World};
 use sim_node::effect::{Ctx, Input, LinkId, LinkLoss};
@@ -17,8 +17,8 @@ use sim_store::rules::Rule;
 use sim_store::time::Span;
 
 /// The bounds of the jitter added to each cron period (§0.1.3).
-const TICK_EXTRA_LOW: Span = Span::micros(300);
-const TICK_EXTRA_HIGH: Span = Span::micros(800);
+const TICK_JITTER_MIN: Span = Span::micros(300);
+const TICK_JITTER_MAX: Span = Span::micros(800);
 
 /// Returns true if the input is a FAIL packet.
 fn is_fail(input: &ProcessInput) -> bool {
@@ -64,8 +64,8 @@ impl<P: Program> World<P> {
         // arrived in the same event loop iteration. Wait briefly so that these messages are handled
         // as one batch.
         if is_fail(&input) && machine.setup.config.version.has(Rule::StartFailoverOnFail) {
-            running.busy = Busy::Working;
-            self.set_timer(node, self.input_cost, ProcessTimer::Awake);
+            running.busy = BusyState::Working;
+            self.set_timer(node, self.input_cost, ProcessTimer::Wake);
             self.queue_input(node, input);
             return;
         }
@@ -80,7 +80,7 @@ impl<P: Program> World<P> {
         if let Some(link) = input.link() {
             self.network.connection_mut(link).references += 1;
         }
-        running.inbox.push_back(Pending { id: self.current, cause: self.cause, input });
+        running.inbox.push_back(PendingInput { id: self.current_event, cause: self.cause, input });
     }
 
     /// Resumes a process that may have been blocked or paused.
@@ -98,7 +98,7 @@ impl<P: Program> World<P> {
             }
 
             if !running.is_blocked() && !running.deferred.is_empty() {
-                self.out.effects = std::mem::take(&mut running.deferred);
+                self.outbox.effects = std::mem::take(&mut running.deferred);
                 self.execute_effects(node);
             } else if running.can_run_overdue_cron() {
                 running.tick_overdue = false;
@@ -112,7 +112,7 @@ impl<P: Program> World<P> {
                 self.handle(node, Input::EndOfIteration);
             } else if running.load_step_due {
                 running.load_step_due = false;
-                self.fingerprint.absorb_event(EventTag::LoadStep, node.0);
+                self.fingerprint.mix_event(EventTag::LoadStep, node.0);
                 self.handle(node, Input::LoadStep);
             } else {
                 return;
@@ -121,9 +121,9 @@ impl<P: Program> World<P> {
     }
 
     /// Delivers a queued input, as part of the event in which it arrived.
-    fn deliver_queued(&mut self, node: NodeNo, pending: Pending) {
-        let Pending { id, cause, input } = pending;
-        self.current = id;
+    fn deliver_queued(&mut self, node: NodeNo, pending: PendingInput) {
+        let PendingInput { id, cause, input } = pending;
+        self.current_event = id;
         self.cause = cause;
         let link = input.link();
         // The replication stream is read in large chunks, so it has no per-message cost.
@@ -132,8 +132,8 @@ impl<P: Program> World<P> {
         // If more input is waiting (`has_pending_input`), the process may postpone its `beforeSleep` work,
         // and then sets `before_sleep_pending`.
         let Some(running) = &self.machines[node.index()].running else { return };
-        self.out.has_pending_input = !running.inbox.is_empty();
-        self.out.before_sleep_pending = false;
+        self.outbox.has_pending_input = !running.inbox.is_empty();
+        self.outbox.before_sleep_pending = false;
 
         self.dispatch_input(node, input);
         // The queued input held a reference to its connection.
@@ -141,16 +141,16 @@ impl<P: Program> World<P> {
             self.drop_reference(link);
         }
 
-        let has_more_input = std::mem::take(&mut self.out.has_pending_input);
+        let has_more_input = std::mem::take(&mut self.outbox.has_pending_input);
         let Some(running) = &mut self.machines[node.index()].running else { return };
-        running.before_sleep_pending = self.out.before_sleep_pending;
+        running.before_sleep_pending = self.outbox.before_sleep_pending;
 
         // Processing time is only simulated if more input is waiting, because otherwise it is
         // indistinguishable from network latency.
         let takes_time = has_more_input && has_cost && self.input_cost > Span::ZERO;
         if takes_time && !running.is_blocked() {
-            running.busy = Busy::Working;
-            self.set_timer(node, self.input_cost, ProcessTimer::Awake);
+            running.busy = BusyState::Working;
+            self.set_timer(node, self.input_cost, ProcessTimer::Wake);
         }
     }
 
@@ -159,48 +159,48 @@ impl<P: Program> World<P> {
     pub(super) fn dispatch_input(&mut self, node: NodeNo, input: ProcessInput) {
         match input {
             ProcessInput::Message(link, message) => self.read(node, link, message),
-            ProcessInput::Connected(link) => self.connected(node, link),
-            ProcessInput::Lost(link, loss) => self.lost(node, link, loss),
+            ProcessInput::Connected(link) => self.on_connected(node, link),
+            ProcessInput::ConnectionLost(link, loss) => self.on_connection_lost(node, link, loss),
             ProcessInput::BootStep => {
-                self.fingerprint.absorb_event(EventTag::BootStep, node.0);
+                self.fingerprint.mix_event(EventTag::BootStep, node.0);
                 self.handle(node, Input::BootStep);
             }
             ProcessInput::CallDone(result) => {
-                self.fingerprint.absorb_event(EventTag::CallDone, node.0);
+                self.fingerprint.mix_event(EventTag::CallDone, node.0);
                 self.handle(node, Input::CallDone(*result));
             }
             ProcessInput::ChildExit(pid) => {
-                self.fingerprint.absorb_event(EventTag::ChildExit, node.0);
+                self.fingerprint.mix_event(EventTag::ChildExit, node.0);
                 self.handle(node, Input::ChildExit(pid));
             }
             ProcessInput::TransferDone(number) => {
-                self.fingerprint.absorb_event(EventTag::TransferDone, node.0);
+                self.fingerprint.mix_event(EventTag::TransferDone, node.0);
                 self.handle(node, Input::TransferDone(number));
             }
             ProcessInput::ReadTimeout(_) => {
-                self.fingerprint.absorb_event(EventTag::ReadTimeout, node.0);
+                self.fingerprint.mix_event(EventTag::ReadTimeout, node.0);
                 self.handle(node, Input::ReadTimeout);
             }
             ProcessInput::Terminate => {
-                self.fingerprint.absorb_event(EventTag::Terminate, node.0);
+                self.fingerprint.mix_event(EventTag::Terminate, node.0);
                 self.handle(node, Input::Terminate);
             }
         }
     }
 
-    fn connected(&mut self, node: NodeNo, link: LinkId) {
+    fn on_connected(&mut self, node: NodeNo, link: LinkId) {
         if !self.network.is_open(link) {
             return;
         }
 
         let end = self.network.link_end(link);
-        if self.network.connection(link).kind == Kind::Replication {
+        if self.network.connection(link).kind == LinkKind::Replication {
             self.send_held(link);
             self.handle(node, Input::ReplUp(end));
             return;
         }
 
-        if self.observers.wants.links {
+        if self.observers.subscription.links {
             let to = self.network.peer_site(link);
             self.record(RecordPayload::LinkUp { link, from: node, to });
         }
@@ -209,23 +209,23 @@ impl<P: Program> World<P> {
     }
 
     /// Closes a socket whose connection has ended, and notifies its process.
-    fn lost(&mut self, node: NodeNo, link: LinkId, loss: LinkLoss) {
+    fn on_connection_lost(&mut self, node: NodeNo, link: LinkId, loss: LinkLoss) {
         if !self.network.state(link).is_in_use() {
             return;
         }
         self.forget_end(link);
 
         match self.network.connection(link).kind {
-            Kind::Bus(_) => {
-                if self.observers.wants.links {
+            LinkKind::Bus(_) => {
+                if self.observers.subscription.links {
                     self.record(RecordPayload::LinkDown { link, node, loss: Some(loss) });
                 }
                 self.handle(node, Input::LinkLost(self.network.link_end(link), loss));
             }
-            Kind::Replication => {
+            LinkKind::Replication => {
                 self.handle(node, Input::ReplLost(self.network.link_end(link), loss));
             }
-            Kind::Client(_) | Kind::Call => self.handle(node, Input::ClientClosed(link)),
+            LinkKind::Client(_) | LinkKind::Call => self.handle(node, Input::ClientClosed(link)),
         }
     }
 
@@ -233,12 +233,12 @@ impl<P: Program> World<P> {
     #[inline]
     fn read(&mut self, node: NodeNo, link: LinkId, message: Message) {
         if !self.network.is_open(link) {
-            self.lose(link.other(), message);
+            self.discard_message(link.other(), message);
             return;
         }
 
         match message {
-            Message::Established => self.accepted(node, link),
+            Message::Established => self.on_accepted(node, link),
             Message::Packet(packet) => self.read_packet(node, link, packet),
             Message::SharedPacket(packet) => {
                 self.record_delivery(node, link, &packet);
@@ -247,12 +247,12 @@ impl<P: Program> World<P> {
             Message::Replication(message) => self.read_replication(node, link, message),
             Message::Request(args) => self.read_command(node, link, args),
             Message::Close => {
-                self.fingerprint.absorb_event(EventTag::ConnectionOver, link.0);
-                self.lost(node, link, LinkLoss::Closed);
+                self.fingerprint.mix_event(EventTag::ConnectionClosed, link.0);
+                self.on_connection_lost(node, link, LinkLoss::Closed);
             }
             Message::Reset => {
-                self.fingerprint.absorb_event(EventTag::ConnectionOver, link.0);
-                self.lost(node, link, LinkLoss::Reset);
+                self.fingerprint.mix_event(EventTag::ConnectionClosed, link.0);
+                self.on_connection_lost(node, link, LinkLoss::Reset);
             }
             Message::Reply(_) | Message::Frame(_) | Message::Bytes(_) => {}
         }
@@ -260,49 +260,49 @@ impl<P: Program> World<P> {
 
     /// Notifies a process of a new inbound connection.
     #[inline]
-    fn accepted(&mut self, node: NodeNo, link: LinkId) {
-        self.fingerprint.absorb_event(EventTag::Established, link.0);
+    fn on_accepted(&mut self, node: NodeNo, link: LinkId) {
+        self.fingerprint.mix_event(EventTag::Established, link.0);
 
         let end = self.network.link_end(link);
         match self.network.connection(link).kind {
-            Kind::Bus(_) => self.handle(node, Input::Accepted(end)),
-            Kind::Replication => self.handle(node, Input::ReplAccepted(end)),
-            Kind::Client(client) => {
+            LinkKind::Bus(_) => self.handle(node, Input::Accepted(end)),
+            LinkKind::Replication => self.handle(node, Input::ReplAccepted(end)),
+            LinkKind::Client(client) => {
                 if let Some(port) = self.port_of(client) {
                     self.handle(node, Input::ClientPort(link, port));
                 }
                 self.handle(node, Input::ClientAccepted(link));
             }
-            Kind::Call => self.handle(node, Input::ClientAccepted(link)),
+            LinkKind::Call => self.handle(node, Input::ClientAccepted(link)),
         }
     }
 
     #[inline(always)]
     fn read_replication(&mut self, node: NodeNo, link: LinkId, message: Box<ReplMessage>) {
-        self.fingerprint.absorb_event(EventTag::Replication, link.0);
-        self.fingerprint.absorb(message.wire_bytes());
+        self.fingerprint.mix_event(EventTag::Replication, link.0);
+        self.fingerprint.mix(message.wire_bytes());
 
         let content = self.spare_messages.unpack(message, ReplMessage::Newline);
         let end = self.network.link_end(link);
-        self.review_memory();
+        self.recount_memory_if_freed();
         self.handle(node, Input::ReplMessage(end, content));
         self.enforce_memory_budget();
     }
 
     #[inline(always)]
     fn read_command(&mut self, node: NodeNo, link: LinkId, args: Arc<Args>) {
-        self.fingerprint.absorb_event(EventTag::Request, link.0);
+        self.fingerprint.mix_event(EventTag::Request, link.0);
         for word in args.iter() {
-            self.fingerprint.absorb_bytes(word);
+            self.fingerprint.mix_bytes(word);
         }
 
         self.stats.commands += 1;
-        if self.observers.wants.commands {
+        if self.observers.subscription.commands {
             let kind = self.network.connection(link).kind;
             self.record(RecordPayload::Command { node, client: link, kind, args: &args });
         }
 
-        self.review_memory();
+        self.recount_memory_if_freed();
         self.handle(node, Input::Command(link, args));
         self.enforce_memory_budget();
     }
@@ -310,32 +310,32 @@ impl<P: Program> World<P> {
     fn read_packet(&mut self, node: NodeNo, link: LinkId, packet: Box<Packet>) {
         self.record_delivery(node, link, &packet);
         self.handle(node, Input::Packet(self.network.link_end(link), &packet));
-        self.out.packets.recycle(packet);
+        self.outbox.packets.recycle(packet);
     }
 
     /// Adds a delivered packet to the fingerprint and the statistics, and notifies the observers.
     #[inline(always)]
     pub(super) fn record_delivery(&mut self, node: NodeNo, link: LinkId, packet: &Packet) {
-        self.absorb_packet(link, packet);
+        self.fingerprint_packet(link, packet);
         self.stats.delivered += 1;
-        if self.observers.wants.packets {
+        if self.observers.subscription.packets {
             let from = self.network.peer_site(link);
             self.record(RecordPayload::Delivered { link, from, to: node, packet });
         }
     }
 
     #[inline(always)]
-    fn absorb_packet(&mut self, link: LinkId, packet: &Packet) {
+    fn fingerprint_packet(&mut self, link: LinkId, packet: &Packet) {
         let length = u64::from(packet.wire_bytes());
-        self.fingerprint.absorb((u64::from(link.0) << 32) | (length << 4) | packet.kind as u64);
+        self.fingerprint.mix((u64::from(link.0) << 32) | (length << 4) | packet.kind as u64);
 
         let epochs = (packet.current_epoch.0 << 32) ^ packet.config_epoch.0;
-        self.fingerprint.absorb(epochs ^ (u64::from(packet.flags.0) << 48));
+        self.fingerprint.mix(epochs ^ (u64::from(packet.flags.0) << 48));
     }
 
     /// Runs a cron tick, or marks it as overdue if the process is blocked.
     #[inline]
-    pub(super) fn tick_due(&mut self, tick: NextTick) {
+    pub(super) fn on_tick_due(&mut self, tick: NextTick) {
         let Some(running) = &mut self.machines[tick.node.index()].running else { return };
         if running.incarnation != tick.incarnation {
             return;
@@ -350,19 +350,19 @@ impl<P: Program> World<P> {
     #[inline(always)]
     fn tick(&mut self, node: NodeNo) {
         self.stats.ticks += 1;
-        self.fingerprint.absorb_event(EventTag::Tick, node.0);
+        self.fingerprint.mix_event(EventTag::Tick, node.0);
 
         let machine = &mut self.machines[node.index()];
         let now = machine.clock(self.start, self.now);
         let Some(running) = &mut machine.running else { return };
-        let was_idle = running.program.passes_quietly(now);
+        let was_idle = running.program.try_idle_tick(now);
         if !was_idle {
             self.handle(node, Input::Tick);
         }
 
         // Schedule the next tick, unless the process has exited during this one.
         let Some(running) = &mut self.machines[node.index()].running else { return };
-        let jitter = running.loop_rng.span(TICK_EXTRA_LOW, TICK_EXTRA_HIGH);
+        let jitter = running.loop_rng.span(TICK_JITTER_MIN, TICK_JITTER_MAX);
         let period = running.program.tick_period() + jitter;
         let incarnation = running.incarnation;
         self.next_tick(node, incarnation, period);
@@ -370,8 +370,8 @@ impl<P: Program> World<P> {
 
     #[inline(always)]
     pub(super) fn next_tick(&mut self, node: NodeNo, incarnation: Incarnation, after: Span) {
-        let tick = NextTick { node, incarnation, cause: self.current };
-        let key = EventKey { at: self.now + after, id: self.fresh_id() };
+        let tick = NextTick { node, incarnation, cause: self.current_event };
+        let key = EventKey { at: self.now + after, id: self.next_event_id() };
         self.ticks.push(key, tick);
     }
 
@@ -393,29 +393,29 @@ impl<P: Program> World<P> {
             ProcessTimer::TransferDone(number) => {
                 self.deliver_input(node, ProcessInput::TransferDone(number));
             }
-            ProcessTimer::Awake => self.end_sleep(node),
+            ProcessTimer::Wake => self.end_sleep(node),
             ProcessTimer::ReadTimeout(id) => self.read_timeout(node, id),
-            ProcessTimer::Death => self.end_crash(node),
-            ProcessTimer::CallTimeout(id) => self.call_timeout(node, id),
+            ProcessTimer::CrashExit => self.end_crash(node),
+            ProcessTimer::CallTimeout(id) => self.on_call_timeout(node, id),
         }
     }
 
     /// Unblocks a process that was sleeping or working.
     #[inline]
     fn end_sleep(&mut self, node: NodeNo) {
-        self.fingerprint.absorb_event(EventTag::Awake, node.0);
+        self.fingerprint.mix_event(EventTag::Wake, node.0);
         let Some(running) = &mut self.machines[node.index()].running else { return };
         // SIGSEGV may have interrupted the sleep.
-        if matches!(running.busy, Busy::Crashing) {
+        if matches!(running.busy, BusyState::Crashing) {
             return;
         }
         debug_assert!(
-            !matches!(running.busy, Busy::Calling(_) | Busy::Reading { .. }),
+            !matches!(running.busy, BusyState::Calling(_) | BusyState::Reading { .. }),
             "a timer woke a process that was {:?}",
             running.busy
         );
 
-        running.busy = Busy::No;
+        running.busy = BusyState::Idle;
         self.report_stall_end(node);
         self.wake(node);
     }
@@ -427,15 +427,15 @@ impl<P: Program> World<P> {
         let now = machine.clock(self.start, self.now);
         let Some(running) = &mut machine.running else { return };
         debug_assert!(!running.paused, "input for a paused process");
-        debug_assert!(!matches!(running.busy, Busy::Crashing), "input for a crashing process");
+        debug_assert!(!matches!(running.busy, BusyState::Crashing), "input for a crashing process");
 
-        let mut ctx = Ctx { now, ids: &mut self.ids, out: &mut self.out };
+        let mut ctx = Ctx { now, ids: &mut self.ids, out: &mut self.outbox };
         running.program.handle(input, &mut ctx);
         machine.may_have_new_claim.set(true);
         self.activity.touch(node);
 
         self.record_key_events(node);
-        if !self.out.effects.is_empty() {
+        if !self.outbox.effects.is_empty() {
             self.execute_effects(node);
         }
     }

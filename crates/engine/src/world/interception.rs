@@ -148,8 +148,8 @@ impl<P: Program> World<P> {
         link: LinkId,
         message: Message,
     ) {
-        if self.observers.wants.faults {
-            self.record(RecordPayload::Trapped(filter, action));
+        if self.observers.subscription.faults {
+            self.record(RecordPayload::Intercepted(filter, action));
         }
 
         match action {
@@ -159,7 +159,7 @@ impl<P: Program> World<P> {
                 } else {
                     self.interceptors.remove(&filter);
                 }
-                self.lose(link, message);
+                self.discard_message(link, message);
             }
             Interception::Hold => {
                 self.interceptors.remove(&filter);
@@ -170,7 +170,7 @@ impl<P: Program> World<P> {
 
                 let (_from, _to, kind) = filter;
                 self.held_messages.entry(link).or_default().insert(kind);
-                self.network.hold(self.now, self.current, link, message);
+                self.network.hold(self.now, self.current_event, link, message);
             }
         }
     }
@@ -178,13 +178,13 @@ impl<P: Program> World<P> {
     /// Flushes any earlier messages that were delayed by Nagle's algorithm, so that they are not
     /// held along with the intercepted message.
     fn flush_earlier_messages(&mut self, link: LinkId) {
-        if self.network.is_held_back(link) {
+        if self.network.would_buffer(link) {
             return;
         }
         let mut waiting = self.network.take_held(link);
         while let Some((by, message)) = self.network.next_held(&mut waiting) {
-            let at = self.network.hop(self.now, link);
-            self.schedule_for(by, link.other(), at, LinkEvent::Arrival(message));
+            let at = self.network.arrival_time(self.now, link);
+            self.schedule_with_cause(by, link.other(), at, LinkEvent::Arrival(message));
         }
     }
 }

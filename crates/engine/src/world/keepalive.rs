@@ -4,8 +4,8 @@
 //! when a fault makes its peer unreachable.
 
 use crate::network::connection::EndState;
-use crate::network::message::Kind;
-use crate::network::{NodeNo, Probe};
+use crate::network::message::LinkKind;
+use crate::network::{NodeNo, ProbeOutcome};
 use crate::world::event::LinkEvent;
 use crate::world::fingerprint::EventTag;
 use crate::world::machine::ProcessInput;
@@ -15,7 +15,7 @@ use sim_store::rules::Rule;
 use sim_store::time::Span;
 
 /// The number of unanswered probes after which the kernel gives up (`anetKeepAlive`).
-const PROBES: u8 = 3;
+const PROBES_MAX: u8 = 3;
 
 impl<P: Program> World<P> {
     /// Starts the keepalive timer of each inbound bus link whose peer has become unreachable.
@@ -27,7 +27,7 @@ impl<P: Program> World<P> {
 
         for link in self.network.accepted_ends() {
             let Some((_, idle_time)) = self.keepalive_of(link) else { continue };
-            let is_unreachable = self.network.probe(self.now, link) == Probe::Unanswered;
+            let is_unreachable = self.network.probe(self.now, link) == ProbeOutcome::Unanswered;
             if !is_unreachable || self.keepalive_links.contains(&link) {
                 continue;
             }
@@ -51,13 +51,13 @@ impl<P: Program> World<P> {
     fn keepalive_of(&self, link: LinkId) -> Option<(NodeNo, Span)> {
         let connection = self.network.connection(link);
         let end = connection.end(link);
-        if !matches!(connection.kind, Kind::Bus(_)) || end.state != EndState::Open {
+        if !matches!(connection.kind, LinkKind::Bus(_)) || end.state != EndState::Open {
             return None;
         }
 
         let node = end.site()?.node()?;
         let config = &self.machines[node.index()].setup.config;
-        if !config.version.has(Rule::InboundLinkKeepalive) || self.remote.has(node) {
+        if !config.version.has(Rule::InboundLinkKeepalive) || self.remote.contains(node) {
             return None;
         }
 
@@ -70,8 +70,8 @@ impl<P: Program> World<P> {
     }
 
     /// Handles a keepalive timer. `unanswered` is the number of probes that have been lost so far.
-    pub(super) fn keepalive(&mut self, link: LinkId, unanswered: u8) {
-        self.fingerprint.absorb_event(EventTag::Keepalive, link.0);
+    pub(super) fn on_keepalive_timer(&mut self, link: LinkId, unanswered: u8) {
+        self.fingerprint.mix_event(EventTag::Keepalive, link.0);
         self.keepalive_links.remove(&link);
         let Some((node, idle_time)) = self.keepalive_of(link) else { return };
 
@@ -82,13 +82,13 @@ impl<P: Program> World<P> {
         }
 
         let probe = self.network.probe(self.now, link);
-        if unanswered >= PROBES || probe == Probe::Reset {
-            self.deliver_input(node, ProcessInput::Lost(link, LinkLoss::Reset));
+        if unanswered >= PROBES_MAX || probe == ProbeOutcome::Reset {
+            self.deliver_input(node, ProcessInput::ConnectionLost(link, LinkLoss::Reset));
             return;
         }
 
         // A link whose peer answers needs no timer until the next fault.
-        if probe == Probe::Unanswered {
+        if probe == ProbeOutcome::Unanswered {
             // Probes are a third of the idle time apart, in whole seconds.
             let interval = Span::secs((idle_time.as_millis() / 3_000).max(1));
             self.schedule_keepalive(link, interval, unanswered + 1);

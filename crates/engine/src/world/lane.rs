@@ -14,19 +14,19 @@ use crate::world::queue::EventKey;
 
 /// A sorted ring buffer for periodic events.
 #[derive(Debug, Clone)]
-pub struct Lane<T> {
+pub struct TickQueue<T> {
     ring: VecDeque<(EventKey, T)>,
     /// The key of the first item, cached because it is read on every step.
     earliest: EventKey,
 }
 
-impl<T> Default for Lane<T> {
-    fn default() -> Lane<T> {
-        Lane { ring: VecDeque::new(), earliest: EventKey::NEVER }
+impl<T> Default for TickQueue<T> {
+    fn default() -> TickQueue<T> {
+        TickQueue { ring: VecDeque::new(), earliest: EventKey::NEVER }
     }
 }
 
-impl<T> Lane<T> {
+impl<T> TickQueue<T> {
     /// Inserts an item. This takes constant time if the item belongs near the back.
     #[inline(always)]
     pub fn push(&mut self, key: EventKey, item: T) {
@@ -74,7 +74,7 @@ mod tests {
         fn lane_matches_queue_order(
             steps in prop::collection::vec(prop::option::weighted(0.6, 0_u64..50), 1..300)
         ) {
-            let (mut lane, mut queue) = (Lane::default(), Queue::default());
+            let (mut lane, mut queue) = (TickQueue::default(), Queue::default());
             for (id, step) in steps.into_iter().enumerate() {
                 match step {
                     Some(at) => {

@@ -10,7 +10,7 @@ use crate::world::data::DropCause;
 use crate::world::disk::{DiskConfig, DurationModel, VirtualDisk};
 use crate::world::event::{Incarnation, ProcessTimer, WorldEvent};
 use crate::world::fingerprint::EventTag;
-use crate::world::machine::{Busy, Machine, Pending, ProcessInput, RunningProcess};
+use crate::world::machine::{BusyState, Machine, PendingInput, ProcessInput, RunningProcess};
 use crate::world::setup::NodeSetup;
 use crate::world::{Program, RecordPayload, World};
 use sim_node::config::{Config, Mode};
@@ -22,7 +22,7 @@ use sim_store::rng::{RngPurpose, Seed};
 use sim_store::time::{Span, Time};
 
 /// A tag that gives tick jitter its own random stream, separate from the one used at startup.
-const TICKS: u64 = 1 << 32;
+const TICK_RNG_TAG: u64 = 1 << 32;
 
 /// How long the kernel takes to close each socket of a killed process.
 const SOCKET_CLOSE_TIME: Span = Span::micros(3);
@@ -38,11 +38,11 @@ impl<P: Program> Machine<P> {
             disk: Box::new(VirtualDisk::new(setup.disk.clone(), disk_config)),
             clock_offset: setup.clock_offset,
             drift: 0,
-            drifts_since: Time::ZERO,
+            drift_set_at: Time::ZERO,
             incarnations: 0,
             pid_rng: Box::new(seed.stream(RngPurpose::Pid, u64::from(node), 0)),
             running: None,
-            ports_linger: false,
+            has_lingering_ports: false,
             may_have_new_claim: false.into(),
             setup: Box::new(setup),
         }
@@ -99,8 +99,11 @@ impl<P: Program> World<P> {
 
         // The node's number and its incarnation select the process's random streams.
         let node_index = u64::from(node.0);
-        let loop_rng =
-            self.seed.stream(RngPurpose::EventLoop, node_index | TICKS, u64::from(incarnation));
+        let loop_rng = self.seed.stream(
+            RngPurpose::EventLoop,
+            node_index | TICK_RNG_TAG,
+            u64::from(incarnation),
+        );
         let boot = Boot {
             config: machine.setup.config.clone(),
             ip: machine.setup.ip,
@@ -114,15 +117,15 @@ impl<P: Program> World<P> {
         };
 
         let now = machine.clock(self.start, self.now);
-        let mut ctx = Ctx { now, ids: &mut self.ids, out: &mut self.out };
+        let mut ctx = Ctx { now, ids: &mut self.ids, out: &mut self.outbox };
         let mut program = P::start(boot, &mut ctx);
         if let Some(disk) = self.slow_disks.get(&node) {
             program.set_slow_fsync(disk.sync_latency);
         }
         machine.running = Some(Box::new(RunningProcess::new(program, pid, incarnation, loop_rng)));
-        self.activity.touch_everything();
+        self.activity.touch_all();
 
-        if self.observers.wants.faults {
+        if self.observers.subscription.faults {
             let mode = machine.setup.config.mode;
             self.record(RecordPayload::Started { node, mode, pid, incarnation });
         }
@@ -147,14 +150,15 @@ impl<P: Program> World<P> {
         for (subject, machine) in (0..).zip(&mut self.machines) {
             let Some(running) = &mut machine.running else { continue };
             let incarnation = u64::from(running.incarnation);
-            running.loop_rng = seed.stream(RngPurpose::EventLoop, subject | TICKS, incarnation);
+            running.loop_rng =
+                seed.stream(RngPurpose::EventLoop, subject | TICK_RNG_TAG, incarnation);
             running.program.reseed(&|purpose| seed.stream(purpose, subject, incarnation));
         }
     }
 
     /// Starts a member of a preformed cluster unless it is already running.
-    pub(super) fn start_formed(&mut self, node: NodeNo) {
-        self.fingerprint.absorb_event(EventTag::FormedStart, node.0);
+    pub(super) fn start_preformed(&mut self, node: NodeNo) {
+        self.fingerprint.mix_event(EventTag::PreformedStart, node.0);
         if self.machines[node.index()].running.is_none() {
             self.spawn(node);
         }
@@ -181,15 +185,15 @@ impl<P: Program> World<P> {
 
     /// Starts a crash. The process handles no input while it writes its crash report.
     pub(super) fn begin_crash(&mut self, node: NodeNo) {
-        if self.observers.wants.faults {
+        if self.observers.subscription.faults {
             self.record(RecordPayload::Crashed { node });
         }
-        self.make_busy(node, Busy::Crashing);
-        self.set_timer(node, self.crash_report, ProcessTimer::Death);
+        self.make_busy(node, BusyState::Crashing);
+        self.set_timer(node, self.crash_report, ProcessTimer::CrashExit);
     }
 
     pub(super) fn end_crash(&mut self, node: NodeNo) {
-        self.fingerprint.absorb_event(EventTag::CrashEnd, node.0);
+        self.fingerprint.mix_event(EventTag::CrashEnd, node.0);
         self.end_process(node, Some(Exit::Crash));
     }
 
@@ -208,7 +212,7 @@ impl<P: Program> World<P> {
         let at_risk = self.keys_only_on(node);
         let machine = &mut self.machines[node.index()];
         let Some(running) = machine.running.take() else { return };
-        self.activity.touch_everything();
+        self.activity.touch_all();
 
         // Keep the files that survive, and record the keys that do not.
         if let Some(config) = running.program.config_file() {
@@ -232,14 +236,14 @@ impl<P: Program> World<P> {
             self.close_with(link, fin_or_rst);
         }
 
-        if self.observers.wants.faults {
-            self.record(RecordPayload::Ended { node, pid: running.pid, exit });
+        if self.observers.subscription.faults {
+            self.record(RecordPayload::Exited { node, pid: running.pid, exit });
         }
         self.recount_memory_if_significant();
     }
 
     /// Discards the inputs of a process that has ended, and returns the links with unread data.
-    fn discard_inbox(&mut self, inbox: VecDeque<Pending>) -> BTreeSet<LinkId> {
+    fn discard_inbox(&mut self, inbox: VecDeque<PendingInput>) -> BTreeSet<LinkId> {
         let mut unread = BTreeSet::new();
         for pending in inbox {
             let Some(link) = pending.input.link() else { continue };
@@ -247,7 +251,7 @@ impl<P: Program> World<P> {
                 if !matches!(message, Message::Close | Message::Reset) {
                     unread.insert(link);
                 }
-                self.lose(link.other(), message);
+                self.discard_message(link.other(), message);
             }
             self.drop_reference(link);
         }
@@ -256,22 +260,22 @@ impl<P: Program> World<P> {
 
     /// Keeps the ports of a killed process open while the kernel closes its other sockets.
     fn close_ports_later(&mut self, node: NodeNo, incarnation: Incarnation, socket_count: usize) {
-        self.machines[node.index()].ports_linger = true;
+        self.machines[node.index()].has_lingering_ports = true;
 
         let typical_delay = Span(SOCKET_CLOSE_TIME.0 * socket_count as u64);
         let rng = self.seed.small_stream(RngPurpose::EventLoop, u64::from(node.0), self.now.0);
-        let delay = DurationModel::About(typical_delay).sample(rng);
-        self.schedule(self.now + delay, WorldEvent::PortsClose(node, incarnation));
+        let delay = DurationModel::Jittered(typical_delay).sample(rng);
+        self.schedule(self.now + delay, WorldEvent::ClosePorts(node, incarnation));
     }
 
     /// Closes the listening sockets of a killed process. The kernel closes these after the
     /// process's other sockets, so a connection that arrives in between is accepted and then reset.
     pub(super) fn close_ports(&mut self, node: NodeNo) {
         let machine = &mut self.machines[node.index()];
-        if !machine.ports_linger {
+        if !machine.has_lingering_ports {
             return;
         }
-        machine.ports_linger = false;
+        machine.has_lingering_ports = false;
 
         self.network.ports_mut().stop_listening(node);
         for link in self.sockets_of(node) {
@@ -279,8 +283,8 @@ impl<P: Program> World<P> {
         }
     }
 
-    pub(super) fn ports_close(&mut self, node: NodeNo, incarnation: Incarnation) {
-        self.fingerprint.absorb_event(EventTag::PortsClose, node.0);
+    pub(super) fn on_close_ports_timer(&mut self, node: NodeNo, incarnation: Incarnation) {
+        self.fingerprint.mix_event(EventTag::ClosePorts, node.0);
         let has_restarted = self.machines[node.index()].incarnations != incarnation + 1;
         if !has_restarted {
             self.close_ports(node);

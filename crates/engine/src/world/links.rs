@@ -6,9 +6,9 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use crate::network::connection::EndState;
-use crate::network::message::{Kind, Message};
-use crate::network::nagle::Pass;
-use crate::network::{Attempt, Dial, NodeNo, Sent, Site};
+use crate::network::message::{LinkKind, Message};
+use crate::network::nagle::LoopIteration;
+use crate::network::{ConnectOutcome, ConnectRequest, NodeNo, SendOutcome, Site};
 use crate::world::event::LinkEvent;
 use crate::world::fingerprint::EventTag;
 use crate::world::machine::ProcessInput;
@@ -19,48 +19,48 @@ use sim_store::time::{EventId, Time};
 
 impl<P: Program> World<P> {
     /// Starts opening a connection.
-    pub(super) fn dial(&mut self, dial: Dial) {
+    pub(super) fn dial(&mut self, request: ConnectRequest) {
         self.stats.dialled += 1;
-        self.network.dial(self.now, dial);
-        self.attempt(self.current, dial.link, 0);
+        self.network.dial(self.now, request);
+        self.attempt_connect(self.current_event, request.link, 0);
     }
 
     /// Starts opening a connection from a node to the bus port or the client port of `to`.
     #[inline(always)]
-    pub(super) fn dial_from(&mut self, node: NodeNo, link: LinkId, kind: Kind, to: Endpoint) {
+    pub(super) fn dial_from(&mut self, node: NodeNo, link: LinkId, kind: LinkKind, to: Endpoint) {
         let to_ip = to.ip.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
-        let to_port = if matches!(kind, Kind::Bus(_)) { to.cport } else { to.port };
-        self.dial(Dial { link, kind, from: Site::Node(node), to_ip, to_port });
+        let to_port = if matches!(kind, LinkKind::Bus(_)) { to.cport } else { to.port };
+        self.dial(ConnectRequest { link, kind, from: Site::Node(node), to_ip, to_port });
     }
 
     /// Sends a SYN. Its cause is `by`, the event that started the connection attempt.
-    fn attempt(&mut self, by: EventId, link: LinkId, attempt: u32) {
-        let (at, event) = match self.network.attempt(self.now, link, attempt) {
-            Attempt::Arrives(at) => (at, LinkEvent::Syn),
-            Attempt::Unheard(at) => (at, LinkEvent::NoListener),
-            Attempt::RetryAt(at) => (at, LinkEvent::Retry(attempt + 1)),
-            Attempt::FailsAt(at) => (at, LinkEvent::Refused),
+    fn attempt_connect(&mut self, by: EventId, link: LinkId, attempt: u32) {
+        let (at, event) = match self.network.attempt_connect(self.now, link, attempt) {
+            ConnectOutcome::Arrives(at) => (at, LinkEvent::Syn),
+            ConnectOutcome::Refused(at) => (at, LinkEvent::NoListener),
+            ConnectOutcome::RetryAt(at) => (at, LinkEvent::Retry(attempt + 1)),
+            ConnectOutcome::FailsAt(at) => (at, LinkEvent::Refused),
         };
-        self.schedule_for(by, link, at, event);
+        self.schedule_with_cause(by, link, at, event);
     }
 
     pub(super) fn retry(&mut self, link: LinkId, attempt: u32) {
-        self.fingerprint.absorb_event(EventTag::SynRetry, link.0);
+        self.fingerprint.mix_event(EventTag::SynRetry, link.0);
         if self.network.state(link) == EndState::Connecting {
-            self.attempt(self.cause, link, attempt);
+            self.attempt_connect(self.cause, link, attempt);
         }
     }
 
     /// Handles a SYN arriving at the destination host.
-    pub(super) fn syn(&mut self, link: LinkId) {
-        self.fingerprint.absorb_event(EventTag::Syn, link.0);
+    pub(super) fn on_syn(&mut self, link: LinkId) {
+        self.fingerprint.mix_event(EventTag::Syn, link.0);
         let connection = self.network.connection(link);
         if connection.end(link).state != EndState::Connecting {
             return;
         }
 
         let answer = match self.network.listener(link) {
-            Some(listener) if self.remote.has(listener.node) => return self.dial_remote(link),
+            Some(listener) if self.remote.contains(listener.node) => return self.dial_remote(link),
             Some(listener) => {
                 self.network.accept(link, Site::Node(listener.node));
                 LinkEvent::SynAck
@@ -68,7 +68,7 @@ impl<P: Program> World<P> {
             None => LinkEvent::Refused,
         };
         let at = self.network.syn_reply_arrival(self.now, link);
-        self.schedule_for(self.cause, link, at, answer);
+        self.schedule_with_cause(self.cause, link, at, answer);
     }
 
     /// Completes a connection attempt that started while the port was closed. It still succeeds if
@@ -78,15 +78,15 @@ impl<P: Program> World<P> {
         match self.network.listener(link).filter(|listener| listener.since <= arrived) {
             Some(listener) => {
                 self.network.accept(link, Site::Node(listener.node));
-                self.syn_ack(link);
+                self.on_syn_ack(link);
             }
-            None => self.refused(link),
+            None => self.on_refused(link),
         }
     }
 
     /// Handles a SYN-ACK arriving at the connecting side.
-    pub(super) fn syn_ack(&mut self, link: LinkId) {
-        self.fingerprint.absorb_event(EventTag::SynAck, link.0);
+    pub(super) fn on_syn_ack(&mut self, link: LinkId) {
+        self.fingerprint.mix_event(EventTag::SynAck, link.0);
         let is_established = self.network.establish(link);
         if !is_established {
             // The socket was closed during the handshake, but a real server may have accepted it.
@@ -98,60 +98,60 @@ impl<P: Program> World<P> {
         self.transmit_first(link, Message::Established);
         let connection = self.network.connection(link);
         match (connection.kind, connection.end(link).site()) {
-            (Kind::Bus(_) | Kind::Replication, Some(Site::Node(node))) => {
+            (LinkKind::Bus(_) | LinkKind::Replication, Some(Site::Node(node))) => {
                 self.deliver_input(node, ProcessInput::Connected(link));
             }
-            (Kind::Call, Some(Site::Node(node))) => {
+            (LinkKind::Call, Some(Site::Node(node))) => {
                 self.send_held(link);
-                self.call_connected(node);
+                self.on_call_connected(node);
             }
-            (Kind::Client(client), _) => {
+            (LinkKind::Client(client), _) => {
                 self.send_held(link);
                 self.client_event(client, ClientEvent::Connected);
             }
             // Only client connections can originate outside a node.
-            (Kind::Bus(_) | Kind::Replication | Kind::Call, _) => {}
+            (LinkKind::Bus(_) | LinkKind::Replication | LinkKind::Call, _) => {}
         }
     }
 
     /// Handles a connection attempt that was refused or timed out.
-    pub(super) fn refused(&mut self, link: LinkId) {
-        self.fingerprint.absorb_event(EventTag::Refused, link.0);
+    pub(super) fn on_refused(&mut self, link: LinkId) {
+        self.fingerprint.mix_event(EventTag::Refused, link.0);
         let connection = self.network.connection(link);
         if connection.end(link).state != EndState::Connecting {
             return;
         }
 
         match (connection.kind, connection.end(link).site()) {
-            (Kind::Bus(_) | Kind::Replication, Some(Site::Node(node))) => {
+            (LinkKind::Bus(_) | LinkKind::Replication, Some(Site::Node(node))) => {
                 // The socket is closed when the process reads this input.
-                self.deliver_input(node, ProcessInput::Lost(link, LinkLoss::Refused));
+                self.deliver_input(node, ProcessInput::ConnectionLost(link, LinkLoss::Refused));
             }
-            (Kind::Call, Some(Site::Node(node))) => {
+            (LinkKind::Call, Some(Site::Node(node))) => {
                 self.forget_end(link);
                 self.end_call(node, Some(CallError::Refused));
             }
-            (Kind::Client(client), _) => {
+            (LinkKind::Client(client), _) => {
                 self.forget_end(link);
                 self.client_event(client, ClientEvent::Refused);
             }
             // Only client connections can originate outside a node.
-            (Kind::Bus(_) | Kind::Replication | Kind::Call, _) => {}
+            (LinkKind::Bus(_) | LinkKind::Replication | LinkKind::Call, _) => {}
         }
     }
 
     /// Handles a message arriving at one end of a connection.
     #[inline]
-    pub(super) fn arrival(&mut self, link: LinkId, message: Message) {
+    pub(super) fn on_arrival(&mut self, link: LinkId, message: Message) {
         // The message may carry the ACK that Nagle's algorithm is waiting for.
-        if link.is_initiator() && self.network.connection(link).can_flush(self.pass()) {
+        if link.is_initiator() && self.network.connection(link).can_flush(self.loop_iteration()) {
             self.send_held(link);
         }
 
         let connection = self.network.connection(link);
         let end = *connection.end(link);
         if end.state != EndState::Open {
-            self.lose(link.other(), message);
+            self.discard_message(link.other(), message);
             return;
         }
 
@@ -159,35 +159,35 @@ impl<P: Program> World<P> {
             self.client_message(link, message);
             return;
         };
-        let answers_blocking_call = connection.kind == Kind::Call && link.is_initiator();
+        let answers_blocking_call = connection.kind == LinkKind::Call && link.is_initiator();
         if answers_blocking_call {
-            self.call_message(node, link, message);
+            self.on_call_message(node, link, message);
         } else {
             self.deliver_message(node, link, message);
         }
     }
 
-    fn pass(&self) -> Pass {
-        Pass { at: self.now, number: self.pass }
+    fn loop_iteration(&self) -> LoopIteration {
+        LoopIteration { at: self.now, number: self.iteration }
     }
 
     /// Sends a message caused by the current event.
     #[inline]
     pub(super) fn transmit(&mut self, from: LinkId, message: Message) {
-        self.transmit_for(self.current, from, message);
+        self.transmit_with_cause(self.current_event, from, message);
     }
 
     /// Sends a message caused by the event `by`.
-    fn transmit_for(&mut self, by: EventId, from: LinkId, message: Message) {
-        match self.network.send(self.pass(), by, from, message) {
-            Sent::Arrives(at, message) => {
-                self.schedule_for(by, from.other(), at, LinkEvent::Arrival(message));
+    fn transmit_with_cause(&mut self, by: EventId, from: LinkId, message: Message) {
+        match self.network.send(self.loop_iteration(), by, from, message) {
+            SendOutcome::Arrives(at, message) => {
+                self.schedule_with_cause(by, from.other(), at, LinkEvent::Arrival(message));
             }
-            Sent::Held => {}
-            Sent::HeldUntil(at) => self.schedule_at(from, at, LinkEvent::Resend(self.now)),
-            Sent::Lost(message) => self.lose(from, message),
-            Sent::Rejected(at, message) => {
-                self.lose(from, message);
+            SendOutcome::Held => {}
+            SendOutcome::HeldUntil(at) => self.schedule_at(from, at, LinkEvent::Resend(self.now)),
+            SendOutcome::Lost(message) => self.discard_message(from, message),
+            SendOutcome::Rejected(at, message) => {
+                self.discard_message(from, message);
                 self.schedule_at(from, at, LinkEvent::Arrival(Message::Reset));
             }
         }
@@ -196,7 +196,7 @@ impl<P: Program> World<P> {
     /// Sends a message ahead of any data that was buffered during the handshake.
     fn transmit_first(&mut self, from: LinkId, message: Message) {
         let mut waiting = self.network.take_held(from);
-        self.transmit_for(self.cause, from, message);
+        self.transmit_with_cause(self.cause, from, message);
         while let Some((by, message)) = self.network.next_held(&mut waiting) {
             self.network.hold(self.now, by, from, message);
         }
@@ -209,14 +209,14 @@ impl<P: Program> World<P> {
         }
         let mut waiting = self.network.take_held(from);
         while let Some((by, message)) = self.network.next_held(&mut waiting) {
-            self.transmit_for(by, from, message);
+            self.transmit_with_cause(by, from, message);
         }
     }
 
     /// Handles a retransmission timer. This does nothing if the path has been cut again. In that
     /// case, a new timer is set when the path is restored.
     pub(super) fn resend(&mut self, link: LinkId, since: Time) {
-        self.fingerprint.absorb_event(EventTag::Resend, link.0);
+        self.fingerprint.mix_event(EventTag::Resend, link.0);
         if self.network.should_retransmit(self.now, link, since) {
             self.send_held(link);
         }
@@ -255,30 +255,30 @@ impl<P: Program> World<P> {
     fn send_close(&mut self, link: LinkId, fin_or_rst: Message) {
         // Closing flushes any data delayed by Nagle's algorithm.
         self.network.connection_mut(link).nagle.acknowledge(self.now);
-        if self.network.connection(link).can_flush(self.pass()) {
+        if self.network.connection(link).can_flush(self.loop_iteration()) {
             self.send_held(link);
         }
         self.transmit(link, fin_or_rst);
 
         // The kernel retransmits the unsent data of a closed socket for a limited time.
         if let Some(deadline) = self.network.orphan_deadline(link) {
-            self.schedule_at(link, deadline.max(self.now), LinkEvent::Orphan);
+            self.schedule_at(link, deadline.max(self.now), LinkEvent::OrphanTimeout);
         }
     }
 
     /// Discards the unsent data of an orphaned socket (§3.9.2). The peer never sees the close.
-    pub(super) fn orphan(&mut self, link: LinkId) {
-        self.fingerprint.absorb_event(EventTag::OrphanGivenUp, link.0);
+    pub(super) fn on_orphan_timeout(&mut self, link: LinkId) {
+        self.fingerprint.mix_event(EventTag::OrphanTimeout, link.0);
         if self.network.orphan_deadline(link).is_some_and(|at| at <= self.now) {
             self.drop_held(link);
         }
     }
 
     /// Drops one end of a connection without notifying the peer, as in a power failure.
-    pub(super) fn vanish(&mut self, link: LinkId) {
+    pub(super) fn drop_silently(&mut self, link: LinkId) {
         let end = self.network.connection_mut(link).end_mut(link);
         let was_connecting = end.state == EndState::Connecting;
-        end.state = EndState::Vanished;
+        end.state = EndState::PoweredOff;
 
         self.drop_held(link);
         if was_connecting {
@@ -297,28 +297,28 @@ impl<P: Program> World<P> {
 
     #[inline]
     pub(super) fn drop_held(&mut self, from: LinkId) {
-        if self.network.may_hold(from) {
-            self.lose_held(from);
+        if self.network.may_be_buffering(from) {
+            self.discard_held(from);
         }
     }
 
-    fn lose_held(&mut self, from: LinkId) {
+    fn discard_held(&mut self, from: LinkId) {
         self.resume_link(from);
         let mut held = self.network.take_held(from);
         while let Some((_, message)) = self.network.next_held(&mut held) {
-            self.lose(from, message);
+            self.discard_message(from, message);
         }
     }
 
     /// Discards a message, counting it as lost if it is a bus packet.
-    pub(super) fn lose(&mut self, from: LinkId, message: Message) {
+    pub(super) fn discard_message(&mut self, from: LinkId, message: Message) {
         let Some(packet) = message.packet() else { return };
         self.stats.lost += 1;
-        if self.observers.wants.packets {
+        if self.observers.subscription.packets {
             self.record(RecordPayload::Lost { link: from, packet });
         }
         if let Message::Packet(packet) = message {
-            self.out.packets.recycle(packet);
+            self.outbox.packets.recycle(packet);
         }
     }
 
@@ -327,7 +327,7 @@ impl<P: Program> World<P> {
         let connection = self.network.connection_mut(link);
         if connection.is_finished() && !connection.retired {
             connection.retired = true;
-            self.out.free_connections.push(link.connection() as u32);
+            self.outbox.free_connections.push(link.connection() as u32);
         }
     }
 }

@@ -1,10 +1,10 @@
 //! Input handling while a process loads a dataset. The process is blocked during loading, but it
 //! occasionally polls for input and may do a blocking read on one connection (15.37).
 
-use crate::network::message::Kind;
+use crate::network::message::LinkKind;
 use crate::network::{Network, NodeNo};
 use crate::world::event::ProcessTimer;
-use crate::world::machine::{Busy, ProcessInput, RunningProcess};
+use crate::world::machine::{BusyState, ProcessInput, RunningProcess};
 use crate::world::{Program, World};
 use sim_node::effect::LinkId;
 use sim_store::time::Span;
@@ -17,7 +17,7 @@ impl<P: Program> RunningProcess<P> {
         }
         if self.is_blocked() {
             // The inbox can hold thousands of packets, so avoid searching it after each of them.
-            if !self.load_step_due && !matches!(self.busy, Busy::Reading { .. }) {
+            if !self.load_step_due && !matches!(self.busy, BusyState::Reading { .. }) {
                 return None;
             }
             return self
@@ -25,21 +25,21 @@ impl<P: Program> RunningProcess<P> {
                 .iter()
                 .position(|pending| self.accepts_while_blocked(&pending.input));
         }
-        if self.program.takes_in_peers() {
+        if self.program.serves_bus_while_loading() {
             return Some(0);
         }
 
         // The process does not handle bus traffic yet, so that traffic stays in the inbox.
         self.inbox.iter().position(|pending| match pending.input.link() {
-            Some(link) => !matches!(network.connection(link).kind, Kind::Bus(_)),
+            Some(link) => !matches!(network.connection(link).kind, LinkKind::Bus(_)),
             None => true,
         })
     }
 
     /// Ends a blocking read, if one is in progress.
     pub(super) fn stop_reading(&mut self) {
-        if matches!(self.busy, Busy::Reading { .. }) {
-            self.busy = Busy::No;
+        if matches!(self.busy, BusyState::Reading { .. }) {
+            self.busy = BusyState::Idle;
         }
     }
 }
@@ -47,26 +47,26 @@ impl<P: Program> RunningProcess<P> {
 impl<P: Program> World<P> {
     /// Blocks a process while it loads one chunk of a dataset. The process then polls for input and
     /// continues loading.
-    pub(super) fn load_for(&mut self, node: NodeNo, span: Span) {
-        self.make_busy(node, Busy::Sleeping);
+    pub(super) fn block_on_load(&mut self, node: NodeNo, span: Span) {
+        self.make_busy(node, BusyState::Sleeping);
         if let Some(running) = &mut self.machines[node.index()].running {
             running.load_step_due = true;
         }
-        self.set_timer(node, span, ProcessTimer::Awake);
+        self.set_timer(node, span, ProcessTimer::Wake);
     }
 
     /// Blocks a process until data arrives on one connection or the timeout expires.
-    pub(super) fn read_from(&mut self, node: NodeNo, link: LinkId, timeout: Span) {
+    pub(super) fn block_on_read(&mut self, node: NodeNo, link: LinkId, timeout: Span) {
         let Some(running) = &mut self.machines[node.index()].running else { return };
         running.read_timeouts += 1;
         let timeout_id = running.read_timeouts;
-        self.make_busy(node, Busy::Reading { link, timeout_id });
+        self.make_busy(node, BusyState::Reading { link, timeout_id });
         self.set_timer(node, timeout, ProcessTimer::ReadTimeout(timeout_id));
     }
 
     pub(super) fn read_timeout(&mut self, node: NodeNo, id: u32) {
         let Some(running) = &self.machines[node.index()].running else { return };
-        if matches!(running.busy, Busy::Reading { timeout_id, .. } if timeout_id == id) {
+        if matches!(running.busy, BusyState::Reading { timeout_id, .. } if timeout_id == id) {
             self.deliver_input(node, ProcessInput::ReadTimeout(id));
         }
     }

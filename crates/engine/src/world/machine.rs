@@ -40,12 +40,12 @@ pub(crate) struct Machine<P> {
     /// The clock drift in microseconds per second.
     pub(crate) drift: i32,
     /// The time at which the drift was last set.
-    pub(crate) drifts_since: Time,
+    pub(crate) drift_set_at: Time,
     pub(crate) incarnations: Incarnation,
     pub(crate) pid_rng: Box<RngStream>,
     pub(crate) running: Option<Box<RunningProcess<P>>>,
     /// Whether the listening sockets of a killed process are still open.
-    pub(crate) ports_linger: bool,
+    pub(crate) has_lingering_ports: bool,
     /// Whether the process has handled an input since the slot owners were last computed.
     pub(crate) may_have_new_claim: Cell<bool>,
 }
@@ -58,13 +58,13 @@ pub(crate) struct RunningProcess<P> {
     pub(crate) incarnation: Incarnation,
     pub(crate) listening: bool,
     pub(crate) paused: bool,
-    pub(crate) busy: Busy,
+    pub(crate) busy: BusyState,
     /// Whether observers have been told that the process is busy.
     pub(crate) is_stalled: bool,
     /// The effects to execute once the process is no longer busy.
     pub(crate) deferred: Vec<Effect>,
     /// The inputs waiting to be read.
-    pub(crate) inbox: VecDeque<Pending>,
+    pub(crate) inbox: VecDeque<PendingInput>,
     /// Whether the process has postponed its `beforeSleep` work because more input was waiting.
     pub(crate) before_sleep_pending: bool,
     /// Whether a cron tick came due while the process was blocked.
@@ -80,8 +80,8 @@ pub(crate) struct RunningProcess<P> {
 
 /// What a process is busy with, if anything. A busy process cannot handle input.
 #[derive(Debug, Clone)]
-pub(crate) enum Busy {
-    No,
+pub(crate) enum BusyState {
+    Idle,
     Sleeping,
     /// Ordinary CPU work or disk I/O, which is not reported as `ProcessStatus::Blocked`.
     Working,
@@ -99,7 +99,7 @@ pub(crate) enum Busy {
 #[derive(Debug, Clone)]
 pub(crate) struct SyncCall {
     pub(crate) link: LinkId,
-    pub(crate) began: Time,
+    pub(crate) started_at: Time,
     pub(crate) connected: bool,
     /// Whether the connection attempt has timed out and the process has started writing anyway.
     pub(crate) connect_timed_out: bool,
@@ -112,7 +112,7 @@ pub(crate) struct SyncCall {
 
 /// An input waiting in a process's inbox.
 #[derive(Debug, Clone)]
-pub(crate) struct Pending {
+pub(crate) struct PendingInput {
     pub(crate) id: EventId,
     pub(crate) cause: EventId,
     pub(crate) input: ProcessInput,
@@ -122,7 +122,7 @@ pub(crate) struct Pending {
 pub(crate) enum ProcessInput {
     BootStep,
     Connected(LinkId),
-    Lost(LinkId, LinkLoss),
+    ConnectionLost(LinkId, LinkLoss),
     Message(LinkId, Message),
     CallDone(Box<CallResult>),
     ChildExit(u32),
@@ -135,7 +135,7 @@ impl ProcessInput {
     pub(crate) fn link(&self) -> Option<LinkId> {
         match self {
             ProcessInput::Connected(link)
-            | ProcessInput::Lost(link, _)
+            | ProcessInput::ConnectionLost(link, _)
             | ProcessInput::Message(link, _) => Some(*link),
             ProcessInput::BootStep
             | ProcessInput::CallDone(_)
@@ -153,23 +153,23 @@ impl<P> Machine<P> {
     pub(crate) fn clock(&self, start: Wall, now: Time) -> Wall {
         let offset = match self.drift {
             0 => self.clock_offset,
-            _ => self.clock_offset.saturating_add(self.drifted(now)),
+            _ => self.clock_offset.saturating_add(self.accumulated_drift(now)),
         };
         Wall((start.0 + now.0).saturating_add_signed(offset))
     }
 
     /// Returns the microseconds of drift accumulated since the rate was last set.
-    fn drifted(&self, now: Time) -> i64 {
+    fn accumulated_drift(&self, now: Time) -> i64 {
         let drifted =
-            i128::from(now.elapsed_since(self.drifts_since).0) * i128::from(self.drift) / 1_000_000;
+            i128::from(now.elapsed_since(self.drift_set_at).0) * i128::from(self.drift) / 1_000_000;
         i64::try_from(drifted).unwrap_or(i64::MAX)
     }
 
     /// Changes the drift rate without making the clock jump.
     pub(crate) fn set_drift(&mut self, drift: i32, now: Time) {
-        self.clock_offset = self.clock_offset.saturating_add(self.drifted(now));
+        self.clock_offset = self.clock_offset.saturating_add(self.accumulated_drift(now));
         self.drift = drift;
-        self.drifts_since = now;
+        self.drift_set_at = now;
     }
 
     pub(crate) fn status(&self) -> ProcessStatus {
@@ -197,7 +197,7 @@ impl<P> RunningProcess<P> {
             incarnation,
             listening: false,
             paused: false,
-            busy: Busy::No,
+            busy: BusyState::Idle,
             is_stalled: false,
             deferred: Vec::new(),
             inbox: VecDeque::new(),
@@ -213,7 +213,7 @@ impl<P> RunningProcess<P> {
     /// Returns true if the process is paused or busy.
     #[inline]
     pub(crate) fn is_blocked(&self) -> bool {
-        self.paused || !matches!(self.busy, Busy::No)
+        self.paused || !matches!(self.busy, BusyState::Idle)
     }
 
     /// Returns true if a cron tick is overdue and the process is neither blocked nor loading.
@@ -229,8 +229,8 @@ impl<P> RunningProcess<P> {
         }
 
         match self.busy {
-            Busy::Crashing => false,
-            Busy::Reading { link, timeout_id } => match *input {
+            BusyState::Crashing => false,
+            BusyState::Reading { link, timeout_id } => match *input {
                 ProcessInput::Terminate => true,
                 ProcessInput::ReadTimeout(id) => id == timeout_id,
                 _ => input.link() == Some(link),
@@ -241,12 +241,14 @@ impl<P> RunningProcess<P> {
 
     fn status(&self) -> ProcessStatus {
         match self.busy {
-            Busy::Crashing => ProcessStatus::Crashing,
+            BusyState::Crashing => ProcessStatus::Crashing,
             _ if self.paused => ProcessStatus::Paused,
-            Busy::Sleeping if !self.listening => ProcessStatus::Starting,
-            Busy::Sleeping | Busy::Calling(_) | Busy::Reading { .. } => ProcessStatus::Blocked,
-            Busy::No | Busy::Working if self.listening => ProcessStatus::Running,
-            Busy::No | Busy::Working => ProcessStatus::Starting,
+            BusyState::Sleeping if !self.listening => ProcessStatus::Starting,
+            BusyState::Sleeping | BusyState::Calling(_) | BusyState::Reading { .. } => {
+                ProcessStatus::Blocked
+            }
+            BusyState::Idle | BusyState::Working if self.listening => ProcessStatus::Running,
+            BusyState::Idle | BusyState::Working => ProcessStatus::Starting,
         }
     }
 }

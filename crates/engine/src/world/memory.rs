@@ -31,7 +31,7 @@ impl<P: Program> World<P> {
             self.event_budget = event_budget;
         }
         self.overrun = if stops {
-            OverrunPolicy::Stop { refusals: self.out.memory.refusals() }
+            OverrunPolicy::Stop { refusals: self.outbox.memory.refusals() }
         } else {
             OverrunPolicy::Continue
         };
@@ -41,7 +41,7 @@ impl<P: Program> World<P> {
     #[inline(always)]
     pub fn memory_overrun(&self) -> Option<MemoryExceeded> {
         match self.overrun {
-            OverrunPolicy::Stopped { .. } => Some(self.out.memory.exceeded_error()),
+            OverrunPolicy::Stopped { .. } => Some(self.outbox.memory.exceeded_error()),
             OverrunPolicy::Continue | OverrunPolicy::Stop { .. } => None,
         }
     }
@@ -49,8 +49,8 @@ impl<P: Program> World<P> {
     /// Recomputes memory usage before a command runs, but only if memory may have been freed since
     /// the last count.
     #[inline]
-    pub(super) fn review_memory(&mut self) {
-        if self.out.memory.begin_command() {
+    pub(super) fn recount_memory_if_freed(&mut self) {
+        if self.outbox.memory.begin_command() {
             self.recount_memory();
         }
     }
@@ -59,7 +59,7 @@ impl<P: Program> World<P> {
     /// if an allocation was refused.
     #[inline]
     pub(super) fn enforce_memory_budget(&mut self) {
-        if self.out.memory.needs_recount() {
+        if self.outbox.memory.needs_recount() {
             self.recount_memory();
         }
         self.stop_if_refused();
@@ -67,7 +67,7 @@ impl<P: Program> World<P> {
 
     /// Recomputes memory usage after a dataset is copied or freed, unless usage is negligible.
     pub(super) fn recount_memory_if_significant(&mut self) {
-        if self.out.memory.used() > self.out.memory.slack() {
+        if self.outbox.memory.used() > self.outbox.memory.slack() {
             self.recount_memory();
         }
     }
@@ -78,15 +78,15 @@ impl<P: Program> World<P> {
     pub(super) fn admit_reply(&mut self, link: LinkId, reply: &mut Reply) {
         /// Escaping can expand each byte to four characters, and the text is copied again when it
         /// is added to the transcript.
-        const PRINTED_FACTOR: u64 = 12;
+        const PRINT_EXPANSION_FACTOR: u64 = 12;
         let bytes = reply.footprint();
-        if bytes > self.out.memory.slack()
-            && let Some(ClientOwner::Tool(_)) = self.owner_of(link)
-            && bytes * PRINTED_FACTOR > self.out.memory.available()
+        if bytes > self.outbox.memory.slack()
+            && let Some(ClientOwner::Cli(_)) = self.owner_of(link)
+            && bytes * PRINT_EXPANSION_FACTOR > self.outbox.memory.available()
         {
-            *reply = Reply::Error(self.out.memory.record_refusal().reply_text());
+            *reply = Reply::Error(self.outbox.memory.record_refusal().reply_text());
         } else {
-            self.out.memory.charge(bytes);
+            self.outbox.memory.charge(bytes);
         }
         // Check here too, because unblocked commands run outside request handling.
         self.stop_if_refused();
@@ -95,7 +95,7 @@ impl<P: Program> World<P> {
     #[inline]
     pub(super) fn stop_if_refused(&mut self) {
         if let OverrunPolicy::Stop { refusals } = self.overrun
-            && self.out.memory.refusals() > refusals
+            && self.outbox.memory.refusals() > refusals
         {
             // An event budget of zero makes the next step fail.
             let event_budget = std::mem::take(&mut self.event_budget);
@@ -120,7 +120,7 @@ impl<P: Program> World<P> {
         }
         usage.add_all(self.network.held_messages());
 
-        self.out.memory.set_exact_count(usage);
+        self.outbox.memory.set_exact_count(usage);
         self.stop_if_refused();
     }
 }

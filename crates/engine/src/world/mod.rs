@@ -61,13 +61,13 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use crate::network::graph;
 pub use crate::network::{NodeNo, Site};
 pub use crate::world::clients::{
-    ClientEvent, ClientNo, ClientNotification, ClientOwner, ToolNo, WorkloadClient,
+    CliId, ClientEvent, ClientNo, ClientNotification, ClientOwner, WorkloadClient,
 };
 pub use crate::world::error::{BudgetSpent, FaultError};
 pub use crate::world::fault::Fault;
-pub use crate::world::formation::{Formation, FormedMaster, Start};
+pub use crate::world::formation::{InitialMaster, InitialTopology, StartState};
 pub use crate::world::machine::ProcessStatus;
-pub use crate::world::observe::{Observer, Record, RecordPayload, Wants};
+pub use crate::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
 pub use crate::world::program::Program;
 pub use crate::world::setup::{NodeSetup, Setup};
 pub use crate::world::stats::Stats;
@@ -75,16 +75,16 @@ pub use crate::world::view::View;
 
 use crate::network::Network;
 use crate::network::graph::Paths;
-use crate::world::activity::Activity;
+use crate::world::activity::ActivityCounter;
 use crate::world::audit::AuditSchedule;
 use crate::world::box_pool::BoxPool;
 use crate::world::claims::OwnerCache;
 use crate::world::clients::OpenClients;
 use crate::world::disk::DiskConfig;
-use crate::world::event::{Incarnation, LinkEvent, QueuedEvent, WorldEvent};
+use crate::world::event::{Incarnation, LinkEvent, ScheduledEvent, WorldEvent};
 use crate::world::fingerprint::{ExternalTag, Fingerprint};
 use crate::world::interception::{HeldMessages, Interceptors};
-use crate::world::lane::Lane;
+use crate::world::lane::TickQueue;
 use crate::world::machine::Machine;
 use crate::world::memory::OverrunPolicy;
 use crate::world::observe::Observers;
@@ -123,13 +123,13 @@ pub struct World<P: Program = Node> {
     now: Time,
     last_id: EventId,
     /// The ID of the event being processed.
-    current: EventId,
+    current_event: EventId,
     cause: EventId,
     /// The index of the event loop iteration within the current batch of effects. A process can run
     /// several iterations at the same instant.
-    pass: u8,
-    queue: Queue<QueuedEvent>,
-    ticks: Lane<NextTick>,
+    iteration: u8,
+    queue: Queue<ScheduledEvent>,
+    ticks: TickQueue<NextTick>,
     refusals: Refusals,
 
     //
@@ -149,7 +149,7 @@ pub struct World<P: Program = Node> {
     interceptors: Interceptors,
     held_messages: HeldMessages,
     /// The crash point armed on each node.
-    armed: BTreeMap<NodeNo, Armed>,
+    armed_crashes: BTreeMap<NodeNo, Armed>,
     slow_disks: BTreeMap<NodeNo, SlowDisk>,
     /// The saved disk snapshot of each node.
     snapshots: BTreeMap<NodeNo, Snapshot>,
@@ -157,7 +157,7 @@ pub struct World<P: Program = Node> {
     //
     // Buffers that are reused between events
     //
-    out: Outbox,
+    outbox: Outbox,
     spare_messages: BoxPool<ReplMessage>,
     spare_replies: BoxPool<Reply>,
 
@@ -168,8 +168,8 @@ pub struct World<P: Program = Node> {
     stats: Stats,
     fingerprint: Fingerprint,
     /// The number of notices emitted so far, excluding view changes.
-    notices: u64,
-    activity: Activity,
+    notice_count: u64,
+    activity: ActivityCounter,
     owner_cache: RefCell<OwnerCache>,
     audits: AuditSchedule,
 }
@@ -188,10 +188,10 @@ impl<P: Program> World<P> {
     #[must_use]
     pub fn new(mut setup: Setup) -> World<P> {
         let seed = setup.seed;
-        let formed = setup.formed.take();
+        let formed = setup.initial_topology.take();
         let mut ids = Ids::new();
-        if let Some(formation) = &formed {
-            formation.write_disks(seed, &mut ids, &mut setup.nodes);
+        if let Some(topology) = &formed {
+            topology.write_disks(seed, &mut ids, &mut setup.nodes);
         }
 
         let ips = setup.nodes.iter().map(|node_setup| node_setup.ip);
@@ -210,15 +210,15 @@ impl<P: Program> World<P> {
             seed,
             start: setup.start,
             crash_report: setup.crash_report,
-            input_cost: setup.input_takes,
+            input_cost: setup.input_cost,
             event_budget: setup.event_budget,
             overrun: OverrunPolicy::Continue,
             now: Time::ZERO,
             last_id: EventId(0),
-            current: EventId(0),
+            current_event: EventId(0),
             cause: EventId(0),
             queue: Queue::default(),
-            ticks: Lane::default(),
+            ticks: TickQueue::default(),
             refusals: Refusals::default(),
             network,
             machines,
@@ -226,38 +226,38 @@ impl<P: Program> World<P> {
             remote: RemoteServers::default(),
             keepalive_links: BTreeSet::new(),
             ids,
-            out: Outbox { memory: MemoryLedger::new(setup.memory_budget), ..Outbox::default() },
+            outbox: Outbox { memory: MemoryLedger::new(setup.memory_budget), ..Outbox::default() },
             spare_messages: BoxPool::default(),
             spare_replies: BoxPool::default(),
             interceptors: Interceptors::new(),
             held_messages: HeldMessages::new(),
-            armed: BTreeMap::new(),
+            armed_crashes: BTreeMap::new(),
             disk_config,
             slow_disks: BTreeMap::new(),
-            pass: 0,
+            iteration: 0,
             snapshots: BTreeMap::new(),
             observers: Observers::default(),
             stats: Stats::default(),
             fingerprint: Fingerprint::default(),
-            notices: 0,
-            activity: Activity::START,
+            notice_count: 0,
+            activity: ActivityCounter::START,
             owner_cache: RefCell::default(),
             audits: AuditSchedule::default(),
         };
 
-        if let Some(formation) = formed {
-            world.schedule_start(formation);
+        if let Some(topology) = formed {
+            world.schedule_start(topology);
         }
         world
     }
 
-    fn schedule_start(&mut self, formation: Formation) {
-        if formation.start == Start::Settled {
-            return self.schedule(self.now, WorldEvent::Settled(Box::new(formation)));
+    fn schedule_start(&mut self, topology: InitialTopology) {
+        if topology.start == StartState::Converged {
+            return self.schedule(self.now, WorldEvent::StartConverged(Box::new(topology)));
         }
-        for node in formation.members().filter(|&node| formation.is_present(node)) {
+        for node in topology.members().filter(|&node| topology.is_present(node)) {
             let mut rng = self.seed.stream(RngPurpose::EventLoop, u64::from(node.0), u64::MAX);
-            let at = self.now + rng.span(Span::ZERO, formation.spread);
+            let at = self.now + rng.span(Span::ZERO, topology.start_window);
             self.schedule(at, WorldEvent::Start(node));
         }
     }
@@ -364,7 +364,7 @@ impl<P: Program> World<P> {
 
     #[must_use]
     #[inline]
-    pub fn activity(&self) -> Activity {
+    pub fn activity(&self) -> ActivityCounter {
         self.activity
     }
 
@@ -377,19 +377,19 @@ impl<P: Program> World<P> {
     /// Returns the known differences from real servers that any node has reached, oldest first.
     #[must_use]
     pub fn known_differences(&self) -> &[sim_node::effect::KnownDifference] {
-        self.out.known_differences.as_slice()
+        self.outbox.known_differences.as_slice()
     }
 
     /// Returns the unmodelled features that clients have requested from any node.
     #[must_use]
     pub fn unmodelled(&self) -> &sim_node::effect::UnmodelledRequests {
-        &self.out.unmodelled
+        &self.outbox.unmodelled
     }
 
     /// Registers an observer for all subsequent events.
     pub fn observe(&mut self, observer: Box<dyn Observer>) {
         self.materialise_all();
-        self.out.view_observers += u32::from(observer.wants().beliefs);
+        self.outbox.view_observers += u32::from(observer.subscription().views);
         self.reattach(observer);
     }
 
@@ -408,17 +408,17 @@ impl<P: Program> World<P> {
     /// views that the original has already seen.
     pub fn reattach(&mut self, observer: Box<dyn Observer>) {
         self.observers.add(observer);
-        self.out.key_log.is_enabled = self.observers.ledger.is_some();
-        self.out.log_level = self.observers.wants.log;
-        self.out.wants_notices = self.observers.wants.notices;
-        self.out.wants_views = self.observers.wants.beliefs;
-        self.out.wants_writes = self.observers.wants.commands;
+        self.outbox.key_log.is_enabled = self.observers.ledger.is_some();
+        self.outbox.log_level = self.observers.subscription.log;
+        self.outbox.wants_notices = self.observers.subscription.notices;
+        self.outbox.wants_views = self.observers.subscription.views;
+        self.outbox.wants_writes = self.observers.subscription.commands;
     }
 
     /// Asks the observers again for the log level that they want.
     pub fn refresh_log_level(&mut self) {
         self.observers.refresh_log_level();
-        self.out.log_level = self.observers.wants.log;
+        self.outbox.log_level = self.observers.subscription.log;
     }
 
     /// Returns the time of the next event.
@@ -455,12 +455,12 @@ impl<P: Program> World<P> {
         if tick_is_first {
             if let Some((key, tick)) = self.ticks.pop() {
                 debug_assert!(key.id.0 == next.id.0, "the lane cached the wrong first tick");
-                self.begin(key, tick.cause);
-                self.tick_due(tick);
+                self.begin_event(key, tick.cause);
+                self.on_tick_due(tick);
             }
         } else if let Some((key, event)) = self.queue.pop() {
             debug_assert!(key.id.0 == next.id.0, "the queue cached the wrong first event");
-            self.begin(key, event.cause);
+            self.begin_event(key, event.cause);
             self.dispatch(event.kind);
         }
 
@@ -473,11 +473,11 @@ impl<P: Program> World<P> {
     /// Like `step_until`, but advances the clock to `limit` if no event is due.
     #[inline]
     pub(crate) fn step_or_advance(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
-        let happened = self.step_until(limit)?;
-        if !happened {
+        let had_event = self.step_until(limit)?;
+        if !had_event {
             self.now = self.now.max(limit);
         }
-        Ok(happened)
+        Ok(had_event)
     }
 
     /// Processes every event up to `time` and advances the clock to it.
@@ -490,26 +490,26 @@ impl<P: Program> World<P> {
     }
 
     #[inline]
-    fn begin(&mut self, key: EventKey, cause: EventId) {
+    fn begin_event(&mut self, key: EventKey, cause: EventId) {
         assert!(key.at >= self.now, "virtual time must not go backwards");
         debug_assert!(cause.0 < key.id.0, "a cause must precede its effects");
         self.now = key.at;
-        self.current = key.id;
+        self.current_event = key.id;
         self.cause = cause;
         self.stats.events += 1;
-        self.fingerprint.absorb(key.at.0);
+        self.fingerprint.mix(key.at.0);
     }
 
     /// Starts an event for an external action, which has no cause inside the simulation.
     fn begin_external(&mut self, tag: ExternalTag, subject: u32) {
-        self.current = self.fresh_id();
+        self.current_event = self.next_event_id();
         self.cause = EventId::EXTERNAL;
-        self.fingerprint.absorb(self.now.0);
-        self.fingerprint.absorb_external(tag, subject);
+        self.fingerprint.mix(self.now.0);
+        self.fingerprint.mix_external(tag, subject);
     }
 
     #[inline]
-    fn fresh_id(&mut self) -> EventId {
+    fn next_event_id(&mut self) -> EventId {
         self.last_id.0 += 1;
         self.last_id
     }
@@ -517,13 +517,13 @@ impl<P: Program> World<P> {
     /// Schedules a link event caused by the current event.
     #[inline]
     fn schedule_at(&mut self, link: LinkId, at: Time, event: LinkEvent) {
-        self.schedule_for(self.current, link, at, event);
+        self.schedule_with_cause(self.current_event, link, at, event);
     }
 
     /// Schedules a link event with an explicit cause. Kernel activity is attributed to the process
     /// action that started it.
     #[inline]
-    fn schedule_for(&mut self, cause: EventId, link: LinkId, at: Time, event: LinkEvent) {
+    fn schedule_with_cause(&mut self, cause: EventId, link: LinkId, at: Time, event: LinkEvent) {
         let connection = self.network.connection_mut(link);
         debug_assert!(!connection.retired, "event for a released connection");
         connection.references += 1;
@@ -531,14 +531,14 @@ impl<P: Program> World<P> {
     }
 
     fn schedule(&mut self, at: Time, event: WorldEvent) {
-        self.enqueue(self.current, at, event);
+        self.enqueue(self.current_event, at, event);
     }
 
     #[inline]
     fn enqueue(&mut self, cause: EventId, at: Time, event: WorldEvent) {
         assert!(at >= self.now, "cannot schedule an event in the past");
-        let id = self.fresh_id();
-        self.queue.push(EventKey { at, id }, QueuedEvent { cause, kind: event });
+        let id = self.next_event_id();
+        self.queue.push(EventKey { at, id }, ScheduledEvent { cause, kind: event });
     }
 
     fn dispatch(&mut self, event: WorldEvent) {
@@ -547,10 +547,12 @@ impl<P: Program> World<P> {
                 self.dispatch_link_event(link, event);
                 self.drop_reference(link);
             }
-            WorldEvent::Start(node) => self.start_formed(node),
-            WorldEvent::Settled(formation) => self.begin_settled(&formation),
+            WorldEvent::Start(node) => self.start_preformed(node),
+            WorldEvent::StartConverged(topology) => self.start_converged(&topology),
             WorldEvent::Reseed(seed) => self.reseed(seed),
-            WorldEvent::PortsClose(node, incarnation) => self.ports_close(node, incarnation),
+            WorldEvent::ClosePorts(node, incarnation) => {
+                self.on_close_ports_timer(node, incarnation)
+            }
             WorldEvent::Timer(node, incarnation, timer) => {
                 self.fire_timer(node, incarnation, timer)
             }
@@ -560,15 +562,15 @@ impl<P: Program> World<P> {
     #[inline]
     fn dispatch_link_event(&mut self, link: LinkId, event: LinkEvent) {
         match event {
-            LinkEvent::Syn => self.syn(link),
-            LinkEvent::SynAck => self.syn_ack(link),
+            LinkEvent::Syn => self.on_syn(link),
+            LinkEvent::SynAck => self.on_syn_ack(link),
             LinkEvent::NoListener => self.syn_without_listener(link),
-            LinkEvent::Refused => self.refused(link),
+            LinkEvent::Refused => self.on_refused(link),
             LinkEvent::Retry(attempt) => self.retry(link, attempt),
-            LinkEvent::Arrival(message) => self.arrival(link, message),
+            LinkEvent::Arrival(message) => self.on_arrival(link, message),
             LinkEvent::Resend(since) => self.resend(link, since),
-            LinkEvent::Orphan => self.orphan(link),
-            LinkEvent::Keepalive(unanswered) => self.keepalive(link, unanswered),
+            LinkEvent::OrphanTimeout => self.on_orphan_timeout(link),
+            LinkEvent::Keepalive(unanswered) => self.on_keepalive_timer(link, unanswered),
         }
     }
 
@@ -580,13 +582,13 @@ impl<P: Program> World<P> {
 
     /// Sends a record to the observers.
     #[inline]
-    fn record(&mut self, what: RecordPayload<'_>) {
-        let record = Record {
+    fn record(&mut self, payload: RecordPayload<'_>) {
+        let record = WorldRecord {
             at: self.now,
             wall: self.wall(),
-            event: self.current,
+            event: self.current_event,
             cause: self.cause,
-            what,
+            payload,
         };
         self.observers.record(&record, &self.ids);
     }

@@ -2,8 +2,8 @@
 //!
 //! | Question | Source |
 //! |---|---|
-//! | What happened, and when? | The [`Record`]s selected by [`Wants`]. |
-//! | Why did it happen? | [`Record::cause`], which links each event to the one that triggered it. The chain ends at a fault, an external action or a cron tick. |
+//! | What happened, and when? | The [`WorldRecord`]s selected by [`Subscription`]. |
+//! | Why did it happen? | [`WorldRecord::cause`], which links each event to the one that triggered it. The chain ends at a fault, an external action or a cron tick. |
 //! | On what evidence? | [`Notice`]s, which carry details such as timeouts, failure reporters and votes. |
 //! | How does each node see its peers? | A [`View`](crate::world::View), which is built from the records. |
 //!
@@ -14,7 +14,7 @@ use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
-use crate::network::message::Kind;
+use crate::network::message::LinkKind;
 use crate::network::{NodeNo, Site};
 use crate::world::clients::{ClientEvent, ClientNo};
 use crate::world::data::KeyLedger;
@@ -35,10 +35,10 @@ use sim_store::time::{Span, Time, Wall};
 pub trait Observer {
     /// Returns the record categories to subscribe to. This is only read at registration, and by
     /// [`refresh_log_level`](crate::world::World::refresh_log_level).
-    fn wants(&self) -> Wants;
+    fn subscription(&self) -> Subscription;
 
     /// Handles one record from a subscribed category.
-    fn record(&mut self, record: &Record<'_>, ids: &Ids);
+    fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids);
 
     /// Returns true if the world should keep the [record of data](crate::world::data). This is only
     /// read at registration.
@@ -46,20 +46,20 @@ pub trait Observer {
         false
     }
 
-    /// Returns true if the effect of the command in the last [`RecordPayload::ClientSends`] should
-    /// be measured and reported as [`TrafficRecord::Rehearsed`].
-    fn wants_rehearsal(&self) -> bool {
+    /// Returns true if the effect of the command in the last [`RecordPayload::ClientCommand`] should
+    /// be measured and reported as [`TrafficRecord::WritePredicted`].
+    fn wants_predicted_write(&self) -> bool {
         false
     }
 }
 
 /// Lets the caller keep a handle to an observer after registering it.
 impl<T: Observer> Observer for Rc<RefCell<T>> {
-    fn wants(&self) -> Wants {
-        self.borrow().wants()
+    fn subscription(&self) -> Subscription {
+        self.borrow().subscription()
     }
 
-    fn record(&mut self, record: &Record<'_>, ids: &Ids) {
+    fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
         self.borrow_mut().record(record, ids);
     }
 
@@ -67,14 +67,14 @@ impl<T: Observer> Observer for Rc<RefCell<T>> {
         self.borrow().wants_data_record()
     }
 
-    fn wants_rehearsal(&self) -> bool {
-        self.borrow().wants_rehearsal()
+    fn wants_predicted_write(&self) -> bool {
+        self.borrow().wants_predicted_write()
     }
 }
 
 /// The record categories that an observer subscribes to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Wants {
+pub struct Subscription {
     /// The minimum level of log lines, or `None` to disable logging.
     pub log: Option<Level>,
     /// Sent, delivered and lost bus packets.
@@ -88,24 +88,24 @@ pub struct Wants {
     /// The view subscription: changes to each node's view of roles, slots, epochs and failures.
     /// These are very frequent in a large cluster. An observer added mid-run receives each node's
     /// full view the next time that node runs.
-    pub beliefs: bool,
+    pub views: bool,
     /// Client commands and replies, on both the client and the server side.
     pub commands: bool,
     /// Saves of nodes.conf.
     pub disk: bool,
 }
 
-impl Wants {
+impl Subscription {
     /// Subscribes to every category, with log lines at `log` and above.
     #[must_use]
-    pub const fn everything(log: Level) -> Wants {
-        Wants {
+    pub const fn all(log: Level) -> Subscription {
+        Subscription {
             log: Some(log),
             packets: true,
             links: true,
             faults: true,
             notices: true,
-            beliefs: true,
+            views: true,
             commands: true,
             disk: true,
         }
@@ -113,8 +113,8 @@ impl Wants {
 
     /// Returns the union of two subscriptions.
     #[must_use]
-    pub fn or(self, other: Wants) -> Wants {
-        Wants {
+    pub fn union(self, other: Subscription) -> Subscription {
+        Subscription {
             log: match (self.log, other.log) {
                 (Some(a), Some(b)) => Some(a.min(b)),
                 (a, b) => a.or(b),
@@ -123,7 +123,7 @@ impl Wants {
             links: self.links || other.links,
             faults: self.faults || other.faults,
             notices: self.notices || other.notices,
-            beliefs: self.beliefs || other.beliefs,
+            views: self.views || other.views,
             commands: self.commands || other.commands,
             disk: self.disk || other.disk,
         }
@@ -141,26 +141,26 @@ impl Wants {
             | RecordPayload::LinkDown { .. } => self.links,
             RecordPayload::Started { .. }
             | RecordPayload::Crashed { .. }
-            | RecordPayload::Ended { .. }
+            | RecordPayload::Exited { .. }
             | RecordPayload::Fault(_)
-            | RecordPayload::Trapped(..) => self.faults,
-            RecordPayload::Notice { notice, .. } if notice.is_view_notice() => self.beliefs,
+            | RecordPayload::Intercepted(..) => self.faults,
+            RecordPayload::Notice { notice, .. } if notice.is_view_notice() => self.views,
             RecordPayload::Notice { .. } => self.notices,
             RecordPayload::Command { .. }
             | RecordPayload::Reply { .. }
-            | RecordPayload::ClientDials { .. }
-            | RecordPayload::ClientSends { .. }
+            | RecordPayload::ClientConnecting { .. }
+            | RecordPayload::ClientCommand { .. }
             | RecordPayload::Traffic(_)
-            | RecordPayload::ClientHears { .. } => self.commands,
-            RecordPayload::Service(..) => self.beliefs,
-            RecordPayload::Saved { .. } => self.disk,
+            | RecordPayload::ClientEvent { .. } => self.commands,
+            RecordPayload::Service(..) => self.views,
+            RecordPayload::ConfigSaved { .. } => self.disk,
         }
     }
 }
 
 /// A single observation from a simulation.
 #[derive(Debug, Clone, Copy)]
-pub struct Record<'a> {
+pub struct WorldRecord<'a> {
     /// The virtual time of the record.
     pub at: Time,
     /// The record's wall-clock time, without any clock skew.
@@ -172,10 +172,10 @@ pub struct Record<'a> {
     /// an external actor.
     pub cause: EventId,
     /// The contents of the record.
-    pub what: RecordPayload<'a>,
+    pub payload: RecordPayload<'a>,
 }
 
-/// The payload of a [`Record`].
+/// The payload of a [`WorldRecord`].
 #[derive(Debug, Clone, Copy)]
 pub enum RecordPayload<'a> {
     /// A process wrote a log line.
@@ -245,7 +245,7 @@ pub enum RecordPayload<'a> {
     /// responding.
     Crashed { node: NodeNo },
     /// A process exited.
-    Ended {
+    Exited {
         node: NodeNo,
         pid: u32,
         /// The exit reason, or `None` if the process was killed.
@@ -254,7 +254,7 @@ pub enum RecordPayload<'a> {
     /// A fault was applied.
     Fault(&'a Fault),
     /// A message matched an interception rule.
-    Trapped(MessageFilter, Interception),
+    Intercepted(MessageFilter, Interception),
     /// A node reported a protocol event or a view change.
     Notice { node: NodeNo, notice: Notice },
     /// A node received a command.
@@ -262,7 +262,7 @@ pub enum RecordPayload<'a> {
         node: NodeNo,
         /// The server's end of the connection.
         client: LinkId,
-        kind: Kind,
+        kind: LinkKind,
         args: &'a Args,
     },
     /// A node sent a reply.
@@ -273,23 +273,23 @@ pub enum RecordPayload<'a> {
         reply: &'a Reply,
     },
     /// A client started connecting.
-    ClientDials { client: ClientNo, to: SocketAddr },
+    ClientConnecting { client: ClientNo, to: SocketAddr },
     /// A client sent a command. The record's cause is the event that the client was reacting to.
-    ClientSends { client: ClientNo, args: &'a Args },
+    ClientCommand { client: ClientNo, args: &'a Args },
     /// A client event: a client received a reply, or the state of its connection changed. The
     /// record's cause is the event that sent the message.
-    ClientHears { client: ClientNo, event: &'a ClientEvent },
+    ClientEvent { client: ClientNo, event: &'a ClientEvent },
     /// A detail that the audit of client traffic needs.
     Traffic(TrafficRecord<'a>),
     /// A node changed its treatment of clients.
     Service(NodeNo, ServiceUpdate<'a>),
     /// A node wrote its nodes.conf.
-    Saved {
+    ConfigSaved {
         node: NodeNo,
         /// Whether the write is followed by an `fsync`.
         fsync: bool,
         /// The duration of the write, including any `fsync`.
-        takes: Span,
+        duration: Span,
     },
 }
 
@@ -312,9 +312,9 @@ pub enum ServiceUpdate<'a> {
 /// The observers registered with a world.
 #[derive(Default)]
 pub(crate) struct Observers {
-    all: Vec<(Wants, Box<dyn Observer>)>,
+    all: Vec<(Subscription, Box<dyn Observer>)>,
     /// The union of all subscriptions.
-    pub(crate) wants: Wants,
+    pub(crate) subscription: Subscription,
     pub(super) ledger: Option<Box<KeyLedger>>,
 }
 
@@ -327,34 +327,35 @@ impl Clone for Observers {
 
 impl std::fmt::Debug for Observers {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Observers").field("wants", &self.wants).finish_non_exhaustive()
+        f.debug_struct("Observers").field("wants", &self.subscription).finish_non_exhaustive()
     }
 }
 
 impl Observers {
     pub(crate) fn add(&mut self, observer: Box<dyn Observer>) {
-        let wants = observer.wants();
-        self.wants = self.wants.or(wants);
+        let subscription = observer.subscription();
+        self.subscription = self.subscription.union(subscription);
         if observer.wants_data_record() {
             self.ledger.get_or_insert_default();
         }
-        self.all.push((wants, observer));
+        self.all.push((subscription, observer));
     }
 
     pub(super) fn refresh_log_level(&mut self) {
-        for (wants, observer) in &mut self.all {
-            wants.log = observer.wants().log;
+        for (subscription, observer) in &mut self.all {
+            subscription.log = observer.subscription().log;
         }
-        self.wants.log = self.all.iter().filter_map(|(wants, _)| wants.log).min();
+        self.subscription.log =
+            self.all.iter().filter_map(|(subscription, _)| subscription.log).min();
     }
 
-    pub(super) fn want_rehearsal(&self) -> bool {
-        self.all.iter().any(|(_, observer)| observer.wants_rehearsal())
+    pub(super) fn wants_predicted_write(&self) -> bool {
+        self.all.iter().any(|(_, observer)| observer.wants_predicted_write())
     }
 
-    pub(crate) fn record(&mut self, record: &Record<'_>, ids: &Ids) {
-        for (wants, observer) in &mut self.all {
-            if wants.covers(&record.what) {
+    pub(crate) fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
+        for (subscription, observer) in &mut self.all {
+            if subscription.covers(&record.payload) {
                 observer.record(record, ids);
             }
         }

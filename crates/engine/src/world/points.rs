@@ -87,7 +87,7 @@ impl Point {
     }
 }
 
-/// Drops the effects that come after a crash point. This is used when `save_first` is off, so
+/// Drops the effects that come after a crash point. This is used when `saves_before_send` is off, so
 /// effects run in the order in which they were emitted.
 fn truncate_in_emission_order(point: Point, effects: &mut Vec<Effect>) {
     let Some(trigger) = effects.iter().position(|effect| point.is_triggered_by(effect)) else {
@@ -104,14 +104,14 @@ fn truncate_in_emission_order(point: Point, effects: &mut Vec<Effect>) {
     effects.truncate(if trigger_runs { trigger + 1 } else { trigger });
 }
 
-/// Moves logging and disk writes ahead of the sends in each iteration (§0.1.2). If `save_first` is
+/// Moves logging and disk writes ahead of the sends in each iteration (§0.1.2). If `saves_before_send` is
 /// off, only the AOF sync is moved.
 pub(super) fn write_before_sending(effects: &mut [Effect], save_first: bool) {
     let end = effects.iter().position(blocks_or_exits).unwrap_or(effects.len());
-    for pass in effects[..end].split_mut(|effect| matches!(effect, Effect::EndOfIteration)) {
-        if let Some(first_output) = pass.iter().position(Effect::is_output) {
+    for iteration in effects[..end].split_mut(|effect| matches!(effect, Effect::EndOfIteration)) {
+        if let Some(first_output) = iteration.iter().position(Effect::is_output) {
             // The sort is stable, so both groups keep their order.
-            pass[first_output..].sort_by_key(|effect| !precedes_sends(effect, save_first));
+            iteration[first_output..].sort_by_key(|effect| !precedes_sends(effect, save_first));
         }
     }
 }
@@ -144,13 +144,13 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if the node is not running or already has a point armed.
-    pub fn arm(&mut self, node: NodeNo, armed: Armed) -> Result<(), FaultError> {
-        self.running(node)?;
-        if self.armed.contains_key(&node) {
+    pub fn arm_crash(&mut self, node: NodeNo, armed: Armed) -> Result<(), FaultError> {
+        self.running_process(node)?;
+        if self.armed_crashes.contains_key(&node) {
             return Err(FaultError::IsArmed);
         }
         self.begin_fault(&Fault::Arm(node, armed));
-        self.armed.insert(node, armed);
+        self.armed_crashes.insert(node, armed);
         Ok(())
     }
 
@@ -158,16 +158,16 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if no point is armed, including when it has already fired.
-    pub fn disarm(&mut self, node: NodeNo) -> Result<(), FaultError> {
-        self.armed.remove(&node).ok_or(FaultError::NotArmed)?;
+    pub fn disarm_crash(&mut self, node: NodeNo) -> Result<(), FaultError> {
+        self.armed_crashes.remove(&node).ok_or(FaultError::NotArmed)?;
         self.begin_fault(&Fault::Disarm(node));
         Ok(())
     }
 
     /// Returns a node's crash point if it has not fired yet.
     #[must_use]
-    pub fn armed(&self, node: NodeNo) -> Option<Armed> {
-        self.armed.get(&node).copied()
+    pub fn armed_crash(&self, node: NodeNo) -> Option<Armed> {
+        self.armed_crashes.get(&node).copied()
     }
 
     /// Checks whether the effects reach the node's crash point. If so, drops the effects that come
@@ -177,30 +177,30 @@ impl<P: Program> World<P> {
         node: NodeNo,
         effects: &mut Vec<Effect>,
     ) -> Option<DeathKind> {
-        let Armed { point, blow: death } = *self.armed.get(&node)?;
+        let Armed { point, blow: termination } = *self.armed_crashes.get(&node)?;
         if !point.is_reached(effects) {
             return None;
         }
 
-        self.armed.remove(&node);
-        if self.disk_config.save_first {
+        self.armed_crashes.remove(&node);
+        if self.disk_config.saves_before_send {
             effects.retain_mut(|effect| point.clip_effect(effect));
         } else {
             truncate_in_emission_order(point, effects);
         }
-        Some(death)
+        Some(termination)
     }
 
     /// Kills a process that has reached its crash point.
-    pub(super) fn kill_at_crash_point(&mut self, node: NodeNo, death: DeathKind) {
-        let fault = match death {
+    pub(super) fn kill_at_crash_point(&mut self, node: NodeNo, termination: DeathKind) {
+        let fault = match termination {
             DeathKind::Kill => Fault::Kill(node),
             DeathKind::PowerOff => Fault::PowerOff(node),
         };
-        if self.observers.wants.faults {
+        if self.observers.subscription.faults {
             self.record(RecordPayload::Fault(&fault));
         }
-        match death {
+        match termination {
             DeathKind::Kill => self.end_process(node, None),
             DeathKind::PowerOff => self.lose_power(node),
         }

@@ -26,7 +26,7 @@ pub trait Program: Sized {
 
     /// A fast path for idle ticks. Returns true if the tick was fully handled, or false if it needs
     /// `handle`.
-    fn passes_quietly(&mut self, _now: Wall) -> bool {
+    fn try_idle_tick(&mut self, _now: Wall) -> bool {
         false
     }
 
@@ -37,10 +37,10 @@ pub trait Program: Sized {
 
     /// Initialises the process as a member of a converged cluster. `links` contains the process's
     /// open link to each member, in the order of the member list.
-    fn settle(&mut self, _links: &[Option<LinkId>], _ctx: &mut Ctx<'_>) {}
+    fn init_converged(&mut self, _links: &[Option<LinkId>], _ctx: &mut Ctx<'_>) {}
 
     /// See [`Node::init_inbound_link`].
-    fn settle_inbound_link(&mut self, _peer: PeerIx, _link: LinkId) {}
+    fn init_inbound_link(&mut self, _peer: PeerIx, _link: LinkId) {}
 
     /// See [`Node::capabilities`].
     fn capabilities(&self) -> Capabilities {
@@ -48,7 +48,7 @@ pub trait Program: Sized {
     }
 
     /// See [`Node::init_peer_capabilities`].
-    fn settle_capabilities(&mut self, _peer: PeerIx, _announced: Capabilities) {}
+    fn init_capabilities(&mut self, _peer: PeerIx, _announced: Capabilities) {}
 
     /// See [`Node::fsyncs_per_config_save`].
     fn fsyncs_per_config_save(&self) -> u64 {
@@ -57,7 +57,7 @@ pub trait Program: Sized {
 
     /// Attaches an already synchronised replica to this master, and returns the dataset that the
     /// replica should load.
-    fn settle_replica(
+    fn init_replica(
         &mut self,
         _end: &LinkEnd,
         _replica_config: &Config,
@@ -67,10 +67,10 @@ pub trait Program: Sized {
     }
 
     /// Initialises the process as a replica that is already in sync and has loaded the given dump.
-    fn settle_upstream(&mut self, _link: LinkId, _sent: &Arc<Dump>, _ctx: &mut Ctx<'_>) {}
+    fn init_master_link(&mut self, _link: LinkId, _sent: &Arc<Dump>, _ctx: &mut Ctx<'_>) {}
 
     /// Sets the replication offsets that the process knows for the members of its cluster.
-    fn settle_offsets(&mut self, _offsets: &[(PeerIx, u64)]) {}
+    fn init_offsets(&mut self, _offsets: &[(PeerIx, u64)]) {}
 
     /// See [`Node::publish_initial_admission`].
     fn publish_initial_admission(&mut self, _ctx: &mut Ctx<'_>) {}
@@ -82,7 +82,7 @@ pub trait Program: Sized {
     fn tick_period(&self) -> Span;
 
     /// Returns true if the process handles bus traffic while loading.
-    fn takes_in_peers(&self) -> bool {
+    fn serves_bus_while_loading(&self) -> bool {
         true
     }
 
@@ -134,7 +134,7 @@ impl Program for Node {
     }
 
     #[inline(always)]
-    fn passes_quietly(&mut self, now: Wall) -> bool {
+    fn try_idle_tick(&mut self, now: Wall) -> bool {
         Node::try_skip_cron(self, now.millis())
     }
 
@@ -143,11 +143,11 @@ impl Program for Node {
         Node::try_drop_refused_link(self, peer, ctx)
     }
 
-    fn settle(&mut self, links: &[Option<LinkId>], ctx: &mut Ctx<'_>) {
+    fn init_converged(&mut self, links: &[Option<LinkId>], ctx: &mut Ctx<'_>) {
         Node::init_steady_state(self, ctx, links);
     }
 
-    fn settle_inbound_link(&mut self, peer: PeerIx, link: LinkId) {
+    fn init_inbound_link(&mut self, peer: PeerIx, link: LinkId) {
         Node::init_inbound_link(self, peer, link);
     }
 
@@ -155,7 +155,7 @@ impl Program for Node {
         Node::capabilities(self)
     }
 
-    fn settle_capabilities(&mut self, peer: PeerIx, announced: Capabilities) {
+    fn init_capabilities(&mut self, peer: PeerIx, announced: Capabilities) {
         Node::init_peer_capabilities(self, peer, announced);
     }
 
@@ -163,7 +163,7 @@ impl Program for Node {
         Node::fsyncs_per_config_save(self)
     }
 
-    fn settle_replica(
+    fn init_replica(
         &mut self,
         end: &LinkEnd,
         replica_config: &Config,
@@ -172,11 +172,11 @@ impl Program for Node {
         Node::init_synced_replica(self, ctx, end, replica_config)
     }
 
-    fn settle_upstream(&mut self, link: LinkId, sent: &Arc<Dump>, ctx: &mut Ctx<'_>) {
+    fn init_master_link(&mut self, link: LinkId, sent: &Arc<Dump>, ctx: &mut Ctx<'_>) {
         Node::init_master_link(self, ctx, link, sent);
     }
 
-    fn settle_offsets(&mut self, offsets: &[(PeerIx, u64)]) {
+    fn init_offsets(&mut self, offsets: &[(PeerIx, u64)]) {
         Node::init_peer_offsets(self, offsets);
     }
 
@@ -188,7 +188,7 @@ impl Program for Node {
         Node::reseed(self, stream);
     }
 
-    fn takes_in_peers(&self) -> bool {
+    fn serves_bus_while_loading(&self) -> bool {
         Node::accepts_bus_links(self)
     }
 
@@ -208,8 +208,8 @@ impl Program for Node {
         Node::unused_file_keys(self, termination)
     }
 
-    fn set_slow_fsync(&mut self, takes: Span) {
-        Node::set_slow_fsync(self, takes);
+    fn set_slow_fsync(&mut self, latency: Span) {
+        Node::set_slow_fsync(self, latency);
     }
 
     fn dataset_state(&self) -> Option<DatasetState> {

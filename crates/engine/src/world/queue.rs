@@ -47,11 +47,11 @@ const NIL: u32 = u32::MAX;
 pub struct Queue<T> {
     /// The earliest events, sorted latest first. They precede everything in the heap and the
     /// wheels.
-    soon: Vec<(EventKey, T)>,
+    imminent: Vec<(EventKey, T)>,
     /// The events in the current tick that did not fit in `soon`. They precede everything in the
     /// wheels.
     overflow: OverflowHeap,
-    wheels: Wheels<T>,
+    wheels: TimingWheel<T>,
 }
 
 /// A heap of slab indices for events that overflowed the sorted vector.
@@ -64,7 +64,7 @@ struct OverflowHeap {
 
 /// A hierarchical timing wheel for events after the current tick.
 #[derive(Debug, Clone)]
-struct Wheels<T> {
+struct TimingWheel<T> {
     /// The current tick. Every event in the wheels is later.
     tick: u64,
     wheels: Box<[Wheel; WHEELS]>,
@@ -108,9 +108,9 @@ impl QueueSlot {
 impl<T> Default for Queue<T> {
     fn default() -> Queue<T> {
         Queue {
-            soon: Vec::with_capacity(2 * SORTED_TARGET + 1),
+            imminent: Vec::with_capacity(2 * SORTED_TARGET + 1),
             overflow: OverflowHeap { heap: BinaryHeap::new(), latest: EventKey::NEVER },
-            wheels: Wheels {
+            wheels: TimingWheel {
                 tick: 0,
                 wheels: Box::new([Wheel { occupied: 0, slots: [QueueSlot::EMPTY; SLOTS] }; WHEELS]),
                 occupied: 0,
@@ -135,14 +135,14 @@ impl<T> Queue<T> {
 
         // An event that precedes the wheels goes into the sorted vector if there is room, or if a
         // later event is already there. The vector is sorted latest first.
-        let latest_sorted = self.soon.first().map_or(EventKey::NEVER, |(latest, _)| *latest);
-        let is_soon =
-            key < self.wheels.earliest && (self.soon.len() < SORTED_TARGET || key < latest_sorted);
+        let latest_sorted = self.imminent.first().map_or(EventKey::NEVER, |(latest, _)| *latest);
+        let is_imminent = key < self.wheels.earliest
+            && (self.imminent.len() < SORTED_TARGET || key < latest_sorted);
 
         // The wheels only hold events after the current tick.
-        if is_soon || tick_of(key) <= self.wheels.tick {
+        if is_imminent || tick_of(key) <= self.wheels.tick {
             self.insert_sorted(key, item);
-            if self.soon.len() > 2 * SORTED_TARGET {
+            if self.imminent.len() > 2 * SORTED_TARGET {
                 self.evict();
             }
         } else {
@@ -153,17 +153,17 @@ impl<T> Queue<T> {
     /// Removes and returns the earliest item.
     #[inline]
     pub fn pop(&mut self) -> Option<(EventKey, T)> {
-        if self.soon.is_empty() {
+        if self.imminent.is_empty() {
             self.refill();
         }
-        self.soon.pop()
+        self.imminent.pop()
     }
 
     /// Returns the earliest key, or [`EventKey::NEVER`] if the queue is empty.
     #[must_use]
     #[inline]
     pub fn peek(&self) -> EventKey {
-        match self.soon[..] {
+        match self.imminent[..] {
             [.., (key, _)] => key,
             [] => match self.overflow.heap.peek() {
                 Some(Reverse((key, _))) => *key,
@@ -176,26 +176,26 @@ impl<T> Queue<T> {
     fn refill(&mut self) {
         while let Some(Reverse((key, index))) = self.overflow.heap.pop() {
             if let Some(item) = self.wheels.take(index) {
-                self.soon.push((key, item));
+                self.imminent.push((key, item));
             }
-            if self.soon.len() == SORTED_TARGET {
+            if self.imminent.len() == SORTED_TARGET {
                 break;
             }
         }
         // The heap yields the earliest event first, but `soon` is sorted latest first.
-        self.soon.reverse();
+        self.imminent.reverse();
 
-        while self.soon.is_empty() && self.wheels.occupied != 0 {
-            self.wheels.advance(&mut self.soon);
+        while self.imminent.is_empty() && self.wheels.occupied != 0 {
+            self.wheels.advance(&mut self.imminent);
         }
     }
 
     /// The slow path of `push`, used while the overflow heap is not empty.
     #[cold]
     fn push_with_overflow(&mut self, key: EventKey, item: T) {
-        if self.soon.first().is_some_and(|(last, _)| key < *last) {
+        if self.imminent.first().is_some_and(|(last, _)| key < *last) {
             self.insert_sorted(key, item);
-            if self.soon.len() > 2 * SORTED_TARGET {
+            if self.imminent.len() > 2 * SORTED_TARGET {
                 self.evict();
             }
         } else if key < self.overflow.latest || tick_of(key) <= self.wheels.tick {
@@ -208,9 +208,9 @@ impl<T> Queue<T> {
 
     #[inline]
     fn insert_sorted(&mut self, key: EventKey, item: T) {
-        let earlier = self.soon.iter().rev().take_while(|(other, _)| is_earlier(*other, key));
-        let index = self.soon.len() - earlier.count();
-        self.soon.insert(index, (key, item));
+        let earlier = self.imminent.iter().rev().take_while(|(other, _)| is_earlier(*other, key));
+        let index = self.imminent.len() - earlier.count();
+        self.imminent.insert(index, (key, item));
     }
 
     /// Evicts the latest events from the sorted vector. They go into the wheels if possible, and
@@ -225,8 +225,8 @@ impl<T> Queue<T> {
             }
         }
 
-        let excess = self.soon.len() - SORTED_TARGET;
-        for (key, item) in self.soon.drain(..excess) {
+        let excess = self.imminent.len() - SORTED_TARGET;
+        for (key, item) in self.imminent.drain(..excess) {
             let index = self.wheels.store(key, item);
             self.overflow.push(key, index);
         }
@@ -238,13 +238,13 @@ impl<T> Queue<T> {
         // Empty wheels can skip ahead to the tick of the next event.
         let wheels = &mut self.wheels;
         if wheels.occupied == 0 {
-            let next_tick = self.soon.last().map_or(0, |(next, _)| tick_of(*next));
+            let next_tick = self.imminent.last().map_or(0, |(next, _)| tick_of(*next));
             wheels.tick = wheels.tick.max(next_tick);
         }
 
-        let latest_events = self.soon.iter().take(SORTED_TARGET);
+        let latest_events = self.imminent.iter().take(SORTED_TARGET);
         let count = latest_events.take_while(|(key, _)| tick_of(*key) > wheels.tick).count();
-        for (key, item) in self.soon.drain(..count) {
+        for (key, item) in self.imminent.drain(..count) {
             wheels.put(key, item);
         }
         count
@@ -258,7 +258,7 @@ impl OverflowHeap {
     }
 }
 
-impl<T> Wheels<T> {
+impl<T> TimingWheel<T> {
     /// Inserts an item that is due after the current tick.
     #[inline]
     fn put(&mut self, key: EventKey, item: T) {
@@ -397,7 +397,7 @@ impl<T> Queue<T> {
     /// Returns all items, in no particular order.
     pub(super) fn items(&self) -> impl Iterator<Item = &T> {
         let later = self.wheels.entries.iter().filter_map(|entry| entry.item.as_ref());
-        self.soon.iter().map(|(_, item)| item).chain(later)
+        self.imminent.iter().map(|(_, item)| item).chain(later)
     }
 }
 
@@ -447,11 +447,11 @@ mod tests {
         for id in 0..1_000 {
             queue.push(EventKey { at: Time(id * 1_000_000), id: EventId(id) }, id);
         }
-        assert!(queue.soon.len() <= 2 * SORTED_TARGET, "{}", queue.soon.len());
+        assert!(queue.imminent.len() <= 2 * SORTED_TARGET, "{}", queue.imminent.len());
         for id in 1_000..2_000 {
             queue.push(EventKey { at: Time(id * 7), id: EventId(id) }, id);
         }
-        assert!(queue.soon.len() <= 2 * SORTED_TARGET, "{}", queue.soon.len());
+        assert!(queue.imminent.len() <= 2 * SORTED_TARGET, "{}", queue.imminent.len());
         let mut order: Vec<EventKey> =
             std::iter::from_fn(|| queue.pop()).map(|(key, _)| key).collect();
         assert!(order.is_sorted());

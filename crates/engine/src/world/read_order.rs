@@ -5,14 +5,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::network::Network;
-use crate::network::message::{Kind, Message};
+use crate::network::message::{LinkKind, Message};
 use crate::world::machine::{ProcessInput, RunningProcess};
 use sim_node::effect::LinkId;
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 
 /// Redis 6.2 frees a disconnected client only at the end of the event loop iteration.
-const FREES_CLIENTS_AT_ONCE: Since = Since::redis(7, 0);
+const FREES_CLIENTS_IMMEDIATELY: Since = Since::redis(7, 0);
 
 /// The parts of the first two event loop iterations after SIGCONT, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,7 +50,7 @@ struct InputRanker<'a> {
 
 impl<'a> InputRanker<'a> {
     fn new(network: &'a Network, release: Release) -> InputRanker<'a> {
-        let replica_eof_phase = if FREES_CLIENTS_AT_ONCE.is_in(release) {
+        let replica_eof_phase = if FREES_CLIENTS_IMMEDIATELY.is_in(release) {
             ReadPhase::SecondRead
         } else {
             ReadPhase::BeforeSleep
@@ -96,7 +96,7 @@ impl<'a> InputRanker<'a> {
 
     /// Assigns a new connection to the phase of its listener.
     fn accept_phase(&mut self, link: LinkId) -> ReadPhase {
-        let is_bus = matches!(self.network.connection(link).kind, Kind::Bus(_));
+        let is_bus = matches!(self.network.connection(link).kind, LinkKind::Bus(_));
         let bus_is_first = *self.bus_is_first.get_or_insert(is_bus);
         if is_bus == bus_is_first { ReadPhase::FirstListener } else { ReadPhase::SecondListener }
     }

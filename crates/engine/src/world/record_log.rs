@@ -27,7 +27,7 @@ type Chunk = Vec<(Time, LoggedEvent)>;
 enum LoggedEvent {
     Started { node: NodeNo, mode: Mode, incarnation: u32 },
     Crashed(NodeNo),
-    Ended(NodeNo),
+    Exited(NodeNo),
     Fault(Fault),
     Notice(NodeNo, Notice),
 }
@@ -40,7 +40,7 @@ impl RecordLog {
                 LoggedEvent::Started { node, mode, incarnation }
             }
             RecordPayload::Crashed { node } => LoggedEvent::Crashed(node),
-            RecordPayload::Ended { node, .. } => LoggedEvent::Ended(node),
+            RecordPayload::Exited { node, .. } => LoggedEvent::Exited(node),
             RecordPayload::Fault(fault) => LoggedEvent::Fault(fault.clone()),
             RecordPayload::Notice { node, notice } => LoggedEvent::Notice(node, notice),
             _ => return,
@@ -72,7 +72,7 @@ impl LoggedEvent {
                 RecordPayload::Started { node, mode, pid: 0, incarnation }
             }
             LoggedEvent::Crashed(node) => RecordPayload::Crashed { node },
-            LoggedEvent::Ended(node) => RecordPayload::Ended { node, pid: 0, exit: None },
+            LoggedEvent::Exited(node) => RecordPayload::Exited { node, pid: 0, exit: None },
             LoggedEvent::Fault(ref fault) => RecordPayload::Fault(fault),
             LoggedEvent::Notice(node, notice) => RecordPayload::Notice { node, notice },
         }

@@ -7,8 +7,8 @@
 //! The events, their order and their link IDs are the same as on the general path in `links`, which
 //! is used whenever an observer subscribes to links.
 
-use crate::network::message::Kind;
-use crate::network::{NodeNo, RefusedDial, Site};
+use crate::network::message::LinkKind;
+use crate::network::{NodeNo, RefusedConnect, Site};
 use crate::world::calendar::{Calendar, HORIZON};
 use crate::world::event::{LinkEvent, WorldEvent};
 use crate::world::fingerprint::EventTag;
@@ -27,18 +27,18 @@ const MATERIALISED: u32 = u32::MAX - 1;
 /// The refusals in flight.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Refusals {
-    calendar: Calendar<Refusal>,
+    calendar: Calendar<PendingRefusal>,
     /// The link ID or a marker for each position in the calendar.
     links: Vec<u32>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Refusal {
+struct PendingRefusal {
     cause: EventId,
     link: LinkId,
     node: NodeNo,
     peer: PeerIx,
-    dial: RefusedDial,
+    request: RefusedConnect,
 }
 
 impl Refusals {
@@ -49,10 +49,11 @@ impl Refusals {
 
     /// Returns the position of a link that has no connection state.
     pub(super) fn find(&self, link: LinkId) -> Option<usize> {
-        const GROUP: usize = 64;
+        const CHUNK_LEN: usize = 64;
 
         // `contains` is vectorised, and `position` is not.
-        let start = GROUP * self.links.chunks(GROUP).position(|group| group.contains(&link.0))?;
+        let start =
+            CHUNK_LEN * self.links.chunks(CHUNK_LEN).position(|group| group.contains(&link.0))?;
         Some(start + self.links[start..].iter().position(|&other| other == link.0)?)
     }
 
@@ -73,19 +74,19 @@ impl<P: Program> World<P> {
         peer: PeerIx,
         to: &Endpoint,
     ) -> bool {
-        if self.observers.wants.links || self.refusals.calendar.is_full() {
+        if self.observers.subscription.links || self.refusals.calendar.is_full() {
             return false;
         }
-        let Some(dial) = self.network.predict_refusal(self.now, node, link, to) else {
+        let Some(request) = self.network.predict_refusal(self.now, node, link, to) else {
             return false;
         };
-        if dial.round_trip() >= HORIZON {
+        if request.round_trip() >= HORIZON {
             return false;
         }
 
         self.stats.dialled += 1;
-        let key = EventKey { at: self.now + dial.round_trip(), id: self.fresh_id() };
-        let refusal = Refusal { cause: self.current, link, node, peer, dial };
+        let key = EventKey { at: self.now + request.round_trip(), id: self.next_event_id() };
+        let refusal = PendingRefusal { cause: self.current_event, link, node, peer, request };
         let position = self.refusals.calendar.push(key, refusal);
         match self.refusals.links.get_mut(position) {
             Some(vacant) => *vacant = link.0,
@@ -96,12 +97,12 @@ impl<P: Program> World<P> {
 
     /// Runs the events before `end` for as long as they are refusals that change nothing but the
     /// state of their link. They do not count as [activity](World::activity).
-    pub(crate) fn run_quiet_refusals(&mut self, end: Time) {
+    pub(crate) fn run_trivial_refusals(&mut self, end: Time) {
         let end =
             EventKey { at: end, id: EventId(0) }.min(self.queue.peek()).min(self.ticks.peek());
         while self.refusals.peek() < end && self.stats.events < self.event_budget {
-            let was_quiet = self.try_refuse_quietly();
-            if !was_quiet {
+            let was_trivial = self.try_trivial_refusal();
+            if !was_trivial {
                 return;
             }
         }
@@ -129,8 +130,8 @@ impl<P: Program> World<P> {
     fn run_refusal(&mut self) {
         let position = self.refusals.calendar.first();
         let node = self.refusals.calendar.get(position).1.node;
-        let was_quiet = self.try_refuse_quietly();
-        if was_quiet {
+        let was_trivial = self.try_trivial_refusal();
+        if was_trivial {
             self.activity.touch(node);
             return;
         }
@@ -142,9 +143,9 @@ impl<P: Program> World<P> {
 
     /// Runs the earliest refusal if it has no consequences. Otherwise changes nothing.
     #[inline(always)]
-    fn try_refuse_quietly(&mut self) -> bool {
+    fn try_trivial_refusal(&mut self) -> bool {
         let position = self.refusals.calendar.first();
-        let (key, &Refusal { node, peer, .. }) = self.refusals.calendar.get(position);
+        let (key, &PendingRefusal { node, peer, .. }) = self.refusals.calendar.get(position);
         if self.refusals.links[position] == MATERIALISED {
             return false;
         }
@@ -154,26 +155,26 @@ impl<P: Program> World<P> {
         let Some(running) = machine.running.as_mut().filter(|running| !running.is_blocked()) else {
             return false;
         };
-        let mut ctx = Ctx { now, ids: &mut self.ids, out: &mut self.out };
+        let mut ctx = Ctx { now, ids: &mut self.ids, out: &mut self.outbox };
         let was_handled = running.program.try_drop_refused_link(peer, &mut ctx);
         if !was_handled {
             return false;
         }
 
         let link = self.begin_refusal(position);
-        self.fingerprint.absorb_event(EventTag::Refused, link.0);
+        self.fingerprint.mix_event(EventTag::Refused, link.0);
 
-        self.out.free_connections.push(link.connection() as u32);
+        self.outbox.free_connections.push(link.connection() as u32);
         true
     }
 
     /// Makes the earliest refusal the current event.
     #[inline(always)]
     fn begin_refusal(&mut self, position: usize) -> LinkId {
-        let (key, &Refusal { cause, link, .. }) = self.refusals.calendar.get(position);
+        let (key, &PendingRefusal { cause, link, .. }) = self.refusals.calendar.get(position);
         self.refusals.calendar.remove_first();
         self.refusals.links[position] = VACANT;
-        self.begin(key, cause);
+        self.begin_event(key, cause);
         link
     }
 
@@ -209,8 +210,9 @@ impl<P: Program> World<P> {
         }
         self.refusals.links[position] = MATERIALISED;
 
-        let (key, &Refusal { link, node, peer, dial, .. }) = self.refusals.calendar.get(position);
-        self.network.dial_refused(key.at, node, link, Kind::Bus(peer), dial);
+        let (key, &PendingRefusal { link, node, peer, request, .. }) =
+            self.refusals.calendar.get(position);
+        self.network.dial_refused(key.at, node, link, LinkKind::Bus(peer), request);
         self.network.connection_mut(link).references += 1;
     }
 }

@@ -8,11 +8,11 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
-use crate::codec::{Replies, bus, write_command};
+use crate::codec::{ReplyDecoder, bus, write_command};
 use crate::network::connection::EndState;
-use crate::network::message::{Kind, Message};
+use crate::network::message::{LinkKind, Message};
 use crate::network::ports::PortService;
-use crate::network::{Dial, NodeNo, Site};
+use crate::network::{ConnectRequest, NodeNo, Site};
 use crate::world::event::LinkEvent;
 use crate::world::fingerprint::ExternalTag;
 use crate::world::machine::ProcessInput;
@@ -33,7 +33,7 @@ pub enum RemoteAction {
     /// The server accepts a connection.
     Accept,
     /// Sends one complete bus packet or reply from the server.
-    Say(Vec<u8>),
+    Send(Vec<u8>),
     /// The server closes or refuses a connection.
     Close,
 }
@@ -42,9 +42,9 @@ pub enum RemoteAction {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RemoteEvent {
     /// A node or client is connecting to this address.
-    Dialled(SocketAddr),
+    Connecting(SocketAddr),
     /// Received data: one complete bus packet or command.
-    Said(Vec<u8>),
+    Received(Vec<u8>),
     /// The connection was closed.
     Closed,
 }
@@ -54,20 +54,20 @@ pub enum RemoteEvent {
 pub(crate) struct RemoteServers {
     nodes: BTreeSet<NodeNo>,
     /// The remote nodes that have advertised support for ping extensions.
-    extended: BTreeSet<NodeNo>,
+    supports_extensions: BTreeSet<NodeNo>,
     /// The node ID that each server has announced.
     names: BTreeMap<NodeNo, NodeIx>,
     /// The server's end of each open connection.
     open: BTreeMap<RemoteLink, LinkId>,
-    numbers: BTreeMap<LinkId, RemoteLink>,
+    link_ids: BTreeMap<LinkId, RemoteLink>,
     /// The next connection ID to allocate.
-    next: RemoteLink,
+    next_link_id: RemoteLink,
     events: VecDeque<(RemoteLink, RemoteEvent)>,
     collects_events: bool,
 }
 
 impl RemoteServers {
-    pub(super) fn has(&self, node: NodeNo) -> bool {
+    pub(super) fn contains(&self, node: NodeNo) -> bool {
         !self.nodes.is_empty() && self.nodes.contains(&node)
     }
 
@@ -100,7 +100,7 @@ impl<P: Program> World<P> {
     /// Returns true if a node is a real server.
     #[must_use]
     pub fn is_remote(&self, node: NodeNo) -> bool {
-        self.remote.has(node)
+        self.remote.contains(node)
     }
 
     /// Returns a real server's node ID, once it has sent a bus packet.
@@ -122,14 +122,14 @@ impl<P: Program> World<P> {
     /// Returns the ID that the next remote connection will get.
     #[must_use]
     pub fn next_remote_link(&self) -> RemoteLink {
-        self.remote.next
+        self.remote.next_link_id
     }
 
     /// Applies an action from a real server. Actions on closed connections are ignored.
-    pub fn remote_act(&mut self, link: RemoteLink, act: RemoteAction) {
+    pub fn apply_remote_action(&mut self, link: RemoteLink, action: RemoteAction) {
         self.begin_external(ExternalTag::Remote, link);
-        if let RemoteAction::Connect(from, to) = act {
-            self.remote_connects(from, to);
+        if let RemoteAction::Connect(from, to) = action {
+            self.on_remote_connect(from, to);
             return;
         }
 
@@ -137,21 +137,21 @@ impl<P: Program> World<P> {
         let Some(&server_end) = self.remote.open.get(&link) else { return };
         let socket = *self.network.connection(server_end).end(server_end);
         let Some(node) = socket.site().and_then(Site::node) else { return };
-        if matches!(socket.state, EndState::Closed | EndState::Vanished) {
+        if matches!(socket.state, EndState::Closed | EndState::PoweredOff) {
             self.end_remote(server_end);
             return;
         }
 
-        match act {
+        match action {
             RemoteAction::Connect(..) => unreachable!("handled above"),
-            RemoteAction::Accept => self.remote_accepts(node, server_end),
-            RemoteAction::Say(bytes) => self.remote_sends(node, server_end, &bytes),
-            RemoteAction::Close => self.remote_closes(server_end),
+            RemoteAction::Accept => self.on_remote_accept(node, server_end),
+            RemoteAction::Send(bytes) => self.on_remote_send(node, server_end, &bytes),
+            RemoteAction::Close => self.on_remote_close(server_end),
         }
     }
 
     /// Closes a real server's end of a connection, or refuses one that it has not accepted.
-    fn remote_closes(&mut self, end: LinkId) {
+    fn on_remote_close(&mut self, end: LinkId) {
         if self.network.state(end) == EndState::Absent {
             let opener = end.other();
             let arrival = self.network.syn_reply_arrival(self.now, opener);
@@ -162,23 +162,29 @@ impl<P: Program> World<P> {
         self.forget_remote(end);
     }
 
-    fn remote_connects(&mut self, from: SocketAddr, to: SocketAddr) {
+    fn on_remote_connect(&mut self, from: SocketAddr, to: SocketAddr) {
         let Some(&node) = self.remote.nodes.iter().find(|&&node| self.address(node) == from) else {
             return;
         };
 
-        let link = self.out.new_link();
+        let link = self.outbox.new_link();
         // The peer index is a placeholder, because a real server has no simulated node table.
-        let kind = Kind::Bus(PeerIx(0));
-        self.dial(Dial { link, kind, from: Site::Node(node), to_ip: to.ip(), to_port: to.port() });
-        self.number_remote(link);
+        let kind = LinkKind::Bus(PeerIx(0));
+        self.dial(ConnectRequest {
+            link,
+            kind,
+            from: Site::Node(node),
+            to_ip: to.ip(),
+            to_port: to.port(),
+        });
+        self.allocate_remote_link(link);
     }
 
-    fn number_remote(&mut self, end: LinkId) -> RemoteLink {
-        let number = self.remote.next;
-        self.remote.next += 1;
+    fn allocate_remote_link(&mut self, end: LinkId) -> RemoteLink {
+        let number = self.remote.next_link_id;
+        self.remote.next_link_id += 1;
         self.remote.open.insert(number, end);
-        self.remote.numbers.insert(end, number);
+        self.remote.link_ids.insert(end, number);
         self.network.connection_mut(end).references += 1;
         number
     }
@@ -187,17 +193,17 @@ impl<P: Program> World<P> {
     /// always refused.
     pub(super) fn dial_remote(&mut self, opener: LinkId) {
         let connection = self.network.connection(opener);
-        if connection.kind == Kind::Replication {
+        if connection.kind == LinkKind::Replication {
             let at = self.network.syn_reply_arrival(self.now, opener);
-            return self.schedule_for(self.cause, opener, at, LinkEvent::Refused);
+            return self.schedule_with_cause(self.cause, opener, at, LinkEvent::Refused);
         }
         let dialled = self.network.link_end(opener);
-        let number = self.number_remote(opener.other());
+        let number = self.allocate_remote_link(opener.other());
         let address = SocketAddr::new(dialled.remote_ip, dialled.remote_port);
-        self.remote.push_event(number, RemoteEvent::Dialled(address));
+        self.remote.push_event(number, RemoteEvent::Connecting(address));
     }
 
-    fn remote_accepts(&mut self, node: NodeNo, end: LinkId) {
+    fn on_remote_accept(&mut self, node: NodeNo, end: LinkId) {
         let opener = end.other();
         if self.network.state(opener) != EndState::Connecting {
             return self.end_remote(end);
@@ -207,11 +213,11 @@ impl<P: Program> World<P> {
         self.schedule_at(opener, at, LinkEvent::SynAck);
     }
 
-    fn remote_sends(&mut self, node: NodeNo, end: LinkId, bytes: &[u8]) {
-        if !matches!(self.network.connection(end).kind, Kind::Bus(_)) {
-            let mut replies = Replies::default();
-            replies.push(bytes);
-            if let Ok(Some(reply)) = replies.take() {
+    fn on_remote_send(&mut self, node: NodeNo, end: LinkId, bytes: &[u8]) {
+        if !matches!(self.network.connection(end).kind, LinkKind::Bus(_)) {
+            let mut decoder = ReplyDecoder::default();
+            decoder.push(bytes);
+            if let Ok(Some(reply)) = decoder.take() {
                 self.reply(node, end, reply.into());
             }
             return;
@@ -220,7 +226,7 @@ impl<P: Program> World<P> {
         // Like Redis, ignore packets that cannot be decoded.
         let Ok(packet) = bus::decode(bytes, &mut self.ids) else { return };
         if bus::supports_extensions(bytes) {
-            self.remote.extended.insert(node);
+            self.remote.supports_extensions.insert(node);
         }
         self.remote.names.insert(node, packet.sender);
         self.send_packet(node, end, Box::new(packet));
@@ -230,13 +236,13 @@ impl<P: Program> World<P> {
     /// the input is forwarded to it.
     #[cold]
     pub(super) fn forward_to_remote(&mut self, node: NodeNo, input: ProcessInput) {
-        if !self.remote.has(node) {
+        if !self.remote.contains(node) {
             return;
         }
 
         match input {
             ProcessInput::Connected(link) => self.send_held(link),
-            ProcessInput::Lost(link, _)
+            ProcessInput::ConnectionLost(link, _)
             | ProcessInput::Message(link, Message::Close | Message::Reset) => {
                 self.forget_end(link);
                 self.end_remote(link);
@@ -247,26 +253,26 @@ impl<P: Program> World<P> {
             }
             ProcessInput::Message(link, Message::Packet(packet)) => {
                 self.record_delivery(node, link, &packet);
-                let supports_extensions = self.remote.extended.contains(&node);
+                let supports_extensions = self.remote.supports_extensions.contains(&node);
                 let bytes = if supports_extensions {
                     bus::encode_extended(&packet, &self.ids)
                 } else {
                     bus::encode(&packet, &self.ids)
                 };
-                self.out.packets.recycle(packet);
-                self.notify_remote(link, RemoteEvent::Said(bytes));
+                self.outbox.packets.recycle(packet);
+                self.notify_remote(link, RemoteEvent::Received(bytes));
             }
             ProcessInput::Message(link, Message::Request(command)) => {
                 let mut bytes = Vec::new();
                 write_command(&command, &mut bytes);
-                self.notify_remote(link, RemoteEvent::Said(bytes));
+                self.notify_remote(link, RemoteEvent::Received(bytes));
             }
             _ => {}
         }
     }
 
     fn notify_remote(&mut self, end: LinkId, event: RemoteEvent) {
-        if let Some(&number) = self.remote.numbers.get(&end) {
+        if let Some(&number) = self.remote.link_ids.get(&end) {
             self.remote.push_event(number, event);
         }
     }
@@ -279,7 +285,7 @@ impl<P: Program> World<P> {
     }
 
     fn forget_remote(&mut self, end: LinkId) {
-        if let Some(number) = self.remote.numbers.remove(&end) {
+        if let Some(number) = self.remote.link_ids.remove(&end) {
             self.remote.open.remove(&number);
             self.drop_reference(end);
         }

@@ -15,13 +15,13 @@ use sim_store::time::Time;
 pub type PausedMasters = BTreeMap<NodeNo, Time>;
 
 /// Returns the slots that are being served, ignoring manual failover pauses.
-pub fn served_by(view: &View) -> SlotSet {
-    served(view, &PausedMasters::new(), Time::ZERO)
+pub fn served_ignoring_pauses(view: &View) -> SlotSet {
+    served_slots(view, &PausedMasters::new(), Time::ZERO)
 }
 
 /// Returns the slots that are being served. A master serves its slots if it is responsive, its
 /// cluster state is OK and it is not paused for a failover.
-pub fn served(view: &View, paused: &PausedMasters, now: Time) -> SlotSet {
+pub fn served_slots(view: &View, paused: &PausedMasters, now: Time) -> SlotSet {
     slots_of_acting_masters(view, |node, node_view| {
         let pause = node_view.timing().failover_pause().span();
         paused.get(&node).is_none_or(|&since| now >= since + pause)
@@ -59,18 +59,18 @@ impl View {
     #[must_use]
     pub fn serves_all_slots(&self) -> bool {
         let served =
-            slots_of_acting_masters(self, |_, node| !node.turns_clients_away && !node.is_stalled);
+            slots_of_acting_masters(self, |_, node| !node.blocks_writes && !node.is_stalled);
         served.len() == SLOTS
     }
 }
 
 /// Returns true if a record can change the set of served slots.
-pub fn may_change(payload: &RecordPayload<'_>) -> bool {
+pub fn may_change_served_slots(payload: &RecordPayload<'_>) -> bool {
     match payload {
         RecordPayload::Fault(fault) => matches!(fault, Fault::Pause(_) | Fault::Resume(_)),
         RecordPayload::Started { .. }
         | RecordPayload::Crashed { .. }
-        | RecordPayload::Ended { .. } => true,
+        | RecordPayload::Exited { .. } => true,
         RecordPayload::Notice { notice, .. } => matches!(
             notice,
             Notice::State { .. }

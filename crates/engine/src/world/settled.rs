@@ -3,10 +3,10 @@
 //! Processes boot in zero virtual time. They start with open bus links and a recent pong from every
 //! peer, and all replicas are already in sync.
 
-use crate::network::message::Kind;
-use crate::network::{Dial, NodeNo, Site};
+use crate::network::message::LinkKind;
+use crate::network::{ConnectRequest, NodeNo, Site};
 use crate::world::fingerprint::EventTag;
-use crate::world::formation::Formation;
+use crate::world::formation::InitialTopology;
 use crate::world::{Program, RecordPayload, World};
 use sim_node::effect::{Ctx, Effect, Input, LinkId};
 use sim_node::table::PeerIx;
@@ -15,13 +15,13 @@ use sim_store::time::Span;
 impl<P: Program> World<P> {
     /// Brings up a cluster that is already converged. If any member fails to start, the other
     /// members connect to each other in the normal way instead.
-    pub(super) fn begin_settled(&mut self, formation: &Formation) {
-        let members: Vec<NodeNo> = formation.members().collect();
+    pub(super) fn start_converged(&mut self, topology: &InitialTopology) {
+        let members: Vec<NodeNo> = topology.members().collect();
         let mut present_members = members.clone();
-        present_members.retain(|&node| formation.is_present(node));
+        present_members.retain(|&node| topology.is_present(node));
 
         for &node in &present_members {
-            self.fingerprint.absorb_event(EventTag::FormedStart, node.0);
+            self.fingerprint.mix_event(EventTag::PreformedStart, node.0);
             if self.machines[node.index()].running.is_none() {
                 self.start_instantly(node);
             }
@@ -33,13 +33,13 @@ impl<P: Program> World<P> {
         // Connect the full mesh of bus links.
         self.network.reserve_connections(members.len() * members.len());
         for &node in &present_members {
-            self.settle(node, formation, &members);
+            self.open_bus_links(node, topology, &members);
         }
 
         // In a converged cluster, every node knows the replication offsets of its peers.
-        let offsets = self.attach_replicas(formation, &members);
+        let offsets = self.attach_replicas(topology, &members);
         for &node in &present_members {
-            self.with_program(node, |program, _| program.settle_offsets(&offsets));
+            self.with_program(node, |program, _| program.init_offsets(&offsets));
             self.call_and_execute(node, |program, ctx| program.publish_initial_admission(ctx));
         }
     }
@@ -50,14 +50,18 @@ impl<P: Program> World<P> {
 
     /// Attaches each running replica to its master. Returns the replication offset of both nodes of
     /// each pair, unless it is zero.
-    fn attach_replicas(&mut self, formation: &Formation, members: &[NodeNo]) -> Vec<(PeerIx, u64)> {
+    fn attach_replicas(
+        &mut self,
+        topology: &InitialTopology,
+        members: &[NodeNo],
+    ) -> Vec<(PeerIx, u64)> {
         let mut offsets = Vec::new();
-        for master in &formation.masters {
+        for master in &topology.masters {
             for &replica in &master.replicas {
-                if !formation.is_present(replica) || !formation.is_present(master.node) {
+                if !topology.is_present(replica) || !topology.is_present(master.node) {
                     continue;
                 }
-                let Some(offset) = self.attach(replica, master.node) else { continue };
+                let Some(offset) = self.attach_replica(replica, master.node) else { continue };
                 if offset == 0 {
                     continue;
                 }
@@ -100,63 +104,64 @@ impl<P: Program> World<P> {
 
     /// Removes the matching effects from the outbox and returns true if there were any.
     fn remove_effects(&mut self, matches: impl Fn(&Effect) -> bool) -> bool {
-        let before = self.out.effects.len();
-        self.out.effects.retain(|effect| !matches(effect));
-        self.out.effects.len() < before
+        let before = self.outbox.effects.len();
+        self.outbox.effects.retain(|effect| !matches(effect));
+        self.outbox.effects.len() < before
     }
 
     /// Opens a node's bus links to every other running member.
-    fn settle(&mut self, node: NodeNo, formation: &Formation, members: &[NodeNo]) {
+    fn open_bus_links(&mut self, node: NodeNo, topology: &InitialTopology, members: &[NodeNo]) {
         let Some(own_index) = members.iter().position(|&member| member == node) else { return };
         let Some(running) = &self.machines[node.index()].running else { return };
         let capabilities = running.program.capabilities();
 
         let mut links = vec![None; members.len()];
         for (index, &peer) in members.iter().enumerate() {
-            if peer != node && formation.is_present(peer) {
-                let link = self.open_connection(node, peer, Kind::Bus(PeerIx::nth(index)));
+            if peer != node && topology.is_present(peer) {
+                let link = self.open_connection(node, peer, LinkKind::Bus(PeerIx::nth(index)));
                 links[index] = Some(link);
                 self.with_program(peer, |program, _| {
-                    program.settle_inbound_link(PeerIx::nth(own_index), link.other());
-                    program.settle_capabilities(PeerIx::nth(own_index), capabilities);
+                    program.init_inbound_link(PeerIx::nth(own_index), link.other());
+                    program.init_capabilities(PeerIx::nth(own_index), capabilities);
                 });
             }
         }
-        self.call_and_execute(node, |program, ctx| program.settle(&links, ctx));
+        self.call_and_execute(node, |program, ctx| program.init_converged(&links, ctx));
     }
 
     /// Connects a replica to its master as if the initial sync had already completed. Returns the
     /// replication offset of both, or `None` if the replica is not attached.
-    fn attach(&mut self, replica: NodeNo, master: NodeNo) -> Option<u64> {
+    fn attach_replica(&mut self, replica: NodeNo, master: NodeNo) -> Option<u64> {
         let replica_config = self.machines[replica.index()].setup.config.clone();
         if !replica_config.can_sync_from(&self.machines[master.index()].setup.config) {
             // The replica connects by itself, and its attempts to sync fail.
             return None;
         }
 
-        let link = self.open_connection(replica, master, Kind::Replication);
+        let link = self.open_connection(replica, master, LinkKind::Replication);
         let master_end = self.network.link_end(link.other());
         let dump = self.call_and_execute(master, |program, ctx| {
-            program.settle_replica(&master_end, &replica_config, ctx)
+            program.init_replica(&master_end, &replica_config, ctx)
         })??;
 
-        self.call_and_execute(replica, |program, ctx| program.settle_upstream(link, &dump, ctx));
+        self.call_and_execute(replica, |program, ctx| program.init_master_link(link, &dump, ctx));
         dump.keys.position.map(|position| position.offset)
     }
 
     /// Creates an established connection without a handshake.
-    fn open_connection(&mut self, from: NodeNo, to: NodeNo, kind: Kind) -> LinkId {
-        let is_bus = matches!(kind, Kind::Bus(_));
+    fn open_connection(&mut self, from: NodeNo, to: NodeNo, kind: LinkKind) -> LinkId {
+        let is_bus = matches!(kind, LinkKind::Bus(_));
         let target = &self.machines[to.index()].setup;
         let to_port = if is_bus { target.bus_port() } else { target.config.port };
 
-        let link = self.out.new_link();
-        let dial = Dial { link, kind, from: Site::Node(from), to_ip: target.ip, to_port };
-        self.network.dial(self.now, dial);
+        let link = self.outbox.new_link();
+        let request =
+            ConnectRequest { link, kind, from: Site::Node(from), to_ip: target.ip, to_port };
+        self.network.dial(self.now, request);
         self.network.accept(link, Site::Node(to));
         self.network.establish(link);
 
-        if self.observers.wants.links && is_bus {
+        if self.observers.subscription.links && is_bus {
             self.record(RecordPayload::LinkUp { link, from, to: Some(Site::Node(to)) });
         }
         link
@@ -176,12 +181,12 @@ impl<P: Program> World<P> {
     fn with_program<T>(
         &mut self,
         node: NodeNo,
-        act: impl FnOnce(&mut P, &mut Ctx<'_>) -> T,
+        action: impl FnOnce(&mut P, &mut Ctx<'_>) -> T,
     ) -> Option<T> {
         let machine = &mut self.machines[node.index()];
         let now = machine.clock(self.start, self.now);
         let running = machine.running.as_mut()?;
-        let mut ctx = Ctx { now, ids: &mut self.ids, out: &mut self.out };
-        Some(act(&mut running.program, &mut ctx))
+        let mut ctx = Ctx { now, ids: &mut self.ids, out: &mut self.outbox };
+        Some(action(&mut running.program, &mut ctx))
     }
 }

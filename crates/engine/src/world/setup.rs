@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use crate::network::NetworkConfig;
 use crate::world::disk::DiskConfig;
-use crate::world::formation::Formation;
+use crate::world::formation::InitialTopology;
 use sim_node::config::Config;
 use sim_node::effect::memory::DEFAULT_MEMORY_BUDGET;
 use sim_node::process::{Disk, HostProperties};
@@ -23,12 +23,12 @@ pub struct Setup {
     /// The nodes, indexed by `NodeNo`.
     pub nodes: Vec<NodeSetup>,
     /// A preformed cluster, whose members the engine starts automatically.
-    pub formed: Option<Formation>,
+    pub initial_topology: Option<InitialTopology>,
     /// The time that a crashing process spends writing its crash report. During this time, the
     /// process is unresponsive but its sockets stay open.
     pub crash_report: Span,
     /// The time that a process takes to handle each queued message.
-    pub input_takes: Span,
+    pub input_cost: Span,
     pub disks: DiskConfig,
     /// The maximum number of events to process.
     pub event_budget: u64,
@@ -64,9 +64,9 @@ impl Setup {
             start: Wall(1_600_000_000_000_000),
             network: NetworkConfig::default(),
             nodes,
-            formed: None,
+            initial_topology: None,
             crash_report: Span::millis(166),
-            input_takes: Span::micros(40),
+            input_cost: Span::micros(40),
             disks: DiskConfig::default(),
             event_budget: u64::MAX,
             memory_budget: DEFAULT_MEMORY_BUDGET,
@@ -76,8 +76,8 @@ impl Setup {
     /// Creates a preformed cluster on 127.0.0.1. Every node uses `config`, with consecutive ports
     /// starting at `config.port`.
     #[must_use]
-    pub fn cluster(seed: Seed, masters: u16, replicas_each: u16, config: &Config) -> Setup {
-        let node_count = masters.saturating_mul(1 + replicas_each);
+    pub fn cluster(seed: Seed, masters: u16, replicas_per_master: u16, config: &Config) -> Setup {
+        let node_count = masters.saturating_mul(1 + replicas_per_master);
         let mut nodes = Vec::with_capacity(node_count.into());
         for number in 0..node_count {
             let mut config = config.clone();
@@ -85,8 +85,9 @@ impl Setup {
             nodes.push(NodeSetup::new(Ipv4Addr::LOCALHOST.into(), config));
         }
 
-        let formed = Some(Formation::even(masters.into(), replicas_each.into()));
-        Setup { formed, ..Setup::new(seed, nodes) }
+        let initial_topology =
+            Some(InitialTopology::evenly_split(masters.into(), replicas_per_master.into()));
+        Setup { initial_topology, ..Setup::new(seed, nodes) }
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::network::NodeNo;
 use crate::world::data::DropCause;
 use crate::world::disk::{DurationModel, VirtualDisk};
-use crate::world::machine::Busy;
+use crate::world::machine::BusyState;
 use crate::world::observe::Fault;
 use crate::world::{FaultError, Program, World};
 use sim_node::process::Termination;
@@ -43,17 +43,17 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if the node does not exist.
-    pub fn slow_disk(&mut self, node: NodeNo, takes: Span) -> Result<(), FaultError> {
+    pub fn slow_disk(&mut self, node: NodeNo, latency: Span) -> Result<(), FaultError> {
         self.check_node(node)?;
-        self.begin_fault(&Fault::SlowDisk(node, takes));
+        self.begin_fault(&Fault::SlowDisk(node, latency));
 
-        if takes == Span::ZERO {
+        if latency == Span::ZERO {
             self.slow_disks.remove(&node);
         } else {
-            self.slow_disks.insert(node, SlowDisk { sync_latency: takes, has_blocked: false });
+            self.slow_disks.insert(node, SlowDisk { sync_latency: latency, has_blocked: false });
         }
         if let Some(running) = &mut self.machines[node.index()].running {
-            running.program.set_slow_fsync(takes);
+            running.program.set_slow_fsync(latency);
         }
         Ok(())
     }
@@ -62,7 +62,7 @@ impl<P: Program> World<P> {
     #[must_use]
     pub fn sync_latency(&self, node: NodeNo) -> DurationModel {
         let slow = self.slow_disks.get(&node);
-        slow.map_or(self.disk_config.sync_takes, |disk| DurationModel::Exactly(disk.sync_latency))
+        slow.map_or(self.disk_config.sync_latency, |disk| DurationModel::Fixed(disk.sync_latency))
     }
 
     /// Returns whether a process has blocked on a node's slow disk, or `None` if the disk is not
@@ -72,21 +72,21 @@ impl<P: Program> World<P> {
         self.slow_disks.get(&node).map(|disk| disk.has_blocked)
     }
 
-    /// Starts an `fsync`. Returns the process's `Busy` state and the duration of the sync.
-    pub(super) fn begin_sync(&mut self, node: NodeNo) -> (Busy, Span) {
+    /// Starts an `fsync`. Returns the process's `BusyState` state and the duration of the sync.
+    pub(super) fn begin_sync(&mut self, node: NodeNo) -> (BusyState, Span) {
         match self.slow_disks.get_mut(&node) {
             Some(disk) => {
                 disk.has_blocked = true;
-                (Busy::Sleeping, disk.sync_latency)
+                (BusyState::Sleeping, disk.sync_latency)
             }
-            None => (Busy::Working, self.disk_config.sync_takes.sample(self.disk_rng(node))),
+            None => (BusyState::Working, self.disk_config.sync_latency.sample(self.disk_rng(node))),
         }
     }
 
-    /// Starts a write of nodes.conf. Returns the process's `Busy` state and the duration of the
+    /// Starts a write of nodes.conf. Returns the process's `BusyState` state and the duration of the
     /// write.
-    pub(super) fn begin_write(&self, node: NodeNo) -> (Busy, Span) {
-        (Busy::Working, self.disk_config.write_takes.sample(self.disk_rng(node)))
+    pub(super) fn begin_write(&self, node: NodeNo) -> (BusyState, Span) {
+        (BusyState::Working, self.disk_config.write_latency.sample(self.disk_rng(node)))
     }
 
     fn disk_rng(&self, node: NodeNo) -> SmallRngStream {
@@ -118,12 +118,12 @@ impl<P: Program> World<P> {
     /// Returns an error if the file does not exist.
     pub fn tear_config(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.check_node(node)?;
-        let whole = self.nodes_conf(node);
+        let full_text = self.nodes_conf(node);
         let disk = &mut self.machines[node.index()].disk;
         // In a preformed cluster, nodes.conf does not exist on disk until the first save. Write it
         // out now so that there is something to truncate.
-        if let Some(whole) = whole {
-            disk.write_config(whole.into(), None, self.now);
+        if let Some(full_text) = full_text {
+            disk.write_config(full_text.into(), None, self.now);
         }
 
         let was_torn = disk.tear_config();
@@ -169,7 +169,7 @@ impl<P: Program> World<P> {
         }
         let mut restored = snapshot.disk.clone();
         if snapshot.selects_aof != machine.setup.config.appendonly {
-            restored.select_other_file();
+            restored.switch_data_file();
         }
         if machine.disk.has_same_contents(&restored) {
             return Err(FaultError::NothingChanged);
@@ -199,7 +199,7 @@ impl<P: Program> World<P> {
             return Err(FaultError::ReadsNothing);
         }
 
-        let had_files = machine.disk.lose_everything();
+        let had_files = machine.disk.wipe();
         if !had_files {
             return Err(FaultError::NoFiles);
         }

@@ -1,8 +1,8 @@
 //! A global view of a cluster: which nodes are running, and how each one sees its peers.
 //!
 //! A [`View`] is built from [records](crate::world::observe) alone, so it also works on a recorded
-//! run. Roles, slots and epochs require a subscription to [view changes](Wants::beliefs);
-//! everything else only needs [`View::BRIEF`].
+//! run. Roles, slots and epochs require a subscription to [view changes](Subscription::views);
+//! everything else only needs [`View::BRIEF_SUBSCRIPTION`].
 //!
 //! If a node is blocked on a disk write, its changes become visible once the write completes. This
 //! is also when the node starts replying again.
@@ -43,7 +43,7 @@ use smallvec::SmallVec;
 use crate::network::NodeNo;
 use crate::world::id_map::IdMap;
 use crate::world::observe::ServiceUpdate;
-use crate::world::observe::{Fault, Observer, Record, RecordPayload, Wants};
+use crate::world::observe::{Fault, Observer, RecordPayload, Subscription, WorldRecord};
 use sim_node::config::Mode;
 use sim_node::effect::notice::{ClusterSettings, NodeRole, Notice};
 use sim_node::wire::packet::Epoch;
@@ -67,7 +67,7 @@ pub struct NodeView {
     is_running: bool,
     unresponsive: bool,
     /// True if the node has reported that it holds or refuses writes.
-    pub(super) turns_clients_away: bool,
+    pub(super) blocks_writes: bool,
     pub(super) is_stalled: bool,
     id: Option<NodeIx>,
     state_ok: bool,
@@ -92,24 +92,25 @@ static UNKNOWN_NODE: NodeView = NodeView::new(None);
 impl View {
     /// The subscription needed to track everything except roles, slots, epochs and failure reports.
     #[doc(hidden)]
-    pub const BRIEF: Wants = Wants {
+    pub const BRIEF_SUBSCRIPTION: Subscription = Subscription {
         log: None,
         packets: false,
         links: false,
         faults: true,
         notices: true,
-        beliefs: false,
+        views: false,
         commands: false,
         disk: false,
     };
 
     /// The subscription needed to build a complete view.
     #[doc(hidden)]
-    pub const FULL: Wants = Wants { beliefs: true, ..View::BRIEF };
+    pub const FULL_SUBSCRIPTION: Subscription =
+        Subscription { views: true, ..View::BRIEF_SUBSCRIPTION };
 
     /// Updates the view from a record.
     #[doc(hidden)]
-    pub fn absorb(&mut self, payload: &RecordPayload<'_>) {
+    pub fn apply(&mut self, payload: &RecordPayload<'_>) {
         match *payload {
             RecordPayload::Started { node, mode, .. } => {
                 // Only the node ID carries over from the previous process.
@@ -120,9 +121,9 @@ impl View {
                 self.node_mut(node).unresponsive = true;
             }
             RecordPayload::Fault(&Fault::Resume(node)) => self.node_mut(node).unresponsive = false,
-            RecordPayload::Ended { node, .. } => self.node_mut(node).is_running = false,
+            RecordPayload::Exited { node, .. } => self.node_mut(node).is_running = false,
             RecordPayload::Service(node, ServiceUpdate::Admission(admission)) => {
-                self.node_mut(node).turns_clients_away = admission.access.cause().is_some();
+                self.node_mut(node).blocks_writes = admission.access.cause().is_some();
             }
             RecordPayload::Service(node, update) => {
                 self.node_mut(node).is_stalled = matches!(update, ServiceUpdate::Blocked);
@@ -216,12 +217,12 @@ impl View {
 }
 
 impl Observer for View {
-    fn wants(&self) -> Wants {
-        View::FULL
+    fn subscription(&self) -> Subscription {
+        View::FULL_SUBSCRIPTION
     }
 
-    fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        self.absorb(&record.what);
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
+        self.apply(&record.payload);
     }
 }
 
@@ -230,7 +231,7 @@ impl NodeView {
         NodeView {
             is_running: false,
             unresponsive: false,
-            turns_clients_away: false,
+            blocks_writes: false,
             is_stalled: false,
             id,
             state_ok: false,

@@ -5,7 +5,7 @@ use crate::base::{BaseScenario, longest_recovery};
 use crate::trial::TrialResult;
 use crate::trial::signature::Signature;
 use sim_engine::invariants::{Invariant, settling_bound};
-use sim_engine::workload::Figure;
+use sim_engine::workload::Counter;
 use sim_scenario::condition::{Comparison, Condition};
 use sim_scenario::step::{Step, WorkloadAssertion, WorkloadOperand};
 use sim_store::time::Span;
@@ -120,7 +120,7 @@ impl BaseScenario {
     /// Returns true if a promise compares a number of commands with a limit, so that extra writes
     /// could change its result.
     pub(crate) fn depends_on_rate(&self) -> bool {
-        use Figure::{Failovers, LongestOutage, SlotSeconds};
+        use Counter::{Failovers, LongestOutage, SlotSeconds};
 
         self.promised_steps().any(|step| {
             let Step::ExpectWorkload(_, assertion) = step else { return false };
@@ -172,10 +172,10 @@ impl BaseScenario {
 /// Returns true if a promise is about stored data, rather than about availability or the nodes.
 pub(crate) fn concerns_data(promise: &Step) -> bool {
     match promise {
-        Step::ExpectWorkload(_, WorkloadAssertion { figure, .. }) => match figure {
-            Figure::Writes | Figure::Acknowledged => false,
-            Figure::NoticedLost | Figure::NoticedApplied | Figure::StaleReads => true,
-            _ => is_audited(*figure),
+        Step::ExpectWorkload(_, WorkloadAssertion { figure: counter, .. }) => match counter {
+            Counter::Writes | Counter::Acknowledged => false,
+            Counter::DetectedLost | Counter::DetectedUnacked | Counter::StaleReads => true,
+            _ => is_audited(*counter),
         },
         Step::ExpectReply(query) => query.key().is_some() && query.is_read_only(),
         Step::ExpectInvariants(_) => true,
@@ -187,7 +187,7 @@ pub(crate) fn concerns_data(promise: &Step) -> bool {
 
 /// Returns true if a promise is broken by slots that are not served.
 pub(crate) fn concerns_service(promise: &Step) -> bool {
-    use Figure::{LongestOutage, Refused, SlotSeconds};
+    use Counter::{LongestOutage, Refused, SlotSeconds};
 
     match promise {
         Step::ExpectWorkload(_, assertion) => {
@@ -220,20 +220,21 @@ pub(crate) fn is_promise_of_service(step: &Step) -> bool {
 }
 
 /// Returns true if a counter comes from reading back the writes, which needs no running clients.
-fn is_audited(figure: Figure) -> bool {
-    use Figure::{
-        Acknowledged, Applied, Kept, Lost, LostByFailover, LostByMerge, LostUnseen, Unknown, Writes,
+fn is_audited(counter: Counter) -> bool {
+    use Counter::{
+        Acknowledged, AppliedUnacked, Kept, Lost, LostByFailover, LostByStaleMaster,
+        LostUnexplained, Unknown, Writes,
     };
     matches!(
-        figure,
+        counter,
         Writes
             | Acknowledged
             | Kept
             | Lost
             | LostByFailover
-            | LostByMerge
-            | LostUnseen
-            | Applied
+            | LostByStaleMaster
+            | LostUnexplained
+            | AppliedUnacked
             | Unknown
     )
 }
@@ -247,31 +248,35 @@ pub(crate) fn tests_for_zero(assertion: &WorkloadAssertion) -> bool {
     assertion.operand == WorkloadOperand::Number(boundary)
 }
 
-fn counts_only_failures(WorkloadAssertion { figure, operand, .. }: WorkloadAssertion) -> bool {
-    use Figure::{Acknowledged, Kept, NoticedApplied, NoticedLost, Reads, StaleReads, Writes};
+fn counts_only_failures(
+    WorkloadAssertion { figure: counter, operand, .. }: WorkloadAssertion,
+) -> bool {
+    use Counter::{Acknowledged, DetectedLost, DetectedUnacked, Kept, Reads, StaleReads, Writes};
 
-    match (figure, operand) {
+    match (counter, operand) {
         // Each successful write adds to both sides.
         (Kept, WorkloadOperand::Figure(Acknowledged)) => true,
         (_, WorkloadOperand::Figure(_)) => false,
         (Writes | Acknowledged | Kept | Reads, _) => false,
         // Only a later read reveals these.
-        (StaleReads | NoticedLost | NoticedApplied, _) => false,
+        (StaleReads | DetectedLost | DetectedUnacked, _) => false,
         _ => true,
     }
 }
 
 /// Returns the longest outage that an assertion may allow, or zero if it sets no such limit.
-fn tolerated_outage(WorkloadAssertion { figure, comparison, operand }: WorkloadAssertion) -> Span {
+fn tolerated_outage(
+    WorkloadAssertion { figure: counter, comparison, operand }: WorkloadAssertion,
+) -> Span {
     let (Comparison::Less | Comparison::AtMost, WorkloadOperand::Number(limit)) =
         (comparison, operand)
     else {
         return Span::ZERO;
     };
-    let unit = match figure {
-        Figure::LongestOutage => Span::millis(1),
+    let unit = match counter {
+        Counter::LongestOutage => Span::millis(1),
         // An outage may affect a single slot.
-        Figure::SlotSeconds => Span::secs(1),
+        Counter::SlotSeconds => Span::secs(1),
         _ => Span::ZERO,
     };
     Span(unit.0.saturating_mul(limit))

@@ -11,11 +11,11 @@ use crate::trial;
 use crate::trial::promise::failed_step;
 use sim_engine::network::NodeNo;
 use sim_engine::service::ServiceLog;
-use sim_engine::stage::Stage;
-use sim_engine::workload::Workload;
+use sim_engine::stage::Simulation;
+use sim_engine::workload::WorkloadDriver;
 use sim_engine::world::World;
 use sim_engine::world::data::DataEvidence;
-use sim_engine::world::observe::{self, Observer, Wants};
+use sim_engine::world::observe::{self, Observer, Subscription};
 use sim_node::config::Config;
 use sim_runner::runner::failed_step::FailedStep;
 use sim_runner::runner::interpreter::ClusterView;
@@ -220,7 +220,7 @@ impl Sink for RunLog {
 }
 
 impl SinkHooks for RunLog {
-    fn look_at_unfinished(&mut self, workload: &Workload, world: &World) {
+    fn look_at_unfinished(&mut self, workload: &WorkloadDriver, world: &World) {
         let summary = workload.summary(world);
         self.lost_writes.insert(summary.name, summary.losses.len());
     }
@@ -251,18 +251,18 @@ impl Sampler for StateSampler<'_> {
         SAMPLE_INTERVAL
     }
 
-    fn sample(&mut self, stage: &mut Stage, _: bool) -> ControlFlow<()> {
-        let now = stage.now();
+    fn sample(&mut self, simulation: &mut Simulation, _: bool) -> ControlFlow<()> {
+        let now = simulation.now();
         if now < self.due {
             return ControlFlow::Continue(());
         }
         self.due = now + SAMPLE_INTERVAL;
 
-        let layout = Layout::of(&stage.world, self.roster);
+        let layout = Layout::of(&simulation.world, self.roster);
         match self.seen.last_mut() {
             Some(last) if last.state.layout == layout => last.to = now,
             _ => {
-                let state = ClusterState::of(&stage.world, self.roster);
+                let state = ClusterState::of(&simulation.world, self.roster);
                 self.seen.push(SeenState { from: now, to: now, state });
             }
         }
@@ -275,15 +275,15 @@ impl Sampler for StateSampler<'_> {
 struct ServiceAndData(ServiceLog);
 
 impl Observer for ServiceAndData {
-    fn wants(&self) -> Wants {
-        self.0.wants()
+    fn subscription(&self) -> Subscription {
+        self.0.subscription()
     }
 
     fn wants_data_record(&self) -> bool {
         true
     }
 
-    fn record(&mut self, record: &observe::Record<'_>, ids: &Ids) {
+    fn record(&mut self, record: &observe::WorldRecord<'_>, ids: &Ids) {
         self.0.record(record, ids);
     }
 }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use crate::base::FIRST_PORT;
 use sim_engine::network::NodeNo;
-use sim_engine::world::{Formation, FormedMaster};
+use sim_engine::world::{InitialMaster, InitialTopology};
 use sim_runner::runner::interpreter::{ClusterView, PeerEntry};
 use sim_scenario::plan::Plan;
 use sim_scenario::roster::{DEFAULT_IP, GroupKind, Roster};
@@ -36,7 +36,7 @@ impl Topology {
     pub(crate) fn even(masters: u32, replicas: u32) -> Topology {
         let node = |port: u32| (port.to_string(), SocketAddr::new(DEFAULT_IP, port as u16));
         Topology {
-            shards: shards(&Formation::even(masters, replicas).masters, u32::MAX),
+            shards: shards(&InitialTopology::evenly_split(masters, replicas).masters, u32::MAX),
             hosts: Vec::new(),
             zones: Vec::new(),
             roster: (FIRST_PORT..FIRST_PORT + masters * (1 + replicas)).map(node).collect(),
@@ -45,7 +45,7 @@ impl Topology {
 
     /// Returns the cluster that is already formed when `plan` starts. It may have no shards.
     pub(crate) fn formed(plan: &Plan) -> Topology {
-        let running = plan.formation.map_or(0, |formation| formation.running);
+        let running = plan.formation.map_or(0, |topology| topology.running);
         Topology::new(shards(&plan.masters, running), &plan.roster)
     }
 
@@ -117,7 +117,7 @@ impl Topology {
 }
 
 /// Returns the shards that have a running node. The first `running` nodes are running.
-fn shards(masters: &[FormedMaster], running: u32) -> Vec<TopologyShard> {
+fn shards(masters: &[InitialMaster], running: u32) -> Vec<TopologyShard> {
     let mut shards = Vec::new();
     for master in masters {
         let nodes = std::iter::once(master.node).chain(master.replicas.iter().copied());

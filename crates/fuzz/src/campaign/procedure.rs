@@ -80,7 +80,7 @@ impl Campaign {
         let index = failed_index(&plan, &finished.summary)?;
         let failed = &plan.steps[index];
         let downtime = finished.report.as_ref()?.downtime();
-        let is_down = downtime.lasts() && concerns_service(&failed.step);
+        let is_down = downtime.is_ongoing() && concerns_service(&failed.step);
         let outage = downtime.intervals().pop().filter(|_| is_down);
         let cause = outage.and_then(|(from, _)| clock.begun_by(from).last());
 

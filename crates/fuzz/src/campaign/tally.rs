@@ -15,7 +15,7 @@ use crate::trial::coverage::{BlindSpots, RuleHit};
 use crate::trial::harm::{CaseHarm, HarmCount, HarmKind};
 use crate::trial::signature::Signature;
 use crate::trial::{ClientFigures, TrialResult};
-use sim_engine::invariants::{Exemption, Invariant, WritesDone};
+use sim_engine::invariants::{Exemption, Invariant, WriteTotals};
 use sim_store::rng::Seed;
 
 /// The combined results of a set of test cases. Merging is associative and commutative, so the
@@ -37,7 +37,7 @@ pub struct Tally {
     pub kinds: BTreeMap<FaultKind, u64>,
     /// Counts of acknowledged and lost writes.
     #[serde(default)]
-    pub writes: WritesDone,
+    pub writes: WriteTotals,
     #[serde(default)]
     pub served_twice: ServedTwice,
     /// How many times each protocol decision was made.
@@ -166,7 +166,7 @@ impl Tally {
 
         // Harm counts whether or not it violates an invariant.
         self.writes.add(report.writes());
-        let longest_us = report.served_twice().0;
+        let longest_us = report.dual_master_time().0;
         if longest_us > 0 {
             self.served_twice.add(ServedTwice { plans: 1, longest_us });
         }

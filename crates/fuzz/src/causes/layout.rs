@@ -90,7 +90,7 @@ fn observed_outage(plan: &Plan, promise: &str) -> Option<(Time, Time)> {
     let mut outages = downtime.intervals();
     let Step::ExpectWorkload(name, _) = &failed_step(&plan, &summary)?.step else {
         // The run ends at the failed check, so its outage is the one that still lasts.
-        return outages.pop().filter(|_| downtime.lasts());
+        return outages.pop().filter(|_| downtime.is_ongoing());
     };
 
     let workload = workloads.iter().find(|workload| workload.name == *name)?;
@@ -120,7 +120,7 @@ fn reachable_sides(world: &World) -> Vec<Vec<NodeNo>> {
             && !paths.between(node.into(), Site::Clients).is_closed()
     };
 
-    let mut sides = paths.sides();
+    let mut sides = paths.components();
     for side in &mut sides {
         side.retain(|&node| world.status(node) == ProcessStatus::Running);
     }

@@ -37,7 +37,7 @@ impl FailureClass {
         // Look for triggers in the shards of the nodes that the violation names. If those nodes
         // merely observe the problem, it may be in any shard, which an empty list stands for.
         let names_observers = property == Some(Invariant::Convergence)
-            || signature.invariant == Invariant::ClustersComeBack;
+            || signature.invariant == Invariant::ClusterStateRecovers;
         let nodes = match violation {
             Some(violation) if !names_observers => &violation.nodes[..],
             _ => &[],

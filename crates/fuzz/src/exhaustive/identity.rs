@@ -6,7 +6,7 @@ use crate::base::script::LineRole;
 use crate::exhaustive::partial_cuts::NodeClass;
 use crate::exhaustive::symmetry::first_equal;
 use sim_engine::network::NodeNo;
-use sim_engine::workload::{Library, Settings};
+use sim_engine::workload::{ClientLibrary, WorkloadSettings};
 use sim_node::config::Config;
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::{NodePlan, Plan, PlannedStep};
@@ -39,8 +39,10 @@ pub(super) fn distinguishes_nodes(plan: &Plan) -> bool {
     // are drawn anew for each seed favour no node.
     let has_fixed_ids = plan.nodes.iter().any(|node| node.id.is_some());
     // This client asks the nodes for the slot map in a fixed order.
-    let prefers_first_node =
-        plan.workloads.iter().any(|workload| workload.settings.library == Library::RedisRbCluster);
+    let prefers_first_node = plan
+        .workloads
+        .iter()
+        .any(|workload| workload.settings.library == ClientLibrary::RedisRbCluster);
     has_fixed_ids || prefers_first_node
 }
 
@@ -132,7 +134,7 @@ fn checks_threshold(step: &Step) -> bool {
 
 /// Returns the number of a workload's keys in each shard.
 pub(super) fn key_counts<'a>(
-    workload: &Settings,
+    workload: &WorkloadSettings,
     shards: impl Iterator<Item = &'a SlotSet>,
 ) -> Vec<u64> {
     let keys = (0..workload.clients)

@@ -2,7 +2,7 @@
 
 use crate::exhaustive::splits::UnitSplit;
 use sim_engine::network::NodeNo;
-use sim_engine::world::FormedMaster;
+use sim_engine::world::InitialMaster;
 use sim_store::rules::majority;
 
 /// The expected effect of a long partition on a shard, from the least to the most dangerous.
@@ -30,7 +30,7 @@ pub(super) struct RiskModel {
 }
 
 impl RiskModel {
-    pub(super) fn new(masters: &[FormedMaster], units: &[Vec<NodeNo>]) -> RiskModel {
+    pub(super) fn new(masters: &[InitialMaster], units: &[Vec<NodeNo>]) -> RiskModel {
         let unit_of = |node: &NodeNo| units.iter().position(|unit| unit.contains(node));
         let mut shards = Vec::new();
         for shard in masters.iter().filter(|shard| !shard.slots.is_empty()) {

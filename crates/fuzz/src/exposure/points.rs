@@ -8,9 +8,9 @@ use crate::exhaustive::survival::SMALL_CLUSTER;
 use crate::exposure::procedure::Procedure;
 use crate::exposure::requests::{self, Request};
 use crate::trial::checkpoint::Checkpoint;
-use sim_engine::admin::tools::ToolNo;
+use sim_engine::admin::tools::CliId;
 use sim_engine::network::NodeNo;
-use sim_engine::stage::Stage;
+use sim_engine::stage::Simulation;
 use sim_engine::world::World;
 use sim_runner::runner::Sampler;
 use sim_scenario::plan::{Plan, PlannedStep};
@@ -370,7 +370,7 @@ struct Watcher<'a> {
     layout: Layout,
     recheck: Option<(Time, Span)>,
     /// The latest redis-cli, and the number of its requests.
-    last_request: Option<(ToolNo, u32)>,
+    last_request: Option<(CliId, u32)>,
     sightings: Vec<Sighting>,
     requests: Vec<Request>,
 }
@@ -378,14 +378,14 @@ struct Watcher<'a> {
 impl Watcher<'_> {
     /// Returns the request that redis-cli has sent since the last call. Queries count only until the
     /// first change.
-    fn take_request(&mut self, stage: &Stage) -> Option<Request> {
-        let &tool = stage.tools.running().last()?;
-        let latest = Some((tool, stage.tools.requests(tool)));
+    fn take_request(&mut self, simulation: &Simulation) -> Option<Request> {
+        let &tool = simulation.cli.running().last()?;
+        let latest = Some((tool, simulation.cli.requests(tool)));
         if latest == self.last_request {
             return None;
         }
         self.last_request = latest;
-        let request = Request::of(stage.tools.last_sent(tool)?, &stage.world, self.roster);
+        let request = Request::of(simulation.cli.last_sent(tool)?, &simulation.world, self.roster);
         let has_made_a_change = self.requests.last().is_some_and(|last| !last.is_query());
         if request.is_query() && has_made_a_change {
             return None;
@@ -407,21 +407,21 @@ impl Sampler for Watcher<'_> {
         Span::ZERO
     }
 
-    fn sample(&mut self, stage: &mut Stage, _: bool) -> ControlFlow<()> {
-        let layout = Layout::of(&stage.world, self.roster);
+    fn sample(&mut self, simulation: &mut Simulation, _: bool) -> ControlFlow<()> {
+        let layout = Layout::of(&simulation.world, self.roster);
         if layout != self.layout {
             self.layout = layout;
-            self.note(&stage.world, Cause::Change);
+            self.note(&simulation.world, Cause::Change);
         }
 
-        let request = self.take_request(stage);
+        let request = self.take_request(simulation);
         if let Some(request) = request {
-            self.note(&stage.world, Cause::Request(self.requests.len()));
+            self.note(&simulation.world, Cause::Request(self.requests.len()));
             self.requests.push(request);
         }
 
-        if self.recheck.is_some_and(|(since, delay)| stage.now() >= since + delay) {
-            self.note(&stage.world, Cause::Recheck);
+        if self.recheck.is_some_and(|(since, delay)| simulation.now() >= since + delay) {
+            self.note(&simulation.world, Cause::Recheck);
         }
         ControlFlow::Continue(())
     }

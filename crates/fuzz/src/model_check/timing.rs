@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use sim_engine::world::observe::{Observer, Record, RecordPayload, Wants};
+use sim_engine::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
 use sim_node::effect::Notice;
 use sim_scenario::plan::Plan;
 use sim_store::id::Ids;
@@ -50,12 +50,12 @@ impl EventClock {
 }
 
 impl Observer for EventClock {
-    fn wants(&self) -> Wants {
-        Wants { notices: true, ..Wants::default() }
+    fn subscription(&self) -> Subscription {
+        Subscription { notices: true, ..Subscription::default() }
     }
 
-    fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        let RecordPayload::Notice { notice, .. } = record.what else { return };
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
+        let RecordPayload::Notice { notice, .. } = record.payload else { return };
         let event = match notice {
             Notice::Fail { .. } => TimedEvent::FirstFail,
             Notice::FailCleared(_) => TimedEvent::FirstFailCleared,

@@ -76,7 +76,7 @@ impl OperatorChange {
         let mut configs = plan.roster.members().map(|node| &plan.nodes[node.index()].config);
         match self {
             OperatorChange::Wait(count) => plan.workloads.iter().all(|workload| {
-                workload.settings.quorum.is_some_and(|quorum| quorum.replicas >= count)
+                workload.settings.wait.is_some_and(|quorum| quorum.replicas >= count)
             }),
             OperatorChange::MinReplicas(count) => {
                 configs.all(|config| config.min_replicas_to_write >= count)

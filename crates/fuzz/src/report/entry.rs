@@ -10,7 +10,7 @@ use crate::report::ranking::{RankedResult, ResultClass};
 use crate::report::{ReplayCache, ReplayCommand, shortage};
 use crate::trial;
 use crate::trial::promise::is_fault;
-use sim_engine::world::Start;
+use sim_engine::world::StartState;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::Step;
@@ -72,7 +72,8 @@ pub(super) fn operator_sentence(finding: &Finding) -> Option<String> {
 fn describe_cluster(finding: &Finding) -> Option<String> {
     let plan = trial::load_nodes(&finding.shrunk.file)?;
     let replicas = plan.masters.iter().map(|master| master.replicas.len()).sum();
-    let start = if plan.formation?.start == Start::Cold { ", just after a cold start" } else { "" };
+    let start =
+        if plan.formation?.start == StartState::Cold { ", just after a cold start" } else { "" };
     Some(format!(
         "With {}, {} and a node timeout of {}{start}:",
         plural(plan.masters.len(), "master"),

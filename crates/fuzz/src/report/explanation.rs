@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use crate::base::promises::concerns_service;
 use crate::shrink::Shrunk;
 use crate::{Signature, trial};
-use sim_engine::workload::Figure;
+use sim_engine::workload::Counter;
 use sim_runner::report::timeline::TimelineReport;
 use sim_runner::report::why::WhyReport;
 use sim_runner::runner::Options;
@@ -128,7 +128,7 @@ fn outage_reason(story: &Story<'_>, answer: &why::Answer) -> Option<String> {
 fn explain_promise(promise: &Step, story: &Story<'_>) -> Option<why::Answer> {
     // The outage that affects the most slots need not be the longest.
     if let Step::ExpectWorkload(_, assertion) = promise
-        && assertion.figure == Figure::LongestOutage
+        && assertion.figure == Counter::LongestOutage
     {
         let slot = slot_of_longest_outage(story)?;
         return why::answer(story, &Question::Outage(Some(slot)), None).ok();
@@ -169,9 +169,9 @@ fn answer_text(
 
 /// Returns the question whose answer explains why a promise is broken.
 fn question_for(promise: &Step) -> Option<Question> {
-    use Figure::{
-        Kept, LongestOutage, Lost, LostByFailover, LostByMerge, LostUnseen, NoticedLost, Refused,
-        SlotSeconds, Unknown,
+    use Counter::{
+        DetectedLost, Kept, LongestOutage, Lost, LostByFailover, LostByStaleMaster,
+        LostUnexplained, Refused, SlotSeconds, Unknown,
     };
 
     match promise {
@@ -187,7 +187,7 @@ fn question_for(promise: &Step) -> Option<Question> {
         },
         Step::ExpectReply(_) => Some(Question::Lost(None)),
         Step::ExpectWorkload(_, assertion) => match assertion.figure {
-            Kept | Lost | LostByFailover | LostByMerge | LostUnseen | NoticedLost => {
+            Kept | Lost | LostByFailover | LostByStaleMaster | LostUnexplained | DetectedLost => {
                 Some(Question::Lost(None))
             }
             LongestOutage | Refused | SlotSeconds | Unknown => Some(Question::Outage(None)),

@@ -268,7 +268,7 @@ fn harm(harm: Harm) -> Value {
         "lost_writes": harm.lost_writes,
         "downtime_us": harm.downtime.0,
         "still_down": harm.is_down,
-        "two_masters_us": harm.served_twice.0,
+        "two_masters_us": harm.dual_master_time.0,
     })
 }
 

@@ -8,7 +8,7 @@ use crate::trial::promise::{self, is_fault, is_promise};
 use crate::trial::signature::Signature;
 use sim_engine::invariants::settling_bound;
 use sim_engine::network::NodeNo;
-use sim_engine::workload::Figure;
+use sim_engine::workload::Counter;
 use sim_runner::runner::interpreter::ClusterView;
 
 use sim_runner::runner::{Options, WorldView};
@@ -78,7 +78,7 @@ impl<'a> PromiseGuard<'a> {
 /// neither fake a loss nor leave a copy out of reach.
 fn forbids_lost_writes(plan: &Plan, target: &Signature) -> bool {
     let lossless = WorkloadAssertion {
-        figure: Figure::Lost,
+        figure: Counter::Lost,
         comparison: Comparison::Equal,
         operand: WorkloadOperand::Number(0),
     };

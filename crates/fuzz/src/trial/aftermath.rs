@@ -47,8 +47,8 @@ impl Aftermath {
         let report = finished.report.unwrap_or_default();
         let downtime = report.downtime();
         let downtime_on_all_nodes = downtime.filter(|period| period.service.served_by.is_none());
-        let is_served_elsewhere = if downtime.lasts() {
-            !downtime_on_all_nodes.lasts()
+        let is_served_elsewhere = if downtime.is_ongoing() {
+            !downtime_on_all_nodes.is_ongoing()
         } else {
             downtime_on_all_nodes.total() < downtime.total().half()
         };

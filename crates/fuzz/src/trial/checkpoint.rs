@@ -38,7 +38,7 @@ impl Checkpoint {
     }
 
     pub(crate) fn has_running_redis_cli(&self) -> bool {
-        self.run.stage().tools.any_running()
+        self.run.stage().cli.any_running()
     }
 
     pub(crate) fn fork(&self) -> Checkpoint {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use sim_engine::workload::{Cause, Summary};
+use sim_engine::workload::{WorkloadSummary, WriteLossCause};
 use sim_scenario::plan::Plan;
 use sim_store::time::Time;
 
@@ -20,7 +20,11 @@ pub struct ClientFigures {
 impl ClientFigures {
     /// Counts the losses from `start` on, and the outages that were not over by then. Returns `None`
     /// if no workload was audited.
-    pub(crate) fn since(start: Time, workloads: &[Summary], plan: &Plan) -> Option<ClientFigures> {
+    pub(crate) fn since(
+        start: Time,
+        workloads: &[WorkloadSummary],
+        plan: &Plan,
+    ) -> Option<ClientFigures> {
         if workloads.is_empty() {
             return None;
         }
@@ -39,7 +43,7 @@ impl ClientFigures {
                     continue;
                 }
                 figures.lost_writes += 1;
-                if let Cause::Restart(node) = event.cause {
+                if let WriteLossCause::Restart(node) = event.cause {
                     figures.reverts_to_snapshot |= !plan.nodes[node.index()].config.appendonly;
                 }
             }

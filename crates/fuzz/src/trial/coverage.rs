@@ -7,7 +7,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use sim_engine::invariants::{Invariant, Report};
-use sim_engine::world::observe::{Observer, Record, RecordPayload, Wants};
+use sim_engine::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{Coverage, FailEvidence, PfailReason, PromotionBasis, VoteDenial};
 use sim_store::id::Ids;
@@ -138,12 +138,12 @@ impl Reached {
 }
 
 impl Observer for Reached {
-    fn wants(&self) -> Wants {
-        Wants { notices: true, ..Wants::default() }
+    fn subscription(&self) -> Subscription {
+        Subscription { notices: true, ..Subscription::default() }
     }
 
-    fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        if let RecordPayload::Notice { notice, .. } = &record.what {
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
+        if let RecordPayload::Notice { notice, .. } = &record.payload {
             self.count(notice);
         }
     }

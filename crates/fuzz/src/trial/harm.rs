@@ -37,7 +37,7 @@ impl HarmFigure {
     pub(crate) fn of(harm: Harm, violation: &Signature) -> Option<HarmFigure> {
         let lost = (harm.lost_writes > 0).then_some(HarmFigure::LostWrites(harm.lost_writes));
         let two_masters =
-            (harm.served_twice.0 > 0).then_some(HarmFigure::TwoMasters(harm.served_twice));
+            (harm.dual_master_time.0 > 0).then_some(HarmFigure::TwoMasters(harm.dual_master_time));
         let outage = if harm.is_down { HarmFigure::StillDown } else { HarmFigure::Downtime };
         let down = (harm.downtime.0 > 0).then_some(outage(harm.downtime));
 
@@ -84,14 +84,14 @@ pub enum HarmKind {
 impl HarmKind {
     /// Returns the outcomes of a run, each with its size.
     pub(crate) fn of(report: &Report) -> impl Iterator<Item = (HarmKind, u64)> {
-        let Harm { lost_writes, downtime, is_down, served_twice, .. } = report.harm();
+        let Harm { lost_writes, downtime, is_down, dual_master_time, .. } = report.harm();
         let is_allowed =
             !report.violations().any(|violation| violation.violates(Invariant::Durability));
         let lost = report.data.lost().len() as u64;
         let stranded = report.data.stranded.len() as u64;
         let outcomes = [
             (lost_writes > 0 && is_allowed).then_some((HarmKind::AllowedLoss, lost_writes)),
-            (served_twice.0 > 0).then_some((HarmKind::TwoMasters, served_twice.0)),
+            (dual_master_time.0 > 0).then_some((HarmKind::TwoMasters, dual_master_time.0)),
             is_down.then_some((HarmKind::EndedDown, downtime.0)),
             (lost > 0).then_some((HarmKind::LostKeys, lost)),
             (stranded > 0).then_some((HarmKind::StrandedKeys, stranded)),

@@ -30,7 +30,7 @@ use crate::trial::signature::Signature;
 use crate::trigger::EventLog;
 use sim_engine::invariants::{Invariant, Report};
 use sim_engine::workload;
-use sim_engine::world::observe::{Observer, Record, RecordPayload, Wants};
+use sim_engine::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
 use sim_runner::runner::record::{Ending, Summary};
 use sim_runner::runner::{self, Finished, Options, cancellation};
 use sim_scenario::diagnostic::Rejected;
@@ -76,7 +76,7 @@ pub(crate) struct LoggedTrial {
     pub(crate) summary: Summary,
     pub(crate) log: EventLog,
     /// The results of the workloads, if the run has audited them.
-    pub(crate) workloads: Vec<workload::Summary>,
+    pub(crate) workloads: Vec<workload::WorkloadSummary>,
     /// The time at which the last delayed step is due. In a search of failure domains, that is the
     /// time of the fault.
     pub(crate) schedule_start: Option<Time>,
@@ -277,14 +277,14 @@ struct TrialObserver {
 }
 
 impl Observer for TrialObserver {
-    fn wants(&self) -> Wants {
-        self.reached.wants().or(self.log.wants())
+    fn subscription(&self) -> Subscription {
+        self.reached.subscription().union(self.log.subscription())
     }
 
-    fn record(&mut self, record: &Record<'_>, ids: &Ids) {
+    fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
         self.reached.record(record, ids);
         self.log.record(record, ids);
-        if let RecordPayload::Fault(_) = record.what {
+        if let RecordPayload::Fault(_) = record.payload {
             self.last_fault_at = record.at;
         }
     }

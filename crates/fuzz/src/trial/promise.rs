@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use crate::trial;
 use crate::trial::signature::Signature;
-use sim_engine::workload::{self, Workload};
+use sim_engine::workload::{self, WorkloadDriver};
 use sim_engine::world::World;
 use sim_runner::runner::record::{
     Ending, Record, RecordEvent, Silence, Sink, SinkHooks, StepProgress, Summary,
@@ -135,7 +135,7 @@ pub(crate) struct PromiseLog<'a> {
     warnings: Option<Vec<Diagnostic>>,
     /// Whether to fill in `workloads`, which takes an audit of all writes.
     audits: bool,
-    pub(super) workloads: Vec<workload::Summary>,
+    pub(super) workloads: Vec<workload::WorkloadSummary>,
     pub(super) schedule_start: Option<Time>,
 }
 
@@ -197,7 +197,7 @@ impl Sink for PromiseLog<'_> {
 }
 
 impl SinkHooks for PromiseLog<'_> {
-    fn look_at_unfinished(&mut self, workload: &Workload, world: &World) {
+    fn look_at_unfinished(&mut self, workload: &WorkloadDriver, world: &World) {
         if self.audits {
             self.workloads.push(workload.summary(world));
         }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::trial::legacy;
 use sim_engine::invariants::{Invariant, Report, Violation, ViolationKind};
-use sim_engine::workload::Figure;
+use sim_engine::workload::Counter;
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
@@ -180,12 +180,12 @@ pub(crate) fn property(plan: &Plan, signature: &Signature) -> Option<Invariant> 
     let Some(promise) = signature.promise() else { return signature.property() };
     match &plan.steps.iter().find(|step| step.text == promise)?.step {
         Step::ExpectWorkload(_, assertion) => match assertion.figure {
-            Figure::Kept
-            | Figure::Lost
-            | Figure::LostByFailover
-            | Figure::LostByMerge
-            | Figure::NoticedLost => Some(Invariant::Durability),
-            Figure::Unknown | Figure::SlotSeconds | Figure::LongestOutage => {
+            Counter::Kept
+            | Counter::Lost
+            | Counter::LostByFailover
+            | Counter::LostByStaleMaster
+            | Counter::DetectedLost => Some(Invariant::Durability),
+            Counter::Unknown | Counter::SlotSeconds | Counter::LongestOutage => {
                 Some(Invariant::Availability)
             }
             _ => None,

@@ -89,7 +89,7 @@ impl ElectionHistory {
                     cluster.fire(Trigger::UnannouncedWinnerRestarts, node);
                 }
             }
-            RecordPayload::Ended { node, .. } if cluster.claims_slots(node) => {
+            RecordPayload::Exited { node, .. } if cluster.claims_slots(node) => {
                 let is_unannounced =
                     cluster.responsive().any(|peer| has_stale_epoch_of(cluster, peer, node));
                 if is_unannounced {

@@ -256,7 +256,7 @@ impl ClusterState {
             RecordPayload::Notice { node, ref notice } => self.absorb_notice(node, notice),
             _ => {}
         }
-        self.view.absorb(event);
+        self.view.apply(event);
     }
 
     fn absorb_fault(&mut self, fault: &Fault) {

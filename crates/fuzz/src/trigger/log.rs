@@ -4,7 +4,7 @@ use crate::trigger::Triggers;
 use crate::trigger::history::ClusterHistory;
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
-use sim_engine::world::observe::{Observer, Record, RecordPayload, Wants};
+use sim_engine::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
 use sim_engine::world::record_log::RecordLog;
 use sim_store::id::Ids;
 use sim_store::time::Time;
@@ -18,7 +18,7 @@ pub struct EventLog {
 }
 
 impl EventLog {
-    /// Appends a record. Records of other categories than [`View::FULL`] are ignored.
+    /// Appends a record. Records of other categories than [`View::FULL_SUBSCRIPTION`] are ignored.
     pub fn push(&mut self, at: Time, what: &RecordPayload<'_>) {
         self.records.push(at, what);
     }
@@ -40,11 +40,11 @@ impl EventLog {
 }
 
 impl Observer for EventLog {
-    fn wants(&self) -> Wants {
-        View::FULL
+    fn subscription(&self) -> Subscription {
+        View::FULL_SUBSCRIPTION
     }
 
-    fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        self.push(record.at, &record.what);
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
+        self.push(record.at, &record.payload);
     }
 }

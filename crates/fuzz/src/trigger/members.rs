@@ -72,7 +72,7 @@ impl MemberHistory {
                     cluster.fire_everywhere(Trigger::AddressChanges);
                 }
             }
-            RecordPayload::Ended { node, .. } if cluster.node(node).has_initial_view => {
+            RecordPayload::Exited { node, .. } if cluster.node(node).has_initial_view => {
                 let view = cluster.view.node(node);
                 let state = &mut self.nodes[node.index()];
                 state.before_restart = Some((view.slots().clone(), view.config_epoch()));

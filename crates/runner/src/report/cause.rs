@@ -8,7 +8,7 @@ use crate::runner::record::{Ending, Silence, Sink};
 use crate::runner::{EarlyStep, FailedAssertion, Options, Outlook, Setback};
 use crate::story::why::{Answer, Question, Subject, answer, missing_failover, present_obstacle};
 use crate::story::{RecordingOptions, Story};
-use sim_engine::workload::Figure;
+use sim_engine::workload::Counter;
 use sim_scenario::condition::{Comparison, Condition, PeerStatus};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::inquiry::QueryTarget;
@@ -268,7 +268,7 @@ fn explain_loss(
         Step::ExpectWorkload(name, check) => {
             let is_upper_bound = matches!(check.comparison, Comparison::Less | Comparison::AtMost)
                 || check.operand == WorkloadOperand::Number(0);
-            if check.figure != Figure::Lost || !is_upper_bound {
+            if check.figure != Counter::Lost || !is_upper_bound {
                 return None;
             }
             workload = Some(name);

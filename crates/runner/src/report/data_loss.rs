@@ -10,7 +10,7 @@ use crate::report::width::Width;
 use crate::story::data_loss;
 use crate::story::narration::Names;
 use sim_engine::world::data::{
-    DataEvidence, DataRecord, DropCause, KeyLoss, KeyName, slots_of_keys,
+    DataEvidence, DataRecord, DropCause, KeyName, LostKeyGroup, slots_of_keys,
 };
 use sim_scenario::plan::Plan;
 use sim_scenario::units::human;
@@ -62,7 +62,7 @@ struct KeyLossJson {
 }
 
 impl KeyLossJson {
-    fn new(KeyLoss { event, keys, .. }: &KeyLoss, plan: &Plan) -> KeyLossJson {
+    fn new(LostKeyGroup { event, keys, .. }: &LostKeyGroup, plan: &Plan) -> KeyLossJson {
         KeyLossJson {
             at_us: event.map(|event| event.at.0),
             keys: keys.len(),
@@ -79,7 +79,7 @@ impl DataJson {
     pub fn new(data: &DataRecord, plan: &Plan) -> DataJson {
         DataJson {
             lost_keys: data.lost_keys(),
-            losses: data.losses.iter().map(|loss| KeyLossJson::new(loss, plan)).collect(),
+            losses: data.losses.iter().map(|group| KeyLossJson::new(group, plan)).collect(),
             stranded_keys: data.stranded_keys(),
             stranded_slots: slot_ranges(&data.stranded),
             stranded_on: data.stranded_on.keys().map(|&node| plan.name(node)).collect(),

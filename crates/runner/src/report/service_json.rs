@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use sim_engine::network::NodeNo;
 use sim_engine::service::{
-    DoomedWrites, OutagePeriod, ServiceHistory, ServiceRecord, UnavailableCause,
+    OutagePeriod, ServiceHistory, ServiceRecord, StaleMasterPeriod, UnavailableCause,
 };
 use sim_scenario::plan::Plan;
 
@@ -62,7 +62,7 @@ impl ServiceJson {
                 .iter()
                 .map(|side| history(&side.nodes, &side.history, plan))
                 .collect(),
-            doomed: record.doomed.iter().map(|writes| doomed(writes, plan)).collect(),
+            doomed: record.stale_periods.iter().map(|period| doomed(period, plan)).collect(),
         }
     }
 }
@@ -85,22 +85,22 @@ fn period(outage: &OutagePeriod, plan: &Plan) -> PeriodJson {
         slots: (outage.first.number(), outage.last.number()),
         from_us: outage.from.0,
         to_us: outage.to.0,
-        lasts: outage.lasts,
+        lasts: outage.is_ongoing,
         state: service.access.name(),
         cause: service.access.cause().map(UnavailableCause::name),
         node: service.node.map(|node| plan.name(node)),
         setting: service.setting(),
         served_by: service.served_by.map(|node| plan.name(node)),
-        asked_by: service.asked_by.map(|node| plan.name(node)),
+        asked_by: service.ask_source.map(|node| plan.name(node)),
     }
 }
 
-fn doomed(writes: &DoomedWrites, plan: &Plan) -> DoomedJson {
+fn doomed(period: &StaleMasterPeriod, plan: &Plan) -> DoomedJson {
     DoomedJson {
-        node: plan.name(writes.node),
-        successor: plan.name(writes.successor),
-        slots: writes.slots.runs().map(|(first, last)| (first.number(), last.number())).collect(),
-        from_us: writes.from.0,
-        to_us: writes.to.0,
+        node: plan.name(period.node),
+        successor: plan.name(period.successor),
+        slots: period.slots.runs().map(|(first, last)| (first.number(), last.number())).collect(),
+        from_us: period.from.0,
+        to_us: period.to.0,
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::runner::record::Outcome;
 use sim_engine::network::NodeNo;
-use sim_engine::workload::{Cause, Event, Figure, Summary};
+use sim_engine::workload::{Counter, WorkloadSummary, WriteLossCause, WriteLossEvent};
 use sim_scenario::units::{human, plural};
 use sim_store::shared_sort::SharedSort;
 use sim_store::time::Span;
@@ -23,16 +23,16 @@ pub(super) fn lines(outcome: &Outcome) -> Vec<String> {
         summary.losses.len(),
         clause_if_any(summary.unknown, "in slots without a master"),
     ));
-    lines.push(format!("{} applied without acknowledgement", summary.applied));
+    lines.push(format!("{} applied without acknowledgement", summary.applied_unacked));
 
     if summary.reads > 0 {
-        let Summary { reads, failed_reads, stale_reads, .. } = summary;
+        let WorkloadSummary { reads, failed_reads, stale_reads, .. } = summary;
         lines.push(format!("{reads} reads: {stale_reads} stale, {failed_reads} failed"));
     }
-    if summary.noticed_lost + summary.noticed_applied > 0 {
+    if summary.detected_lost + summary.detected_unacked > 0 {
         lines.push(format!(
             "clients noticed {} lost and {} applied without acknowledgement",
-            summary.noticed_lost, summary.noticed_applied
+            summary.detected_lost, summary.detected_unacked
         ));
     }
 
@@ -50,7 +50,7 @@ fn clause_if_any(count: u64, what: &str) -> String {
     if count == 0 { String::new() } else { format!(", {count} {what}") }
 }
 
-fn writes_line(summary: &Summary) -> String {
+fn writes_line(summary: &WorkloadSummary) -> String {
     format!(
         "{} writes{}",
         summary.writes,
@@ -58,8 +58,8 @@ fn writes_line(summary: &Summary) -> String {
     )
 }
 
-fn refused(summary: &Summary) -> Option<String> {
-    let total = summary.figure(Figure::Refused);
+fn refused(summary: &WorkloadSummary) -> Option<String> {
+    let total = summary.counter(Counter::Refused);
     if total == 0 {
         return None;
     }
@@ -68,22 +68,22 @@ fn refused(summary: &Summary) -> Option<String> {
     Some(format!("{total} refused: {}", codes.join(", ")))
 }
 
-fn unanswered(summary: &Summary) -> Option<String> {
-    let Summary { unanswered, unreachable, given_up, too_few_replicas, .. } = *summary;
-    if unanswered + unreachable + given_up + too_few_replicas == 0 {
+fn unanswered(summary: &WorkloadSummary) -> Option<String> {
+    let WorkloadSummary { unanswered, unreachable, abandoned, too_few_replicas, .. } = *summary;
+    if unanswered + unreachable + abandoned + too_few_replicas == 0 {
         return None;
     }
     Some(format!(
         "{unanswered} unanswered{}{}{}",
         clause_if_any(unreachable, "with no node reachable"),
-        clause_if_any(given_up, "given up"),
+        clause_if_any(abandoned, "given up"),
         clause_if_any(too_few_replicas, "on too few replicas")
     ))
 }
 
 /// Lists the events that caused write loss, largest loss first.
 fn losses(outcome: &Outcome) -> Vec<String> {
-    let mut events: Vec<&Event> =
+    let mut events: Vec<&WriteLossEvent> =
         outcome.summary.events.iter().filter(|event| event.lost > 0).collect();
     events.shared_sort_by_key(|event| std::cmp::Reverse(event.lost));
     let mut lines: Vec<String> =
@@ -97,32 +97,37 @@ fn losses(outcome: &Outcome) -> Vec<String> {
 }
 
 /// Describes how many acknowledged writes an event lost, and why. `nodes` holds the node names.
-fn lost_by(event: &Event, nodes: &[String]) -> String {
+fn lost_by(event: &WriteLossEvent, nodes: &[String]) -> String {
     let name = |node: NodeNo| nodes.get(node.index()).map_or("?", String::as_str);
     let cause_text = match event.cause {
-        Cause::Failover { heir, master: Some(master), epoch } => format!(
+        WriteLossCause::Failover { successor: heir, master: Some(master), epoch } => format!(
             "the failover of {} to {heir} at epoch {epoch}: {heir} did not have them",
             name(master),
             heir = name(heir),
         ),
-        Cause::Failover { heir, master: None, epoch } => {
+        WriteLossCause::Failover { successor: heir, master: None, epoch } => {
             format!("the failover to {} at epoch {epoch}", name(heir))
         }
-        Cause::Merge { master, heir, epoch, over: has_dropped_data } => format!(
+        WriteLossCause::StaleMaster {
+            master,
+            successor: heir,
+            epoch,
+            is_resolved: has_dropped_data,
+        } => format!(
             "{}, replaced by {} at epoch {epoch}: {}",
             name(master),
             name(heir),
             if has_dropped_data { "it dropped its data" } else { "it has not noticed yet" }
         ),
-        Cause::Restart(node) => format!("the restart of {}", name(node)),
-        Cause::Flush(node) => format!("a flush of {}", name(node)),
-        Cause::Unseen(node) => format!("{}, for an unknown reason", name(node)),
+        WriteLossCause::Restart(node) => format!("the restart of {}", name(node)),
+        WriteLossCause::Flush(node) => format!("a flush of {}", name(node)),
+        WriteLossCause::Unknown(node) => format!("{}, for an unknown reason", name(node)),
     };
     format!("{} lost by {cause_text} (+{})", event.lost, human(Span(event.at.0)))
 }
 
 /// Returns a line of totals, followed by a line for each outage unless there are too many.
-fn outages(summary: &Summary) -> Vec<String> {
+fn outages(summary: &WorkloadSummary) -> Vec<String> {
     let outages = &summary.outages;
     if outages.is_empty() {
         return Vec::new();

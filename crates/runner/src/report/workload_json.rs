@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use sim_engine::workload::{Cause, Event, Figure, Loss, Summary};
+use sim_engine::workload::{Counter, WorkloadSummary, WriteLoss, WriteLossCause, WriteLossEvent};
 use sim_scenario::plan::Plan;
 
 /// An acknowledged write that was lost.
@@ -72,7 +72,10 @@ struct WriteOutageRecord {
 }
 
 /// Builds the record of a lost write.
-pub(super) fn lost((workload, loss, cause): &(String, Loss, Cause), plan: &Plan) -> LostWrite {
+pub(super) fn lost(
+    (workload, loss, cause): &(String, WriteLoss, WriteLossCause),
+    plan: &Plan,
+) -> LostWrite {
     LostWrite {
         workload: workload.clone(),
         key: loss.key.clone(),
@@ -84,41 +87,43 @@ pub(super) fn lost((workload, loss, cause): &(String, Loss, Cause), plan: &Plan)
     }
 }
 
-fn cause_record(cause: Cause, plan: &Plan) -> LossCauseRecord {
+fn cause_record(cause: WriteLossCause, plan: &Plan) -> LossCauseRecord {
     let mut record =
-        LossCauseRecord { cause: cause.word(), master: None, heir: None, epoch: None, node: None };
+        LossCauseRecord { cause: cause.label(), master: None, heir: None, epoch: None, node: None };
     match cause {
-        Cause::Failover { heir, master, epoch } => {
+        WriteLossCause::Failover { successor, master, epoch } => {
             record.master = master.map(|master| plan.name(master));
-            record.heir = Some(plan.name(heir));
+            record.heir = Some(plan.name(successor));
             record.epoch = Some(epoch);
         }
-        Cause::Merge { master, heir, epoch, .. } => {
+        WriteLossCause::StaleMaster { master, successor, epoch, .. } => {
             record.master = Some(plan.name(master));
-            record.heir = Some(plan.name(heir));
+            record.heir = Some(plan.name(successor));
             record.epoch = Some(epoch);
         }
-        Cause::Restart(node) | Cause::Flush(node) | Cause::Unseen(node) => {
+        WriteLossCause::Restart(node)
+        | WriteLossCause::Flush(node)
+        | WriteLossCause::Unknown(node) => {
             record.node = Some(plan.name(node));
         }
     }
     record
 }
 
-fn event_record(event: &Event, plan: &Plan) -> LossEventRecord {
+fn event_record(event: &WriteLossEvent, plan: &Plan) -> LossEventRecord {
     LossEventRecord {
         happened_at_us: event.at.0,
         cause: cause_record(event.cause, plan),
         lost: event.lost,
         over: match event.cause {
-            Cause::Merge { over, .. } => Some(over),
+            WriteLossCause::StaleMaster { is_resolved, .. } => Some(is_resolved),
             _ => None,
         },
     }
 }
 
 /// Builds the summary record of a workload.
-pub(super) fn outcome(summary: &Summary, plan: &Plan) -> WorkloadRecord {
+pub(super) fn outcome(summary: &WorkloadSummary, plan: &Plan) -> WorkloadRecord {
     let outages = summary.outages.iter().map(|outage| WriteOutageRecord {
         first_slot: outage.first,
         last_slot: outage.last,
@@ -128,13 +133,13 @@ pub(super) fn outcome(summary: &Summary, plan: &Plan) -> WorkloadRecord {
     });
     WorkloadRecord {
         name: summary.name.clone(),
-        figures: Figure::ALL
+        figures: Counter::ALL
             .iter()
-            .map(|(name, figure)| (*name, summary.figure(*figure)))
+            .map(|(name, counter)| (*name, summary.counter(*counter)))
             .collect(),
         refused: summary.refused.clone(),
         unreachable: summary.unreachable,
-        given_up: summary.given_up,
+        given_up: summary.abandoned,
         failed_reads: summary.failed_reads,
         redirections: summary.redirections,
         refreshes: summary.refreshes,

@@ -36,7 +36,7 @@ use crate::runner::simulator::query::RunCopy;
 use crate::runner::simulator::{Runner, Suspended};
 use sim_engine::invariants::Report;
 use sim_engine::network::NodeNo;
-use sim_engine::stage::Stage;
+use sim_engine::stage::Simulation;
 use sim_engine::world::{Observer, World};
 use sim_scenario::condition::Condition;
 use sim_scenario::diagnostic::Diagnostic;
@@ -92,7 +92,7 @@ pub struct LateSeed {
 
 /// A callback that is invoked between events while a step advances virtual time. Returning `Break`
 /// cancels the step.
-pub type Pacer<'a> = &'a mut dyn FnMut(&mut Stage) -> ControlFlow<()>;
+pub type Pacer<'a> = &'a mut dyn FnMut(&mut Simulation) -> ControlFlow<()>;
 
 /// Selects the nodes whose log lines are reported as they are written.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -196,7 +196,7 @@ pub trait Sampler {
 
     /// Takes a sample. `is_idle` is true if no delayed step or temporary fault is pending.
     /// Returning `Break` ends the run with [`Ending::Unheard`].
-    fn sample(&mut self, stage: &mut Stage, is_idle: bool) -> ControlFlow<()>;
+    fn sample(&mut self, simulation: &mut Simulation, is_idle: bool) -> ControlFlow<()>;
 }
 
 /// Runs a plan like [`run_watched`], and passes the simulation to `sampler` as time advances.

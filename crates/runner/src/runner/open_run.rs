@@ -11,7 +11,7 @@ use crate::runner::record::{Ending, Job, Record, RecordEvent, Silence, Sink};
 use crate::runner::session::is_context;
 use crate::runner::{Halt, Options, RunResult, Runner, Suspended, WorldView};
 use sim_engine::network::NodeNo;
-use sim_engine::stage::Stage;
+use sim_engine::stage::Simulation;
 use sim_engine::world::{Fault, FaultError, Observer};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::continuation::{self, END_OF_TIME};
@@ -80,11 +80,11 @@ impl OpenRun {
     }
 
     #[must_use]
-    pub fn stage(&self) -> &Stage {
+    pub fn stage(&self) -> &Simulation {
         &self.run.as_ref().expect(IS_SUSPENDED).stage
     }
 
-    pub fn stage_mut(&mut self) -> &mut Stage {
+    pub fn stage_mut(&mut self) -> &mut Simulation {
         &mut self.run.as_mut().expect(IS_SUSPENDED).stage
     }
 
@@ -187,7 +187,7 @@ impl OpenRun {
     pub fn advance_until(
         &mut self,
         deadline: Time,
-        done: &dyn Fn(&Stage) -> bool,
+        done: &dyn Fn(&Simulation) -> bool,
     ) -> RunResult<bool> {
         self.with_runner(END_OF_TIME, &mut Silence, |runner| runner.advance_until(deadline, done))
     }

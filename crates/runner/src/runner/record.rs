@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 
 use crate::runner::failed_step::FailedStep;
 use sim_engine::network::NodeNo;
-use sim_engine::workload::{self, Cause, Loss};
+use sim_engine::workload::{self, WriteLoss, WriteLossCause};
 use sim_engine::world::{Stats, World};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::PlannedStep;
@@ -65,7 +65,7 @@ pub trait SinkHooks {
     fn look(&mut self, _world: &World, _output: &str) {}
 
     /// Inspects a workload at the end of the run, if it has stopped or an expectation has failed.
-    fn look_at_unfinished(&mut self, _workload: &workload::Workload, _world: &World) {}
+    fn look_at_unfinished(&mut self, _workload: &workload::WorkloadDriver, _world: &World) {}
 
     /// Called around the execution of each step.
     fn step_progress(&mut self, _at: Time, _step: &PlannedStep, _progress: StepProgress) {}
@@ -175,7 +175,7 @@ pub enum RecordEvent {
     Met(String),
     /// A lost acknowledged write, with the workload's name and the cause.
     #[doc(hidden)]
-    Lost(Box<(String, Loss, Cause)>),
+    Lost(Box<(String, WriteLoss, WriteLossCause)>),
     /// The results of a stopped workload.
     #[doc(hidden)]
     Workload(Box<Outcome>),
@@ -279,7 +279,7 @@ impl From<Span> for StepDuration {
 /// The results of a workload.
 #[derive(Debug, Clone)]
 pub struct Outcome {
-    pub summary: workload::Summary,
+    pub summary: workload::WorkloadSummary,
     /// The node names, indexed by node number.
     pub nodes: Vec<String>,
 }

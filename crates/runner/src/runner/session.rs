@@ -28,7 +28,7 @@ use crate::runner::session::export::{DoneStep, seconds};
 pub(super) use crate::runner::session::log_files::LogFiles;
 use crate::runner::{Halt, Options, RunResult, Runner, Suspended};
 use sim_engine::network::NodeNo;
-use sim_engine::stage::Stage;
+use sim_engine::stage::Simulation;
 use sim_engine::stage::external::{ClientAction, ExternalAction, RecordedAction};
 use sim_engine::world::remote::{RemoteAction, RemoteEvent, RemoteLink};
 use sim_engine::world::{ClientEvent, Observer, ProcessStatus, World};
@@ -61,9 +61,9 @@ pub struct LiveSession<'a> {
     plan: Plan,
     /// The state of the run between steps, or `None` while a `RunningStep` owns it.
     run: Option<Suspended>,
-    /// While a step is running, `swap_stage` temporarily moves its `Stage` here so that the session
+    /// While a step is running, `swap_stage` temporarily moves its `Simulation` here so that the session
     /// can access it. At other times, this is `None` or an empty placeholder.
-    lent: Option<Stage>,
+    lent: Option<Simulation>,
     /// True if the last step was interrupted halfway, so the session cannot continue.
     is_cut_short: bool,
     /// The executed steps, with their start times.
@@ -230,14 +230,14 @@ impl<'a> LiveSession<'a> {
         &self.plan
     }
 
-    fn stage(&self) -> &Stage {
+    fn stage(&self) -> &Simulation {
         if let Some(run) = &self.run {
             return &run.stage;
         }
         self.lent.as_ref().expect("a running step lends its stage before the session is used")
     }
 
-    fn stage_mut(&mut self) -> &mut Stage {
+    fn stage_mut(&mut self) -> &mut Simulation {
         if let Some(run) = &mut self.run {
             return &mut run.stage;
         }
@@ -286,18 +286,18 @@ impl<'a> LiveSession<'a> {
         outcome
     }
 
-    /// Returns the `Stage` if no timer or redis-cli process is pending. In that case, time can be
+    /// Returns the `Simulation` if no timer or redis-cli process is pending. In that case, time can be
     /// advanced without a `Runner`.
-    fn idle_stage(&mut self) -> Option<&mut Stage> {
+    fn idle_stage(&mut self) -> Option<&mut Simulation> {
         let run = self.run.as_mut()?;
         run.is_idle().then_some(&mut run.stage)
     }
 
     /// Advances virtual time to `until`.
     pub fn pass(&mut self, until: Time) {
-        if let Some(stage) = self.idle_stage() {
+        if let Some(simulation) = self.idle_stage() {
             // No event budget is set, so this cannot fail.
-            let _ = stage.run_until(until);
+            let _ = simulation.run_until(until);
             return;
         }
         // This can only fail at the time limit, which is one year for a session.
@@ -311,13 +311,13 @@ impl<'a> LiveSession<'a> {
 
     /// Advances time until `times` events are queued for external clients or `until` is reached.
     pub fn advance_until_client_events(&mut self, times: usize, until: Time) {
-        if let Some(stage) = self.idle_stage() {
+        if let Some(simulation) = self.idle_stage() {
             // No event budget is set, so this cannot fail.
-            let _ = stage.run_until_external_events(times, until);
+            let _ = simulation.run_until_external_events(times, until);
             return;
         }
         let _ = self.with_runner(&mut Silence, |runner| {
-            runner.advance_until(until, |stage| stage.external.event_count() >= times)
+            runner.advance_until(until, |simulation| simulation.external.event_count() >= times)
         });
     }
 
@@ -329,7 +329,7 @@ impl<'a> LiveSession<'a> {
     /// Starts queueing events for external clients until they are [taken](LiveSession::heard).
     pub fn listen(&mut self) {
         if let Some(run) = &mut self.run {
-            run.stage.external.listen();
+            run.stage.external.collect_events();
             run.stage.world.collect_remote_events();
         }
     }
@@ -375,8 +375,8 @@ impl<'a> LiveSession<'a> {
 
     /// Prepares for commands that a client is about to send. This only affects speed.
     pub fn prefetch(&self, client: u32, commands: &[Args]) {
-        let stage = self.stage();
-        stage.external.prefetch(&stage.world, client, commands);
+        let simulation = self.stage();
+        simulation.external.prefetch(&simulation.world, client, commands);
     }
 
     /// Applies a real server's action on one of its bus links.
@@ -396,13 +396,13 @@ impl<'a> LiveSession<'a> {
         link
     }
 
-    fn act_from_outside(&mut self, act: ExternalAction) {
+    fn act_from_outside(&mut self, action: ExternalAction) {
         let at = if self.is_in_step() { self.now() + Span(1) } else { self.now() };
-        self.recording.push(at, &act);
+        self.recording.push(at, &action);
         match &mut self.run {
             // No event budget is set, so this cannot fail.
-            Some(run) => drop(run.stage.apply_external(act)),
-            None => self.stage_mut().external.enqueue(RecordedAction { at, act }),
+            Some(run) => drop(run.stage.apply_external(action)),
+            None => self.stage_mut().external.enqueue(RecordedAction { at, action }),
         }
     }
 
@@ -499,7 +499,7 @@ fn run_script_and_recording(runner: &mut Runner<'_>, recording: &[RecordedAction
     runner.start_and_run_script()?;
     runner.script.horizon = Time::ZERO + MAX_DURATION;
     if !recording.is_empty() {
-        runner.pass_until(runner.stage.external.last().unwrap_or(runner.stage.now()))?;
+        runner.pass_until(runner.stage.external.last_action_at().unwrap_or(runner.stage.now()))?;
     }
     // The actions of live clients are not delayed.
     runner.stage.external.resume(Span::ZERO);
@@ -507,7 +507,7 @@ fn run_script_and_recording(runner: &mut Runner<'_>, recording: &[RecordedAction
 }
 
 fn first_unused_client(recording: &[RecordedAction]) -> u32 {
-    let clients = recording.iter().filter_map(|recorded| match recorded.act {
+    let clients = recording.iter().filter_map(|recorded| match recorded.action {
         ExternalAction::Client(client, _) => Some(client),
         ExternalAction::Server(..) => None,
     });

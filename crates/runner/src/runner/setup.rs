@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 
 use sim_engine::network::NodeNo;
-use sim_engine::workload::Workload;
-use sim_engine::world::{Formation, NodeSetup, Setup};
+use sim_engine::workload::WorkloadDriver;
+use sim_engine::world::{InitialTopology, NodeSetup, Setup};
 use sim_node::process::Disk;
 use sim_scenario::plan::{NodePlan, Plan};
 use sim_store::rng::Seed;
@@ -12,12 +12,12 @@ use sim_store::rng::Seed;
 /// Returns the world setup for running `plan` with `seed`.
 pub fn of(plan: &Plan, seed: Seed) -> Setup {
     let nodes = plan.nodes.iter().map(|node| node_setup(plan, node)).collect();
-    let formed = plan.formation.map(|planned| Formation {
+    let initial_topology = plan.formation.map(|planned| InitialTopology {
         masters: plan.masters.clone(),
         absent: plan.absent(),
         current_epoch: planned.current_epoch,
         start: planned.start,
-        spread: planned.spread,
+        start_window: planned.spread,
     });
 
     let header = &plan.header;
@@ -25,9 +25,9 @@ pub fn of(plan: &Plan, seed: Seed) -> Setup {
         start: header.start,
         network: header.network.clone(),
         disks: header.disks,
-        formed,
+        initial_topology,
         crash_report: header.crash_report,
-        input_takes: header.input_takes,
+        input_cost: header.input_takes,
         memory_budget: header.memory_budget,
         ..Setup::new(seed, nodes)
     }
@@ -47,11 +47,11 @@ fn node_setup(plan: &Plan, node: &NodePlan) -> NodeSetup {
 
 /// Creates the plan's workloads without starting them.
 #[must_use]
-pub fn workloads(plan: &Plan, seed: Seed) -> Vec<Workload> {
+pub fn workloads(plan: &Plan, seed: Seed) -> Vec<WorkloadDriver> {
     let addresses: Vec<SocketAddr> = plan.nodes.iter().map(|node| node.address).collect();
     let members: Vec<NodeNo> = plan.roster.members().collect();
     let workloads = (0..).zip(&plan.workloads).map(|(number, workload)| {
-        Workload::new(seed, number, workload.settings.clone(), &addresses, &members)
+        WorkloadDriver::new(seed, number, workload.settings.clone(), &addresses, &members)
     });
     workloads.collect()
 }

@@ -8,7 +8,7 @@ use crate::runner::failed_step::FailedStep;
 use crate::runner::interpreter::ENDS_UNDETECTED;
 use crate::runner::record::{CliStart, Record, Sink, SinkHooks, StepProgress};
 use sim_engine::network::NodeNo;
-use sim_engine::workload::Workload;
+use sim_engine::workload::WorkloadDriver;
 use sim_engine::world::World;
 use sim_scenario::diagnostic::{Diagnostic, render_warning};
 use sim_scenario::plan::{Plan, PlannedStep};
@@ -180,7 +180,7 @@ impl SinkHooks for Collector<'_> {
         self.sink.hooks().look(world, output);
     }
 
-    fn look_at_unfinished(&mut self, workload: &Workload, world: &World) {
+    fn look_at_unfinished(&mut self, workload: &WorkloadDriver, world: &World) {
         self.sink.hooks().look_at_unfinished(workload, world);
     }
 

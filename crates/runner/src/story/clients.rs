@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use sim_engine::network::NodeNo;
-use sim_engine::workload::Cause;
+use sim_engine::workload::WriteLossCause;
 use sim_store::time::Time;
 
 /// The audited traffic of real clients and of the script's commands.
@@ -38,7 +38,7 @@ pub struct ClientLoss {
     pub command: String,
     /// When the write was acknowledged, and by which node.
     pub acknowledged: (Time, NodeNo),
-    pub cause: Cause,
+    pub cause: WriteLossCause,
     /// The time by which the write had been lost.
     pub lost_at: Time,
 }

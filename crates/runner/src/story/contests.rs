@@ -2,14 +2,14 @@
 
 use crate::story::{Act, Story};
 use sim_engine::network::NodeNo;
-use sim_engine::service::DoomedWrites;
+use sim_engine::service::StaleMasterPeriod;
 use sim_engine::world::View;
 use sim_engine::world::view::NodeView;
 use sim_node::effect::Notice;
 use sim_store::slot::{Slot, SlotSet};
 use sim_store::time::{Span, Time};
 
-/// A period of [doomed writes](DoomedWrites), seen from both masters.
+/// A period of [doomed writes](StaleMasterPeriod), seen from both masters.
 #[derive(Debug, Clone)]
 pub(super) struct Contest {
     pub(super) loser: NodeNo,
@@ -31,7 +31,7 @@ pub(super) struct Contest {
 impl Contest {
     /// Returns the contests in the order in which they began.
     pub(super) fn all(story: &Story<'_>) -> Vec<Contest> {
-        let mut contests = Vec::from_iter(story.service.doomed.iter().map(Contest::new));
+        let mut contests = Vec::from_iter(story.service.stale_periods.iter().map(Contest::new));
         if contests.is_empty() {
             return contests;
         }
@@ -72,7 +72,7 @@ impl Contest {
         contests
     }
 
-    fn new(period: &DoomedWrites) -> Contest {
+    fn new(period: &StaleMasterPeriod) -> Contest {
         Contest {
             loser: period.node,
             winner: period.successor,

@@ -9,9 +9,9 @@ use crate::story::narrator::{self, describe_loss};
 use crate::story::writes::LostStep;
 use crate::story::{Moment, Story};
 use sim_engine::network::NodeNo;
-use sim_engine::workload::Cause;
+use sim_engine::workload::WriteLossCause;
 use sim_engine::world::data::{
-    DataEvidence, DataRecord, DropCause, KeyLoss, KeyName, LossEvent, slots_of_keys,
+    DataEvidence, DataRecord, DropCause, KeyName, LossEvent, LostKeyGroup, slots_of_keys,
 };
 use sim_scenario::visible::Visible;
 use sim_store::time::{Span, Time};
@@ -26,7 +26,7 @@ pub fn problems(data: &DataRecord, names: &Names) -> Vec<String> {
 
     let lost = data.lost().len();
     if lost > 0 {
-        let is_explained = data.losses.iter().all(|loss| loss.event.is_some());
+        let is_explained = data.losses.iter().all(|group| group.event.is_some());
         let caveat = if is_explained { "" } else { "; the time and cause are unknown" };
         sentences.push(format!("{} {} lost{caveat}", keys(lost), verb(lost, "was", "were")));
     }
@@ -87,8 +87,8 @@ pub(super) fn time_of_losses(story: &Story<'_>) -> Option<Time> {
     }
 
     let mut times = BTreeSet::new();
-    for loss in &data.losses {
-        times.insert(loss.event?.at);
+    for group in &data.losses {
+        times.insert(group.event?.at);
     }
     for write in &script_writes.lost {
         times.insert(write.lost_at?);
@@ -174,7 +174,7 @@ fn by_workload(story: &Story<'_>) -> String {
     for summary in workloads {
         let mut planned = story.plan.workloads.iter().map(|workload| &workload.settings);
         let waits =
-            planned.any(|settings| settings.name == summary.name && settings.quorum.is_some());
+            planned.any(|settings| settings.name == summary.name && settings.wait.is_some());
         let lost =
             if summary.losses.is_empty() { "none".to_owned() } else { count(summary.losses.len()) };
         let remark = if waits { " (with WAIT)" } else { "" };
@@ -204,12 +204,14 @@ fn reason_for_loss(story: &Story<'_>, write: &LostStep, names: &Names) -> String
 
 /// Returns the contest that the node which acknowledged a write went on to lose.
 fn contest_behind<'s>(story: &'s Story<'_>, write: &LostStep) -> Option<&'s Contest> {
-    let (Cause::Failover { heir, .. } | Cause::Merge { heir, .. }) = write.cause else {
+    let (WriteLossCause::Failover { successor, .. }
+    | WriteLossCause::StaleMaster { successor, .. }) = write.cause
+    else {
         return None;
     };
     let (at, node) = write.acknowledged;
     story.contests().iter().find(|contest| {
-        (contest.loser, contest.winner) == (node, heir)
+        (contest.loser, contest.winner) == (node, successor)
             && contest.from <= at
             && contest.decided_at.is_none_or(|decided| at <= decided)
     })
@@ -222,9 +224,9 @@ fn wiped_replica(story: &Story<'_>, names: &Names) -> Option<String> {
         let mut failovers = story.failovers_in(Time::ZERO, event.at).iter();
         failovers.any(|it| it.master == Some(event.node) && Some(it.winner) == event.master)
     };
-    let mut events = story.data.losses.iter().filter_map(|loss| loss.event);
+    let mut events = story.data.losses.iter().filter_map(|group| group.event);
     let event = events.find(|event| {
-        event.cause == DropCause::FullResync && event.leaves_empty && !is_former_master(event)
+        event.cause == DropCause::FullResync && event.empties_node && !is_former_master(event)
     })?;
     Some(format!(
         "{} had the last copy, but loaded the empty dataset of {} in a full resync",
@@ -287,9 +289,9 @@ pub fn events<'a>(
     data: &'a DataRecord,
     names: &'a Names,
 ) -> impl Iterator<Item = (LossEvent, String)> {
-    data.losses.iter().filter_map(|loss| {
-        let event = loss.event?;
-        Some((event, describe(loss, event, names)))
+    data.losses.iter().filter_map(|group| {
+        let event = group.event?;
+        Some((event, describe(group, event, names)))
     })
 }
 
@@ -313,7 +315,7 @@ pub(super) fn moments<'a>(data: &'a DataRecord, names: &'a Names) -> impl Iterat
 }
 
 /// Describes a loss of keys, and how the node with the last copy dropped that copy.
-pub(super) fn describe(loss: &KeyLoss, event: LossEvent, names: &Names) -> String {
+pub(super) fn describe(group: &LostKeyGroup, event: LossEvent, names: &Names) -> String {
     let master = event.master.map_or("its master", |master| names.of_node(master));
     let how = match event.cause {
         DropCause::Exit => "exits without having saved it".to_owned(),
@@ -324,7 +326,7 @@ pub(super) fn describe(loss: &KeyLoss, event: LossEvent, names: &Names) -> Strin
             "exits without CONFIG REWRITE after a change of appendonly".to_owned()
         }
         DropCause::FileIgnored => "starts a release that ignores its append-only file".to_owned(),
-        DropCause::FullResync if event.leaves_empty => {
+        DropCause::FullResync if event.empties_node => {
             format!("loads an empty dataset in a full resync from {master}")
         }
         DropCause::FullResync => format!("discards it in a full resync from {master}"),
@@ -337,9 +339,9 @@ pub(super) fn describe(loss: &KeyLoss, event: LossEvent, names: &Names) -> Strin
     };
     format!(
         "{} in {} {} lost: {} has the last copy, and {how}",
-        keys(loss.keys.len()),
-        the_slots(&slots_of_keys(&loss.keys)),
-        verb(loss.keys.len(), "is", "are"),
+        keys(group.keys.len()),
+        the_slots(&slots_of_keys(&group.keys)),
+        verb(group.keys.len(), "is", "are"),
         names.of_node(event.node),
     )
 }

@@ -9,7 +9,7 @@ use std::rc::Rc;
 
 use crate::story::in_flight::InFlight;
 use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::{Observer, Record, RecordPayload, Wants};
+use sim_engine::world::{Observer, RecordPayload, Subscription, WorldRecord};
 use sim_node::effect::notice::PfailReason;
 use sim_node::effect::{LinkId, Notice};
 use sim_node::wire::packet::{MessageType, Packet};
@@ -230,14 +230,14 @@ fn failing(packet: &Packet) -> Vec<NodeIx> {
 }
 
 impl Observer for Deliveries {
-    fn wants(&self) -> Wants {
-        Wants { packets: true, notices: true, ..Wants::default() }
+    fn subscription(&self) -> Subscription {
+        Subscription { packets: true, notices: true, ..Subscription::default() }
     }
 
     /// Matches each delivered or lost bus message with the record of its sending.
-    fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        let Record { at, event, .. } = *record;
-        match record.what {
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
+        let WorldRecord { at, event, .. } = *record;
+        match record.payload {
             RecordPayload::Sent { link, from, to, packet } => {
                 let message = SentMessage {
                     kind: packet.kind,
@@ -280,11 +280,11 @@ impl Observer for Deliveries {
 pub(super) struct WithDeliveries<T>(pub(super) T, pub(super) Rc<RefCell<Deliveries>>);
 
 impl<T: Observer> Observer for WithDeliveries<T> {
-    fn wants(&self) -> Wants {
-        self.0.wants().or(self.1.wants())
+    fn subscription(&self) -> Subscription {
+        self.0.subscription().union(self.1.subscription())
     }
 
-    fn record(&mut self, record: &Record<'_>, ids: &Ids) {
+    fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
         self.0.record(record, ids);
         self.1.record(record, ids);
     }

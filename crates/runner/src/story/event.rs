@@ -68,7 +68,7 @@ impl Act {
             RecordPayload::Fault(fault) => Act::Fault(fault.clone()),
             RecordPayload::Started { node, mode, .. } => Act::Started(node, mode),
             RecordPayload::Crashed { node } => Act::Crashed(node),
-            RecordPayload::Ended { node, exit, .. } => Act::Ended(node, exit),
+            RecordPayload::Exited { node, exit, .. } => Act::Ended(node, exit),
             RecordPayload::Notice {
                 notice: Notice::EndOfBatch | Notice::ClaimChanged | Notice::SlotsDiscarded { .. },
                 ..
@@ -118,7 +118,7 @@ impl Act {
     /// Applies the event to a view.
     pub fn apply_to(&self, view: &mut View) {
         if let Some(what) = self.payload() {
-            view.absorb(&what);
+            view.apply(&what);
         }
     }
 
@@ -146,7 +146,7 @@ impl Act {
             Act::Fault(ref fault) => RecordPayload::Fault(fault),
             Act::Started(node, mode) => RecordPayload::Started { node, mode, pid, incarnation },
             Act::Crashed(node) => RecordPayload::Crashed { node },
-            Act::Ended(node, exit) => RecordPayload::Ended { node, pid, exit },
+            Act::Ended(node, exit) => RecordPayload::Exited { node, pid, exit },
             Act::Notice(node, notice) => RecordPayload::Notice { node, notice },
         })
     }

@@ -34,12 +34,12 @@ impl Hindrances {
                 }
             }
             RecordPayload::Service(node, ServiceUpdate::Unblocked)
-            | RecordPayload::Ended { node, .. } => {
+            | RecordPayload::Exited { node, .. } => {
                 if let Some(stall) = self.stalls.get_mut(&node).and_then(|all| all.last_mut()) {
                     stall.to.get_or_insert(at);
                 }
             }
-            RecordPayload::Trapped(filter, _) => self.interceptions.push((at, filter)),
+            RecordPayload::Intercepted(filter, _) => self.interceptions.push((at, filter)),
             _ => {}
         }
     }

@@ -72,7 +72,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::service::ServiceRecord;
 use sim_engine::workload;
 use sim_engine::world::data::DataRecord;
-use sim_engine::world::{Observer, Record, View, Wants, World};
+use sim_engine::world::{Observer, Subscription, View, World, WorldRecord};
 use sim_node::Node;
 use sim_scenario::condition::Condition;
 use sim_scenario::inquiry::ClientQuery;
@@ -96,7 +96,7 @@ pub struct Story<'a> {
     /// The slots that clients could read and write, over time.
     pub service: ServiceRecord,
     /// The results of the workloads.
-    pub workloads: Vec<workload::Summary>,
+    pub workloads: Vec<workload::WorkloadSummary>,
     /// The traffic of other clients, or `None` on real servers, where it is not audited.
     pub clients: Option<ClientTraffic>,
     /// The changes in the truth value of the watched condition. The first entry is its initial
@@ -154,19 +154,21 @@ pub struct Change {
 }
 
 /// Two observers, each of which receives only the records that it subscribes to.
-struct ObserverPair([(Wants, Box<dyn Observer>); 2]);
+struct ObserverPair([(Subscription, Box<dyn Observer>); 2]);
 
 impl Observer for ObserverPair {
-    fn wants(&self) -> Wants {
-        self.0[0].0.or(self.0[1].0)
+    fn subscription(&self) -> Subscription {
+        self.0[0].0.union(self.0[1].0)
     }
 
     fn wants_data_record(&self) -> bool {
         self.0.iter().any(|(_, observer)| observer.wants_data_record())
     }
 
-    fn record(&mut self, record: &Record<'_>, ids: &Ids) {
-        for (_, observer) in self.0.iter_mut().filter(|(wants, _)| wants.covers(&record.what)) {
+    fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
+        for (_, observer) in
+            self.0.iter_mut().filter(|(subscription, _)| subscription.covers(&record.payload))
+        {
             observer.record(record, ids);
         }
     }
@@ -243,7 +245,10 @@ impl<'a> Story<'a> {
             None => Box::new(Rc::clone(&recorder)),
         };
         if let Some(extra_observer) = extra_observer {
-            let pair = [(observer.wants(), observer), (extra_observer.wants(), extra_observer)];
+            let pair = [
+                (observer.subscription(), observer),
+                (extra_observer.subscription(), extra_observer),
+            ];
             observer = Box::new(ObserverPair(pair));
         }
         let finished = runner::run_watched(plan, options, &mut script_recorder, Some(observer));

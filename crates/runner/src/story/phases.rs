@@ -44,7 +44,7 @@ impl Outage {
     /// has. Real servers do not expose their decisions, so their runs have none.
     #[must_use]
     pub fn all(story: &Story<'_>) -> Vec<Outage> {
-        let downtime = story.service.of_majority().downtime();
+        let downtime = story.service.majority_history().downtime();
         let mut intervals = downtime.intervals();
         intervals.retain(|&(from, to)| to.since(from) >= LONG_STALL);
         if story.is_real() || intervals.is_empty() {
@@ -58,7 +58,7 @@ impl Outage {
             let periods = &all[all.partition_point(|period| period.from < from)
                 ..all.partition_point(|period| period.from <= to)];
 
-            let is_ongoing = periods.iter().any(|period| period.lasts);
+            let is_ongoing = periods.iter().any(|period| period.is_ongoing);
             ledger.seek(from);
             let downtime = Downtime::from_iter(periods.iter().copied());
             let mut outage = Outage { from, to, is_ongoing, phases: Vec::new(), downtime };

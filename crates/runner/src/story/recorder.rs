@@ -20,7 +20,7 @@ use crate::story::{Change, RecordingOptions};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::service::ServiceLog;
 use sim_engine::workload;
-use sim_engine::world::{Observer, Record, RecordPayload, View, Wants, World};
+use sim_engine::world::{Observer, RecordPayload, Subscription, View, World, WorldRecord};
 use sim_node::effect::notice::{FailEvidence, PromotionBasis};
 use sim_node::effect::{Exit, LinkId, Notice};
 use sim_scenario::plan::{Plan, PlannedStep};
@@ -40,7 +40,7 @@ pub(super) struct Recorder {
     pub(super) events: Vec<StoryEvent>,
     pub(super) service: ServiceLog,
     pub(super) hindrances: Hindrances,
-    pub(super) workloads: Vec<workload::Summary>,
+    pub(super) workloads: Vec<workload::WorkloadSummary>,
     pub(super) names: BTreeMap<NodeIx, NodeNo>,
     pub(super) ids: BTreeMap<NodeNo, NodeId>,
     pub(super) groups: BTreeMap<GroupIx, Vec<NodeIx>>,
@@ -74,7 +74,7 @@ impl Recorder {
 
     /// Updates the records that are kept beside the events.
     pub(super) fn absorb(&mut self, at: Time, payload: &RecordPayload<'_>) {
-        self.service.absorb(at, payload);
+        self.service.apply(at, payload);
         self.hindrances.absorb(at, payload);
     }
 
@@ -260,23 +260,27 @@ impl Recorder {
 }
 
 impl Observer for Recorder {
-    fn wants(&self) -> Wants {
-        Wants { packets: true, commands: self.refusals || self.writes.is_some(), ..View::FULL }
+    fn subscription(&self) -> Subscription {
+        Subscription {
+            packets: true,
+            commands: self.refusals || self.writes.is_some(),
+            ..View::FULL_SUBSCRIPTION
+        }
     }
 
     fn wants_data_record(&self) -> bool {
         true
     }
 
-    fn record(&mut self, record: &Record<'_>, ids: &Ids) {
-        self.absorb(record.at, &record.what);
+    fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
+        self.absorb(record.at, &record.payload);
         if let Some(writes) = &mut self.writes {
-            writes.absorb(record.at, &record.what);
+            writes.absorb(record.at, &record.payload);
         }
 
         // Keep the context that this event and later ones are annotated with.
         let mut is_loaded_state = false;
-        match record.what {
+        match record.payload {
             RecordPayload::Delivered { from: Some(Site::Node(sender)), .. } => {
                 self.message = Some((record.event, sender));
             }
@@ -290,8 +294,8 @@ impl Observer for Recorder {
             _ => {}
         }
 
-        let act = match Act::of(&record.what) {
-            None if self.refusals => self.refusal(&record.what),
+        let act = match Act::of(&record.payload) {
+            None if self.refusals => self.refusal(&record.payload),
             act => act,
         };
         let Some(act) = act else { return };
@@ -372,7 +376,7 @@ impl SinkHooks for ScriptRecorder<'_> {
         self.sink.hooks().cli_started(start);
     }
 
-    fn look_at_unfinished(&mut self, workload: &workload::Workload, world: &World) {
+    fn look_at_unfinished(&mut self, workload: &workload::WorkloadDriver, world: &World) {
         let summary = workload.summary(world);
         let recorded = &mut self.recorder.borrow_mut().workloads;
         if workload.is_running() {
@@ -382,7 +386,7 @@ impl SinkHooks for ScriptRecorder<'_> {
         {
             // Writes can still be lost after their clients have stopped.
             let outages = std::mem::take(&mut at_stop.outages);
-            *at_stop = workload::Summary { outages, ..summary };
+            *at_stop = workload::WorkloadSummary { outages, ..summary };
         }
     }
 

@@ -6,7 +6,8 @@ use crate::story::narration::{Names, the_slots};
 use crate::story::service_text::{reason, side_name, state_name};
 use sim_engine::network::NodeNo;
 use sim_engine::service::{
-    Access, DoomedWrites, ServiceCursor, ServiceRecord, SideService, SlotService, UnavailableCause,
+    Access, ServiceCursor, ServiceRecord, SideService, SlotService, StaleMasterPeriod,
+    UnavailableCause,
 };
 use sim_store::slot::owners::OwnedRun;
 use sim_store::slot::{SLOTS, SlotSet};
@@ -23,7 +24,7 @@ pub struct ServiceMoment<'a> {
     majority: Option<ServiceCursor<'a>>,
     /// The sides that exist at this time, by their index in the record.
     sides: BTreeMap<usize, ServiceCursor<'a>>,
-    doomed: Vec<&'a DoomedWrites>,
+    doomed: Vec<&'a StaleMasterPeriod>,
 }
 
 /// The worst state among the slots for which clients use a shard.
@@ -70,7 +71,7 @@ impl<'a> ServiceMoment<'a> {
             times.extend([history.start(), history.end()]);
             times.extend(history.changes().iter().map(|(at, _)| *at));
         }
-        times.extend(self.record.doomed.iter().flat_map(|period| [period.from, period.to]));
+        times.extend(self.record.stale_periods.iter().flat_map(|period| [period.from, period.to]));
         times
     }
 
@@ -85,7 +86,7 @@ impl<'a> ServiceMoment<'a> {
             majority.seek(at);
         }
         self.doomed =
-            record.doomed.iter().filter(|period| applies(period.from, period.to)).collect();
+            record.stale_periods.iter().filter(|period| applies(period.from, period.to)).collect();
         for (index, SideService { history, .. }) in record.sides.iter().enumerate() {
             if applies(history.start(), history.end()) {
                 self.sides.entry(index).or_insert_with(|| history.cursor()).seek(at);
@@ -102,7 +103,7 @@ impl<'a> ServiceMoment<'a> {
 
     /// Returns the periods of doomed writes that are in progress.
     #[must_use]
-    pub fn doomed(&self) -> &[&'a DoomedWrites] {
+    pub fn doomed(&self) -> &[&'a StaleMasterPeriod] {
         &self.doomed
     }
 
@@ -127,7 +128,7 @@ impl<'a> ServiceMoment<'a> {
         let mut shards: BTreeMap<K, ShardState> = BTreeMap::new();
         for &OwnedRun { first, last, owner: service } in self.clients.slots().runs() {
             // A slot that is redirected with ASK still belongs to the source of the migration.
-            let Some(owner) = service.asked_by.or(service.node) else { continue };
+            let Some(owner) = service.ask_source.or(service.node) else { continue };
             let Some(key) = shard_of(owner) else { continue };
             // Writes are doomed if the owner accepts them, but they never reach its successor.
             let is_doomed = service.is_served()
@@ -217,7 +218,7 @@ impl<'a> ServiceMoment<'a> {
                     )
             );
             // A ruled-out failover or an ASK redirect is not visible on the nodes.
-            if is_evident && service.veto.is_none() && service.asked_by.is_none() {
+            if is_evident && service.veto.is_none() && service.ask_source.is_none() {
                 continue;
             }
 

@@ -28,7 +28,7 @@ pub fn summary(history: &ServiceHistory) -> String {
     let groups = downtime.by_slots();
     // A partial history only gives a lower bound, which is not worth reporting if it is short.
     if history.is_partial()
-        && !downtime.lasts()
+        && !downtime.is_ongoing()
         && groups.iter().all(|group| group.time < LONG_STALL)
     {
         return "The downtime is not known.".to_owned();
@@ -49,7 +49,7 @@ pub fn summary(history: &ServiceHistory) -> String {
             "Writes to {slots} were delayed for {up_to}{time}{ongoing}; none were refused."
         );
     }
-    if !downtime.lasts() && longest.time < LONG_STALL {
+    if !downtime.is_ongoing() && longest.time < LONG_STALL {
         return format!("No slot was unavailable for more than {time}.");
     }
     format!("Not served: {}.", slot_times(&downtime, true))
@@ -72,7 +72,7 @@ pub fn details(record: &ServiceRecord, names: &Names) -> Vec<String> {
 /// Returns a sentence for each cause of downtime.
 pub(super) fn causes(downtime: &Downtime, names: &Names) -> Vec<String> {
     let mut causes = downtime.by_cause();
-    causes.retain(|cause| cause.downtime.lasts() || cause.downtime.total() >= LONG_STALL);
+    causes.retain(|cause| cause.downtime.is_ongoing() || cause.downtime.total() >= LONG_STALL);
     let causes = causes.iter().map(|outage| cause(outage, names)).collect();
     shortened(causes, "causes")
 }
@@ -102,7 +102,7 @@ pub fn cause(cause: &OutageCause, names: &Names) -> String {
     } else if downtime.intervals().len() > 1 {
         time += " in total";
     }
-    let ongoing = match groups.iter().filter(|group| group.lasts).count() {
+    let ongoing = match groups.iter().filter(|group| group.is_ongoing).count() {
         0 => "",
         lasting if lasting == groups.len() => ", ongoing",
         _ => ", partly ongoing",
@@ -160,7 +160,7 @@ pub fn reason(service: &SlotService, nodes: &[NodeNo], names: &Names) -> String 
         Some(setting) => text += &format!(" because of {setting}"),
         None => {}
     }
-    if let Some(source) = service.asked_by {
+    if let Some(source) = service.ask_source {
         text = format!("{} replied ASK for keys that it lacked, and {text}", names.of_node(source));
     }
     if let Some(other) = service.served_by {
@@ -212,10 +212,10 @@ pub fn obstacle_clause(cause: UnavailableCause, who: &str, was: &str) -> String 
 /// Says how much of the `total` downtime reaches the end of the run. The result may be empty.
 fn ongoing_note(downtime: &Downtime, total: Span) -> String {
     match downtime.intervals().last() {
-        Some(&(from, to)) if downtime.lasts() && to.since(from) < total => {
+        Some(&(from, to)) if downtime.is_ongoing() && to.since(from) < total => {
             format!(" in total (the last {} at the end of the run)", duration(to.since(from)))
         }
-        _ if downtime.lasts() => " (until the end of the run)".to_owned(),
+        _ if downtime.is_ongoing() => " (until the end of the run)".to_owned(),
         _ => String::new(),
     }
 }
@@ -229,7 +229,7 @@ fn slot_times(downtime: &Downtime, ends_with_run: bool) -> String {
         let is_rest = affected == SLOTS && index > 0 && index + 1 == groups.len();
         let slots = if is_rest { "all others".to_owned() } else { the_slots(&group.slots) };
         let mut part = format!("{slots} for {}", duration(group.time));
-        if group.lasts && ends_with_run {
+        if group.is_ongoing && ends_with_run {
             let own =
                 downtime.filter(|period| group.slots.overlaps_range(period.first, period.last));
             part += &ongoing_note(&own, group.time);
@@ -248,7 +248,7 @@ fn slot_times(downtime: &Downtime, ends_with_run: bool) -> String {
 /// Returns a sentence for each master whose writes never reached its successor, longest first.
 fn doomed_writes(record: &ServiceRecord, names: &Names) -> Vec<String> {
     let mut totals: BTreeMap<(NodeNo, NodeNo), (Span, SlotSet)> = BTreeMap::new();
-    for period in &record.doomed {
+    for period in &record.stale_periods {
         let (time, slots) = totals.entry((period.node, period.successor)).or_default();
         *time = *time + period.length();
         slots.union_with(&period.slots);

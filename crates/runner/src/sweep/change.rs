@@ -66,7 +66,7 @@ pub(super) fn changes(before: &View, what: &RecordPayload<'_>) -> Changes {
                 Measurable::Action(MeasuredAction::Crash, node)
             ]
         }
-        RecordPayload::Ended { .. } => smallvec![Measurable::Other],
+        RecordPayload::Exited { .. } => smallvec![Measurable::Other],
         RecordPayload::Notice { node, notice } => of_notice(before, node, notice),
         RecordPayload::Command { args, .. } if is_meet(args) => {
             smallvec![Measurable::Action(MeasuredAction::Meet, None)]

@@ -9,7 +9,7 @@ use crate::sweep::change::{DeadPaths, Measurable, changes, disruptions, is_in_ef
 use crate::sweep::event::{Event, MeasuredAction, NodeChange, Who};
 use crate::sweep::measure::{TimedInterval, Victim};
 use sim_engine::network::NodeNo;
-use sim_engine::world::{Observer, Record, RecordPayload, View, Wants};
+use sim_engine::world::{Observer, RecordPayload, Subscription, View, WorldRecord};
 use sim_node::effect::Notice;
 use sim_store::id::{Ids, NodeIx};
 use sim_store::time::{Span, Time};
@@ -24,27 +24,28 @@ pub(super) struct Clocks {
 }
 
 impl Observer for Clocks {
-    fn wants(&self) -> Wants {
+    fn subscription(&self) -> Subscription {
         let commands = self.needs_disruptions
             || self.clocks.iter().any(|clock| clock.is_about(MeasuredAction::Meet));
-        let beliefs = self.clocks.iter().any(|clock| {
+        let views = self.clocks.iter().any(|clock| {
             clock.is_about(MeasuredAction::Command) || clock.interval.to == Event::NextPing
         });
-        Wants { commands, beliefs, ..View::BRIEF }
+        Subscription { commands, views, ..View::BRIEF_SUBSCRIPTION }
     }
 
-    fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        let mut changes = changes(&self.view, &record.what);
-        if let Some(change) = self.dead_paths.apply(&record.what) {
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
+        let mut changes = changes(&self.view, &record.payload);
+        if let Some(change) = self.dead_paths.apply(&record.payload) {
             changes.push(change);
         }
-        self.view.absorb(&record.what);
+        self.view.apply(&record.payload);
         for change in changes {
             for clock in &mut self.clocks {
                 clock.observe(change, &self.view, record.at);
             }
         }
-        if let RecordPayload::Notice { node, notice: Notice::Pfail { peer, reason } } = record.what
+        if let RecordPayload::Notice { node, notice: Notice::Pfail { peer, reason } } =
+            record.payload
         {
             for clock in &mut self.clocks {
                 clock.observe_flag(node, peer, &self.view, silent_since(record.at, reason));
@@ -55,7 +56,7 @@ impl Observer for Clocks {
             return;
         }
         // Any change can complete a `last` event, so the other clocks must not see these.
-        for (action, node) in disruptions(&record.what) {
+        for (action, node) in disruptions(&record.payload) {
             for clock in self.clocks.iter_mut().filter(|clock| clock.is_about(action)) {
                 clock.observe(Measurable::Action(action, node), &self.view, record.at);
             }

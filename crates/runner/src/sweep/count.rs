@@ -5,7 +5,7 @@ use crate::runner::failed_step::FailedStep;
 use crate::runner::record::{Record, RecordEvent, Sink, SinkHooks};
 use crate::sweep::measure::BadMeasure;
 use crate::sweep::service::ServedTime;
-use sim_engine::workload::{Figure, Summary};
+use sim_engine::workload::{Counter, WorkloadSummary};
 use sim_engine::world::data::DataRecord;
 use sim_engine::world::stats::Stats;
 use sim_scenario::plan::Plan;
@@ -19,7 +19,7 @@ pub enum Count {
     /// A cluster-wide total.
     Total(Total),
     /// A statistic from the summary of the named workload.
-    Workload(String, Figure),
+    Workload(String, Counter),
 }
 
 /// A cluster-wide total.
@@ -109,8 +109,9 @@ impl Count {
         let name = arguments.next().unwrap_or_default();
         let figure_name = arguments.next().unwrap_or_default();
 
-        let Some(&(_, figure)) = Figure::ALL.iter().find(|(known, _)| *known == figure_name) else {
-            let figures = Figure::ALL.map(|(known, _)| known).join(", ");
+        let Some(&(_, counter)) = Counter::ALL.iter().find(|(known, _)| *known == figure_name)
+        else {
+            let figures = Counter::ALL.map(|(known, _)| known).join(", ");
             let message = format!("`{text}`: expected a workload figure");
             let hint = format!("for example `workload shop lost`; available figures: {figures}");
             return Err(BadMeasure { message, hint });
@@ -123,7 +124,7 @@ impl Count {
             let hint = suggest::hint(name, workloads).unwrap_or_default();
             return Err(BadMeasure { message, hint });
         }
-        Ok(Count::Workload(name.to_owned(), figure))
+        Ok(Count::Workload(name.to_owned(), counter))
     }
 
     pub(super) fn unit(&self) -> Unit {
@@ -158,9 +159,9 @@ impl Count {
             Count::Total(Total::Bytes) => Some(stats.bytes),
             Count::Total(Total::LostKeys) => data.lost_keys(),
             Count::Total(Total::StrandedKeys) => data.stranded_keys(),
-            Count::Workload(name, figure) => {
+            Count::Workload(name, counter) => {
                 let summary = workloads.iter().find(|summary| summary.name == *name)?;
-                Some(summary.figure(*figure))
+                Some(summary.counter(*counter))
             }
         }
     }
@@ -169,7 +170,7 @@ impl Count {
 /// A sink that collects the summaries of a run's workloads.
 #[derive(Debug, Default)]
 pub struct WriteCounts {
-    summaries: Vec<Summary>,
+    summaries: Vec<WorkloadSummary>,
     /// The run only looks for failed steps if this is set.
     pub failed_steps: Option<Vec<FailedStep>>,
 }

@@ -6,7 +6,7 @@ use crate::sweep::measure::{Measure, Quantity};
 use crate::sweep::service::ServedTime;
 use sim_engine::world::data::DataRecord;
 use sim_engine::world::stats::Stats;
-use sim_engine::world::{Observer, Record, Wants};
+use sim_engine::world::{Observer, Subscription, WorldRecord};
 use sim_store::id::Ids;
 use sim_store::time::Span;
 
@@ -71,10 +71,10 @@ impl Instruments {
 }
 
 impl Observer for Instruments {
-    fn wants(&self) -> Wants {
+    fn subscription(&self) -> Subscription {
         match &self.service {
-            Some(service) => self.clocks.wants().or(service.wants()),
-            None => self.clocks.wants(),
+            Some(service) => self.clocks.subscription().union(service.subscription()),
+            None => self.clocks.subscription(),
         }
     }
 
@@ -82,7 +82,7 @@ impl Observer for Instruments {
         self.counts_keys
     }
 
-    fn record(&mut self, record: &Record<'_>, ids: &Ids) {
+    fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
         self.clocks.record(record, ids);
         if let Some(service) = &mut self.service {
             service.record(record, ids);

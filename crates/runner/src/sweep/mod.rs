@@ -36,7 +36,7 @@ use crate::runner::record::Ending;
 use crate::runner::{self, Options, Pacer};
 pub use crate::sweep::count::WriteCounts;
 pub use crate::sweep::instruments::Instruments;
-use sim_engine::stage::Stage;
+use sim_engine::stage::Simulation;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
@@ -113,11 +113,11 @@ impl Sweep<'_> {
         tally: Option<&FailureTally>,
     ) -> Option<Run> {
         let mut next_check = Time::ZERO + CANCEL_CHECK;
-        let mut pacer = |stage: &mut Stage| {
-            if stage.now() < next_check {
+        let mut pacer = |simulation: &mut Simulation| {
+            if simulation.now() < next_check {
                 return ControlFlow::Continue(());
             }
-            next_check = stage.now() + CANCEL_CHECK;
+            next_check = simulation.now() + CANCEL_CHECK;
             if should_continue() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         };
 

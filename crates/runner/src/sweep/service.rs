@@ -1,7 +1,7 @@
 //! Measures slot downtime and counts failovers.
 
 use sim_engine::service::{ServiceHistory, ServiceLog};
-use sim_engine::world::{Observer, Record, RecordPayload, View, Wants};
+use sim_engine::world::{Observer, RecordPayload, Subscription, View, WorldRecord};
 use sim_node::effect::Notice;
 use sim_store::id::Ids;
 use sim_store::time::Time;
@@ -45,12 +45,12 @@ impl ServedTime {
 }
 
 impl Observer for ServedTime {
-    fn wants(&self) -> Wants {
-        self.log.as_ref().map_or(View::BRIEF, Observer::wants)
+    fn subscription(&self) -> Subscription {
+        self.log.as_ref().map_or(View::BRIEF_SUBSCRIPTION, Observer::subscription)
     }
 
-    fn record(&mut self, record: &Record<'_>, ids: &Ids) {
-        if let RecordPayload::Notice { notice: Notice::Promoted { .. }, .. } = record.what {
+    fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
+        if let RecordPayload::Notice { notice: Notice::Promoted { .. }, .. } = record.payload {
             self.failovers += 1;
         }
         if let Some(log) = &mut self.log {

@@ -6,10 +6,11 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 
 use sim_engine::admin::tools::Invocation;
-use sim_engine::stage::Stage;
-use sim_engine::workload::{ClientGroups, Pace, Settings, Workload};
+use sim_engine::stage::Simulation;
+use sim_engine::workload::{ClientGroups, Pace, WorkloadDriver, WorkloadSettings};
 use sim_engine::world::{
-    Formation, NodeNo, NodeSetup, Observer, Record, RecordPayload, Setup, Site, Wants,
+    InitialTopology, NodeNo, NodeSetup, Observer, RecordPayload, Setup, Site, Subscription,
+    WorldRecord,
 };
 use sim_node::config::Config;
 use sim_node::effect::notice::{Coverage, FailEvidence, Notice, PfailReason, PromotionBasis};
@@ -37,12 +38,12 @@ struct Records {
 }
 
 impl Observer for Records {
-    fn wants(&self) -> Wants {
-        Wants::everything(Level::Warning)
+    fn subscription(&self) -> Subscription {
+        Subscription::all(Level::Warning)
     }
 
-    fn record(&mut self, record: &Record<'_>, ids: &Ids) {
-        let kept = match record.what {
+    fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
+        let kept = match record.payload {
             RecordPayload::Notice { node, notice } => {
                 if let Notice::Fail {
                     evidence: FailEvidence::Majority { reporters: group, .. },
@@ -59,9 +60,9 @@ impl Observer for Records {
             RecordPayload::Delivered { from: Some(Site::Node(from)), to, .. } => {
                 RecordSummary::Delivered { from, to }
             }
-            RecordPayload::ClientDials { .. } => RecordSummary::Client("dials"),
-            RecordPayload::ClientSends { .. } => RecordSummary::Client("sends"),
-            RecordPayload::ClientHears { .. } => RecordSummary::Client("hears"),
+            RecordPayload::ClientConnecting { .. } => RecordSummary::Client("dials"),
+            RecordPayload::ClientCommand { .. } => RecordSummary::Client("sends"),
+            RecordPayload::ClientEvent { .. } => RecordSummary::Client("hears"),
             _ => RecordSummary::Other,
         };
         let event = self.events.entry(record.event).or_insert((record.cause, Vec::new()));
@@ -114,32 +115,32 @@ impl Records {
     }
 }
 
-fn stage(formed: Option<Formation>) -> (Stage, Rc<RefCell<Records>>) {
+fn stage(initial_topology: Option<InitialTopology>) -> (Simulation, Rc<RefCell<Records>>) {
     let node = |port| {
         let config = Config { port, node_timeout: Millis(2_000), ..Config::default() };
         NodeSetup::new(LOCALHOST, config)
     };
     let nodes = (7000..7006).map(node).collect();
-    let mut stage = Stage::new(Setup { formed, ..Setup::new(Seed(1), nodes) });
+    let mut simulation = Simulation::new(Setup { initial_topology, ..Setup::new(Seed(1), nodes) });
     let records = Rc::default();
-    stage.world.observe(Box::new(Rc::clone(&records)));
-    (stage, records)
+    simulation.world.observe(Box::new(Rc::clone(&records)));
+    (simulation, records)
 }
 
-fn advance(stage: &mut Stage, span: Span) {
-    stage.run_until(stage.now() + span).unwrap();
+fn advance(simulation: &mut Simulation, span: Span) {
+    simulation.run_until(simulation.now() + span).unwrap();
 }
 
 #[test]
 fn records_hold_evidence_for_fail_and_promotion() {
-    let (mut stage, records) = stage(Some(Formation::even(3, 1)));
-    advance(&mut stage, Span::secs(5));
-    let name = |no: u32| stage.world.node(NodeNo(no)).unwrap().cluster().unwrap();
+    let (mut simulation, records) = stage(Some(InitialTopology::evenly_split(3, 1)));
+    advance(&mut simulation, Span::secs(5));
+    let name = |no: u32| simulation.world.node(NodeNo(no)).unwrap().cluster().unwrap();
     let name = |no: u32| name(no).table.node(name(no).myself);
     let names: Vec<NodeIx> = (0..6).map(name).collect();
     let node = |name: &NodeIx| NodeNo(names.iter().position(|other| other == name).unwrap() as u32);
-    stage.world.kill(NodeNo(0)).unwrap();
-    advance(&mut stage, Span::secs(10));
+    simulation.world.kill(NodeNo(0)).unwrap();
+    advance(&mut simulation, Span::secs(10));
     let records = records.borrow();
 
     let fails = |notice| matches!(notice, Notice::Fail { peer, .. } if peer == names[0]);
@@ -202,17 +203,17 @@ fn records_hold_evidence_for_fail_and_promotion() {
 
 #[test]
 fn redis_cli_actions_are_caused_by_replies() {
-    let (mut stage, records) = stage(None);
+    let (mut simulation, records) = stage(None);
     for no in 0..6 {
-        stage.world.start(NodeNo(no)).unwrap();
+        simulation.world.start(NodeNo(no)).unwrap();
     }
-    advance(&mut stage, Span::secs(1));
-    let mut words: Vec<String> = ["--cluster", "create"].map(str::to_owned).to_vec();
-    words.extend((7000..7006).map(|port| format!("127.0.0.1:{port}")));
-    words.extend(["--cluster-replicas", "1", "--cluster-yes"].map(str::to_owned));
-    stage.tools.start(&mut stage.world, Invocation { words, ..Invocation::default() });
-    advance(&mut stage, Span::secs(20));
-    assert!(!stage.tools.any_running());
+    advance(&mut simulation, Span::secs(1));
+    let mut args: Vec<String> = ["--cluster", "create"].map(str::to_owned).to_vec();
+    args.extend((7000..7006).map(|port| format!("127.0.0.1:{port}")));
+    args.extend(["--cluster-replicas", "1", "--cluster-yes"].map(str::to_owned));
+    simulation.cli.start(&mut simulation.world, Invocation { args, ..Invocation::default() });
+    advance(&mut simulation, Span::secs(20));
+    assert!(!simulation.cli.any_running());
     let (actions, unprompted) = records.borrow().client_actions();
     assert!(
         actions > 50 && unprompted == 1,
@@ -222,17 +223,18 @@ fn redis_cli_actions_are_caused_by_replies() {
 
 #[test]
 fn client_actions_are_caused_by_replies_or_timers() {
-    for (pace, on_time) in [(Pace::Unbounded, 0..10), (Pace::Every(Span::millis(10)), 450..520)] {
-        let (mut stage, records) = stage(Some(Formation::even(3, 1)));
-        advance(&mut stage, Span::secs(5));
-        let settings = Settings { pace, ..Settings::new("w") };
+    for (pace, on_time) in [(Pace::Unbounded, 0..10), (Pace::Interval(Span::millis(10)), 450..520)]
+    {
+        let (mut simulation, records) = stage(Some(InitialTopology::evenly_split(3, 1)));
+        advance(&mut simulation, Span::secs(5));
+        let settings = WorkloadSettings { pace, ..WorkloadSettings::new("w") };
         let addresses: Vec<SocketAddr> =
             (7000..7006).map(|port| SocketAddr::new(LOCALHOST, port)).collect();
         let members: Vec<NodeNo> = (0..6).map(NodeNo).collect();
-        let workload = Workload::new(Seed(1), 0, settings, &addresses, &members);
-        stage.crew = ClientGroups::new(vec![workload], &mut stage.world);
-        stage.crew.named("w").unwrap().start(&stage.world);
-        advance(&mut stage, Span::secs(5));
+        let workload = WorkloadDriver::new(Seed(1), 0, settings, &addresses, &members);
+        simulation.workloads = ClientGroups::new(vec![workload], &mut simulation.world);
+        simulation.workloads.named("w").unwrap().start(&simulation.world);
+        advance(&mut simulation, Span::secs(5));
         let (actions, unprompted) = records.borrow().client_actions();
         assert!(
             actions > 450 && on_time.contains(&unprompted),

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use sim_engine::world::interception::Interception;
 use sim_engine::world::points::{Armed, DeathKind, Point};
 use sim_engine::world::{
-    ClientNo, Fault, NodeNo, Observer, ProcessStatus, Record, Setup, Site, Wants, World,
+    ClientNo, Fault, NodeNo, Observer, ProcessStatus, Setup, Site, Subscription, World, WorldRecord,
 };
 use sim_node::config::Config;
 use sim_node::wire::packet::MessageType;
@@ -27,11 +27,11 @@ const FAULTS: u32 = 60;
 struct Watcher(Rc<Cell<u64>>);
 
 impl Observer for Watcher {
-    fn wants(&self) -> Wants {
-        Wants::everything(Level::Warning)
+    fn subscription(&self) -> Subscription {
+        Subscription::all(Level::Warning)
     }
 
-    fn record(&mut self, record: &Record<'_>, _: &Ids) {
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
         assert!(record.cause < record.event, "a cause must precede its effect: {record:?}");
         self.0.set(self.0.get() + 1);
     }

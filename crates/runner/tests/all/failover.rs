@@ -66,7 +66,7 @@ fn a_manual_failover_loses_nothing_and_blocks_writes_for_ten_seconds_15_13() {
     let paused_at = cluster.logged_at(0, start, "Manual failover requested by replica").unwrap();
     cluster.send(slow, &format!("SET {KEY} during"));
     cluster.run(Span::millis(20));
-    assert_eq!(cluster.world.client_take(slow), None, "the write should be blocked");
+    assert_eq!(cluster.world.take_client_event(slow), None, "the write should be blocked");
     assert_eq!(
         cluster.call(reader, &format!("GET {KEY}")),
         Reply::bulk("before"),
@@ -365,13 +365,13 @@ fn loading_replica_serves_clients_only_between_chunks_15_37() {
     cluster.send(client, "PING");
     cluster.run(Span::millis(5));
     assert_eq!(
-        cluster.world.client_take(client),
+        cluster.world.take_client_event(client),
         None,
         "no reply is expected while a chunk is loading"
     );
     cluster.run(Span::millis(25));
     let refusal = Reply::Error("LOADING Redis is loading the dataset in memory".to_owned());
-    assert_eq!(cluster.world.client_take(client), Some(ClientEvent::Reply(refusal)));
+    assert_eq!(cluster.world.take_client_event(client), Some(ClientEvent::Reply(refusal)));
     let info = cluster.command(5, "INFO persistence");
     assert!(info.text().unwrap().contains("loading:1\r\n"));
     let ticks = cluster.world.stats().ticks;
@@ -434,7 +434,7 @@ fn blocked_clients_are_disconnected_on_demotion_11_13() {
     cluster.call(client, &format!("SET {KEY} value"));
     cluster.send(client, "WAIT 2 0");
     cluster.run(Span::millis(200));
-    assert_eq!(cluster.world.client_take(client), None, "there is only one replica");
+    assert_eq!(cluster.world.take_client_event(client), None, "there is only one replica");
     cluster.command(3, "CLUSTER FAILOVER");
     let error = "UNBLOCKED force unblock from blocking operation, instance state changed (master \
                  -> replica?)";

@@ -288,8 +288,8 @@ fn world(seed: u64, disks: Option<Vec<Disk>>) -> World {
     let mut setup = Setup::cluster(Seed(seed), 2, 2, &config);
     // Turn the last replica into the standalone server.
     setup.nodes[NODES as usize - 1].config.mode = Mode::Standalone;
-    setup.formed = setup.formed.filter(|_| disks.is_none());
-    if let Some(formation) = &mut setup.formed {
+    setup.initial_topology = setup.initial_topology.filter(|_| disks.is_none());
+    if let Some(formation) = &mut setup.initial_topology {
         formation.masters[1].replicas.pop();
     }
     for (node, disk) in setup.nodes.iter_mut().zip(disks.into_iter().flatten()) {

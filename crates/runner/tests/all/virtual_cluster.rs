@@ -5,8 +5,8 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
 use sim_engine::world::{
-    BudgetSpent, ClientEvent, ClientNo, Formation, NodeNo, Observer, Record, RecordPayload, Setup,
-    Site, Wants, World,
+    BudgetSpent, ClientEvent, ClientNo, InitialTopology, NodeNo, Observer, RecordPayload, Setup,
+    Site, Subscription, World, WorldRecord,
 };
 use sim_node::config::Config;
 use sim_node::effect::Notice;
@@ -41,18 +41,18 @@ struct Watcher {
 }
 
 impl Observer for Watcher {
-    fn wants(&self) -> Wants {
-        Wants {
+    fn subscription(&self) -> Subscription {
+        Subscription {
             log: self.logs.then_some(Level::Notice),
             notices: true,
             packets: self.packets,
-            ..Wants::default()
+            ..Subscription::default()
         }
     }
 
-    fn record(&mut self, record: &Record<'_>, _: &Ids) {
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
         let mut seen = self.seen.borrow_mut();
-        match record.what {
+        match record.payload {
             RecordPayload::Log { node, role, text, .. } => seen.lines.push(Line {
                 at: record.at,
                 node,
@@ -106,15 +106,15 @@ impl Plan {
     }
 
     /// Like `form`, but lets `change` modify the initial topology.
-    pub fn form_as(self, change: impl FnOnce(&mut Formation)) -> Cluster {
+    pub fn form_as(self, change: impl FnOnce(&mut InitialTopology)) -> Cluster {
         let mut setup = self.setup(self.masters, self.replicas_each);
-        change(setup.formed.as_mut().expect("the cluster is preformed"));
+        change(setup.initial_topology.as_mut().expect("the cluster is preformed"));
         self.build(setup)
     }
 
     /// Builds unjoined nodes with these IDs, without starting them.
     pub fn unjoined(self, ids: &[NodeId]) -> Cluster {
-        let mut setup = Setup { formed: None, ..self.setup(ids.len() as u16, 0) };
+        let mut setup = Setup { initial_topology: None, ..self.setup(ids.len() as u16, 0) };
         for (node, id) in setup.nodes.iter_mut().zip(ids) {
             node.id = Some(*id);
         }
@@ -239,7 +239,7 @@ pub fn next_event(
     end: Time,
 ) -> Result<Option<ClientEvent>, BudgetSpent> {
     loop {
-        if let Some(event) = world.client_take(client) {
+        if let Some(event) = world.take_client_event(client) {
             return Ok(Some(event));
         }
         if !world.step_until(end)? {

@@ -114,7 +114,7 @@ fn network(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> NetworkConfig {
         latency_high: latency.high,
         // `None` gives TCP handshakes the same latency as messages.
         handshake: (handshake != latency).then_some((handshake.low, handshake.high)),
-        orphans: value_or(&table.orphans, true),
+        delivers_orphaned_data: value_or(&table.orphans, true),
         syn_back_off: value_or(&table.syn_back_off, true),
         back_off: value_or(&table.back_off, true),
         nagle: value_or(&table.nagle, true),
@@ -137,12 +137,12 @@ fn disks(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> DiskConfig {
     let write_takes = table.write_takes.as_ref();
     let sync_takes = table.sync_takes.as_ref();
     let disks = DiskConfig {
-        syncs: value_or(&table.syncs, default.syncs),
+        honours_fsync: value_or(&table.syncs, default.honours_fsync),
         loses_unsynced: value_or(&table.loses_unsynced, default.loses_unsynced),
-        tears: value_or(&table.torn_writes, default.tears),
-        save_first: value_or(&table.save_first, default.save_first),
-        write_takes: reader.parse_or(expected, write_takes, default.write_takes, units::takes),
-        sync_takes: reader.parse_or(expected, sync_takes, default.sync_takes, units::takes),
+        torn_writes: value_or(&table.torn_writes, default.torn_writes),
+        saves_before_send: value_or(&table.save_first, default.saves_before_send),
+        write_latency: reader.parse_or(expected, write_takes, default.write_latency, units::takes),
+        sync_latency: reader.parse_or(expected, sync_takes, default.sync_latency, units::takes),
     };
 
     if !disks.loses_unsynced {
@@ -155,8 +155,8 @@ fn disks(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> DiskConfig {
 fn check_unused_disk_settings(table: &DiskTable, disks: DiskConfig, reader: &mut ValueReader<'_>) {
     let Some(loses_unsynced) = &table.loses_unsynced else { return };
     let contradictions = [
-        (&table.syncs, !disks.syncs, "`syncs = false` has no effect"),
-        (&table.torn_writes, disks.tears, "`torn-writes` has no effect"),
+        (&table.syncs, !disks.honours_fsync, "`syncs = false` has no effect"),
+        (&table.torn_writes, disks.torn_writes, "`torn-writes` has no effect"),
     ];
     for (key, is_set, message) in contradictions {
         if is_set && let Some(key) = key {

@@ -52,9 +52,9 @@ use crate::units::InvalidValue;
 use crate::words::bad_value;
 use sim_engine::network::{NetworkConfig, NodeNo};
 use sim_engine::stage::external::RecordedAction;
-use sim_engine::workload::Settings;
+use sim_engine::workload::WorkloadSettings;
 use sim_engine::world::disk::DiskConfig;
-use sim_engine::world::{FormedMaster, Start};
+use sim_engine::world::{InitialMaster, StartState};
 use sim_node::config::Config;
 use sim_node::process::HostProperties;
 use sim_node::wire::packet::Epoch;
@@ -85,7 +85,7 @@ pub struct Plan {
     pub formation: Option<Formation>,
     /// The masters of the pre-formed cluster, with their slots and replicas.
     #[doc(hidden)]
-    pub masters: Vec<FormedMaster>,
+    pub masters: Vec<InitialMaster>,
     /// The simulated client workloads.
     #[doc(hidden)]
     pub workloads: Vec<WorkloadPlan>,
@@ -193,7 +193,7 @@ pub enum ServerChoice {
 /// The configuration of a client workload.
 #[derive(Debug, Clone)]
 pub struct WorkloadPlan {
-    pub settings: Settings,
+    pub settings: WorkloadSettings,
     /// Whether the workload is already running when the script starts.
     pub started: bool,
     /// The length from which an outage that has not ended counts as endless.
@@ -215,7 +215,7 @@ pub struct Formation {
     pub running: u32,
     /// The currentEpoch, if the listing includes it.
     pub current_epoch: Option<Epoch>,
-    pub start: Start,
+    pub start: StartState,
     /// In a cold start, each node starts at a random time within this period.
     pub spread: Span,
 }

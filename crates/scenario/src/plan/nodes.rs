@@ -24,7 +24,7 @@ use crate::roster::{DEFAULT_IP, GroupKind, Roster};
 use crate::source::{ByteSpan, Source};
 use crate::units;
 use sim_engine::network::NodeNo;
-use sim_engine::world::{self, FormedMaster};
+use sim_engine::world::{self, InitialMaster};
 use sim_node::config::{Config, Mode, rewrite};
 use sim_store::id::{Endpoint, NodeId};
 use sim_store::rules::{Defects, Version};
@@ -50,7 +50,7 @@ pub(super) struct Nodes {
     pub(super) is_complete: bool,
 }
 
-type Formed = (Formation, Vec<FormedMaster>);
+type Formed = (Formation, Vec<InitialMaster>);
 
 /// Builds the nodes of `[cluster]`, followed by those of the `[[node]]` tables.
 pub(super) fn read(file: &ScenarioFile, header: &Header, reader: &mut ValueReader<'_>) -> Nodes {
@@ -206,7 +206,7 @@ impl<'a, 's> Builder<'a, 's> {
         }
         // `size_error` has already rejected counts that do not fit.
         let running = u32::try_from(node_count).ok()?;
-        let shards = world::Formation::even(masters, replicas).masters;
+        let shards = world::InitialTopology::evenly_split(masters, replicas).masters;
         Some((Formation { running, current_epoch: None, start, spread }, shards))
     }
 

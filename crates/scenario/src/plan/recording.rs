@@ -65,11 +65,11 @@ pub(super) fn read(
 
 fn parse_line(line: &str) -> Option<RecordedAction> {
     let (at, rest) = split_timestamp(line)?;
-    let act = match rest.strip_prefix("link ") {
+    let action = match rest.strip_prefix("link ") {
         Some(rest) => parse_server_action(rest)?,
         None => parse_client_action(rest)?,
     };
-    Some(RecordedAction { at, act })
+    Some(RecordedAction { at, action })
 }
 
 /// Splits a line into its timestamp and the remainder.
@@ -91,7 +91,7 @@ fn parse_server_action(rest: &str) -> Option<ExternalAction> {
         " is accepted" => RemoteAction::Accept,
         " closes" => RemoteAction::Close,
         _ => match action.strip_prefix(':') {
-            Some(message) => RemoteAction::Say(bytes::read(message)?),
+            Some(message) => RemoteAction::Send(bytes::read(message)?),
             None => {
                 let (from, to) = action.strip_prefix(" from ")?.split_once(" to ")?;
                 RemoteAction::Connect(from.parse().ok()?, to.parse().ok()?)
@@ -152,7 +152,7 @@ fn write_server_action(act: &RemoteAction, text: &mut String) {
         }
         RemoteAction::Accept => text.push_str(" is accepted"),
         RemoteAction::Close => text.push_str(" closes"),
-        RemoteAction::Say(message) => {
+        RemoteAction::Send(message) => {
             text.push(':');
             bytes::write(message, text);
         }
@@ -214,7 +214,7 @@ mod tests {
         let address = || any::<u16>().prop_map(|port| ([127, 0, 0, 1], port).into());
         let of_server = prop_oneof![
             (address(), address()).prop_map(|(from, to)| RemoteAction::Connect(from, to)),
-            prop::collection::vec(any::<u8>(), 0..20).prop_map(RemoteAction::Say),
+            prop::collection::vec(any::<u8>(), 0..20).prop_map(RemoteAction::Send),
             Just(RemoteAction::Accept),
             Just(RemoteAction::Close),
         ];
@@ -238,9 +238,9 @@ mod tests {
     proptest! {
         #[test]
         fn lines_round_trip(at in 0..1_u64 << 50, act in acts()) {
-            let recorded = RecordedAction { at: Time(at), act };
+            let recorded = RecordedAction { at: Time(at), action: act };
             let mut text = String::new();
-            write_line(recorded.at, &recorded.act, &mut text);
+            write_line(recorded.at, &recorded.action, &mut text);
             let line = text.strip_suffix('\n').unwrap();
             prop_assert!(!line.contains(['\'', '\n']));
             prop_assert_eq!(super::parse_line(line), Some(recorded));

@@ -5,7 +5,7 @@ use crate::file::ScenarioFile;
 use crate::plan::{Plan, span_of};
 use crate::source::ByteSpan;
 use sim_engine::network::NodeNo;
-use sim_engine::world::Start;
+use sim_engine::world::StartState;
 
 const IF_INTENDED: &str = "set `start = \"cold\"` in `[cluster]` if this is intended";
 
@@ -39,7 +39,7 @@ pub(super) fn check(plan: &mut Plan, file: &ScenarioFile) {
         }
     }
 
-    if plan.formation.is_some_and(|formation| formation.start == Start::Settled) {
+    if plan.formation.is_some_and(|formation| formation.start == StartState::Converged) {
         plan.parse_warnings.extend(problems);
     } else {
         plan.notes.extend(problems.into_iter().map(|problem| problem.message));

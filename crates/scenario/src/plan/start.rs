@@ -5,13 +5,14 @@ use crate::file::ClusterTable;
 use crate::located::Located;
 use crate::plan::{Header, ValueReader};
 use crate::units::{self, human};
-use sim_engine::world::Start;
+use sim_engine::world::StartState;
 use sim_store::time::Span;
 
 /// The default `spread`, which keeps the nodes' cron timers from firing in lockstep.
 const SPREAD: Span = Span::secs(1);
 
-const NAMED: [(&str, Start); 2] = [("settled", Start::Settled), ("cold", Start::Cold)];
+const NAMED: [(&str, StartState); 2] =
+    [("settled", StartState::Converged), ("cold", StartState::Cold)];
 
 /// Returns the cluster's start mode and its `spread`, the period within which the nodes start in a
 /// cold start. Setting `spread` without `start` implies a cold start.
@@ -19,14 +20,14 @@ pub(super) fn read(
     table: &ClusterTable,
     header: &Header,
     reader: &mut ValueReader<'_>,
-) -> (Start, Span) {
+) -> (StartState, Span) {
     let start = match (&table.start, &table.spread) {
         (Some(start_key), _) => named(start_key, reader),
-        (None, Some(_)) => Start::Cold,
-        (None, None) => Start::Settled,
+        (None, Some(_)) => StartState::Cold,
+        (None, None) => StartState::Converged,
     };
 
-    if start == Start::Settled
+    if start == StartState::Converged
         && let Some(start_key) = &table.start
         && let Some(spread) = &table.spread
     {
@@ -53,7 +54,7 @@ fn report_needs_formed(key: &str, given: Option<&Located<String>>, reader: &mut 
     }
 }
 
-fn named(given: &Located<String>, reader: &mut ValueReader<'_>) -> Start {
+fn named(given: &Located<String>, reader: &mut ValueReader<'_>) -> StartState {
     if let Some((_, start)) = NAMED.iter().find(|(name, _)| *name == given.value) {
         return *start;
     }
@@ -61,7 +62,7 @@ fn named(given: &Located<String>, reader: &mut ValueReader<'_>) -> Start {
     let message = format!("invalid start mode `{}`", given.value);
     let names = NAMED.map(|(name, _)| format!("`{name}`")).join(" or ");
     reader.report(Diagnostic::new(message, span, format!("expected {names}")));
-    Start::Settled
+    StartState::Converged
 }
 
 fn spread(given: Option<&Located<String>>, header: &Header, reader: &mut ValueReader<'_>) -> Span {

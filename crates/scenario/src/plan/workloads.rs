@@ -11,7 +11,7 @@ use crate::source::ByteSpan;
 use crate::units;
 use crate::words::{Word, node};
 use sim_engine::network::Site;
-use sim_engine::workload::{Library, Pace, Quorum, Settings, Write};
+use sim_engine::workload::{ClientLibrary, Pace, WaitArgs, WorkloadSettings, WriteCommand};
 use sim_store::time::Span;
 
 /// The maximum rate per client. Virtual time has microsecond resolution, so a higher rate is not
@@ -79,8 +79,12 @@ fn check_unique(
 }
 
 /// Parses one `[[workload]]` table, with defaults for the missing keys.
-fn settings(table: &WorkloadTable, roster: &Roster, reader: &mut ValueReader<'_>) -> Settings {
-    let default = Settings::new(name(&table.name, reader));
+fn settings(
+    table: &WorkloadTable,
+    roster: &Roster,
+    reader: &mut ValueReader<'_>,
+) -> WorkloadSettings {
+    let default = WorkloadSettings::new(name(&table.name, reader));
     let clients = at_least_one(table.clients.as_ref(), default.clients, "clients", reader);
     let keys = at_least_one(table.keys.as_ref(), default.keys, "keys", reader);
     if u64::from(clients) * u64::from(keys) > KEYS_MAX {
@@ -91,7 +95,7 @@ fn settings(table: &WorkloadTable, roster: &Roster, reader: &mut ValueReader<'_>
     }
 
     let back_off = table.back_off.as_ref();
-    let mut settings = Settings {
+    let mut settings = WorkloadSettings {
         clients,
         keys,
         pipeline: at_least_one(table.pipeline.as_ref(), default.pipeline, "pipeline", reader),
@@ -105,7 +109,7 @@ fn settings(table: &WorkloadTable, roster: &Roster, reader: &mut ValueReader<'_>
         shard_interval: optional_duration(table.write_each_shard.as_ref(), reader),
         library: library(table, reader),
         site: site(table.beside.as_ref(), roster, reader),
-        quorum: quorum(table, reader),
+        wait: quorum(table, reader),
         reads_per_mille: reader.parse_or(
             "a percentage such as `10%`",
             table.reads.as_ref(),
@@ -154,28 +158,29 @@ fn check_pipeline(table: &WorkloadTable, max: u32, reader: &mut ValueReader<'_>)
     }
 }
 
-fn command(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> Write {
-    let Some(given) = &table.command else { return Write::default() };
-    match Write::NAMED.iter().find(|(name, _)| given.value.eq_ignore_ascii_case(name)) {
+fn command(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> WriteCommand {
+    let Some(given) = &table.command else { return WriteCommand::default() };
+    match WriteCommand::BY_NAME.iter().find(|(name, _)| given.value.eq_ignore_ascii_case(name)) {
         Some((_, write)) => *write,
         None => {
             let message = format!("unsupported workload command `{}`", given.value);
-            let names = Write::NAMED.map(|(name, _)| format!("`{name}`")).join(" or ");
+            let names = WriteCommand::BY_NAME.map(|(name, _)| format!("`{name}`")).join(" or ");
             let span = reader.inside_quotes(&given.span);
             reader.report(Diagnostic::new(message, span, format!("expected {names}")));
-            Write::default()
+            WriteCommand::default()
         }
     }
 }
 
-fn library(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> Library {
-    let Some(given) = &table.library else { return Library::Usual };
+fn library(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> ClientLibrary {
+    let Some(given) = &table.library else { return ClientLibrary::Generic };
     let span = reader.inside_quotes(&given.span);
-    let Some((_, library)) = Library::NAMED.iter().find(|(name, _)| *name == given.value) else {
+    let Some((_, library)) = ClientLibrary::BY_NAME.iter().find(|(name, _)| *name == given.value)
+    else {
         let message = format!("unknown client library `{}`", given.value);
-        let names = Library::NAMED.map(|(name, _)| format!("`{name}`")).join(", ");
+        let names = ClientLibrary::BY_NAME.map(|(name, _)| format!("`{name}`")).join(", ");
         reader.report(Diagnostic::new(message, span, format!("expected {names}")));
-        return Library::Usual;
+        return ClientLibrary::Generic;
     };
 
     let retry_key =
@@ -234,7 +239,7 @@ fn pace(table: &WorkloadTable, default: Pace, reader: &mut ValueReader<'_>) -> P
         return default;
     }
 
-    Pace::Every(Span::micros(1_000_000 / u64::from(rate.value)))
+    Pace::Interval(Span::micros(1_000_000 / u64::from(rate.value)))
 }
 
 fn site(beside: Option<&Located<String>>, roster: &Roster, reader: &mut ValueReader<'_>) -> Site {
@@ -251,7 +256,7 @@ fn site(beside: Option<&Located<String>>, roster: &Roster, reader: &mut ValueRea
 }
 
 /// Parses `wait` and `wait-limit`, the arguments of the workload's WAIT command.
-fn quorum(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> Option<Quorum> {
+fn quorum(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> Option<WaitArgs> {
     let limit = table.wait_limit.as_ref();
     let timeout = reader.parse_or("a duration", limit, WAIT_LIMIT, units::duration);
     let Some(wait) = &table.wait else {
@@ -274,5 +279,5 @@ fn quorum(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> Option<Quorum>
         let message = "`wait-limit` is too short";
         reader.report(Diagnostic::new(message, span, "expected at least `1ms`"));
     }
-    Some(Quorum { replicas: wait.value, limit: timeout })
+    Some(WaitArgs { replicas: wait.value, timeout })
 }

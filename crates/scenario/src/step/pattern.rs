@@ -36,7 +36,7 @@ pub enum Pattern {
 pub(super) fn parse(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     cursor.keyword("partitions")?;
     cursor.keyword("every")?;
-    let every = cursor.value("a duration", units::positive)?;
+    let mean_interval = cursor.value("a duration", units::positive)?;
     cursor.keyword("for")?;
     let lasts = cursor.value("a duration or a range", units::nonzero_span_range)?;
     cursor.keyword("until")?;
@@ -45,7 +45,10 @@ pub(super) fn parse(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnosti
         units::duration(text.strip_prefix('+').unwrap_or(text))
     })?;
 
-    let partitions =
-        RandomPartitions { every, lasts: (lasts.low, lasts.high), until: Time::ZERO + until };
+    let partitions = RandomPartitions {
+        mean_interval,
+        duration: (lasts.low, lasts.high),
+        until: Time::ZERO + until,
+    };
     Ok(Step::Pattern(Pattern::Random(partitions)))
 }

@@ -123,13 +123,13 @@ fn can_be_delayed(step: &Step) -> bool {
 }
 
 fn can_be_undone(step: &Step, nodes: u32) -> bool {
-    let baseline = NetworkBaseline { begin: Time::ZERO, nodes, cut: BTreeSet::new() };
+    let baseline = NetworkBaseline { start: Time::ZERO, nodes, cut: BTreeSet::new() };
     match step {
         Step::Process(action, _) => {
             !matches!(action, ProcessAction::Start | ProcessAction::Restart | ProcessAction::Resume)
         }
         Step::RestartAt(..) => true,
-        Step::Disturb(faults) => faults.iter().all(|fault| fault.undone(&baseline).is_some()),
+        Step::Disturb(faults) => faults.iter().all(|fault| fault.inverse(&baseline).is_some()),
         _ => false,
     }
 }

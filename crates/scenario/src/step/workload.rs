@@ -5,7 +5,7 @@ use crate::diagnostic::Diagnostic;
 use crate::step::Step;
 use crate::units;
 use crate::words::{Cursor, Word, unknown};
-use sim_engine::workload::Figure;
+use sim_engine::workload::Counter;
 
 const NAME: &str = "a workload name";
 
@@ -23,7 +23,7 @@ pub(super) fn parse(cursor: &mut Cursor<'_>, verb: &Word) -> Result<Step, Diagno
 /// An assertion on a workload counter, such as `lost = 0` or `kept = acknowledged`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WorkloadAssertion {
-    pub figure: Figure,
+    pub figure: Counter,
     pub comparison: Comparison,
     pub operand: Operand,
 }
@@ -33,20 +33,20 @@ pub struct WorkloadAssertion {
 pub enum Operand {
     Number(u64),
     /// Another counter of the same workload.
-    Figure(Figure),
+    Figure(Counter),
 }
 
 /// Parses `NAME COUNTER COMPARISON VALUE`, where the value is a number or another counter.
 pub(super) fn expect(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
     let name = cursor.take(NAME)?.text.clone();
-    let figure = cursor.one_of("a workload counter", &Figure::ALL)?;
+    let counter = cursor.one_of("a workload counter", &Counter::ALL)?;
     let comparison = cursor.one_of("a comparison: `=`, `<`, `<=`, `>` or `>=`", &COMPARISONS)?;
     const OPERAND: &str = "a number or another workload counter";
     let is_name = |word: &Word| word.text.starts_with(|first: char| first.is_ascii_alphabetic());
     let operand = if cursor.peek().is_some_and(is_name) {
-        Operand::Figure(cursor.one_of(OPERAND, &Figure::ALL)?)
+        Operand::Figure(cursor.one_of(OPERAND, &Counter::ALL)?)
     } else {
         Operand::Number(cursor.value(OPERAND, |text| units::count(text, 0, u64::MAX))?)
     };
-    Ok(Step::ExpectWorkload(name, WorkloadAssertion { figure, comparison, operand }))
+    Ok(Step::ExpectWorkload(name, WorkloadAssertion { figure: counter, comparison, operand }))
 }

@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::ops::ControlFlow;
 
 use sim_engine::network::NodeNo;
-use sim_engine::workload::Summary;
+use sim_engine::workload::WorkloadSummary;
 use sim_node::wire::flags::Flags;
 use sim_runner::report::masking::{ID_DIGITS, is_reply_time, replace_ids, split_token};
 use sim_runner::runner::interpreter::{ClusterView, PeerEntry};
@@ -130,7 +130,7 @@ impl Sink for Collector {
                 }
             }
             RecordEvent::Workload(outcome) => {
-                let Summary { name, .. } = &outcome.summary;
+                let WorkloadSummary { name, .. } = &outcome.summary;
                 self.outages.push((name.clone(), outcome.summary.longest_outage().0));
             }
             _ => {}

@@ -150,8 +150,8 @@ impl Protocol<'_> {
             // Real servers do these things in no virtual time, whatever the plan says. If the model
             // took longer, it would detect crashes later, and races would have other winners.
             header.crash_report = Span::ZERO;
-            header.disks.write_takes = DurationModel::Exactly(Span::ZERO);
-            header.disks.sync_takes = DurationModel::Exactly(Span::ZERO);
+            header.disks.write_latency = DurationModel::Fixed(Span::ZERO);
+            header.disks.sync_latency = DurationModel::Fixed(Span::ZERO);
         }
         plan
     }

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use sim_engine::workload::Write;
+use sim_engine::workload::WriteCommand;
 use sim_store::resp::{Args, Reply, args};
 
 /// The number of requests after which a chain of redirects counts as a loop.
@@ -12,7 +12,7 @@ const MAX_REQUESTS: usize = 8;
 /// `address`. `call` sends commands to a node, and returns the last reply.
 pub(crate) fn read_count(
     mut address: SocketAddr,
-    write: Write,
+    write: WriteCommand,
     key: &str,
     mut call: impl FnMut(SocketAddr, &[Args]) -> Option<Reply>,
 ) -> Option<u32> {
@@ -32,8 +32,8 @@ pub(crate) fn read_count(
     None
 }
 
-pub(crate) fn count_command(write: Write, key: &str) -> Args {
-    args([if write == Write::Count { "GET" } else { "LLEN" }, key])
+pub(crate) fn count_command(write: WriteCommand, key: &str) -> Args {
+    args([if write == WriteCommand::Incr { "GET" } else { "LLEN" }, key])
 }
 
 pub(crate) fn parse_count(reply: &Reply) -> Option<u32> {
@@ -60,7 +60,7 @@ mod tests {
                 _ => Reply::Error("MOVED 5 127.0.0.1:4".into()),
             })
         };
-        let from = |port| read_count(([127, 0, 0, 1], port).into(), Write::Count, "k", call);
+        let from = |port| read_count(([127, 0, 0, 1], port).into(), WriteCommand::Incr, "k", call);
         assert_eq!([from(1), from(4)], [Some(7), None]);
     }
 }

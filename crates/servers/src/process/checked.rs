@@ -18,7 +18,7 @@ use crate::process::group::ProcessGroup;
 use crate::process::server::Server;
 use crate::process::terminal::TerminalProgram;
 use crate::process::{RealError, command_in};
-use sim_engine::codec::{Replies, write_command};
+use sim_engine::codec::{ReplyDecoder, write_command};
 use sim_store::resp::{Args, Reply};
 
 /// The connection timeout. It can be short, because a loopback connection is only delayed if the
@@ -133,7 +133,7 @@ pub(crate) struct CheckedConnection {
     stream: TcpStream,
     allowlist: Allowlist,
     unsent: Vec<u8>,
-    replies: Replies,
+    replies: ReplyDecoder,
 }
 
 impl CheckedConnection {
@@ -149,7 +149,7 @@ impl CheckedConnection {
             stream,
             allowlist: allowlist.clone(),
             unsent: Vec::new(),
-            replies: Replies::default(),
+            replies: ReplyDecoder::default(),
         })
     }
 

@@ -4,7 +4,7 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use sim_engine::codec::{Replies, write_command};
+use sim_engine::codec::{ReplyDecoder, write_command};
 use sim_store::resp::{Args, Reply};
 
 /// The default read timeout.
@@ -14,7 +14,7 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub struct RespClient {
     reader: BufReader<TcpStream>,
-    replies: Replies,
+    replies: ReplyDecoder,
 }
 
 impl RespClient {
@@ -31,7 +31,7 @@ impl RespClient {
     fn from_stream(stream: TcpStream, timeout: Duration) -> io::Result<RespClient> {
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(timeout))?;
-        Ok(RespClient { reader: BufReader::new(stream), replies: Replies::default() })
+        Ok(RespClient { reader: BufReader::new(stream), replies: ReplyDecoder::default() })
     }
 
     /// Sends a command and waits for its reply.

@@ -7,8 +7,10 @@ use std::ops::DerefMut;
 use crate::virtual_time::events::{self, BUG_REPORT_START, EventSink};
 use crate::virtual_time::{Trace, TraceEvent};
 use sim_engine::network::NodeNo;
-use sim_engine::network::message::Kind;
-use sim_engine::world::observe::{Fault, Observer, Record, RecordPayload, ServiceUpdate, Wants};
+use sim_engine::network::message::LinkKind;
+use sim_engine::world::observe::{
+    Fault, Observer, RecordPayload, ServiceUpdate, Subscription, WorldRecord,
+};
 use sim_node::effect::{LinkId, Notice};
 use sim_runner::story::Act;
 use sim_runner::story::observed::ObservedStory;
@@ -32,7 +34,7 @@ impl Trace {
 /// Converts events into the records of an observer, which `O` owns or borrows.
 pub(super) struct ObserverRecords<O> {
     pub(super) observer: O,
-    wants: Wants,
+    wants: Subscription,
     start: Wall,
     now: Time,
     /// The nodes that have crashed since they last started.
@@ -42,7 +44,7 @@ pub(super) struct ObserverRecords<O> {
 impl<O: DerefMut<Target: Observer>> ObserverRecords<O> {
     pub(super) fn new(plan: &Plan, observer: O) -> Self {
         ObserverRecords {
-            wants: observer.wants(),
+            wants: observer.subscription(),
             observer,
             start: plan.header.start,
             now: Time::ZERO,
@@ -64,12 +66,12 @@ impl<O: DerefMut<Target: Observer>> ObserverRecords<O> {
         }
 
         if self.wants.covers(&payload) {
-            let record = Record {
+            let record = WorldRecord {
                 at: self.now,
                 wall: self.start + Span(self.now.0),
                 event: EventId::EXTERNAL,
                 cause: EventId::EXTERNAL,
-                what: payload,
+                payload,
             };
             self.observer.record(&record, ids);
         }
@@ -81,7 +83,7 @@ impl<O: DerefMut<Target: Observer>> EventSink for ObserverRecords<O> {
         self.now = at;
         let what = match *event {
             TraceEvent::Command(node, ref args) => {
-                RecordPayload::Command { node, client: LinkId(0), kind: Kind::Call, args }
+                RecordPayload::Command { node, client: LinkId(0), kind: LinkKind::Call, args }
             }
             // A measurement starts when the crash does. The exit follows the bug report, and it is
             // not traced on the wall clock.

@@ -13,7 +13,7 @@ use crate::wall_clock::view::RealView;
 use crate::wall_clock::workload::{RealWorkload, can_be_counted};
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
-use sim_engine::workload::{Figure, Summary, Transport};
+use sim_engine::workload::{Counter, Transport, WorkloadSummary};
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_runner::runner::interpreter::{Backend, ClusterView, ScriptEvent, ScriptState, WaitGoal};
 use sim_runner::runner::record::{Channel, Ending, Job, Record, RecordEvent, Sink, StepDuration};
@@ -367,7 +367,7 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
         self.run_until(|run| !run.workload_is_running(name))
     }
 
-    fn workload_summary(&mut self, name: &str) -> RunResult<Option<Summary>> {
+    fn workload_summary(&mut self, name: &str) -> RunResult<Option<WorkloadSummary>> {
         let now = self.now();
         let Some(workload) = self.workload(name) else { return Ok(None) };
         let audit = workload.audit(now);
@@ -375,7 +375,7 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
         Ok(Some(audit.join().unwrap_or_else(|payload| std::panic::resume_unwind(payload))))
     }
 
-    fn can_count(&self, figure: Figure) -> bool {
-        can_be_counted(figure)
+    fn can_count(&self, counter: Counter) -> bool {
+        can_be_counted(counter)
     }
 }

@@ -84,7 +84,7 @@ impl Sockets {
         for (&client, socket) in &mut self.sockets {
             let Some(owner) = socket.owner else { continue };
             for event in socket.events.drain(..) {
-                all.push((owner, ClientNotification { client, event, during: EventId::EXTERNAL }));
+                all.push((owner, ClientNotification { client, event, cause: EventId::EXTERNAL }));
             }
         }
         all

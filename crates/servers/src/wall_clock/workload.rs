@@ -18,7 +18,7 @@ use crate::wall_clock::poller::lock;
 use crate::wall_clock::sockets::Sockets;
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
-use sim_engine::workload::{Figure, Summary, Transport, Workload, Write};
+use sim_engine::workload::{Counter, Transport, WorkloadDriver, WorkloadSummary, WriteCommand};
 use sim_store::resp::{Args, Reply};
 use sim_store::rng::Seed;
 use sim_store::time::Time;
@@ -31,7 +31,7 @@ pub(crate) struct RealWorkload {
     pub(crate) name: String,
     /// The client ports of the cluster's members.
     ports: Vec<u16>,
-    workload: Arc<Mutex<Workload>>,
+    workload: Arc<Mutex<WorkloadDriver>>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -42,7 +42,7 @@ impl RealWorkload {
         let members: Vec<NodeNo> = cluster.plan.roster.members().collect();
         let workloads = (0..).zip(&cluster.plan.workloads).map(|(number, planned)| {
             let workload =
-                Workload::new(seed, number, planned.settings.clone(), &addresses, &members);
+                WorkloadDriver::new(seed, number, planned.settings.clone(), &addresses, &members);
             RealWorkload {
                 name: planned.settings.name.clone(),
                 ports: members.iter().map(|&node| cluster.addresses.port(node)).collect(),
@@ -80,9 +80,9 @@ impl RealWorkload {
     }
 
     /// Reads the keys back on a separate thread, so that the script's timers keep firing.
-    pub(crate) fn audit(&self, now: Time) -> JoinHandle<Summary> {
+    pub(crate) fn audit(&self, now: Time) -> JoinHandle<WorkloadSummary> {
         let workload = lock(&self.workload);
-        let (mut summary, acks) = workload.unaudited(now);
+        let (mut summary, acks) = workload.unaudited_summary(now);
         let command = workload.settings().command;
 
         let mut reader = AuditReader {
@@ -98,23 +98,26 @@ impl RealWorkload {
 }
 
 /// Advances the clients. Returns the time of their next action, or `None` once they have stopped.
-fn drive(workload: &mut Workload, sockets: &mut Sockets) -> Option<Time> {
+fn drive(workload: &mut WorkloadDriver, sockets: &mut Sockets) -> Option<Time> {
     for (client, news) in sockets.take_events() {
         workload.deliver(sockets, client, news);
     }
     workload.advance(sockets);
     if !workload.is_running() && workload.is_idle() {
-        workload.close_on(sockets);
+        workload.close_with(sockets);
         return None;
     }
-    Some(workload.alarm().unwrap_or(NEVER))
+    Some(workload.next_deadline().unwrap_or(NEVER))
 }
 
 /// Returns true if a statistic can be computed for servers on the wall clock.
-pub(crate) fn can_be_counted(figure: Figure) -> bool {
+pub(crate) fn can_be_counted(counter: Counter) -> bool {
     !matches!(
-        figure,
-        Figure::LostByFailover | Figure::LostByMerge | Figure::LostUnseen | Figure::Failovers
+        counter,
+        Counter::LostByFailover
+            | Counter::LostByStaleMaster
+            | Counter::LostUnexplained
+            | Counter::Failovers
     )
 }
 
@@ -128,7 +131,7 @@ struct AuditReader {
 
 impl AuditReader {
     /// Returns a key's counter value or list length, or `None` if no node can provide it.
-    fn count(&mut self, key: &str, command: Write) -> Option<u32> {
+    fn count(&mut self, key: &str, command: WriteCommand) -> Option<u32> {
         // Try every node, since a node that was removed or reset cannot redirect to the key's
         // owner.
         self.ports.clone().into_iter().find_map(|port| {
@@ -191,6 +194,6 @@ mod tests {
             vec![mock_server("-CLUSTERDOWN Hash slot not served\r\n"), mock_server("$1\r\n3\r\n")];
         let mut reader =
             AuditReader { ports, connections: BTreeMap::new(), timeout: Duration::from_secs(120) };
-        assert_eq!(reader.count("key", Write::Count), Some(3));
+        assert_eq!(reader.count("key", WriteCommand::Incr), Some(3));
     }
 }

@@ -11,7 +11,7 @@ use crate::page::narration::series::{action_of, participants};
 use crate::page::narration::steps::{Caption, Step};
 use crate::page::narration::{Run, distinct};
 use sim_engine::network::NodeNo;
-use sim_engine::workload::Cause;
+use sim_engine::workload::WriteLossCause;
 use sim_engine::world::Fault;
 use sim_node::effect::Exit;
 use sim_runner::server_log;
@@ -237,7 +237,7 @@ impl CaptionWriter<'_> {
         let pronoun = if writes == 1 { "it" } else { "them" };
         for loss in losses {
             match loss.cause {
-                Cause::Unseen(node) if source.story.is_real() => {
+                WriteLossCause::Unknown(node) if source.story.is_real() => {
                     self.explain(Explanation::LossFoundLater(node))
                 }
                 cause => {

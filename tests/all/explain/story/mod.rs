@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use rayon::prelude::*;
 
-use sim_engine::workload::Loss;
+use sim_engine::workload::WriteLoss;
 use sim_node::effect::Notice;
 use sim_runner::report::timeline::TimelineReport;
 use sim_runner::report::why::WhyReport;
@@ -173,7 +173,7 @@ fn explain_all(dirs: &[&str], stride: usize) -> usize {
         }
         // Writes lost in the same event share a cause, so check only one per event.
         let losses = story.workloads.iter().flat_map(|clients| &clients.losses);
-        let losses: BTreeMap<usize, &Loss> = losses.map(|loss| (loss.event, loss)).collect();
+        let losses: BTreeMap<usize, &WriteLoss> = losses.map(|loss| (loss.event, loss)).collect();
         for loss in losses.into_values() {
             let asked = Question::Lost(Some(loss.key.clone()));
             let answer = why::answer(&story, &asked, None).unwrap();

@@ -1,6 +1,6 @@
 //! Compares redis-cli without `--cluster`: single commands, and commands piped to stdin.
 
-use sim_engine::admin::Shell;
+use sim_engine::admin::ShellEnvironment;
 
 use super::{Comparison, assert_same, three_masters};
 use crate::support::real::Binaries;
@@ -88,7 +88,7 @@ fn lines_from_a_pipe_print_the_same_18() {
         forget();
         let real = binaries.feed_cli(&words, &lines);
         forget();
-        let ours = run_ours(&words, &Shell::default(), &lines);
+        let ours = run_ours(&words, &ShellEnvironment::default(), &lines);
         assert_same(&words, &ours, &real);
     }
 }

@@ -5,7 +5,7 @@ use std::fs;
 use super::{Comparison, comparable, three_masters};
 use crate::support::real::{Binaries, Servers};
 use crate::support::tcp_host::{run_ours, run_ours_in_second, unix_time};
-use sim_engine::admin::Shell;
+use sim_engine::admin::ShellEnvironment;
 
 #[test]
 #[ignore = "wall clock"]
@@ -125,7 +125,7 @@ fn add_node_and_del_node_print_the_same_6_7() {
         assert_eq!(binaries.run_cli(&words, &[]).exit, 0);
         servers.wait_until_settled(0..5);
         let delete = ["--cluster", "del-node", &first, &id];
-        let shell = Shell::default();
+        let shell = ShellEnvironment::default();
         let ran =
             if ours { run_ours(&delete, &shell, &[]) } else { binaries.run_cli(&delete, &[]) };
         outputs.push(comparable(ran));
@@ -153,7 +153,7 @@ fn backups_and_imports_are_alike_15_16() {
     let backup = ["--cluster", "backup", &first, &directory];
     let real = binaries.run_cli(&backup, &[]);
     let real_described = fs::read_to_string(format!("{directory}/nodes.json")).unwrap();
-    let ours = run_ours(&backup, &Shell::default(), &[]);
+    let ours = run_ours(&backup, &ShellEnvironment::default(), &[]);
     super::assert_same(&backup, &ours, &real);
     let described = fs::read_to_string(format!("{directory}/nodes.json")).unwrap();
     assert_eq!(described, real_described);

@@ -19,7 +19,7 @@ mod serving;
 use crate::support::masking;
 use crate::support::real::{Binaries, Servers};
 use crate::support::tcp_host::{CliOutput, run_ours};
-use sim_engine::admin::Shell;
+use sim_engine::admin::ShellEnvironment;
 
 /// Starts three masters, joined by the real redis-cli, and `spare` servers outside the cluster.
 fn three_masters(binaries: &Binaries, spare: usize) -> Servers {
@@ -51,7 +51,7 @@ impl Comparison<'_> {
             prepare();
             let real = self.binaries.run_cli(words, input);
             prepare();
-            (run_ours(words, &Shell::default(), input), real)
+            (run_ours(words, &ShellEnvironment::default(), input), real)
         };
         let (mut ours, mut real) = run();
         for _ in 0..2 {
@@ -69,7 +69,7 @@ impl Comparison<'_> {
         prepare();
         let real = comparable(self.binaries.run_cli(words, &[]));
         prepare();
-        let ours = comparable(run_ours(words, &Shell::default(), &[]));
+        let ours = comparable(run_ours(words, &ShellEnvironment::default(), &[]));
         assert_same(words, &ours, &real);
         ours
     }

@@ -1,7 +1,7 @@
 //! Compares read-only subcommands and command-line errors.
 
 use super::{Comparison, run_ours, three_masters};
-use sim_engine::admin::Shell;
+use sim_engine::admin::ShellEnvironment;
 use sim_servers::process::ports;
 
 use crate::support::masking::help_names;
@@ -63,7 +63,7 @@ fn read_only_commands_print_the_same_2_11_13() {
     }
 
     let words = ["--cluster", "help"];
-    let ours = run_ours(&words, &Shell::default(), &[]);
+    let ours = run_ours(&words, &ShellEnvironment::default(), &[]);
     let real = binaries.run_cli(&words, &[]);
     assert_eq!(help_names(&ours.stdout), help_names(&real.stdout));
     assert_eq!(help_names(&ours.stderr), help_names(&real.stderr));

@@ -1,6 +1,6 @@
 //! Recordings of redis-cli without `--cluster`, replayed against simulated nodes.
 
-use sim_engine::admin::tools::{Invocation, Status};
+use sim_engine::admin::tools::{CliStatus, Invocation};
 use sim_engine::network::NodeNo;
 use sim_store::resp::{Reply, args};
 use sim_store::time::Span;
@@ -185,14 +185,14 @@ fn nodes_that_are_gone_18_5() {
 fn replay_with_kill(name: &str, restarts: bool) {
     let transcript = Transcript::read(name);
     let mut cluster = start(&layout(EVEN));
-    let words = transcript.words.clone();
+    let args = transcript.words.clone();
     let shell = transcript.shell.clone();
-    let invocation = Invocation { words, shell, ..Invocation::default() };
-    let tool = cluster.stage.tools.start(&mut cluster.stage.world, invocation);
+    let invocation = Invocation { args, shell, ..Invocation::default() };
+    let tool = cluster.stage.cli.start(&mut cluster.stage.world, invocation);
     for line in ["ping", "get k2", "quit"] {
         cluster.run(Span::secs(1));
-        assert!(matches!(cluster.stage.tools.status(tool), Status::Asks { .. }));
-        cluster.stage.tools.type_line(&mut cluster.stage.world, tool, line);
+        assert!(matches!(cluster.stage.cli.status(tool), CliStatus::WaitingForInput { .. }));
+        cluster.stage.cli.type_line(&mut cluster.stage.world, tool, line);
         cluster.run(Span::secs(1));
         if line == "ping" {
             cluster.stage.world.kill(NodeNo(1)).unwrap();
@@ -202,8 +202,8 @@ fn replay_with_kill(name: &str, restarts: bool) {
             }
         }
     }
-    let text = cluster.stage.tools.printed(tool, |printed| {
-        printed.iter().map(|piece| String::from_utf8_lossy(&piece.text)).collect::<String>()
+    let text = cluster.stage.cli.with_output(tool, |chunk| {
+        chunk.iter().map(|piece| String::from_utf8_lossy(&piece.text)).collect::<String>()
     });
     compare_texts(name, &text, &transcript);
 }
@@ -222,23 +222,23 @@ fn connection_lost_during_a_command_exits_18_5() {
     let transcript = Transcript::read(name);
     let with_key = ["0-5460,16287", "5461-10922", "10923-16286,16288-16383"];
     let mut cluster = start(&layout(with_key));
-    let words = transcript.words.clone();
+    let args = transcript.words.clone();
     let shell = transcript.shell.clone();
-    let invocation = Invocation { words, shell, ..Invocation::default() };
-    let tool = cluster.stage.tools.start(&mut cluster.stage.world, invocation);
+    let invocation = Invocation { args, shell, ..Invocation::default() };
+    let tool = cluster.stage.cli.start(&mut cluster.stage.world, invocation);
     cluster.run(Span::secs(60));
     assert!(
-        !matches!(cluster.stage.tools.status(tool), Status::Ended(_)),
+        !matches!(cluster.stage.cli.status(tool), CliStatus::Exited(_)),
         "redis-cli should still be blocked"
     );
     cluster.stage.world.kill(NodeNo(0)).unwrap();
     cluster.run(Span::secs(1));
-    let Status::Ended(code) = cluster.stage.tools.status(tool) else {
+    let CliStatus::Exited(code) = cluster.stage.cli.status(tool) else {
         panic!("redis-cli should have exited")
     };
     assert_eq!(code.0, transcript.exit);
-    let text = cluster.stage.tools.printed(tool, |printed| {
-        printed.iter().map(|piece| String::from_utf8_lossy(&piece.text)).collect::<String>()
+    let text = cluster.stage.cli.with_output(tool, |chunk| {
+        chunk.iter().map(|piece| String::from_utf8_lossy(&piece.text)).collect::<String>()
     });
     compare_texts(name, &text, &transcript);
 }

@@ -60,7 +60,7 @@ fn piped_answers_are_lost_2_9() {
     let words: Vec<String> = transcript.words[..3].to_vec();
     let outcome = executor::run_ready(run(&mut toy, &transcript.shell, &words));
     let question = "What is the receiving node ID?".to_owned();
-    assert_eq!(outcome, Err(CliRunError::AsksForEver(question)));
+    assert_eq!(outcome, Err(CliRunError::PromptAtEof(question)));
 }
 
 #[test]

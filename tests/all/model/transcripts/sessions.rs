@@ -7,10 +7,10 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use sim_engine::admin::tools::{Invocation, Status};
-use sim_engine::admin::{ExitCode, Shell, split_args};
+use sim_engine::admin::tools::{CliStatus, Invocation};
+use sim_engine::admin::{ExitCode, ShellEnvironment, split_args};
 use sim_engine::network::NodeNo;
-use sim_engine::stage::Stage;
+use sim_engine::stage::Simulation;
 use sim_engine::world::{NodeSetup, ProcessStatus, Setup, World};
 use sim_node::config::{Config, Mode};
 use sim_store::resp::args;
@@ -55,7 +55,7 @@ fn sections(version: &str) -> Vec<Section> {
 
 /// Simulated servers with the same node IDs as the recorded ones.
 struct Session {
-    stage: Stage,
+    stage: Simulation,
     first_port: u16,
     start: Time,
 }
@@ -80,13 +80,13 @@ impl Session {
         for node in 0..6 {
             world.start(NodeNo(node)).unwrap();
         }
-        let mut stage = Stage::from_world(world, Seed(cli_seed));
+        let mut simulation = Simulation::from_world(world, Seed(cli_seed));
         if let Release::Valkey(..) = version.release() {
             // All Valkey sessions were recorded with valkey-cli 8.1.8.
-            stage.tools.install(Release::Valkey(8, 1, 8));
+            simulation.cli.install(Release::Valkey(8, 1, 8));
         }
-        let start = stage.now() + Span::millis(600);
-        let mut session = Session { stage, first_port, start };
+        let start = simulation.now() + Span::millis(600);
+        let mut session = Session { stage: simulation, first_port, start };
         session.run_until(start);
         session
     }
@@ -107,16 +107,16 @@ impl Session {
     }
 
     /// Runs redis-cli to completion and returns its output and exit code.
-    fn run_tool(&mut self, words: Vec<String>) -> (String, u8) {
-        let shell = Shell::default();
-        let invocation = Invocation { words, shell, ..Invocation::default() };
-        let tool = self.stage.tools.start(&mut self.stage.world, invocation);
-        self.stage.tools.end_input(&mut self.stage.world, tool);
+    fn run_tool(&mut self, args: Vec<String>) -> (String, u8) {
+        let shell = ShellEnvironment::default();
+        let invocation = Invocation { args, shell, ..Invocation::default() };
+        let tool = self.stage.cli.start(&mut self.stage.world, invocation);
+        self.stage.cli.end_input(&mut self.stage.world, tool);
         let limit = self.stage.world.now() + Span::secs(60);
         let status = run_tool(&mut self.stage, tool, limit);
-        let Status::Ended(ExitCode(exit)) = status else { panic!("{status:?}") };
-        let text = self.stage.tools.printed(tool, |printed| {
-            printed.iter().map(|piece| String::from_utf8_lossy(&piece.text)).collect()
+        let CliStatus::Exited(ExitCode(exit)) = status else { panic!("{status:?}") };
+        let text = self.stage.cli.with_output(tool, |chunk| {
+            chunk.iter().map(|piece| String::from_utf8_lossy(&piece.text)).collect()
         });
         (text, exit)
     }
@@ -435,8 +435,8 @@ fn resp3_output_matches_each_cli_version() {
         world.start(NodeNo(0)).unwrap();
         let start = world.now() + Span::secs(1);
         world.run_until(start).unwrap();
-        let stage = Stage::from_world(world, Seed(1));
-        let mut session = Session { stage, first_port: PORT, start };
+        let simulation = Simulation::from_world(world, Seed(1));
+        let mut session = Session { stage: simulation, first_port: PORT, start };
         let mut replayed = String::new();
         for command in recording.lines().filter_map(|line| line.strip_prefix("$ ")) {
             let words = split_args(command.as_bytes()).unwrap();

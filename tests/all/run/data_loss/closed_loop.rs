@@ -175,7 +175,7 @@ impl Reader for World {
         let deadline = world.now() + Span::secs(5);
         let mut replies = Vec::new();
         while replies.len() < commands.len() {
-            if let Some(ClientEvent::Reply(reply)) = world.client_take(client) {
+            if let Some(ClientEvent::Reply(reply)) = world.take_client_event(client) {
                 replies.push(reply);
             } else if !world.step_until(deadline).unwrap() {
                 return None;

@@ -15,16 +15,16 @@ use crate::common;
 fn correct_behaviour_is_tested_and_passes() {
     let mut wrong = Vec::new();
     for (name, invariant) in [
-        ("demotion_is_read_late", Invariant::FailNeedsAMajority),
+        ("demotion_is_read_late", Invariant::FailRequiresQuorum),
         ("empty_master_is_replaced", Invariant::BestReplicaWins),
-        ("granted_slots_ignore_epochs", Invariant::NewerClaimsWin),
-        ("late_message_frees_a_slot", Invariant::NewerClaimsWin),
+        ("granted_slots_ignore_epochs", Invariant::HigherEpochWinsSlot),
+        ("late_message_frees_a_slot", Invariant::HigherEpochWinsSlot),
         ("old_master_keeps_its_writes", Invariant::Durability),
-        ("promotion_is_late", Invariant::ClustersComeBack),
-        ("replica_is_briefly_down", Invariant::ClustersComeBack),
+        ("promotion_is_late", Invariant::ClusterStateRecovers),
+        ("replica_is_briefly_down", Invariant::ClusterStateRecovers),
         ("replicas_outside_the_core", Invariant::Convergence),
         ("reply_arrives_after_migration", Invariant::Durability),
-        ("report_is_read_late", Invariant::FailNeedsAMajority),
+        ("report_is_read_late", Invariant::FailRequiresQuorum),
         ("spares_reach_the_replicas", Invariant::Convergence),
         ("winner_catches_up", Invariant::BestReplicaWins),
     ] {
@@ -67,7 +67,7 @@ fn fsync_at_startup_is_not_a_fault() {
     for rules in ["", "rules = ['+moved-slots-are-synced']"] {
         let report = check_invariants(&three_shards(2, rules, &steps).replace("1000", "2000"));
         assert_eq!(
-            ids(&report, Invariant::MovedSlotsStayMoved),
+            ids(&report, Invariant::NoOwnershipRollback),
             ["accepted-failover-missing"],
             "{rules}"
         );

@@ -8,7 +8,7 @@ use proptest::test_runner::{Config, RngSeed};
 use sim_engine::invariants::{Invariant, PropertyChecker};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
-use sim_engine::world::observe::{Observer, Record, RecordPayload, Wants};
+use sim_engine::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
 use sim_engine::world::{Fault, View};
 use sim_fuzz::campaign::Campaign;
 use sim_fuzz::profile::Profile;
@@ -82,13 +82,13 @@ struct CheckerPair {
 }
 
 impl Observer for CheckerPair {
-    fn wants(&self) -> Wants {
-        View::FULL
+    fn subscription(&self) -> Subscription {
+        View::FULL_SUBSCRIPTION
     }
 
-    fn record(&mut self, record: &Record<'_>, _: &Ids) {
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
         for checker in &mut self.checkers {
-            checker.record(record.at, &record.what);
+            checker.record(record.at, &record.payload);
         }
         self.records += 1;
         if self.records.is_multiple_of(97) {

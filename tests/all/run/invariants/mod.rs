@@ -44,7 +44,7 @@ fn empty_master_restart_loses_replicated_writes() {
 fn a_manual_failover_loses_nothing() {
     let steps = r#""wait 5s", "redis-cli -p 7003 cluster failover", "wait 5s", "stop workload shop", "wait 1m""#;
     let report = run_with_workload(steps, false);
-    let harmless = Invariant::ManualFailoversLoseNothing;
+    let harmless = Invariant::LosslessManualFailover;
     assert_eq!((violation_ids(&report, harmless), report.count(harmless)), (Vec::new(), 1));
 }
 
@@ -59,7 +59,7 @@ fn migrate_copy_leaves_two_copies_of_a_key() {
         );
         run_with_workload(&steps, false)
     };
-    let one_copy = Invariant::OneCopyOfEachKey;
+    let one_copy = Invariant::NoDuplicateKeys;
     assert_eq!(violation_ids(&with(" copy"), one_copy), ["key-on-both-masters"]);
     let report = with("");
     assert_eq!((violation_ids(&report, one_copy), report.count(one_copy)), (Vec::new(), 1));
@@ -103,7 +103,7 @@ fn majority_is_counted_over_the_actual_masters() {
 #[test]
 #[ignore = "slow"]
 fn minority_cannot_become_a_majority_by_assigning_slots() {
-    let minorities = Invariant::MinoritiesStopServing;
+    let minorities = Invariant::MinorityStopsServing;
     let mut steps = vec![
         "send on 7004 7006 7007 cluster reset",
         "send on 7004 7006 7007 cluster meet 127.0.0.1 7001",
@@ -126,7 +126,7 @@ fn minority_cannot_become_a_majority_by_assigning_slots() {
 #[test]
 #[ignore = "slow"]
 fn recently_demoted_replica_must_take_over() {
-    let masters = Invariant::ShardsGetNewMasters;
+    let masters = Invariant::FailoverCompletes;
     let id = "master-not-replaced";
     for (link, expected) in [("cut 7004 -> 7001 for 1500ms", &[id][..]), ("wait 1ms", &[])] {
         let steps =
@@ -141,7 +141,7 @@ fn recently_demoted_replica_must_take_over() {
 fn replica_that_never_synced_is_exempt() {
     let steps = ["cut 7001 -> 7004 for 10s", "kill 7004", "start 7004", "wait 4s", "kill 7001"];
     let report = cluster(3, 2_000, "", &[&steps[..], &["wait 2m"]].concat());
-    assert_eq!(violation_ids(&report, Invariant::ShardsGetNewMasters), [""; 0]);
+    assert_eq!(violation_ids(&report, Invariant::FailoverCompletes), [""; 0]);
     assert_eq!(Vec::from_iter(report.exemptions()), [Exemption::NoCopy]);
 }
 
@@ -162,7 +162,7 @@ fn stale_message_that_unassigns_slots_is_detected() {
 #[test]
 #[ignore = "slow"]
 fn permanent_one_way_cut_does_not_exempt_liveness_checks() {
-    let masters = Invariant::ShardsGetNewMasters;
+    let masters = Invariant::FailoverCompletes;
     // The dead master's replica gets no votes. An unrelated link stays cut throughout.
     let steps = [
         "cut 7005 -> 7004",
@@ -177,7 +177,7 @@ fn permanent_one_way_cut_does_not_exempt_liveness_checks() {
     assert_eq!(violation_ids(&report, masters), ["master-not-replaced"]);
     let harmless = cluster(3, 5_000, "", &["cut 7005 -> 7004", "wait 1m", "kill 7000", "wait 2m"]);
     assert!(harmless.is_clean(), "{harmless:?}");
-    for invariant in [masters, Invariant::DeadNodesAreDetected, Invariant::NodesComeToAgree] {
+    for invariant in [masters, Invariant::FailureDetection, Invariant::SlotMapsConverge] {
         assert!(harmless.count(invariant) > 0, "{invariant}");
     }
 }
@@ -186,8 +186,8 @@ fn permanent_one_way_cut_does_not_exempt_liveness_checks() {
 fn a_master_that_can_only_listen_stops_serving() {
     for cut in sample(1, ["cut 7000 -> 7001 7002", "cut 7001 7002 -> 7000"]) {
         let report = cluster(3, 2_000, "", &[cut, "wait 1m"]);
-        assert_eq!(violation_ids(&report, Invariant::MinoritiesStopServing), [""; 0], "{cut}");
-        assert!(report.count(Invariant::MinoritiesStopServing) > 0, "{cut}");
+        assert_eq!(violation_ids(&report, Invariant::MinorityStopsServing), [""; 0], "{cut}");
+        assert!(report.count(Invariant::MinorityStopsServing) > 0, "{cut}");
     }
 }
 

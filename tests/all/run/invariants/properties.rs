@@ -114,7 +114,7 @@ fn rejoin_delay_does_not_depend_on_hz() {
     let text =
         three_shards(0, "version = 'valkey-9.1'\n[network]\nlatency = '20ms..100ms'", &steps);
     let report = check_invariants(&text.replace("[cluster]", "hz = 2\n[cluster]"));
-    assert!(report.is_clean() && report.count(Invariant::RejoiningMastersWait) > 0, "{report:?}");
+    assert!(report.is_clean() && report.count(Invariant::RejoinDelay) > 0, "{report:?}");
 }
 
 #[test]

@@ -96,8 +96,8 @@ fn the_fuzzer_agrees_with_the_timeline() {
         let harm = trial::judge(&plan).report.harm();
         let downtime =
             Story::of(&plan, &Options::default(), &mut Silence).service.clients.downtime();
-        if harm.is_down != downtime.lasts() || harm.downtime != downtime.total() {
-            wrong.push((seed, harm, downtime.total(), downtime.lasts()));
+        if harm.is_down != downtime.is_ongoing() || harm.downtime != downtime.total() {
+            wrong.push((seed, harm, downtime.total(), downtime.is_ongoing()));
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");

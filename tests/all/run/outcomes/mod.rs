@@ -40,7 +40,7 @@ fn main_cause(downtime: &Downtime) -> String {
         cause.service.setting().unwrap_or(access.cause().unwrap().name()),
         cause.downtime.slots().len(),
         (cause.downtime.total().as_millis() + 500) / 1_000,
-        if cause.downtime.lasts() { " ongoing" } else { "" }
+        if cause.downtime.is_ongoing() { " ongoing" } else { "" }
     )
 }
 
@@ -85,7 +85,7 @@ fn each_outage_has_its_state_cause_and_length() {
 fn a_later_release_ends_the_pause_of_a_manual_failover_with_the_demotion() {
     let record = record(&scenario("redis-8.10", 15_000, "", &["failover 7003", "wait 2s"]));
     assert_eq!(main_cause(&record.clients.downtime()), "writes-held failover-pause 5461 slots 0s");
-    assert!(record.doomed.is_empty());
+    assert!(record.stale_periods.is_empty());
 }
 
 #[test]
@@ -98,14 +98,14 @@ fn a_reshard_is_no_outage() {
     ];
     let record = record(&scenario("redis-7.0", 15_000, "", &steps));
     assert_eq!(record.clients.outages(), []);
-    assert!(record.doomed.is_empty());
+    assert!(record.stale_periods.is_empty());
 }
 
 #[test]
 fn an_isolated_master_first_dooms_writes_and_then_refuses_them() {
     let record = record(&scenario("6.2.3", 2_000, "", &["isolate 7000 for 20s", "wait 30s"]));
     let [minority, majority] = &record.sides[..] else { panic!("{:?}", record.sides) };
-    let [doomed] = &record.doomed[..] else { panic!("{:?}", record.doomed) };
+    let [doomed] = &record.stale_periods[..] else { panic!("{:?}", record.stale_periods) };
     let first_shard = |downtime: Downtime| downtime.filter(|it| it.first.number() == 0).intervals();
     let (split, heal) = (minority.history.start(), minority.history.end());
 
@@ -129,7 +129,7 @@ fn a_partition_without_a_failover_dooms_no_writes() {
         main_cause(&record.sides[1].history.downtime()),
         "down unreachable 5461 slots 2s ongoing"
     );
-    assert!(record.doomed.is_empty());
+    assert!(record.stale_periods.is_empty());
 }
 
 #[test]

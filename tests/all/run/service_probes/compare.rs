@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use sim_engine::network::NodeNo;
-use sim_engine::service::{Access, DoomedWrites, ServiceHistory, ServiceRecord, SlotService};
+use sim_engine::service::{Access, ServiceHistory, ServiceRecord, SlotService, StaleMasterPeriod};
 use sim_store::resp::Reply;
 use sim_store::slot::Slot;
 use sim_store::time::Time;
@@ -37,7 +37,7 @@ impl Comparison {
         for side in &record.sides {
             self.compare_history(rounds, &slots, Some(&side.nodes), &side.history);
         }
-        for period in &record.doomed {
+        for period in &record.stale_periods {
             for &(_, slot) in scenario.shards.iter().filter(|it| period.slots.contains(it.1)) {
                 self.compare_doomed(clients, period, slot);
             }
@@ -128,7 +128,7 @@ impl Comparison {
         }
     }
 
-    fn compare_doomed(&mut self, clients: &ProbingClients, period: &DoomedWrites, slot: Slot) {
+    fn compare_doomed(&mut self, clients: &ProbingClients, period: &StaleMasterPeriod, slot: Slot) {
         let mut survivors = clients.final_tokens(slot);
         if survivors.len() > 1 || period.to >= clients.rounds.last().unwrap().from {
             // The old master has not learnt of its successor yet.

@@ -12,7 +12,7 @@ use std::ops::{ControlFlow, RangeInclusive};
 use std::rc::Rc;
 
 use sim_engine::service::{ServiceLog, ServiceRecord};
-use sim_engine::stage::Stage;
+use sim_engine::stage::Simulation;
 use sim_fuzz::profile::Profile;
 use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Options, Sampler};
@@ -41,10 +41,10 @@ impl Sampler for ProbeSampler {
         self.due.since(self.now)
     }
 
-    fn sample(&mut self, stage: &mut Stage, _: bool) -> ControlFlow<()> {
-        self.now = stage.now();
+    fn sample(&mut self, simulation: &mut Simulation, _: bool) -> ControlFlow<()> {
+        self.now = simulation.now();
         if self.now >= self.due {
-            self.due = self.clients.act(&mut stage.world);
+            self.due = self.clients.act(&mut simulation.world);
         }
         ControlFlow::Continue(())
     }
@@ -176,7 +176,7 @@ fn write_stays_held_after_the_old_master_begins_to_refuse_new_ones() {
     let mut comparison = Comparison::default();
     comparison.add(&scenario, &clients, &record);
     comparison.finish();
-    assert!(record.clients.downtime().lasts());
+    assert!(record.clients.downtime().is_ongoing());
 }
 
 #[test]
@@ -189,7 +189,9 @@ fn replaced_master_keeps_its_clients_while_it_replies_clusterdown() {
     let mut comparison = Comparison::default();
     comparison.add(&scenario, &clients, &record);
     comparison.finish();
-    assert!(record.clients.outages().iter().any(|it| it.lasts && it.service.served_by.is_some()));
+    assert!(
+        record.clients.outages().iter().any(|it| it.is_ongoing && it.service.served_by.is_some())
+    );
 }
 
 #[test]

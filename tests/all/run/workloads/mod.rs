@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use sim_engine::network::NodeNo;
-use sim_engine::workload::{Figure, Outage, Summary};
+use sim_engine::workload::{ClientOutage, Counter, WorkloadSummary};
 use sim_runner::runner;
 use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink};
 use sim_store::time::{Span, Time};
@@ -18,7 +18,7 @@ mod reach;
 /// A sink that collects workload summaries and the completion time of each step.
 #[derive(Default)]
 struct WorkloadLog {
-    summaries: Vec<Summary>,
+    summaries: Vec<WorkloadSummary>,
     steps: Vec<(String, Time)>,
 }
 
@@ -53,7 +53,7 @@ fn run_passing(text: &str, seed: u64) -> WorkloadLog {
 
 /// Runs a scenario that must pass and returns its workload summaries.
 #[track_caller]
-fn summaries(text: &str, seed: u64) -> Vec<Summary> {
+fn summaries(text: &str, seed: u64) -> Vec<WorkloadSummary> {
     run_passing(text, seed).summaries
 }
 
@@ -87,7 +87,7 @@ fn lost_and_extra_writes_are_detected() {
                     'expect workload w applied = 0'";
         text.replace("'stop workload w']", &format!("'stop workload w', {steps}, {kept}]"))
     };
-    let all = summaries(&then("'wait 1s'"), 1)[0].figure(Figure::Acknowledged);
+    let all = summaries(&then("'wait 1s'"), 1)[0].counter(Counter::Acknowledged);
     let unmet = |steps: &str, found: &str| {
         assert_eq!(failure(&then(steps), 1), (Ending::Unexpected, found.to_owned()));
     };
@@ -105,11 +105,11 @@ fn failover_on_a_fast_network_loses_no_write() {
         "'wait 0s..1s', 'kill 7000', 'wait until 7003 info role = master within 10s', 'wait 3s'";
     for seed in sample(1, 0..20) {
         let all = summaries(&cluster("", "", steps), seed);
-        let figure = |figure| all[0].figure(figure);
-        assert!(figure(Figure::Acknowledged) > 1_000, "seed {seed}");
-        assert_eq!(figure(Figure::Failovers), 1, "seed {seed}");
-        assert_eq!(figure(Figure::Lost), 0, "seed {seed}: {:?}", all[0].losses);
-        assert!(figure(Figure::LongestOutage) > 1_000, "seed {seed}: expected an outage");
+        let counter = |counter| all[0].counter(counter);
+        assert!(counter(Counter::Acknowledged) > 1_000, "seed {seed}");
+        assert_eq!(counter(Counter::Failovers), 1, "seed {seed}");
+        assert_eq!(counter(Counter::Lost), 0, "seed {seed}: {:?}", all[0].losses);
+        assert!(counter(Counter::LongestOutage) > 1_000, "seed {seed}: expected an outage");
     }
 }
 
@@ -143,18 +143,18 @@ fn minority_writes_are_lost_until_clusterdown() {
         assert!(first < cut + Span::millis(30), "seed {seed}: {first:?}, cut at {cut:?}");
         assert!(last <= stop + Span::millis(5), "seed {seed}: {last:?}, stopped at {stop:?}");
         assert!(last + Span::millis(30) > stop, "seed {seed}: {last:?}, stopped at {stop:?}");
-        assert_eq!(summary.figure(Figure::LostUnseen), 0, "seed {seed}");
+        assert_eq!(summary.counter(Counter::LostUnexplained), 0, "seed {seed}");
 
         // Every write acknowledged between the partition and CLUSTERDOWN must be lost. Count these
         // writes by rerunning the same seed and stopping at each of those two points.
         let acknowledged = |steps: &str| {
-            summaries(&cluster(BESIDE, "", steps), seed)[0].figure(Figure::Acknowledged)
+            summaries(&cluster(BESIDE, "", steps), seed)[0].counter(Counter::Acknowledged)
         };
         let before = acknowledged("'wait 0s'");
         let meanwhile =
             acknowledged("'partition 7000 | rest', 'wait until 7000 state fail'") - before;
         // One more write may have been in flight when the partition began.
-        let lost = summary.figure(Figure::Lost);
+        let lost = summary.counter(Counter::Lost);
         assert!((meanwhile..=meanwhile + 1).contains(&lost), "seed {seed}: {lost} of {meanwhile}");
     }
 }
@@ -168,7 +168,7 @@ fn acknowledgement_is_attributed_to_the_node_not_the_address() {
          'wait until cluster ok within 1m', 'wait 5s'",
     );
     let summary = &summaries(&text, 1)[0];
-    assert_eq!(summary.figure(Figure::Lost), 0, "{summary:?}");
+    assert_eq!(summary.counter(Counter::Lost), 0, "{summary:?}");
 }
 
 /// A partitioned master is replaced, but still acts as the source of a slot migration. The
@@ -184,7 +184,7 @@ fn writes_migrated_from_a_stale_master_are_not_lost() {
          'stop workload w']\n"
     );
     let summary = &summaries(&text, 3)[0];
-    let figures = [Figure::Lost, Figure::Applied].map(|figure| summary.figure(figure));
+    let figures = [Counter::Lost, Counter::AppliedUnacked].map(|counter| summary.counter(counter));
     assert_eq!(figures, [0, 0], "{summary:?}");
 }
 
@@ -194,7 +194,7 @@ fn wait_and_min_replicas_limit_minority_losses() {
     for seed in sample(1, 1..=5) {
         let lost = |workload: &str, config: &str| {
             let workload = format!("{BESIDE}\n{workload}");
-            summaries(&cluster(&workload, config, CUT_OFF), seed)[0].figure(Figure::Lost)
+            summaries(&cluster(&workload, config, CUT_OFF), seed)[0].counter(Counter::Lost)
         };
         let without = lost("", "");
         let with_wait = lost("wait = 1\nwait-limit = \"50ms\"", "");
@@ -210,17 +210,17 @@ fn checking_clients_detect_lost_writes() {
     for seed in sample(1, 1..=5) {
         let steps = format!("{CUT_OFF}, 'wait 10s'");
         let all = summaries(&cluster(&workload, "", &steps), seed);
-        let figure = |figure| all[0].figure(figure);
-        assert!(figure(Figure::Lost) > 50, "seed {seed}");
+        let counter = |counter| all[0].counter(counter);
+        assert!(counter(Counter::Lost) > 50, "seed {seed}");
         // The client's count is approximate. It counts a loss twice if the next write fails, and it
         // can miss a loss if an unacknowledged write was applied.
-        let (noticed, lost) = (figure(Figure::NoticedLost), figure(Figure::Lost));
+        let (noticed, lost) = (counter(Counter::DetectedLost), counter(Counter::Lost));
         assert!(noticed.abs_diff(lost) <= lost / 10, "seed {seed}: {noticed} of {lost}");
-        assert_eq!(figure(Figure::Reads), figure(Figure::Writes), "seed {seed}");
+        assert_eq!(counter(Counter::Reads), counter(Counter::Writes), "seed {seed}");
     }
     let quiet = summaries(&cluster("checks = true", "", "'wait 1s'"), 1);
-    assert_eq!(quiet[0].figure(Figure::NoticedLost), 0);
-    assert_eq!(quiet[0].figure(Figure::NoticedApplied), 0);
+    assert_eq!(quiet[0].counter(Counter::DetectedLost), 0);
+    assert_eq!(quiet[0].counter(Counter::DetectedUnacked), 0);
 }
 
 #[test]
@@ -252,7 +252,7 @@ fn list_elements_are_accounted_for_after_failover() {
     for seed in sample(1, 1..=5) {
         let all = summaries(&text, seed);
         let summary = &all[0];
-        let by_failover = summary.figure(Figure::LostByFailover);
+        let by_failover = summary.counter(Counter::LostByFailover);
         assert_eq!(summary.failovers, 1, "seed {seed}");
         assert_eq!(summary.losses.len() as u64, by_failover, "seed {seed}: {:?}", summary.events);
         assert_eq!(summary.kept + by_failover, summary.acknowledged, "seed {seed}");
@@ -277,7 +277,7 @@ fn redis_rb_cluster_gives_up_after_16_attempts() {
         assert_eq!(all[0].refused.len(), 1, "seed {seed}: {:?}", all[0].refused);
         assert_eq!(all[0].unreachable + all[0].unanswered, 8 * moved, "seed {seed}");
         assert_eq!(all[0].redirections, 7 * moved, "seed {seed}");
-        assert_eq!(all[0].given_up, 0, "seed {seed}");
+        assert_eq!(all[0].abandoned, 0, "seed {seed}");
         // A failing command backs off four times in its last eight attempts, for 100 ms each. The
         // successful commands between two failures add about 40 ms.
         let milliseconds = 30_000 / moved;
@@ -310,13 +310,13 @@ impl Experiment {
         let path = common::path("scenarios/antirez_partitions.toml");
         let text = std::fs::read_to_string(path).unwrap();
         let all = summaries(&text.replace("until 24h", &format!("until {minutes}m")), seed);
-        let sum = |figure| all.iter().map(|one| one.figure(figure)).sum::<u64>();
-        assert_eq!(sum(Figure::LostUnseen), 0, "every loss should have a known cause");
+        let sum = |counter| all.iter().map(|one| one.counter(counter)).sum::<u64>();
+        assert_eq!(sum(Counter::LostUnexplained), 0, "every loss should have a known cause");
         let found = Experiment {
-            writes: [0, 1].map(|client: usize| all[client].figure(Figure::Acknowledged)),
-            failovers: all[0].figure(Figure::Failovers),
-            lost: sum(Figure::NoticedLost),
-            applied: sum(Figure::NoticedApplied),
+            writes: [0, 1].map(|client: usize| all[client].counter(Counter::Acknowledged)),
+            failovers: all[0].counter(Counter::Failovers),
+            lost: sum(Counter::DetectedLost),
+            applied: sum(Counter::DetectedUnacked),
         };
         eprintln!("seed {seed}: {found:?}");
         found
@@ -432,7 +432,7 @@ fn clients_skip_a_standalone_server() {
 
 /// Runs the steps under a workload and returns its outages, after asserting that they are sorted
 /// and do not overlap.
-fn outages(clients: u32, rate: u32, steps: &str, seed: u64) -> Vec<Outage> {
+fn outages(clients: u32, rate: u32, steps: &str, seed: u64) -> Vec<ClientOutage> {
     let workload = format!("clients = {clients}\nkeys = 20");
     let text = cluster(&workload, "", steps).replace("rate = 200", &format!("rate = {rate}"));
     let outages = summaries(&text, seed).remove(0).outages;
@@ -458,7 +458,7 @@ fn outage_length_is_independent_of_client_count() {
                 outages.len() <= 3,
                 "seed {seed}: expected at most one outage per master: {outages:?}"
             );
-            outages.iter().map(Outage::slot_micros).sum::<u64>() / 1_000_000
+            outages.iter().map(ClientOutage::slot_micros).sum::<u64>() / 1_000_000
         });
         let (low, high) = (found.iter().min().unwrap(), found.iter().max().unwrap());
         assert!(*low > 15_000 && high - low < 3_000, "seed {seed}: {found:?}");

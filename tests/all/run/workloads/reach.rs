@@ -3,8 +3,8 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use sim_engine::network::NodeNo;
-use sim_engine::stage::Stage;
-use sim_engine::workload::{ClientGroups, Pace, Settings, Summary, Workload};
+use sim_engine::stage::Simulation;
+use sim_engine::workload::{ClientGroups, Pace, WorkloadDriver, WorkloadSettings, WorkloadSummary};
 use sim_engine::world::Setup;
 use sim_node::config::Config;
 use sim_store::rng::Seed;
@@ -16,7 +16,7 @@ use crate::support::size::sample;
 
 /// Runs the steps under a workload and returns its summary.
 #[track_caller]
-fn summary_of(workload: &str, steps: &str, seed: u64) -> Summary {
+fn summary_of(workload: &str, steps: &str, seed: u64) -> WorkloadSummary {
     summaries(&cluster(workload, "", steps), seed).remove(0)
 }
 
@@ -28,7 +28,7 @@ fn write_completes_when_wait_fails() {
         'start workload w', 'pause 7001 for 2s', 'wait 5s']\n";
     let summary = summaries(text, 9_198_600_963_895_802_602).remove(0);
     let refused: u64 = summary.refused.values().sum();
-    let completed = summary.acknowledged + refused + summary.too_few_replicas + summary.given_up;
+    let completed = summary.acknowledged + refused + summary.too_few_replicas + summary.abandoned;
     assert!(summary.acknowledged > 500 && summary.too_few_replicas > 0, "{summary:?}");
     assert_eq!(completed, summary.writes, "every write should have completed");
 }
@@ -36,20 +36,20 @@ fn write_completes_when_wait_fails() {
 #[test]
 fn time_advances_with_zero_timeouts() {
     let config = Config { port: 7000, ..Config::default() };
-    let mut stage = Stage::new(Setup::cluster(Seed(1), 3, 0, &config));
-    let settings = Settings {
+    let mut simulation = Simulation::new(Setup::cluster(Seed(1), 3, 0, &config));
+    let settings = WorkloadSettings {
         timeout: Span::ZERO,
         back_off: Span::ZERO,
         pace: Pace::Unbounded,
-        ..Settings::new("w")
+        ..WorkloadSettings::new("w")
     };
     let address = |port: u16| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let (addresses, members) = ([7000, 7001, 7002].map(address), [0, 1, 2].map(NodeNo));
-    let workload = Workload::new(Seed(1), 0, settings, &addresses, &members);
-    stage.crew = ClientGroups::new(vec![workload], &mut stage.world);
-    stage.crew.named("w").unwrap().start(&stage.world);
-    stage.run_until(Time(10_000_000)).unwrap();
-    assert_eq!(stage.now(), Time(10_000_000));
+    let workload = WorkloadDriver::new(Seed(1), 0, settings, &addresses, &members);
+    simulation.workloads = ClientGroups::new(vec![workload], &mut simulation.world);
+    simulation.workloads.named("w").unwrap().start(&simulation.world);
+    simulation.run_until(Time(10_000_000)).unwrap();
+    assert_eq!(simulation.now(), Time(10_000_000));
 }
 
 #[test]

@@ -129,8 +129,8 @@ fn actual(world: &World, clock_at_start: u64, node: NodeNo, peer: NodeNo) -> Sta
         loss: u64::from(path.loss_per_mille) / 10,
         is_paused: world.status(node) == ProcessStatus::Paused,
         sync: match world.sync_latency(node) {
-            DurationModel::Exactly(takes) => takes.as_micros() / 1_000,
-            DurationModel::About(_) => 0,
+            DurationModel::Fixed(takes) => takes.as_micros() / 1_000,
+            DurationModel::Jittered(_) => 0,
         },
         drift: world.drift(node) as u64,
         clock: (world.clock(node).0 - clock_at_start) / 1_000_000,

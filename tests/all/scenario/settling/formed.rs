@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use sim_engine::world::{Observer, Record, RecordPayload, Wants};
+use sim_engine::world::{Observer, RecordPayload, Subscription, WorldRecord};
 use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Options};
 use sim_store::id::Ids;
@@ -23,12 +23,12 @@ const SETTINGS: [&str; 4] = [
 struct SaveCounter(u32);
 
 impl Observer for SaveCounter {
-    fn wants(&self) -> Wants {
-        Wants { disk: true, ..Wants::default() }
+    fn subscription(&self) -> Subscription {
+        Subscription { disk: true, ..Subscription::default() }
     }
 
-    fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        self.0 += u32::from(matches!(record.what, RecordPayload::Saved { .. }));
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
+        self.0 += u32::from(matches!(record.payload, RecordPayload::ConfigSaved { .. }));
     }
 }
 

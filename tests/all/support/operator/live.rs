@@ -1,8 +1,8 @@
 //! Continues a simulation in place, which is much faster than a replay of its script.
 
-use sim_engine::admin::tools::{Invocation, Status};
+use sim_engine::admin::tools::{CliStatus, Invocation};
 use sim_engine::network::NodeNo;
-use sim_engine::stage::Stage;
+use sim_engine::stage::Simulation;
 use sim_engine::world::{Fault, World};
 use sim_runner::runner::WorldView;
 use sim_runner::runner::interpreter::{ClusterView, KeyValue};
@@ -12,7 +12,7 @@ use sim_store::rng::Seed;
 use sim_store::time::Span;
 
 pub struct LiveRun {
-    stage: Stage,
+    stage: Simulation,
     nodes: Vec<NodeNo>,
     /// The number of steps that have been executed.
     pub position: usize,
@@ -20,8 +20,8 @@ pub struct LiveRun {
 
 impl Clone for LiveRun {
     fn clone(&self) -> Self {
-        let stage = Stage::from_world(self.stage.world.clone(), Seed(1));
-        LiveRun { stage, nodes: self.nodes.clone(), position: self.position }
+        let simulation = Simulation::from_world(self.stage.world.clone(), Seed(1));
+        LiveRun { stage: simulation, nodes: self.nodes.clone(), position: self.position }
     }
 }
 
@@ -34,8 +34,8 @@ fn expand(word: String) -> Vec<String> {
 
 impl LiveRun {
     pub fn new(plan: &Plan, world: World, position: usize) -> Self {
-        let stage = Stage::from_world(world, Seed(1));
-        LiveRun { stage, nodes: plan.roster.all().collect(), position }
+        let simulation = Simulation::from_world(world, Seed(1));
+        LiveRun { stage: simulation, nodes: plan.roster.all().collect(), position }
     }
 
     /// Executes a step and returns its output, or `None` if it needs the scenario interpreter.
@@ -60,22 +60,24 @@ impl LiveRun {
     }
 
     fn redis_cli(&mut self, arguments: &str) -> Option<String> {
-        let words = shlex::split(arguments)?.into_iter().flat_map(expand).collect();
-        let mut invocation = Invocation { words, ..Invocation::default() };
+        let args = shlex::split(arguments)?.into_iter().flat_map(expand).collect();
+        let mut invocation = Invocation { args, ..Invocation::default() };
         invocation.shell.stdout_is_terminal = true;
 
-        let stage = &mut self.stage;
-        let tool = stage.tools.start(&mut stage.world, invocation);
-        let deadline = stage.now() + Span::secs(600);
-        stage
-            .run_until_condition(deadline, |stage| stage.tools.status(tool) != Status::Running)
+        let simulation = &mut self.stage;
+        let tool = simulation.cli.start(&mut simulation.world, invocation);
+        let deadline = simulation.now() + Span::secs(600);
+        simulation
+            .run_until_condition(deadline, |simulation| {
+                simulation.cli.status(tool) != CliStatus::Running
+            })
             .unwrap();
-        let Status::Ended(_) = stage.tools.status(tool) else { return None };
+        let CliStatus::Exited(_) = simulation.cli.status(tool) else { return None };
 
-        let output = stage.tools.printed(tool, |pieces| {
+        let output = simulation.cli.with_output(tool, |pieces| {
             pieces.iter().map(|piece| String::from_utf8_lossy(&piece.text)).collect::<String>()
         });
-        stage.tools.forget(&mut stage.world, tool);
+        simulation.cli.forget(&mut simulation.world, tool);
         Some(output)
     }
 

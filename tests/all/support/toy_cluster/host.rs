@@ -1,6 +1,6 @@
 //! Implements the `Host` trait for the mock cluster.
 
-use sim_engine::admin::{Address, Channel, Connection, Echo, Host, Lost};
+use sim_engine::admin::{Address, Connection, ConnectionLost, Echo, Host, OutputStream};
 use sim_store::resp::{Args, Reply};
 use sim_store::time::{Span, Wall};
 
@@ -22,7 +22,11 @@ impl Host for ToyCluster {
         }
     }
 
-    async fn call(&mut self, connection: Connection, command: Args) -> Result<Reply, Lost> {
+    async fn call(
+        &mut self,
+        connection: Connection,
+        command: Args,
+    ) -> Result<Reply, ConnectionLost> {
         let (number, admitted) = self.connections[connection.0 as usize];
         self.wire.push(format!("{} <- {}", self.nodes[number].address, text_of(&command)));
         if command[0] == b"AUTH" {
@@ -54,7 +58,7 @@ impl Host for ToyCluster {
         Wall(self.second as u64 * 1_000_000)
     }
 
-    fn print(&mut self, _: Channel, text: &[u8]) {
+    fn print(&mut self, _: OutputStream, text: &[u8]) {
         self.printed.extend(text);
     }
 
@@ -73,11 +77,11 @@ impl Host for ToyCluster {
         std::mem::replace(source, rest)
     }
 
-    fn seed_draws(&mut self) {
+    fn seed_rng(&mut self) {
         self.rng = GlibcRand::new(self.second as u32);
     }
 
-    fn draw(&mut self, bound: u32) -> u32 {
+    fn random_below(&mut self, bound: u32) -> u32 {
         self.rng.next() % bound
     }
 

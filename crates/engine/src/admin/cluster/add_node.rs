@@ -2,15 +2,15 @@
 
 use super::check::NodeList;
 use super::join::JOIN_DELAY;
-use super::{ClusterMember, ENTRY_NODE, Host, Manager, MemberIx, Stop};
+use super::{ClusterManager, ClusterMember, ENTRY_NODE, EarlyExit, Host, MemberIx};
 use sim_store::resp::{Reply, args};
 use sim_store::rules::Since;
 
 const COPIES_FUNCTIONS: Since = Since::redis(7, 0);
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Runs `add-node new_host:new_port existing_host:existing_port`.
-    pub(super) async fn add_node(&mut self, arguments: &[String]) -> Result<(), Stop> {
+    pub(super) async fn add_node(&mut self, arguments: &[String]) -> Result<(), EarlyExit> {
         let existing = self.address_argument(&arguments[1..])?;
         let new = self.address_argument(&arguments[..1])?;
         self.info(format_args!(">>> Adding node {new} to cluster {existing}\n"));
@@ -42,13 +42,13 @@ impl<H: Host> Manager<'_, H> {
 
     /// Returns the node named by `--cluster-master-id`, even if it is not a master. Defaults to the
     /// master with the fewest replicas.
-    fn master_of_new_replica(&mut self) -> Result<MemberIx, Stop> {
+    fn master_of_new_replica(&mut self) -> Result<MemberIx, EarlyExit> {
         if let Some(id) = &self.options.master_id {
             return self.by_name(id).ok_or_else(|| {
                 self.fail(format_args!("[ERR] No such {} ID {id}\n", self.terms.master))
             });
         }
-        let master = self.master_with_least_replicas().ok_or(Stop::Failed)?;
+        let master = self.master_with_least_replicas().ok_or(EarlyExit::Failed)?;
         let line =
             format!("Automatically selected {} {}\n", self.terms.master, self[master].address);
         self.print(line);
@@ -56,7 +56,7 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Copies the cluster's functions to a new master. Replicas receive them through replication.
-    async fn copy_functions(&mut self, node: MemberIx) -> Result<(), Stop> {
+    async fn copy_functions(&mut self, node: MemberIx) -> Result<(), EarlyExit> {
         self.info(">>> Getting functions from cluster\n");
         let functions = match self.send(ENTRY_NODE, args(["FUNCTION", "DUMP"])).await {
             Some(Reply::Bulk(functions)) => functions,
@@ -75,7 +75,7 @@ impl<H: Host> Manager<'_, H> {
         self.restore_functions(node, functions).await
     }
 
-    async fn require_no_functions(&mut self, node: MemberIx) -> Result<(), Stop> {
+    async fn require_no_functions(&mut self, node: MemberIx) -> Result<(), EarlyExit> {
         let address = self[node].address.clone();
         self.info(format_args!(
             ">>> Send FUNCTION LIST to {address} to verify there is no functions in it\n"
@@ -93,7 +93,11 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    async fn restore_functions(&mut self, node: MemberIx, functions: Vec<u8>) -> Result<(), Stop> {
+    async fn restore_functions(
+        &mut self,
+        node: MemberIx,
+        functions: Vec<u8>,
+    ) -> Result<(), EarlyExit> {
         let address = self[node].address.clone();
         self.info(format_args!(">>> Send FUNCTION RESTORE to {address}\n"));
         let mut restore = args(["FUNCTION", "RESTORE"]);
@@ -109,7 +113,7 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    async fn make_replica(&mut self, node: MemberIx, master: MemberIx) -> Result<(), Stop> {
+    async fn make_replica(&mut self, node: MemberIx, master: MemberIx) -> Result<(), EarlyExit> {
         self.host.sleep(JOIN_DELAY).await;
         self.wait_for_join().await;
 

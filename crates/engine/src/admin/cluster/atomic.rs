@@ -2,7 +2,7 @@
 //! node supports this. It creates one migration task per source node.
 
 use super::load::text_of;
-use super::{Host, Manager, MemberIx, Stop};
+use super::{ClusterManager, EarlyExit, Host, MemberIx};
 use sim_store::resp::{Reply, args};
 use sim_store::rules::Since;
 use sim_store::slot::{Slot, SlotSet};
@@ -26,22 +26,22 @@ pub(super) enum TaskProgress {
 }
 
 /// Parses the major and minor version from an `INFO` reply.
-fn release(info: &str) -> Option<(u32, u32)> {
+fn parse_server_version(info: &str) -> Option<(u32, u32)> {
     let text = info.lines().find_map(|line| line.strip_prefix("redis_version:"))?;
     let mut parts = text.split('.').map(|part| part.parse().ok());
     Some((parts.next()??, parts.next()??))
 }
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Returns true if redis-cli and every node support atomic slot migration.
     pub(super) async fn supports_atomic_migration(&mut self) -> bool {
         if !self.release.has(IMPORTS_ATOMICALLY) {
             return false;
         }
-        for node in self.all() {
+        for node in self.all_members() {
             let info = self.send(node, args(["INFO", "SERVER"])).await;
             let info = info.as_ref().map_or("", text_of);
-            if release(info).is_none_or(|release| release < MIN_SERVER_VERSION) {
+            if parse_server_version(info).is_none_or(|release| release < MIN_SERVER_VERSION) {
                 return false;
             }
         }
@@ -55,7 +55,7 @@ impl<H: Host> Manager<'_, H> {
         target: MemberIx,
         slots: impl IntoIterator<Item = Slot>,
         progress: TaskProgress,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), EarlyExit> {
         let slots: SlotSet = slots.into_iter().collect();
         let mut command = args(["CLUSTER", "MIGRATION", "IMPORT"]);
         for (first, last) in slots.runs() {

@@ -2,29 +2,31 @@
 
 use super::check::NodeList;
 use super::model::{ClusterMember, OpenSlotEntry};
-use super::{Host, Manager, MemberIx, Stop};
+use super::{ClusterManager, EarlyExit, Host, MemberIx};
 use crate::admin::host::Address;
 use sim_store::resp::{Reply, args};
 
 /// The exit code of a process killed by SIGSEGV.
-const CRASHED: u8 = 139;
+const SIGSEGV_EXIT_CODE: u8 = 139;
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Runs `backup host:port backup_directory`.
-    pub(super) async fn backup(&mut self, arguments: &[String]) -> Result<(), Stop> {
+    pub(super) async fn backup(&mut self, arguments: &[String]) -> Result<(), EarlyExit> {
         self.load_argument(&arguments[..1]).await?;
         let healthy = match self.check_cluster(NodeList::Shown).await {
             Ok(()) => true,
             // redis-cli dereferences its error list here, which is NULL if no errors were recorded.
-            Err(Stop::Failed) if self.errors == 0 => return Err(Stop::exit(CRASHED)),
-            Err(Stop::Failed) => false,
-            Err(stop) => return Err(stop),
+            Err(EarlyExit::Failed) if self.errors == 0 => {
+                return Err(EarlyExit::exit(SIGSEGV_EXIT_CODE));
+            }
+            Err(EarlyExit::Failed) => false,
+            Err(exit) => return Err(exit),
         };
 
         let path = &arguments[1];
         let directory = if path.ends_with('/') { path.clone() } else { format!("{path}/") };
         let mut descriptions = Vec::new();
-        for node in self.all() {
+        for node in self.all_members() {
             let errors = if healthy { 0 } else { self.errors };
             descriptions.push(describe(&self[node], errors));
             if self[node].master.is_none() {
@@ -39,7 +41,7 @@ impl<H: Host> Manager<'_, H> {
             self.error(format_args!("Could not save nodes to: {file}\n"));
             // redis-cli logs this error at the success level.
             self.success("[ERR] Failed to back cluster!\n");
-            return Err(Stop::Failed);
+            return Err(EarlyExit::Failed);
         }
 
         if !healthy {
@@ -60,7 +62,7 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Fetches a master's snapshot with `SYNC`, and writes it to `directory`.
-    async fn save_data(&mut self, node: MemberIx, directory: &str) -> Result<(), Stop> {
+    async fn save_data(&mut self, node: MemberIx, directory: &str) -> Result<(), EarlyExit> {
         let address = self[node].address.clone();
         let master = self.terms.master;
         self.info(format_args!(">>> Node {address} -> Saving RDB...\n"));
@@ -68,11 +70,11 @@ impl<H: Host> Manager<'_, H> {
             Some(Reply::Bulk(data)) => data,
             Some(Reply::Error(error)) => {
                 self.print(format!("SYNC with {master} failed: -{error}\n"));
-                return Err(Stop::exit(1));
+                return Err(EarlyExit::exit(1));
             }
             _ => {
                 self.eprint("Error reading bulk length while SYNCing\n");
-                return Err(Stop::exit(1));
+                return Err(EarlyExit::exit(1));
             }
         };
 
@@ -86,7 +88,7 @@ impl<H: Host> Manager<'_, H> {
         self.eprint(format!("SYNC sent to {master}, writing {size} bytes to '{file}'\n"));
         if let Err(error) = self.host.write_file(&file, &data) {
             self.eprint(format!("Error opening '{file}': {error}\n"));
-            return Err(Stop::exit(1));
+            return Err(EarlyExit::exit(1));
         }
         self.eprint("Transfer finished with success.\n");
         Ok(())
@@ -122,6 +124,6 @@ fn describe(member: &ClusterMember, errors: u32) -> String {
 
 fn open_slots(list: &[OpenSlotEntry]) -> String {
     let entries: Vec<String> =
-        list.iter().map(|entry| format!("\"{}\": \"{}\"", entry.slot, entry.other)).collect();
+        list.iter().map(|entry| format!("\"{}\": \"{}\"", entry.slot, entry.peer)).collect();
     entries.join(",")
 }

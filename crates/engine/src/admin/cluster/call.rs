@@ -1,17 +1,17 @@
 //! The `call` subcommand, which sends the same command to every node (cli §13).
 
-use super::{Host, Manager, Stop};
+use super::{ClusterManager, EarlyExit, Host};
 use crate::admin::format;
 use sim_store::resp::args;
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Runs `call host:port command arg arg .. arg`.
-    pub(super) async fn call_command(&mut self, arguments: &[String]) -> Result<(), Stop> {
+    pub(super) async fn call_command(&mut self, arguments: &[String]) -> Result<(), EarlyExit> {
         self.load_argument(&arguments[..1]).await?;
         let words = &arguments[1..];
         self.info(">>> Calling");
         self.print(format!(" {}\n", words.join(" ")));
-        for node in self.all() {
+        for node in self.all_members() {
             let is_replica = self[node].master.is_some();
             if (self.options.only_masters && is_replica)
                 || (self.options.only_replicas && !is_replica)

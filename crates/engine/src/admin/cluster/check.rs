@@ -4,10 +4,10 @@
 //! `fix` runs the same check and repairs problems along the way. It returns the result of the last
 //! repair.
 
-use super::hash_order::HashOrdered;
+use super::hash_order::HashOrderedMap;
 use super::load::text_of;
 use super::model::{NodesLine, OpenSlotEntry, nodes_lines};
-use super::{ENTRY_NODE, Host, Manager, MemberIx, Stop};
+use super::{ClusterManager, ENTRY_NODE, EarlyExit, Host, MemberIx};
 use sim_store::resp::{Reply, args};
 use sim_store::slot::{SLOTS, Slot, SlotSet};
 
@@ -26,9 +26,9 @@ enum CheckOutcome {
     Unrepaired,
 }
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Checks the loaded cluster, and fails if a problem remains unrepaired.
-    pub(super) async fn check_cluster(&mut self, node_list: NodeList) -> Result<(), Stop> {
+    pub(super) async fn check_cluster(&mut self, node_list: NodeList) -> Result<(), EarlyExit> {
         let address = self[ENTRY_NODE].address.clone();
         self.info(format_args!(">>> Performing Cluster Check (using node {address})\n"));
         if node_list == NodeList::Shown {
@@ -52,11 +52,11 @@ impl<H: Host> Manager<'_, H> {
                 CheckOutcome::Unrepaired => is_healthy = false,
             }
         }
-        if is_healthy { Ok(()) } else { Err(Stop::Failed) }
+        if is_healthy { Ok(()) } else { Err(EarlyExit::Failed) }
     }
 
     pub(super) fn show_nodes(&mut self) {
-        for node in self.all() {
+        for node in self.all_members() {
             let text = self[node].describe(0);
             self.print(text + "\n");
         }
@@ -78,7 +78,7 @@ impl<H: Host> Manager<'_, H> {
         }
 
         let Some(first) = self.signature(ENTRY_NODE).await else { return false };
-        for node in self.all().skip(1) {
+        for node in self.all_members().skip(1) {
             let Some(signature) = self.signature(node).await else { return false };
             if signature != first {
                 return false;
@@ -101,7 +101,7 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Reports the slots that are migrating or importing, and repairs them if `fixing` is set.
-    async fn check_open_slots(&mut self) -> Result<CheckOutcome, Stop> {
+    async fn check_open_slots(&mut self) -> Result<CheckOutcome, EarlyExit> {
         self.info(">>> Check for open slots...\n");
         let open = self.report_open_slots();
         if open.len() == 0 {
@@ -113,7 +113,7 @@ impl<H: Host> Manager<'_, H> {
             "[WARNING] The following slots are open: {}.\n",
             numbers.join(",")
         ));
-        if !self.fixing {
+        if !self.is_fixing {
             return Ok(CheckOutcome::Unrepaired);
         }
 
@@ -127,9 +127,9 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Warns about each node's open slots, and returns all of them in redis-cli's order.
-    fn report_open_slots(&mut self) -> HashOrdered<Slot> {
-        let mut open = HashOrdered::new();
-        for node in self.all() {
+    fn report_open_slots(&mut self) -> HashOrderedMap<Slot> {
+        let mut open = HashOrderedMap::new();
+        for node in self.all_members() {
             for state in ["migrating", "importing"] {
                 let member = &self[node];
                 let list = if state == "migrating" { &member.migrating } else { &member.importing };
@@ -151,7 +151,7 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Reports uncovered slots, and repairs them if `fixing` is set.
-    async fn check_coverage(&mut self) -> Result<CheckOutcome, Stop> {
+    async fn check_coverage(&mut self) -> Result<CheckOutcome, EarlyExit> {
         self.info(">>> Check slots coverage...\n");
         let mut covered = SlotSet::default();
         for node in &self.nodes {
@@ -163,7 +163,7 @@ impl<H: Host> Manager<'_, H> {
         }
 
         self.count_error(format_args!("[ERR] Not all {SLOTS} slots are covered by nodes.\n"));
-        if !self.fixing {
+        if !self.is_fixing {
             return Ok(CheckOutcome::Unrepaired);
         }
         let is_fixed = self.fix_coverage(&covered).await?;
@@ -172,7 +172,7 @@ impl<H: Host> Manager<'_, H> {
 
     /// Reports slots with multiple owners, and repairs them if `fixing` is set. Any master that
     /// holds keys in a slot counts as an owner.
-    async fn check_owners(&mut self) -> Result<CheckOutcome, Stop> {
+    async fn check_owners(&mut self) -> Result<CheckOutcome, EarlyExit> {
         self.info(">>> Check for multiple slot owners...\n");
         let mut has_conflicts = false;
         for slot in Slot::all() {
@@ -183,7 +183,7 @@ impl<H: Host> Manager<'_, H> {
 
             has_conflicts = true;
             self.show_owners(slot, &owners);
-            if self.fixing {
+            if self.is_fixing {
                 let is_fixed = succeeded(self.fix_owners(slot, &owners).await)?;
                 if !is_fixed {
                     self.error(format_args!("Failed to fix multiple owners for slot {slot}\n"));
@@ -192,7 +192,7 @@ impl<H: Host> Manager<'_, H> {
             }
         }
 
-        if has_conflicts && !self.fixing {
+        if has_conflicts && !self.is_fixing {
             return Ok(CheckOutcome::Unrepaired);
         }
         self.success("[OK] No multiple owners found.\n");
@@ -224,29 +224,33 @@ impl<H: Host> Manager<'_, H> {
         node: MemberIx,
         slot: Slot,
         limit: &str,
-    ) -> Result<bool, Stop> {
+    ) -> Result<bool, EarlyExit> {
         let command = args(["CLUSTER", "GETKEYSINSLOT", &slot.to_string(), limit]);
         let reply = self.send_checked(node, command).await?;
         Ok(matches!(reply, Reply::Array(keys) if !keys.is_empty()))
     }
 
     /// Returns the number of keys that a node holds in a slot.
-    pub(super) async fn count_keys(&mut self, node: MemberIx, slot: Slot) -> Result<i64, Stop> {
+    pub(super) async fn count_keys(
+        &mut self,
+        node: MemberIx,
+        slot: Slot,
+    ) -> Result<i64, EarlyExit> {
         let command = args(["CLUSTER", "COUNTKEYSINSLOT", &slot.to_string()]);
         match self.send_checked(node, command).await? {
             Reply::Int(count) => Ok(count),
-            _ => Err(Stop::Failed),
+            _ => Err(EarlyExit::Failed),
         }
     }
 }
 
-/// Converts `Stop::Failed` into `Ok(false)` so that the command can continue. Other errors are
+/// Converts `EarlyExit::Failed` into `Ok(false)` so that the command can continue. Other errors are
 /// propagated.
-pub(super) fn succeeded(outcome: Result<(), Stop>) -> Result<bool, Stop> {
+pub(super) fn succeeded(outcome: Result<(), EarlyExit>) -> Result<bool, EarlyExit> {
     match outcome {
         Ok(()) => Ok(true),
-        Err(Stop::Failed) => Ok(false),
-        Err(stop) => Err(stop),
+        Err(EarlyExit::Failed) => Ok(false),
+        Err(exit) => Err(exit),
     }
 }
 

@@ -3,7 +3,7 @@
 
 use super::join::JOIN_DELAY;
 use super::model::slot_number;
-use super::{ClusterMember, Host, Manager, MemberIx, Stop, split_address};
+use super::{ClusterManager, ClusterMember, EarlyExit, Host, MemberIx, split_address};
 use crate::admin::cluster::check::{NodeList, succeeded};
 use crate::admin::host::Address;
 use crate::admin::release::CliTerms;
@@ -15,9 +15,9 @@ const ALLOWS_FEW_MASTERS: Since = Since::valkey(8, 1);
 
 const MASTERS_MIN: i64 = 3;
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Runs `create host1:port1 ... hostN:portN`.
-    pub(super) async fn create(&mut self, arguments: &[String]) -> Result<(), Stop> {
+    pub(super) async fn create(&mut self, arguments: &[String]) -> Result<(), EarlyExit> {
         for argument in arguments {
             self.add_candidate(argument).await?;
         }
@@ -43,7 +43,7 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Connects to a node and checks that it can join a new cluster (cli §5.1).
-    async fn add_candidate(&mut self, argument: &str) -> Result<(), Stop> {
+    async fn add_candidate(&mut self, argument: &str) -> Result<(), EarlyExit> {
         let Some(address) = split_address(argument) else {
             let shown = argument.rsplit_once('@').map_or(argument, |(address, _)| address);
             return Err(self.fail_on_stderr(format!("Invalid address format: {shown}\n")));
@@ -56,7 +56,7 @@ impl<H: Host> Manager<'_, H> {
 
     /// Returns the number of masters to create. If there would be fewer than three, redis-cli
     /// fails, while valkey-cli 8.1 asks for confirmation (cli §5.2).
-    async fn count_masters(&mut self, replicas: i32) -> Result<usize, Stop> {
+    async fn count_masters(&mut self, replicas: i32) -> Result<usize, EarlyExit> {
         let total = self.nodes.len();
         let shard_size = i64::from(replicas) + 1;
         let masters = (total as i64).checked_div(shard_size).unwrap_or(0);
@@ -71,8 +71,8 @@ impl<H: Host> Manager<'_, H> {
             ));
             let question = "Valkey cluster requires at least 3 primary nodes for automatic failover. \
                 Are you sure?";
-            let is_sure = masters > 0 && (self.options.yes || self.confirm(question).await);
-            return if is_sure { Ok(masters as usize) } else { Err(Stop::Failed) };
+            let is_confirmed = masters > 0 && (self.options.yes || self.confirm(question).await);
+            return if is_confirmed { Ok(masters as usize) } else { Err(EarlyExit::Failed) };
         }
 
         let required = MASTERS_MIN * shard_size;
@@ -88,7 +88,7 @@ impl<H: Host> Manager<'_, H> {
     /// Groups the nodes by host, in order of first appearance.
     pub(super) fn nodes_by_host(&self) -> Vec<Vec<MemberIx>> {
         let mut groups: Vec<Vec<MemberIx>> = Vec::new();
-        for node in self.all() {
+        for node in self.all_members() {
             let host = &self[node].address.host;
             match groups.iter_mut().find(|group| self[group[0]].address.host == *host) {
                 Some(group) => group.push(node),
@@ -151,8 +151,8 @@ impl<H: Host> Manager<'_, H> {
             return;
         }
         let Address { host, .. } = &self[master].address;
-        let elsewhere = pool.iter().position(|&node| self[node].address.host != *host);
-        let replica = pool.remove(elsewhere.unwrap_or(0));
+        let on_other_host = pool.iter().position(|&node| self[node].address.host != *host);
+        let replica = pool.remove(on_other_host.unwrap_or(0));
         let name = self[master].name.clone();
         self[replica].master = Some(name);
         self[replica].dirty = true;
@@ -163,26 +163,26 @@ impl<H: Host> Manager<'_, H> {
 
     /// Configures the nodes, joins them into a cluster and runs a final cluster check. The result
     /// of the check is ignored (cli §5.6).
-    async fn apply(&mut self) -> Result<(), Stop> {
-        for node in self.all() {
+    async fn apply(&mut self) -> Result<(), EarlyExit> {
+        for node in self.all_members() {
             self.send_planned_config(node).await;
         }
         self.info(">>> Nodes configuration updated\n");
 
         self.info(">>> Assign a different config epoch to each node\n");
-        for (node, epoch) in self.all().zip(1_u32..) {
+        for (node, epoch) in self.all_members().zip(1_u32..) {
             self.send(node, args(["cluster", "set-config-epoch", &epoch.to_string()])).await;
         }
 
         self.info(">>> Sending CLUSTER MEET messages to join the cluster\n");
-        for node in self.all().skip(1) {
+        for node in self.all_members().skip(1) {
             self.meet_first(node).await?;
         }
         self.host.sleep(JOIN_DELAY).await;
         self.wait_for_join().await;
 
         // The replicas now know their masters, so CLUSTER REPLICATE can succeed.
-        for node in self.all() {
+        for node in self.all_members() {
             self.send_planned_config(node).await;
         }
 
@@ -213,7 +213,7 @@ impl<H: Host> Manager<'_, H> {
         self[node].dirty = false;
     }
 
-    async fn meet_first(&mut self, node: MemberIx) -> Result<(), Stop> {
+    async fn meet_first(&mut self, node: MemberIx) -> Result<(), EarlyExit> {
         let [host, port] = self.address_to_meet();
         let command = args(["cluster", "meet", &host, &port]);
         match self.send(node, command).await {

@@ -1,12 +1,12 @@
 //! The `del-node` subcommand, which removes a node from the cluster with `CLUSTER FORGET` and then
 //! resets it (cli §7).
 
-use super::{Host, Manager, MemberIx, Stop};
+use super::{ClusterManager, EarlyExit, Host, MemberIx};
 use sim_store::resp::args;
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Runs `del-node host:port node_id`.
-    pub(super) async fn del_node(&mut self, arguments: &[String]) -> Result<(), Stop> {
+    pub(super) async fn del_node(&mut self, arguments: &[String]) -> Result<(), EarlyExit> {
         let address = self.address_argument(&arguments[..1])?;
         let id = &arguments[1];
         self.info(format_args!(">>> Removing node {id} from cluster {address}\n"));
@@ -31,9 +31,9 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Sends `CLUSTER FORGET id` to all nodes except `removed`.
-    async fn forget_everywhere(&mut self, removed: MemberIx, id: &str) -> Result<(), Stop> {
+    async fn forget_everywhere(&mut self, removed: MemberIx, id: &str) -> Result<(), EarlyExit> {
         self.info(">>> Sending CLUSTER FORGET messages to the cluster...\n");
-        for node in self.all().filter(|&node| node != removed) {
+        for node in self.all_members().filter(|&node| node != removed) {
             if self.is_unreachable(node) {
                 let address = self[node].address.clone();
                 self.warn(format_args!(
@@ -53,7 +53,7 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    async fn reset_removed(&mut self, removed: MemberIx) -> Result<(), Stop> {
+    async fn reset_removed(&mut self, removed: MemberIx) -> Result<(), EarlyExit> {
         if self.is_unreachable(removed) {
             let address = self[removed].address.clone();
             self.warn(format_args!(
@@ -68,8 +68,8 @@ impl<H: Host> Manager<'_, H> {
 
     /// Moves a replica to the master with the fewest replicas, which may be the node being deleted
     /// (cli §7).
-    async fn reassign_replica(&mut self, replica: MemberIx) -> Result<(), Stop> {
-        let master = self.master_with_least_replicas().ok_or(Stop::Failed)?;
+    async fn reassign_replica(&mut self, replica: MemberIx) -> Result<(), EarlyExit> {
+        let master = self.master_with_least_replicas().ok_or(EarlyExit::Failed)?;
         let replica_addr = self[replica].address.clone();
         let master_addr = self[master].address.clone();
         self.info(format_args!(">>> {replica_addr} as replica of {master_addr}\n"));

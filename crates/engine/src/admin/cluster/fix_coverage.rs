@@ -1,15 +1,15 @@
 //! Repairs slots that are not served by any node (cli §12.3).
 
-use super::hash_order::HashOrdered;
+use super::hash_order::HashOrderedMap;
 use super::model::ranges_text;
 use super::move_slot::{MoveMode, SlotMove};
-use super::{CliTerms, Host, Manager, MemberIx, Stop};
+use super::{CliTerms, ClusterManager, EarlyExit, Host, MemberIx};
 use crate::admin::cluster::fix_owners::SlotMarks;
 use sim_store::slot::{Slot, SlotSet};
 
 /// An uncovered slot and the nodes that hold keys in it.
 #[derive(Clone)]
-struct Uncovered {
+struct UncoveredSlot {
     slot: Slot,
     holders: Vec<MemberIx>,
 }
@@ -18,51 +18,51 @@ struct Uncovered {
 /// confirmation prompt, which `--cluster-yes` does not skip.
 #[derive(Default)]
 struct UncoveredSlots {
-    without_keys: Vec<Uncovered>,
-    on_one_node: Vec<Uncovered>,
-    on_several_nodes: Vec<Uncovered>,
+    without_keys: Vec<UncoveredSlot>,
+    on_one_node: Vec<UncoveredSlot>,
+    on_several_nodes: Vec<UncoveredSlot>,
 }
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Repairs slot coverage. Returns true if at least one slot was fixed and nothing failed.
-    pub(super) async fn fix_coverage(&mut self, covered: &SlotSet) -> Result<bool, Stop> {
+    pub(super) async fn fix_coverage(&mut self, covered: &SlotSet) -> Result<bool, EarlyExit> {
         self.require_reachable_masters("slots coverage")?;
         self.info(">>> Fixing slots coverage...\n");
-        match self.cover(covered).await {
+        match self.cover_slots(covered).await {
             Ok(fixed) => Ok(fixed > 0),
-            Err(Stop::Failed) => Ok(false),
-            Err(stop) => Err(stop),
+            Err(EarlyExit::Failed) => Ok(false),
+            Err(exit) => Err(exit),
         }
     }
 
     /// Refuses to fix anything while masters are unreachable, because they may own the affected
     /// slots (cli §12.2 step 0, cli §12.3 step 0).
-    pub(super) fn require_reachable_masters(&mut self, what: &str) -> Result<(), Stop> {
+    pub(super) fn require_reachable_masters(&mut self, what: &str) -> Result<(), EarlyExit> {
         let count = self.unreachable_masters;
         if count == 0 || self.options.fix_with_unreachable_masters {
             return Ok(());
         }
-        let CliTerms { tool, masters, .. } = self.terms;
+        let CliTerms { cli_name, masters, .. } = self.terms;
         self.warn(format_args!(
-            "*** Fixing {what} with {count} unreachable {masters} is dangerous: {tool} will assume \
+            "*** Fixing {what} with {count} unreachable {masters} is dangerous: {cli_name} will assume \
              that slots about {masters} that are not reachable are not covered, and will try to \
              reassign them to the reachable nodes. This can cause data loss and is rarely what you \
              want to do. If you really want to proceed use the \
              --cluster-fix-with-unreachable-{masters} option.\n"
         ));
-        Err(Stop::exit(1))
+        Err(EarlyExit::exit(1))
     }
 
     /// Assigns the slots that are missing from `covered`, and returns the number of slots fixed.
-    async fn cover(&mut self, covered: &SlotSet) -> Result<usize, Stop> {
+    async fn cover_slots(&mut self, covered: &SlotSet) -> Result<usize, EarlyExit> {
         let groups = self.find_uncovered(covered).await?;
         let mut fixed = 0;
 
         let question = "Fix these slots by covering with a random node?";
         if self.confirm_fix(&groups.without_keys, "no keys across the cluster", question).await {
             for uncovered in &groups.without_keys {
-                let node = self.random_master().ok_or(Stop::Failed)?;
-                self.cover_with(node, uncovered.slot).await?;
+                let node = self.random_master().ok_or(EarlyExit::Failed)?;
+                self.cover_with_node(node, uncovered.slot).await?;
                 fixed += 1;
             }
         }
@@ -70,7 +70,7 @@ impl<H: Host> Manager<'_, H> {
         let question = "Fix these slots by covering with those nodes?";
         if self.confirm_fix(&groups.on_one_node, "keys in just one node", question).await {
             for uncovered in &groups.on_one_node {
-                self.cover_with(uncovered.holders[0], uncovered.slot).await?;
+                self.cover_with_node(uncovered.holders[0], uncovered.slot).await?;
                 fixed += 1;
             }
         }
@@ -86,8 +86,8 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Finds the masters that hold keys in each uncovered slot.
-    async fn find_uncovered(&mut self, covered: &SlotSet) -> Result<UncoveredSlots, Stop> {
-        let mut found = HashOrdered::new();
+    async fn find_uncovered(&mut self, covered: &SlotSet) -> Result<UncoveredSlots, EarlyExit> {
+        let mut found = HashOrderedMap::new();
         let masters: Vec<MemberIx> =
             self.masters().into_iter().filter(|&node| self[node].master.is_none()).collect();
         for slot in Slot::all().filter(|&slot| !covered.contains(slot)) {
@@ -98,7 +98,7 @@ impl<H: Host> Manager<'_, H> {
                     holders.push(node);
                 }
             }
-            found.insert(&slot.to_string(), Uncovered { slot, holders });
+            found.insert(&slot.to_string(), UncoveredSlot { slot, holders });
         }
 
         // redis-cli fixes the slots in the order of its hash table.
@@ -115,13 +115,18 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Lists a group of slots and prompts for confirmation. Returns false if the group is empty.
-    async fn confirm_fix(&mut self, group: &[Uncovered], have: &str, question: &str) -> bool {
+    async fn confirm_fix(
+        &mut self,
+        group: &[UncoveredSlot],
+        description: &str,
+        question: &str,
+    ) -> bool {
         if group.is_empty() {
             return false;
         }
         let slots: SlotSet = group.iter().map(|uncovered| uncovered.slot).collect();
         self.print(format!(
-            "The following uncovered slots have {have}:\n{}\n",
+            "The following uncovered slots have {description}:\n{}\n",
             ranges_text(&slots)
         ));
         self.confirm(question).await
@@ -132,11 +137,11 @@ impl<H: Host> Manager<'_, H> {
     fn random_master(&mut self) -> Option<MemberIx> {
         let masters = self.masters();
         let count = u32::try_from(masters.len()).ok().filter(|&count| count > 0)?;
-        self.host.seed_draws();
-        Some(masters[self.host.draw(count) as usize])
+        self.host.seed_rng();
+        Some(masters[self.host.random_below(count) as usize])
     }
 
-    async fn cover_with(&mut self, node: MemberIx, slot: Slot) -> Result<(), Stop> {
+    async fn cover_with_node(&mut self, node: MemberIx, slot: Slot) -> Result<(), EarlyExit> {
         let address = self[node].address.clone();
         self.info(format_args!(">>> Covering slot {slot} with {address}\n"));
         self.take_ownership(node, slot, SlotMarks::Keep).await?;
@@ -146,18 +151,19 @@ impl<H: Host> Manager<'_, H> {
 
     /// Assigns a slot to the node that holds the most keys in it, and migrates the remaining keys
     /// to that node.
-    async fn consolidate(&mut self, uncovered: &Uncovered) -> Result<(), Stop> {
+    async fn consolidate(&mut self, uncovered: &UncoveredSlot) -> Result<(), EarlyExit> {
         let slot = uncovered.slot;
-        let target = self.with_most_keys(&uncovered.holders, slot).await.ok_or(Stop::Failed)?;
+        let target =
+            self.node_with_most_keys(&uncovered.holders, slot).await.ok_or(EarlyExit::Failed)?;
         let address = self[target].address.clone();
         self.info(format_args!(">>> Covering slot {slot} moving keys to {address}\n"));
         self.take_ownership(target, slot, SlotMarks::Clear).await?;
         self[target].slots.insert(slot);
         for &source in uncovered.holders.iter().filter(|&&node| node != target) {
-            self.expect_set_slot(source, slot, "NODE", target).await?;
+            self.require_set_slot(source, slot, "NODE", target).await?;
             // Mark the slot as importing so that the source executes MIGRATE instead of redirecting
             // it.
-            self.expect_set_slot(source, slot, "IMPORTING", target).await?;
+            self.require_set_slot(source, slot, "IMPORTING", target).await?;
             self.move_slot(SlotMove { source, target, slot, mode: MoveMode::FixKeysOnly }).await?;
             self.set_stable(source, slot).await?;
         }

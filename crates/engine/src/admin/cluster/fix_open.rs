@@ -2,7 +2,7 @@
 
 use super::model::OpenSlotEntry;
 use super::move_slot::{MoveMode, SlotMove};
-use super::{ENTRY_NODE, Host, Manager, MemberIx, Stop};
+use super::{ClusterManager, ENTRY_NODE, EarlyExit, Host, MemberIx};
 use crate::admin::cluster::fix_owners::SlotMarks;
 use sim_store::resp::{Reply, args};
 use sim_store::rules::Since;
@@ -12,7 +12,7 @@ const PRINTS_REFERENCE_HOST: Since = Since::redis(7, 0);
 const SKIPS_SECOND_BUMP: Since = Since::redis(7, 0);
 
 /// The state of an open slot across all masters.
-struct OpenState {
+struct OpenSlotState {
     slot: Slot,
     /// The nodes that claim the slot or hold keys in it.
     owners: Vec<MemberIx>,
@@ -24,10 +24,10 @@ struct OpenState {
     importing_text: String,
 }
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Repairs a slot that was left migrating or importing: settles on one owner, and then
     /// completes or cancels the migration.
-    pub(super) async fn fix_open_slot(&mut self, slot: Slot) -> Result<(), Stop> {
+    pub(super) async fn fix_open_slot(&mut self, slot: Slot) -> Result<(), EarlyExit> {
         self.require_reachable_masters("open slots")?;
         self.info(format_args!(">>> Fixing open slot {slot}\n"));
 
@@ -46,15 +46,15 @@ impl<H: Host> Manager<'_, H> {
             None => self.choose_owner(&mut state).await?,
         };
         self.demote_other_owners(&mut state, owner).await?;
-        self.close(&state, owner).await
+        self.close_open_slot(&state, owner).await
     }
 
-    async fn potential_owners(&mut self, slot: Slot) -> Result<Vec<MemberIx>, Stop> {
+    async fn potential_owners(&mut self, slot: Slot) -> Result<Vec<MemberIx>, EarlyExit> {
         let mut owners = Vec::new();
         for node in self.masters() {
             if self[node].slots.contains(slot) {
                 owners.push(node);
-            } else if self.expect_count(node, slot).await? > 0 {
+            } else if self.require_key_count(node, slot).await? > 0 {
                 let address = self[node].address.clone();
                 self.warn(format_args!(
                     "*** Found keys about slot {slot} in non-owner node {address}!\n"
@@ -71,7 +71,7 @@ impl<H: Host> Manager<'_, H> {
         slot: Slot,
         owners: Vec<MemberIx>,
         sole_owner: Option<MemberIx>,
-    ) -> Result<OpenState, Stop> {
+    ) -> Result<OpenSlotState, EarlyExit> {
         let mut migrating = Vec::new();
         let mut migrating_names = Vec::new();
         let mut importing = Vec::new();
@@ -85,7 +85,7 @@ impl<H: Host> Manager<'_, H> {
             } else if find(&self[node].importing, slot).is_some() {
                 importing.push(node);
                 importing_names.push(name);
-            } else if Some(node) != sole_owner && self.expect_count(node, slot).await? > 0 {
+            } else if Some(node) != sole_owner && self.require_key_count(node, slot).await? > 0 {
                 self.warn(format_args!("*** Found keys about slot {slot} in node {name}!\n"));
                 importing.push(node);
                 // redis-cli 6.2.3 reads the entry node's hostname from the wrong location, so the
@@ -98,11 +98,11 @@ impl<H: Host> Manager<'_, H> {
 
         let migrating_text = migrating_names.join(",");
         let importing_text = importing_names.join(",");
-        Ok(OpenState { slot, owners, migrating, importing, migrating_text, importing_text })
+        Ok(OpenSlotState { slot, owners, migrating, importing, migrating_text, importing_text })
     }
 
     /// Returns the number of keys that a node holds in a slot. A non-integer reply counts as zero.
-    async fn expect_count(&mut self, node: MemberIx, slot: Slot) -> Result<i64, Stop> {
+    async fn require_key_count(&mut self, node: MemberIx, slot: Slot) -> Result<i64, EarlyExit> {
         let command = args(["CLUSTER", "COUNTKEYSINSLOT", &slot.to_string()]);
         match self.send_checked(node, command).await? {
             Reply::Int(count) => Ok(count),
@@ -112,11 +112,11 @@ impl<H: Host> Manager<'_, H> {
 
     /// Chooses an owner for a slot whose ownership is ambiguous. The master with the most keys in
     /// the slot becomes the owner.
-    async fn choose_owner(&mut self, state: &mut OpenState) -> Result<MemberIx, Stop> {
+    async fn choose_owner(&mut self, state: &mut OpenSlotState) -> Result<MemberIx, EarlyExit> {
         let slot = state.slot;
         self.info(">>> No single clear owner for the slot, selecting an owner by # of keys...\n");
-        let all: Vec<MemberIx> = self.all().collect();
-        let Some(owner) = self.with_most_keys(&all, slot).await else {
+        let all: Vec<MemberIx> = self.all_members().collect();
+        let Some(owner) = self.node_with_most_keys(&all, slot).await else {
             return Err(self.fail("[ERR] Can't select a slot owner. Impossible to fix.\n"));
         };
         let address = self[owner].address.clone();
@@ -135,9 +135,9 @@ impl<H: Host> Manager<'_, H> {
     /// Puts the slot into the importing state on every node that claims it, except `owner`.
     async fn demote_other_owners(
         &mut self,
-        state: &mut OpenState,
+        state: &mut OpenSlotState,
         owner: MemberIx,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), EarlyExit> {
         if state.owners.len() <= 1 {
             return Ok(());
         }
@@ -146,8 +146,8 @@ impl<H: Host> Manager<'_, H> {
         for &node in state.owners.iter().filter(|&&node| node != owner) {
             self.delete_slot(node, slot).await?;
             self[node].slots.remove(slot);
-            self.expect_set_slot(node, slot, "node", owner).await?;
-            self.expect_set_slot(node, slot, "importing", owner).await?;
+            self.require_set_slot(node, slot, "node", owner).await?;
+            self.require_set_slot(node, slot, "importing", owner).await?;
 
             // List the node once, as the last of the importing nodes.
             state.importing.retain(|&importing| importing != node);
@@ -157,13 +157,17 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    async fn close(&mut self, state: &OpenState, owner: MemberIx) -> Result<(), Stop> {
+    async fn close_open_slot(
+        &mut self,
+        state: &OpenSlotState,
+        owner: MemberIx,
+    ) -> Result<(), EarlyExit> {
         match (state.migrating.as_slice(), state.importing.as_slice()) {
             (&[source], &[target]) => self.finish_move(state.slot, source, target).await,
             ([], [_, ..]) => self.move_all_to_owner(state, owner).await,
             (&[source], [_, _, ..]) => self.close_many_importing(state, owner, source).await,
             (&[source], []) => self.close_migrating(state, owner, source).await,
-            _ => self.cannot_fix(state, owner),
+            _ => self.report_unfixable(state, owner),
         }
     }
 
@@ -173,17 +177,21 @@ impl<H: Host> Manager<'_, H> {
         slot: Slot,
         source: MemberIx,
         target: MemberIx,
-    ) -> Result<(), Stop> {
-        let route = self.route(source, target);
+    ) -> Result<(), EarlyExit> {
+        let route = self.format_route(source, target);
         self.info(format_args!(">>> Case 1: Moving slot {slot} {route}\n"));
         let step = SlotMove { source, target, slot, mode: MoveMode::Fix };
         self.move_slot(step).await?;
-        self.note_moved(step);
+        self.record_slot_move(step);
         Ok(())
     }
 
     /// Handles case 2 (no migrating node) by moving all keys to the owner.
-    async fn move_all_to_owner(&mut self, state: &OpenState, owner: MemberIx) -> Result<(), Stop> {
+    async fn move_all_to_owner(
+        &mut self,
+        state: &OpenSlotState,
+        owner: MemberIx,
+    ) -> Result<(), EarlyExit> {
         let slot = state.slot;
         let address = self[owner].address.clone();
         self.info(format_args!(
@@ -197,7 +205,7 @@ impl<H: Host> Manager<'_, H> {
             self.set_stable(node, slot).await?;
         }
         for node in self.masters().into_iter().filter(|&node| node != owner) {
-            self.expect_set_slot(node, slot, "NODE", owner).await?;
+            self.require_set_slot(node, slot, "NODE", owner).await?;
         }
         Ok(())
     }
@@ -207,16 +215,16 @@ impl<H: Host> Manager<'_, H> {
     /// is closed on all other nodes.
     async fn close_many_importing(
         &mut self,
-        state: &OpenState,
+        state: &OpenSlotState,
         owner: MemberIx,
         source: MemberIx,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), EarlyExit> {
         let slot = state.slot;
-        let target_name = find(&self[source].migrating, slot).map(|open| open.other.clone());
+        let target_name = find(&self[source].migrating, slot).map(|open| open.peer.clone());
         let mut target = None;
         for &node in &state.importing {
             if self.count_keys(node, slot).await.unwrap_or(0) > 0 {
-                return self.cannot_fix(state, owner);
+                return self.report_unfixable(state, owner);
             }
             if Some(&self[node].name) == target_name.as_ref() {
                 target = Some(node);
@@ -224,7 +232,7 @@ impl<H: Host> Manager<'_, H> {
         }
 
         if let Some(target) = target {
-            let route = self.route(source, target);
+            let route = self.format_route(source, target);
             self.info(format_args!(
                 ">>> Case 3: Moving slot {slot} {route} and closing it on all the other \
                  importing nodes.\n"
@@ -247,13 +255,13 @@ impl<H: Host> Manager<'_, H> {
     /// lose keys.
     async fn close_migrating(
         &mut self,
-        state: &OpenState,
+        state: &OpenSlotState,
         owner: MemberIx,
         source: MemberIx,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), EarlyExit> {
         let slot = state.slot;
         if owner != source && self.has_keys(source, slot, "10").await? {
-            return self.cannot_fix(state, owner);
+            return self.report_unfixable(state, owner);
         }
 
         let address = self[source].address.clone();
@@ -261,11 +269,15 @@ impl<H: Host> Manager<'_, H> {
         self.set_stable(source, slot).await
     }
 
-    fn cannot_fix(&mut self, state: &OpenState, owner: MemberIx) -> Result<(), Stop> {
+    fn report_unfixable(
+        &mut self,
+        state: &OpenSlotState,
+        owner: MemberIx,
+    ) -> Result<(), EarlyExit> {
         let migrating = &state.migrating_text;
         let importing = &state.importing_text;
         let address = self[owner].address.clone();
-        let tool = self.terms.tool;
+        let tool = self.terms.cli_name;
         Err(self.fail(format_args!(
             "[ERR] Sorry, {tool} can't fix this slot yet (work in progress). Slot is set as \
              migrating in {migrating}, as importing in {importing}, owner is {address}\n"

@@ -1,7 +1,7 @@
 //! Forcibly assigns slots, and repairs slots that have multiple owners (cli §12.4, cli §12.5).
 
 use super::move_slot::{MoveMode, SlotMove};
-use super::{Host, Manager, MemberIx, Stop};
+use super::{ClusterManager, EarlyExit, Host, MemberIx};
 use sim_store::resp::{Reply, args};
 use sim_store::slot::Slot;
 
@@ -15,12 +15,16 @@ pub(super) enum SlotMarks {
     Clear,
 }
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Reduces a slot with multiple owners to a single owner. This fails if any other owner holds
     /// keys: the slot is not open on that node, so `MIGRATE` is redirected to the new owner.
-    pub(super) async fn fix_owners(&mut self, slot: Slot, owners: &[MemberIx]) -> Result<(), Stop> {
+    pub(super) async fn fix_owners(
+        &mut self,
+        slot: Slot,
+        owners: &[MemberIx],
+    ) -> Result<(), EarlyExit> {
         self.info(format_args!(">>> Fixing multiple owners for slot {slot}...\n"));
-        let owner = self.with_most_keys(owners, slot).await.unwrap_or(owners[0]);
+        let owner = self.node_with_most_keys(owners, slot).await.unwrap_or(owners[0]);
         let address = self[owner].address.clone();
         self.info(format_args!(">>> Setting slot {slot} owner: {address}\n"));
         self.take_ownership(owner, slot, SlotMarks::Keep).await?;
@@ -28,14 +32,14 @@ impl<H: Host> Manager<'_, H> {
         let mut others = self.masters();
         others.retain(|&node| node != owner);
         if others.is_empty() {
-            return Err(Stop::Failed);
+            return Err(EarlyExit::Failed);
         }
 
         for node in others {
             let key_count = self.count_keys(node, slot).await?;
             // An error here is printed but otherwise ignored.
             let _ = self.delete_slot(node, slot).await;
-            self.expect_set_slot(node, slot, "node", owner).await?;
+            self.require_set_slot(node, slot, "node", owner).await?;
             if key_count > 0 {
                 let mode = MoveMode::FixKeysOnly;
                 self.move_slot(SlotMove { source: node, target: owner, slot, mode }).await?;
@@ -45,7 +49,7 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Returns the master with the most keys in a slot. Ties go to the first master in the list.
-    pub(super) async fn with_most_keys(
+    pub(super) async fn node_with_most_keys(
         &mut self,
         nodes: &[MemberIx],
         slot: Slot,
@@ -56,7 +60,7 @@ impl<H: Host> Manager<'_, H> {
                 continue;
             }
             let count = self.count_keys(node, slot).await.ok()?;
-            if best.is_none_or(|(most, _)| count > most) {
+            if best.is_none_or(|(max_keys, _)| count > max_keys) {
                 best = Some((count, node));
             }
         }
@@ -69,7 +73,7 @@ impl<H: Host> Manager<'_, H> {
         owner: MemberIx,
         slot: Slot,
         marks: SlotMarks,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), EarlyExit> {
         self.send_checked(owner, args(["MULTI"])).await?;
 
         // Errors while queueing commands are printed but otherwise ignored.
@@ -82,7 +86,7 @@ impl<H: Host> Manager<'_, H> {
 
         // Only the result of ADDSLOTS decides whether the transaction has succeeded.
         let Reply::Array(replies) = self.send_checked(owner, args(["EXEC"])).await? else {
-            return Err(Stop::Failed);
+            return Err(EarlyExit::Failed);
         };
         match replies.into_iter().nth(ADDSLOTS_INDEX) {
             None => Ok(()),
@@ -91,7 +95,11 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Sends `CLUSTER DELSLOTS`. Errors are ignored if the slot is already unassigned on that node.
-    pub(super) async fn delete_slot(&mut self, node: MemberIx, slot: Slot) -> Result<(), Stop> {
+    pub(super) async fn delete_slot(
+        &mut self,
+        node: MemberIx,
+        slot: Slot,
+    ) -> Result<(), EarlyExit> {
         let reply = self.send(node, args(["CLUSTER", "DELSLOTS", &slot.to_string()])).await;
         if matches!(reply, Some(Reply::Error(_))) && !self.is_served(node, slot).await {
             return Ok(());
@@ -99,12 +107,12 @@ impl<H: Host> Manager<'_, H> {
         self.check_reply(node, reply).map(drop)
     }
 
-    pub(super) async fn set_stable(&mut self, node: MemberIx, slot: Slot) -> Result<(), Stop> {
+    pub(super) async fn set_stable(&mut self, node: MemberIx, slot: Slot) -> Result<(), EarlyExit> {
         let command = args(["CLUSTER", "SETSLOT", &slot.to_string(), "STABLE"]);
         self.send_checked(node, command).await.map(drop)
     }
 
-    pub(super) async fn bump_epoch(&mut self, node: MemberIx) -> Result<(), Stop> {
+    pub(super) async fn bump_epoch(&mut self, node: MemberIx) -> Result<(), EarlyExit> {
         self.send_checked(node, args(["CLUSTER", "BUMPEPOCH"])).await.map(drop)
     }
 }

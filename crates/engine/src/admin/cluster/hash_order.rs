@@ -8,13 +8,13 @@
 use std::collections::BTreeMap;
 
 /// The maximum number of empty buckets that one rehash step visits.
-const EMPTY_VISITS: usize = 10;
+const EMPTY_VISITS_MAX: usize = 10;
 
-const END: u32 = u32::MAX;
+const END_OF_CHAIN: u32 = u32::MAX;
 
 /// A string-keyed map that iterates in the same order as redis-cli's `dict`.
 #[derive(Debug)]
-pub(super) struct HashOrdered<V> {
+pub(super) struct HashOrderedMap<V> {
     entries: Vec<(String, V)>,
     index: BTreeMap<String, usize>,
     order: HashOrder,
@@ -40,7 +40,7 @@ struct ChainTable {
 
 impl ChainTable {
     fn with_buckets(count: usize) -> ChainTable {
-        ChainTable { heads: vec![END; count], used: 0 }
+        ChainTable { heads: vec![END_OF_CHAIN; count], used: 0 }
     }
 
     fn push(&mut self, next: &mut [u32], hash: u64, key: u32) {
@@ -68,7 +68,7 @@ impl HashOrder {
         self.replace();
         let key = self.hashes.len() as u32;
         self.hashes.push(hash);
-        self.next.push(END);
+        self.next.push(END_OF_CHAIN);
         let table = self.rehashing.as_mut().map_or(&mut self.table, |(bigger, _)| bigger);
         table.push(&mut self.next, hash, key);
     }
@@ -81,7 +81,7 @@ impl HashOrder {
 
     fn bucket_keys(&self, head: u32) -> impl Iterator<Item = usize> {
         std::iter::successors(Some(head), |&key| self.next.get(key as usize).copied())
-            .take_while(|&key| key != END)
+            .take_while(|&key| key != END_OF_CHAIN)
             .map(|key| key as usize)
     }
 
@@ -103,17 +103,17 @@ impl HashOrder {
 
         // Find the next bucket that has keys.
         let mut empty_visits = 0;
-        while self.table.heads[*bucket] == END {
+        while self.table.heads[*bucket] == END_OF_CHAIN {
             *bucket += 1;
             empty_visits += 1;
-            if empty_visits == EMPTY_VISITS {
+            if empty_visits == EMPTY_VISITS_MAX {
                 return;
             }
         }
 
         // Move its whole chain.
-        let mut key = std::mem::replace(&mut self.table.heads[*bucket], END);
-        while key != END {
+        let mut key = std::mem::replace(&mut self.table.heads[*bucket], END_OF_CHAIN);
+        while key != END_OF_CHAIN {
             let next = self.next[key as usize];
             new_table.push(&mut self.next, self.hashes[key as usize], key);
             self.table.used -= 1;
@@ -128,9 +128,9 @@ impl HashOrder {
     }
 }
 
-impl<V> HashOrdered<V> {
-    pub(super) fn new() -> HashOrdered<V> {
-        HashOrdered { entries: Vec::new(), index: BTreeMap::new(), order: HashOrder::default() }
+impl<V> HashOrderedMap<V> {
+    pub(super) fn new() -> HashOrderedMap<V> {
+        HashOrderedMap { entries: Vec::new(), index: BTreeMap::new(), order: HashOrder::default() }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -216,7 +216,7 @@ mod tests {
     use super::*;
 
     fn order(keys: &[u16]) -> Vec<u16> {
-        let mut table = HashOrdered::new();
+        let mut table = HashOrderedMap::new();
         for key in keys {
             table.insert(&key.to_string(), ());
         }
@@ -234,7 +234,7 @@ mod tests {
 
     #[test]
     fn insert_replaces_existing_value() {
-        let mut table = HashOrdered::new();
+        let mut table = HashOrderedMap::new();
         table.insert("a", 1);
         table.insert("a", 2);
         assert_eq!(table.len(), 1);

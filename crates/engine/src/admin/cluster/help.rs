@@ -1,6 +1,6 @@
 //! The arities of the subcommands, and the `help` subcommand (cli §2.2, cli §17).
 
-use super::{Host, Manager, Stop, ToolRelease};
+use super::{CliRelease, ClusterManager, EarlyExit, Host};
 use sim_node::help;
 use sim_store::rules::Since;
 
@@ -25,7 +25,7 @@ impl Arity {
 }
 
 /// Returns the arity of a subcommand, or `None` if the name is unknown.
-pub(super) fn arity(name: &str, release: ToolRelease) -> Option<Arity> {
+pub(super) fn arity(name: &str, release: CliRelease) -> Option<Arity> {
     match name {
         "create" if release.has(CREATES_SINGLE_NODE) => Some(Arity::AtLeast(1)),
         "create" | "call" => Some(Arity::AtLeast(2)),
@@ -37,14 +37,14 @@ pub(super) fn arity(name: &str, release: ToolRelease) -> Option<Arity> {
     }
 }
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Prints the help text and fails, as redis-cli does. Version 6.2.3 prints it to stderr.
-    pub(super) fn help(&mut self) -> Result<(), Stop> {
+    pub(super) fn help(&mut self) -> Result<(), EarlyExit> {
         let entries = help::lines("--cluster", self.release.0).join("\n  ");
         let text = format!("Cluster Manager Commands:\n  {entries}\n");
         if self.release.has(HELP_USES_STDOUT) {
             self.print(&text);
-            return Err(Stop::Failed);
+            return Err(EarlyExit::Failed);
         }
         Err(self.fail_on_stderr(text))
     }

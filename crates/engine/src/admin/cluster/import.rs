@@ -7,7 +7,7 @@
 use super::check::NodeList;
 use super::load::text_of;
 use super::preflight::info_field;
-use super::{Host, Manager, MemberIx, Stop, split_address};
+use super::{ClusterManager, EarlyExit, Host, MemberIx, split_address};
 use crate::admin::host::{Address, Connection};
 use crate::admin::numbers::atoi;
 use sim_store::resp::{Args, Reply, args};
@@ -17,7 +17,7 @@ use sim_store::slot::Slot;
 const FIXES_COPY_AND_REPLACE: Since = Since::redis(7, 0);
 
 /// The exit code of a process killed by SIGABRT.
-const ABORTED: u8 = 134;
+const SIGABRT_EXIT_CODE: u8 = 134;
 
 /// The standalone server to import from.
 struct ImportServer {
@@ -25,9 +25,9 @@ struct ImportServer {
     connection: Connection,
 }
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Runs `import host:port --cluster-from host:port`.
-    pub(super) async fn import(&mut self, arguments: &[String]) -> Result<(), Stop> {
+    pub(super) async fn import(&mut self, arguments: &[String]) -> Result<(), EarlyExit> {
         let address = self.address_argument(arguments)?;
         let from = self.import_address()?;
         self.info(format_args!(">>> Importing data from {from} to cluster {address}\n"));
@@ -38,12 +38,12 @@ impl<H: Host> Manager<'_, H> {
         self.host.close(source.connection);
         if !self.release.has(FIXES_COPY_AND_REPLACE) && self.options.copy && self.options.replace {
             self.eprint("free(): invalid next size (fast)\n");
-            return Err(Stop::exit(ABORTED));
+            return Err(EarlyExit::exit(SIGABRT_EXIT_CODE));
         }
         Ok(())
     }
 
-    fn import_address(&mut self) -> Result<Address, Stop> {
+    fn import_address(&mut self) -> Result<Address, EarlyExit> {
         let Some(from) = &self.options.from else {
             return Err(self.fail_on_stderr(
                 "[ERR] Option '--cluster-from' is required for subcommand 'import'.\n",
@@ -57,7 +57,7 @@ impl<H: Host> Manager<'_, H> {
         })
     }
 
-    async fn open_source(&mut self, address: Address) -> Result<ImportServer, Stop> {
+    async fn open_source(&mut self, address: Address) -> Result<ImportServer, EarlyExit> {
         let connection = match self.host.connect(&address).await {
             Ok(connection) => connection,
             Err(error) => {
@@ -71,14 +71,14 @@ impl<H: Host> Manager<'_, H> {
             match self.host.call(connection, command).await {
                 Ok(Reply::Error(_)) => self.eprint("Warning: AUTH failed\n"),
                 Ok(_) => {}
-                Err(_) => return Err(Stop::Failed),
+                Err(_) => return Err(EarlyExit::Failed),
             }
         }
         Ok(ImportServer { address, connection })
     }
 
     /// Scans a standalone server, and migrates each of its keys into the cluster.
-    async fn import_from(&mut self, source: &ImportServer) -> Result<(), Stop> {
+    async fn import_from(&mut self, source: &ImportServer) -> Result<(), EarlyExit> {
         let info = self.send_to_source(source, args(["INFO"])).await?;
         if info_field(text_of(&info), "cluster_enabled") != 0 {
             return Err(self.fail("[ERR] The source node should not be a cluster node.\n"));
@@ -94,7 +94,7 @@ impl<H: Host> Manager<'_, H> {
         loop {
             let scan = args(["SCAN", &cursor.to_string(), "COUNT", "1000"]);
             let reply = self.send_to_source(source, scan).await?;
-            let (next, keys) = parse_scan_reply(&reply).ok_or(Stop::Failed)?;
+            let (next, keys) = parse_scan_reply(&reply).ok_or(EarlyExit::Failed)?;
             for key in keys {
                 self.import_key(source, key).await?;
             }
@@ -105,8 +105,8 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    async fn import_key(&mut self, source: &ImportServer, key: &[u8]) -> Result<(), Stop> {
-        let owner = self.owner_of(Slot::of_key(key)).ok_or(Stop::Failed)?;
+    async fn import_key(&mut self, source: &ImportServer, key: &[u8]) -> Result<(), EarlyExit> {
+        let owner = self.owner_of(Slot::of_key(key)).ok_or(EarlyExit::Failed)?;
         let Address { host, port } = self[owner].address.clone();
         let shown = String::from_utf8_lossy(key);
         self.print(format!("Migrating {shown} to {host}:{port}: "));
@@ -142,7 +142,7 @@ impl<H: Host> Manager<'_, H> {
         &mut self,
         source: &ImportServer,
         command: Args,
-    ) -> Result<Reply, Stop> {
+    ) -> Result<Reply, EarlyExit> {
         match self.host.call(source.connection, command).await {
             Ok(Reply::Error(error)) => {
                 let address = &source.address;
@@ -151,9 +151,9 @@ impl<H: Host> Manager<'_, H> {
             Ok(reply) => Ok(reply),
             // redis-cli would retry forever here, reconnecting to its default address rather than
             // to the source.
-            Err(_) => {
-                Err(Stop::Unsupported("--cluster import after losing the source connection".into()))
-            }
+            Err(_) => Err(EarlyExit::Unsupported(
+                "--cluster import after losing the source connection".into(),
+            )),
         }
     }
 }

@@ -1,20 +1,20 @@
 //! The `info` subcommand, whose summary is also printed by `check` and `fix` (cli §11).
 
 use super::check::NodeList;
-use super::{Host, Manager, Stop};
+use super::{ClusterManager, EarlyExit, Host};
 use sim_store::resp::{Reply, args};
 use sim_store::slot::SLOTS;
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Runs `info host:port`.
-    pub(super) async fn info_command(&mut self, arguments: &[String]) -> Result<(), Stop> {
+    pub(super) async fn info_command(&mut self, arguments: &[String]) -> Result<(), EarlyExit> {
         self.load_argument(arguments).await?;
         self.show_summary().await;
         Ok(())
     }
 
     /// Runs `check host:port` or `fix host:port`.
-    pub(super) async fn check(&mut self, arguments: &[String]) -> Result<(), Stop> {
+    pub(super) async fn check(&mut self, arguments: &[String]) -> Result<(), EarlyExit> {
         self.load_argument(arguments).await?;
         self.show_summary().await;
         self.check_cluster(NodeList::Shown).await

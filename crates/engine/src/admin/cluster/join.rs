@@ -1,10 +1,10 @@
 //! Introduces new nodes, and waits for them to join the cluster (cli §5.6 step 7). There is no
 //! timeout.
 
-use super::hash_order::HashOrdered;
+use super::hash_order::HashOrderedMap;
 use super::load::text_of;
 use super::model::{NodesLine, nodes_lines};
-use super::{ENTRY_NODE, Host, Manager, MemberIx};
+use super::{ClusterManager, ENTRY_NODE, Host, MemberIx};
 use crate::admin::host::Address;
 use crate::admin::numbers::atoi;
 use crate::admin::tools::resolve;
@@ -14,14 +14,14 @@ use sim_store::time::Span;
 
 /// The line that is printed when redis-cli starts waiting. The next line that starts with `>>>`
 /// marks the end of the wait.
-pub(in crate::admin) const JOINING: &str = "Waiting for the cluster to join\n";
+pub(in crate::admin) const JOIN_WAIT_MESSAGE: &str = "Waiting for the cluster to join\n";
 
 /// The delay before the first poll. Without it, nodes that have not started to join yet would
 /// appear to agree on the configuration.
 pub(super) const JOIN_DELAY: Span = Span::secs(1);
 
 /// CLUSTER MEET accepts only an IP address, so it refuses the names that older releases pass on.
-const RESOLVES_NAME_TO_MEET: Since = Since::redis(7, 0);
+const RESOLVES_MEET_HOSTNAME: Since = Since::redis(7, 0);
 
 const POLL_INTERVAL: Span = Span::secs(1);
 
@@ -32,12 +32,12 @@ const POLLS_PER_LINK_CHECK: u32 = 20;
 const BUS_PORT_ADVICE: &str = "Cluster bus ports must be reachable by every node.\n\
     Remember that cluster bus ports are different from standard instance ports.\n";
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Returns the host and the port with which CLUSTER MEET names the entry node.
     pub(super) fn address_to_meet(&self) -> [String; 2] {
         let address = &self[ENTRY_NODE].address;
         let host = match resolve(address) {
-            Ok((ip, _)) if self.release.has(RESOLVES_NAME_TO_MEET) => ip.to_string(),
+            Ok((ip, _)) if self.release.has(RESOLVES_MEET_HOSTNAME) => ip.to_string(),
             _ => address.host.clone(),
         };
         [host, address.port.to_string()]
@@ -45,7 +45,7 @@ impl<H: Host> Manager<'_, H> {
 
     /// Polls until all nodes agree on the slot configuration, printing a dot each second.
     pub(super) async fn wait_for_join(&mut self) {
-        self.print(JOINING);
+        self.print(JOIN_WAIT_MESSAGE);
         let polls_per_check = POLLS_PER_LINK_CHECK + (self.nodes.len() as f32 * 0.15) as u32;
         let mut dots = 0;
         while !self.nodes_agree().await {
@@ -62,8 +62,8 @@ impl<H: Host> Manager<'_, H> {
 
     async fn warn_of_broken_links(&mut self) {
         // For each unreachable address, collect the nodes that cannot reach it.
-        let mut unreachable: HashOrdered<Vec<Address>> = HashOrdered::new();
-        for node in self.all() {
+        let mut unreachable: HashOrderedMap<Vec<Address>> = HashOrderedMap::new();
+        for node in self.all_members() {
             for address in self.broken_links(node).await {
                 let seen_by = self[node].address.clone();
                 match unreachable.find(&address) {

@@ -1,26 +1,26 @@
 //! Discovery of the cluster from a single entry node (cli §3.1-cli §3.3).
 
 use super::model::{ClusterMember, NodesLine, nodes_lines};
-use super::{ENTRY_NODE, Host, Manager, MemberIx, Stop, split_address};
+use super::{ClusterManager, ENTRY_NODE, EarlyExit, Host, MemberIx, split_address};
 use crate::admin::host::Address;
 use sim_store::resp::{Reply, args};
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Loads the cluster from the address given on the command line.
-    pub(super) async fn load_argument(&mut self, arguments: &[String]) -> Result<(), Stop> {
+    pub(super) async fn load_argument(&mut self, arguments: &[String]) -> Result<(), EarlyExit> {
         let address = self.address_argument(arguments)?;
         self.load(address).await
     }
 
     /// Builds the node list from the entry node's `CLUSTER NODES` output.
-    pub(super) async fn load(&mut self, entry: Address) -> Result<(), Stop> {
+    pub(super) async fn load(&mut self, entry: Address) -> Result<(), EarlyExit> {
         self.nodes = vec![ClusterMember::new(entry)];
         self.connect(ENTRY_NODE).await?;
         self.load_from_entry_node().await
     }
 
     /// Reloads the cluster, reusing the connection to the first node (cli §5.6 step 9).
-    pub(super) async fn reload(&mut self) -> Result<(), Stop> {
+    pub(super) async fn reload(&mut self) -> Result<(), EarlyExit> {
         for connection in self.nodes.iter().skip(1).filter_map(|node| node.connection) {
             self.host.close(connection);
         }
@@ -28,7 +28,7 @@ impl<H: Host> Manager<'_, H> {
         self.load_from_entry_node().await
     }
 
-    async fn load_from_entry_node(&mut self) -> Result<(), Stop> {
+    async fn load_from_entry_node(&mut self) -> Result<(), EarlyExit> {
         self.require_cluster_mode(ENTRY_NODE).await?;
         let reply = self.send_checked(ENTRY_NODE, args(["CLUSTER", "NODES"])).await?;
         for friend in self.read_entry_listing(text_of(&reply))? {
@@ -39,7 +39,7 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Connects to a node and authenticates (cli §3.1).
-    pub(super) async fn connect(&mut self, node: MemberIx) -> Result<(), Stop> {
+    pub(super) async fn connect(&mut self, node: MemberIx) -> Result<(), EarlyExit> {
         let address = self[node].address.clone();
         let connection = match self.host.connect(&address).await {
             Ok(connection) => connection,
@@ -59,7 +59,7 @@ impl<H: Host> Manager<'_, H> {
 
     /// Parses the entry node's `CLUSTER NODES` output and returns its peers, which redis-cli calls
     /// "friends".
-    fn read_entry_listing(&mut self, text: &str) -> Result<Vec<ClusterMember>, Stop> {
+    fn read_entry_listing(&mut self, text: &str) -> Result<Vec<ClusterMember>, EarlyExit> {
         let mut friends = Vec::new();
         for line in nodes_lines(text) {
             if line.is_myself() {
@@ -106,10 +106,10 @@ impl<H: Host> Manager<'_, H> {
         self.nodes.pop();
     }
 
-    async fn query_friend(&mut self, node: MemberIx) -> Result<(), Stop> {
+    async fn query_friend(&mut self, node: MemberIx) -> Result<(), EarlyExit> {
         let Address { host, port } = &self[node].address;
         if host.is_empty() || *port == 0 {
-            return Err(Stop::Failed);
+            return Err(EarlyExit::Failed);
         }
         self.connect(node).await?;
         let reply = self.send(node, args(["CLUSTER", "NODES"])).await;
@@ -119,7 +119,11 @@ impl<H: Host> Manager<'_, H> {
         };
         self.read_own_line(node, text_of(&reply));
         let flags = self[node].flags;
-        if flags.noaddr || flags.disconnected || flags.fail { Err(Stop::Failed) } else { Ok(()) }
+        if flags.noaddr || flags.disconnected || flags.fail {
+            Err(EarlyExit::Failed)
+        } else {
+            Ok(())
+        }
     }
 
     /// Updates a node from the `myself` line of its `CLUSTER NODES` output. The other lines are
@@ -131,7 +135,7 @@ impl<H: Host> Manager<'_, H> {
     }
 
     fn count_replicas(&mut self) {
-        for node in self.all() {
+        for node in self.all_members() {
             let Some(master) = self[node].master.clone() else { continue };
             match self.by_name(master.as_str()) {
                 Some(master) => self[master].replica_count += 1,

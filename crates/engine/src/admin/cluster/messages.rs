@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{Host, Manager, Stop};
+use super::{ClusterManager, EarlyExit, Host};
 
 // ANSI colour codes for each level.
 const INFO: &str = "29;1m";
@@ -10,7 +10,7 @@ const WARNING: &str = "33;1m";
 const ERROR: &str = "31;1m";
 const SUCCESS: &str = "32;1m";
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     pub(super) fn info(&mut self, text: impl fmt::Display) {
         self.log(INFO, text);
     }
@@ -27,16 +27,16 @@ impl<H: Host> Manager<'_, H> {
         self.log(SUCCESS, text);
     }
 
-    /// Prints an error and returns `Stop::Failed`.
-    pub(super) fn fail(&mut self, text: impl fmt::Display) -> Stop {
+    /// Prints an error and returns `EarlyExit::Failed`.
+    pub(super) fn fail(&mut self, text: impl fmt::Display) -> EarlyExit {
         self.error(text);
-        Stop::Failed
+        EarlyExit::Failed
     }
 
-    /// Prints an error to stderr and returns `Stop::Failed`.
-    pub(super) fn fail_on_stderr(&mut self, text: impl AsRef<[u8]>) -> Stop {
+    /// Prints an error to stderr and returns `EarlyExit::Failed`.
+    pub(super) fn fail_on_stderr(&mut self, text: impl AsRef<[u8]>) -> EarlyExit {
         self.eprint(text);
-        Stop::Failed
+        EarlyExit::Failed
     }
 
     /// Prints a problem found by the cluster check and increments the error count (cli §4).

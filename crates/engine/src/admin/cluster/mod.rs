@@ -34,28 +34,28 @@ mod table;
 
 use std::ops::{Index, IndexMut};
 
-pub(super) use join::JOINING;
+pub(super) use join::JOIN_WAIT_MESSAGE;
 
-use super::host::{Address, Channel, Host};
+use super::host::{Address, Host, OutputStream};
 use super::numbers::atoi;
-use super::options::{ClusterCommand, ClusterOptions, Credentials, ToolOptions};
-use super::release::{CliTerms, ToolRelease};
-use super::{Shell, Stop};
+use super::options::{CliCredentials, CliOptions, ClusterCommand, ClusterOptions};
+use super::release::{CliRelease, CliTerms};
+use super::{EarlyExit, ShellEnvironment};
 use model::{ClusterMember, NodeName};
 use sim_store::resp::{Args, Reply};
 
 /// The error that every subcommand prints for an invalid address (cli §2.1).
-const BAD_ADDRESS: &str = "[ERR] Invalid arguments: you need to pass either a valid address (ie. \
+const INVALID_ADDRESS_ERROR: &str = "[ERR] Invalid arguments: you need to pass either a valid address (ie. \
     120.0.0.1:7000) or space separated IP and port (ie. 120.0.0.1 7000)\n";
 
 pub(super) async fn run<H: Host>(
     host: &mut H,
-    shell: &Shell,
-    options: &ToolOptions,
+    shell: &ShellEnvironment,
+    options: &CliOptions,
     command: &ClusterCommand,
-) -> Result<(), Stop> {
-    let release = ToolRelease(host.release());
-    let mut manager = Manager {
+) -> Result<(), EarlyExit> {
+    let release = CliRelease(host.release());
+    let mut manager = ClusterManager {
         host,
         release,
         terms: release.terms(),
@@ -63,7 +63,7 @@ pub(super) async fn run<H: Host>(
         credentials: &options.credentials,
         colours: shell.colours,
         verbose: options.verbose,
-        fixing: command.name == "fix",
+        is_fixing: command.name == "fix",
         last_error: None,
         keep_unreachable: release.removes_unreachable() && command.name == "del-node",
         nodes: Vec::new(),
@@ -74,11 +74,11 @@ pub(super) async fn run<H: Host>(
     let arguments = command.arguments.as_slice();
     let Some(arity) = help::arity(&command.name, release) else {
         manager.eprint("Unknown --cluster subcommand\n");
-        return Err(Stop::exit(1));
+        return Err(EarlyExit::exit(1));
     };
     if !arity.allows(arguments.len()) {
         manager.eprint("[ERR] Wrong number of arguments for specified --cluster sub command\n");
-        return Err(Stop::exit(1));
+        return Err(EarlyExit::exit(1));
     }
 
     match command.name.as_str() {
@@ -98,16 +98,16 @@ pub(super) async fn run<H: Host>(
 }
 
 /// The state of a running `--cluster` subcommand.
-struct Manager<'a, H> {
+struct ClusterManager<'a, H> {
     host: &'a mut H,
-    release: ToolRelease,
+    release: CliRelease,
     terms: &'static CliTerms,
     options: &'a ClusterOptions,
-    credentials: &'a Credentials,
+    credentials: &'a CliCredentials,
     colours: bool,
     verbose: bool,
     /// Whether to repair the problems that the check finds.
-    fixing: bool,
+    is_fixing: bool,
     /// The error reply to the most recent slot migration command, if any.
     last_error: Option<String>,
     /// Whether unreachable nodes are kept in `nodes`.
@@ -127,7 +127,7 @@ struct MemberIx(usize);
 /// The node given on the command line.
 const ENTRY_NODE: MemberIx = MemberIx(0);
 
-impl<H> Index<MemberIx> for Manager<'_, H> {
+impl<H> Index<MemberIx> for ClusterManager<'_, H> {
     type Output = ClusterMember;
 
     fn index(&self, ix: MemberIx) -> &ClusterMember {
@@ -135,32 +135,32 @@ impl<H> Index<MemberIx> for Manager<'_, H> {
     }
 }
 
-impl<H> IndexMut<MemberIx> for Manager<'_, H> {
+impl<H> IndexMut<MemberIx> for ClusterManager<'_, H> {
     fn index_mut(&mut self, ix: MemberIx) -> &mut ClusterMember {
         &mut self.nodes[ix.0]
     }
 }
 
-impl<H> Manager<'_, H> {
-    fn all(&self) -> impl DoubleEndedIterator<Item = MemberIx> + use<H> {
+impl<H> ClusterManager<'_, H> {
+    fn all_members(&self) -> impl DoubleEndedIterator<Item = MemberIx> + use<H> {
         (0..self.nodes.len()).map(MemberIx)
     }
 
     /// Returns the nodes that are not flagged as replicas, in list order.
     fn masters(&self) -> Vec<MemberIx> {
-        self.all().filter(|&ix| !self[ix].flags.slave).collect()
+        self.all_members().filter(|&ix| !self[ix].flags.slave).collect()
     }
 
     /// Looks up a node by ID, ignoring case (cli §3.4).
     fn by_name(&self, name: &str) -> Option<MemberIx> {
         let name = NodeName::new(name.to_ascii_lowercase());
-        self.all().find(|&ix| self[ix].name == name)
+        self.all_members().find(|&ix| self[ix].name == name)
     }
 
     /// Returns the first node whose ID starts with the given prefix (cli §3.4).
     fn by_abbreviated_name(&self, prefix: &str) -> Option<MemberIx> {
         let start = prefix.to_ascii_lowercase();
-        self.all().find(|&ix| self[ix].name.as_str().starts_with(&start))
+        self.all_members().find(|&ix| self[ix].name.as_str().starts_with(&start))
     }
 
     /// Returns the master that had the fewest replicas when the cluster was loaded. Ties go to the
@@ -176,12 +176,12 @@ impl<H> Manager<'_, H> {
     }
 
     /// Formats the two ends of a migration as `from host:port to host:port`.
-    fn route(&self, source: MemberIx, target: MemberIx) -> String {
+    fn format_route(&self, source: MemberIx, target: MemberIx) -> String {
         format!("from {} to {}", self[source].address, self[target].address)
     }
 }
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Sends a command to a node. Returns `None`, without printing anything, if the connection is
     /// lost.
     async fn send(&mut self, node: MemberIx, command: Args) -> Option<Reply> {
@@ -190,18 +190,18 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Sends a command to a node. If the reply is an error, prints the error and fails (cli §3.7).
-    async fn send_checked(&mut self, node: MemberIx, command: Args) -> Result<Reply, Stop> {
+    async fn send_checked(&mut self, node: MemberIx, command: Args) -> Result<Reply, EarlyExit> {
         let reply = self.send(node, command).await;
         self.check_reply(node, reply)
     }
 
     /// Fails if the reply is missing or is an error. An error reply is also printed (cli §3.7).
-    fn check_reply(&mut self, node: MemberIx, reply: Option<Reply>) -> Result<Reply, Stop> {
+    fn check_reply(&mut self, node: MemberIx, reply: Option<Reply>) -> Result<Reply, EarlyExit> {
         match reply {
-            None => Err(Stop::Failed),
+            None => Err(EarlyExit::Failed),
             Some(Reply::Error(text)) => {
                 self.print_reply_error(node, &text);
-                Err(Stop::Failed)
+                Err(EarlyExit::Failed)
             }
             Some(reply) => Ok(reply),
         }
@@ -213,16 +213,16 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Parses the address arguments, or prints a usage error and fails (cli §2.1).
-    fn address_argument(&mut self, arguments: &[String]) -> Result<Address, Stop> {
-        parse_address(arguments).ok_or_else(|| self.fail_on_stderr(BAD_ADDRESS))
+    fn address_argument(&mut self, arguments: &[String]) -> Result<Address, EarlyExit> {
+        parse_address(arguments).ok_or_else(|| self.fail_on_stderr(INVALID_ADDRESS_ERROR))
     }
 
     fn eprint(&mut self, text: impl AsRef<[u8]>) {
-        self.host.print(Channel::Stderr, text.as_ref());
+        self.host.print(OutputStream::Stderr, text.as_ref());
     }
 
     fn print(&mut self, text: impl AsRef<[u8]>) {
-        self.host.print(Channel::Stdout, text.as_ref());
+        self.host.print(OutputStream::Stdout, text.as_ref());
     }
 }
 
@@ -230,7 +230,7 @@ impl<H: Host> Manager<'_, H> {
 /// connecting.
 pub(super) fn initial_addresses(command: &ClusterCommand) -> Vec<Address> {
     let arguments = command.arguments.as_slice();
-    let arity = help::arity(&command.name, ToolRelease::ANY);
+    let arity = help::arity(&command.name, CliRelease::ANY);
     if !arity.is_some_and(|arity| arity.allows(arguments.len())) {
         return Vec::new();
     }

@@ -48,12 +48,12 @@ pub(super) struct MemberFlags {
 #[derive(Debug, Clone)]
 pub(super) struct OpenSlotEntry {
     pub(super) slot: Slot,
-    pub(super) other: NodeName,
+    pub(super) peer: NodeName,
 }
 
 impl OpenSlotEntry {
     fn parse(slot: &str, other: &str) -> Option<OpenSlotEntry> {
-        Some(OpenSlotEntry { slot: slot_number(atoi(slot))?, other: NodeName::new(other) })
+        Some(OpenSlotEntry { slot: slot_number(atoi(slot))?, peer: NodeName::new(other) })
     }
 }
 
@@ -64,7 +64,7 @@ pub(super) struct ClusterMember {
     pub(super) connection: Option<Connection>,
     pub(super) flags: MemberFlags,
     /// The raw entries of the flags column.
-    pub(super) flag_words: Vec<String>,
+    pub(super) flag_names: Vec<String>,
     /// The node's master, or its planned master during `create`.
     pub(super) master: Option<NodeName>,
     pub(super) config_epoch: u64,
@@ -89,8 +89,8 @@ impl ClusterMember {
     /// Updates the node's ID, flags, master and config epoch from a `CLUSTER NODES` line.
     pub(super) fn apply_identity(&mut self, line: &NodesLine<'_>) {
         self.name = NodeName::new(line.name);
-        self.flag_words = line.flags.split(',').map(str::to_owned).collect();
-        for word in &self.flag_words {
+        self.flag_names = line.flags.split(',').map(str::to_owned).collect();
+        for word in &self.flag_names {
             match word.as_str() {
                 "noaddr" => self.flags.noaddr = true,
                 "disconnected" => self.flags.disconnected = true,
@@ -155,7 +155,7 @@ impl ClusterMember {
     /// Returns the comma-separated flags, omitting `myself`.
     pub(super) fn flags_text(&self) -> String {
         let words: Vec<&str> =
-            self.flag_words.iter().map(String::as_str).filter(|&word| word != "myself").collect();
+            self.flag_names.iter().map(String::as_str).filter(|&word| word != "myself").collect();
         words.join(",")
     }
 
@@ -263,7 +263,7 @@ mod tests {
         member.replica_count = 2;
         assert!(member.describe(4).ends_with("\n       2 additional replica(s)"));
         assert_eq!((member.migrating.len(), member.importing.len()), (1, 1));
-        assert_eq!(member.importing[0].other.as_str(), "e000");
+        assert_eq!(member.importing[0].peer.as_str(), "e000");
     }
 
     #[test]

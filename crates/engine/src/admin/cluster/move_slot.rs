@@ -1,7 +1,7 @@
 //! Migrates a single slot and its keys. This is used by `reshard`, `rebalance` and `fix` (cli §8).
 
 use super::load::text_of;
-use super::{Host, Manager, MemberIx, Stop, ToolRelease};
+use super::{CliRelease, ClusterManager, EarlyExit, Host, MemberIx};
 use crate::admin::debug_access::DEBUG_REFUSED;
 use sim_store::keys::keyspace::CLUSTER_HAS_DATABASES;
 use sim_store::resp::{Args, Reply, args};
@@ -42,7 +42,7 @@ impl MoveMode {
 
     /// Returns true if error replies are passed back to the subcommand instead of being printed
     /// immediately.
-    fn defers_errors(self, release: ToolRelease) -> bool {
+    fn defers_errors(self, release: CliRelease) -> bool {
         match self {
             MoveMode::Reshard => true,
             MoveMode::Rebalance => release.has(REPORTS_MOVE_ERRORS),
@@ -64,9 +64,9 @@ const MISSING_KEY_DIGEST: &str = "0000000000000000000000000000000000000000";
 
 type KeysReply = Vec<Vec<u8>>;
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Moves a slot and its keys. Errors are printed or suppressed to match redis-cli.
-    pub(super) async fn move_slot(&mut self, step: SlotMove) -> Result<(), Stop> {
+    pub(super) async fn move_slot(&mut self, step: SlotMove) -> Result<(), EarlyExit> {
         let SlotMove { source, target, slot, mode } = step;
         self.last_error = None;
         if !mode.is_quiet() {
@@ -97,7 +97,7 @@ impl<H: Host> Manager<'_, H> {
 
     /// Updates redis-cli's own record of slot ownership after a move. Some callers skip this
     /// update, as they do in the real redis-cli.
-    pub(super) fn note_moved(&mut self, step: SlotMove) {
+    pub(super) fn record_slot_move(&mut self, step: SlotMove) {
         self[step.source].slots.remove(step.slot);
         self[step.target].slots.insert(step.slot);
     }
@@ -109,7 +109,7 @@ impl<H: Host> Manager<'_, H> {
         state: &str,
         other: MemberIx,
         step: SlotMove,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), EarlyExit> {
         let reply = self.set_slot(node, step.slot, state, other).await;
         if !step.mode.defers_errors(self.release) {
             return self.check_reply(node, reply).map(drop);
@@ -119,7 +119,7 @@ impl<H: Host> Manager<'_, H> {
             Some(Reply::Error(error)) => Some(error),
             Some(_) => return Ok(()),
         };
-        Err(Stop::Failed)
+        Err(EarlyExit::Failed)
     }
 
     /// Prints the error from the last failed move. redis-cli 6.2.3 prints nothing here.
@@ -143,20 +143,20 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Sends `CLUSTER SETSLOT`. If the node rejects the command, prints the error and fails.
-    pub(super) async fn expect_set_slot(
+    pub(super) async fn require_set_slot(
         &mut self,
         node: MemberIx,
         slot: Slot,
         state: &str,
         other: MemberIx,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), EarlyExit> {
         let reply = self.set_slot(node, slot, state, other).await;
         self.check_reply(node, reply).map(drop)
     }
 
     /// Assigns the slot to the target on every master, starting with the target and then the
     /// source.
-    async fn assign_slot(&mut self, step: SlotMove) -> Result<(), Stop> {
+    async fn assign_slot(&mut self, step: SlotMove) -> Result<(), EarlyExit> {
         if !self.release.has(ASSIGNS_TARGET_FIRST) {
             return self.assign_in_order(step).await;
         }
@@ -171,7 +171,7 @@ impl<H: Host> Manager<'_, H> {
         if must_inspect_error {
             let error = self.last_error.as_deref().unwrap_or_default();
             if !IGNORED_SOURCE_ERRORS.iter().any(|harmless| error.starts_with(harmless)) {
-                return Err(Stop::Failed);
+                return Err(EarlyExit::Failed);
             }
             self.last_error = None;
         }
@@ -184,24 +184,24 @@ impl<H: Host> Manager<'_, H> {
 
     /// Sends the new slot owner to every master in list order. Unlike later versions, redis-cli
     /// 6.2.3 does not start with the target (cli §8.1).
-    async fn assign_in_order(&mut self, step: SlotMove) -> Result<(), Stop> {
+    async fn assign_in_order(&mut self, step: SlotMove) -> Result<(), EarlyExit> {
         for node in self.masters() {
             match self.set_slot(node, step.slot, "node", step.target).await {
                 Some(Reply::Error(text)) => {
                     if step.mode == MoveMode::Reshard {
                         self.print_reply_error(node, &text);
                     }
-                    return Err(Stop::Failed);
+                    return Err(EarlyExit::Failed);
                 }
                 Some(_) => {}
-                None => return Err(Stop::Failed),
+                None => return Err(EarlyExit::Failed),
             }
         }
         Ok(())
     }
 
     /// Migrates the slot's keys, one database after the other.
-    async fn move_keys(&mut self, step: SlotMove) -> Result<(), Stop> {
+    async fn move_keys(&mut self, step: SlotMove) -> Result<(), EarlyExit> {
         let has_databases = self.release.has(CLUSTER_HAS_DATABASES);
         let databases = if has_databases { self.host.cluster_databases() } else { 1 };
         let mut outcome = Ok(());
@@ -213,7 +213,7 @@ impl<H: Host> Manager<'_, H> {
                     break;
                 }
             }
-            outcome = self.move_keys_of(step, database).await;
+            outcome = self.move_keys_in_database(step, database).await;
             if outcome.is_err() {
                 break;
             }
@@ -227,13 +227,17 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Sends SELECT, and returns false if the node rejects it.
-    async fn select(&mut self, node: MemberIx, database: u32) -> Result<bool, Stop> {
+    async fn select(&mut self, node: MemberIx, database: u32) -> Result<bool, EarlyExit> {
         let reply = self.send(node, args(["SELECT", &database.to_string()])).await;
-        Ok(reply.ok_or(Stop::Failed)?.error().is_none())
+        Ok(reply.ok_or(EarlyExit::Failed)?.error().is_none())
     }
 
     /// Migrates the slot's keys in the selected database in batches until none remain (cli §8.2).
-    async fn move_keys_of(&mut self, step: SlotMove, database: u32) -> Result<(), Stop> {
+    async fn move_keys_in_database(
+        &mut self,
+        step: SlotMove,
+        database: u32,
+    ) -> Result<(), EarlyExit> {
         loop {
             let Some(keys) = self.keys_to_move(step).await? else { return Ok(()) };
             match self.migrate(step, database, &keys, false).await {
@@ -250,7 +254,7 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    async fn keys_to_move(&mut self, step: SlotMove) -> Result<Option<KeysReply>, Stop> {
+    async fn keys_to_move(&mut self, step: SlotMove) -> Result<Option<KeysReply>, EarlyExit> {
         let count = self.options.pipeline.to_string();
         let command = args(["CLUSTER", "GETKEYSINSLOT", &step.slot.to_string(), &count]);
         match self.send(step.source, command).await {
@@ -259,9 +263,9 @@ impl<H: Host> Manager<'_, H> {
             Some(Reply::Error(error)) if step.mode.defers_errors(self.release) => {
                 self.print_reply_error(step.source, &error);
                 self.last_error = Some(error);
-                Err(Stop::Failed)
+                Err(EarlyExit::Failed)
             }
-            _ => Err(Stop::Failed),
+            _ => Err(EarlyExit::Failed),
         }
     }
 
@@ -299,7 +303,7 @@ impl<H: Host> Manager<'_, H> {
         database: u32,
         keys: &KeysReply,
         error: String,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), EarlyExit> {
         let key_exists = error.contains("BUSYKEY");
         if key_exists {
             self.warn("\n*** Target key exists\n");
@@ -317,31 +321,31 @@ impl<H: Host> Manager<'_, H> {
         } else if self.is_served(step.source, step.slot).await {
             // Apart from BUSYKEY, only a slot without an owner is recoverable, and this one has an
             // owner.
-            return self.give_up(step.source, &error);
-        } else if self.fixing {
+            return self.abort_migration(step.source, &error);
+        } else if self.is_fixing {
             let address = self[step.target].address.clone();
             self.warn(format_args!("*** Slot was not served, setting owner to node {address}.\n"));
             // An error here is printed, but `MIGRATE` is retried regardless.
-            let _ = self.expect_set_slot(step.source, step.slot, "node", step.target).await;
+            let _ = self.require_set_slot(step.source, step.slot, "node", step.target).await;
         }
 
         let replace = key_exists;
         match self.migrate(step, database, keys, replace).await {
-            None => Err(Stop::Failed),
-            Some(Reply::Error(error)) => self.give_up(step.source, &error),
+            None => Err(EarlyExit::Failed),
+            Some(Reply::Error(error)) => self.abort_migration(step.source, &error),
             Some(_) => Ok(()),
         }
     }
 
-    fn give_up(&mut self, source: MemberIx, error: &str) -> Result<(), Stop> {
+    fn abort_migration(&mut self, source: MemberIx, error: &str) -> Result<(), EarlyExit> {
         self.print("\n");
         self.print_reply_error(source, error);
         self.last_error = Some(error.to_owned());
-        Err(Stop::Failed)
+        Err(EarlyExit::Failed)
     }
 
     /// Fails if any key exists on both nodes with different values.
-    async fn compare_values(&mut self, step: SlotMove, keys: &KeysReply) -> Result<(), Stop> {
+    async fn compare_values(&mut self, step: SlotMove, keys: &KeysReply) -> Result<(), EarlyExit> {
         self.warn("*** Checking key values on both nodes...\n");
         let Some(replies) = self.request_digests(step, keys).await else {
             return Err(self.fail_value_check(&[]));
@@ -396,7 +400,7 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Prints the errors among the replies to DEBUG DIGEST-VALUE, and valkey-cli's advice.
-    fn fail_value_check(&mut self, replies: &[(MemberIx, &Reply)]) -> Stop {
+    fn fail_value_check(&mut self, replies: &[(MemberIx, &Reply)]) -> EarlyExit {
         let mut errors = Vec::new();
         for &(node, reply) in replies {
             if let Some(error) = reply.error() {
@@ -405,9 +409,9 @@ impl<H: Host> Manager<'_, H> {
             }
         }
 
-        let stop = self.fail("*** Value check failed!\n");
+        let exit = self.fail("*** Value check failed!\n");
         if errors.is_empty() || !self.release.has(EXPLAINS_FAILED_CHECK) {
-            return stop;
+            return exit;
         }
         let advice = if errors.contains(&DEBUG_REFUSED) {
             "DEBUG command is not allowed.\nYou can turn on the enable-debug-command option.\nOr you"
@@ -418,7 +422,7 @@ impl<H: Host> Manager<'_, H> {
             "{advice} can relaunch the command with --cluster-replace option to force key \
              overriding.\n"
         ));
-        stop
+        exit
     }
 
     /// Returns true if `node` reports that one of the loaded nodes owns the slot. An error reply is
@@ -431,7 +435,7 @@ impl<H: Host> Manager<'_, H> {
             }
             Some(Reply::Array(ranges)) => ranges
                 .iter()
-                .filter_map(|range| owner_in(range, slot))
+                .filter_map(|range| owner_in_range(range, slot))
                 .any(|owner| self.by_name(owner).is_some()),
             _ => false,
         }
@@ -463,7 +467,7 @@ fn key(reply: Reply) -> Option<Vec<u8>> {
 }
 
 /// Returns the master's ID from a `CLUSTER SLOTS` entry if the entry contains `slot`.
-fn owner_in(range: &Reply, slot: Slot) -> Option<&str> {
+fn owner_in_range(range: &Reply, slot: Slot) -> Option<&str> {
     let Reply::Array(fields) = range else { return None };
     let [Reply::Int(first), Reply::Int(last), Reply::Array(master), ..] = fields.as_slice() else {
         return None;

@@ -1,6 +1,6 @@
 //! Selects the slots to move in `reshard` and `rebalance` (cli §9.2).
 
-use super::{Manager, MemberIx};
+use super::{ClusterManager, MemberIx};
 use crate::admin::numbers::to_int;
 use sim_store::shared_sort::SharedSort;
 use sim_store::slot::Slot;
@@ -12,7 +12,7 @@ pub(super) struct PlannedMove {
     pub(super) slot: Slot,
 }
 
-impl<H> Manager<'_, H> {
+impl<H> ClusterManager<'_, H> {
     /// Selects `count` slots from the sources, in proportion to the number of slots that each
     /// source owns. The share of the largest source is rounded up and the other shares are rounded
     /// down. The plan may therefore contain fewer than `count` slots, but never more.

@@ -1,23 +1,23 @@
 //! Checks that a node is in cluster mode and empty before it joins a cluster (cli §5.1).
 
 use super::load::text_of;
-use super::{Host, Manager, MemberIx, Stop};
+use super::{ClusterManager, EarlyExit, Host, MemberIx};
 use crate::admin::numbers::strtol;
 use sim_store::resp::{Reply, args};
 
-const NOT_EMPTY: &str = "is not empty. Either the node already knows other nodes (check with \
+const NODE_NOT_EMPTY_ERROR: &str = "is not empty. Either the node already knows other nodes (check with \
     CLUSTER NODES) or contains some key in database 0.";
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Checks that a connected node can join a cluster, and prints an error if it cannot.
-    pub(super) async fn check_can_join(&mut self, node: MemberIx) -> Result<(), Stop> {
+    pub(super) async fn check_can_join(&mut self, node: MemberIx) -> Result<(), EarlyExit> {
         self.require_cluster_mode(node).await?;
         let reply = self.send_checked(node, args(["CLUSTER", "NODES"])).await?;
         self.read_own_line(node, text_of(&reply));
         self.require_empty(node).await
     }
 
-    pub(super) async fn require_cluster_mode(&mut self, node: MemberIx) -> Result<(), Stop> {
+    pub(super) async fn require_cluster_mode(&mut self, node: MemberIx) -> Result<(), EarlyExit> {
         let reason = match self.send(node, args(["INFO"])).await {
             Some(Reply::Error(text)) => text,
             Some(info) if info_field(text_of(&info), "cluster_enabled") != 0 => {
@@ -28,21 +28,21 @@ impl<H: Host> Manager<'_, H> {
         self.reject_node(node, &reason)
     }
 
-    async fn require_empty(&mut self, node: MemberIx) -> Result<(), Stop> {
+    async fn require_empty(&mut self, node: MemberIx) -> Result<(), EarlyExit> {
         match self.send(node, args(["INFO"])).await {
             Some(Reply::Error(text)) => return self.reject_node(node, &text),
             Some(info) if !text_of(&info).contains("db0:") => {}
-            _ => return self.reject_node(node, NOT_EMPTY),
+            _ => return self.reject_node(node, NODE_NOT_EMPTY_ERROR),
         }
 
         match self.send(node, args(["CLUSTER", "INFO"])).await {
             Some(Reply::Error(text)) => self.reject_node(node, &text),
             Some(info) if info_field(text_of(&info), "cluster_known_nodes") == 1 => Ok(()),
-            _ => self.reject_node(node, NOT_EMPTY),
+            _ => self.reject_node(node, NODE_NOT_EMPTY_ERROR),
         }
     }
 
-    fn reject_node(&mut self, node: MemberIx, reason: &str) -> Result<(), Stop> {
+    fn reject_node(&mut self, node: MemberIx, reason: &str) -> Result<(), EarlyExit> {
         let address = self[node].address.clone();
         Err(self.fail(format_args!("[ERR] Node {address} {reason}\n")))
     }

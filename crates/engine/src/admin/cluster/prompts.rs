@@ -1,9 +1,9 @@
 //! Interactive prompts (cli §2.9).
 
-use super::{Host, Manager, Stop};
+use super::{ClusterManager, EarlyExit, Host};
 use crate::admin::host::Echo;
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Prompts for confirmation and returns true if the input is `yes`.
     pub(super) async fn confirm(&mut self, question: &str) -> bool {
         self.print(format!("{question} (type 'yes' to accept): "));
@@ -19,12 +19,16 @@ impl<H: Host> Manager<'_, H> {
     ///
     /// The last byte read is always dropped. If that byte is not a newline, the rest of the line is
     /// discarded along with any other buffered input.
-    pub(super) async fn prompt(&mut self, question: &str, limit: usize) -> Result<String, Stop> {
+    pub(super) async fn prompt(
+        &mut self,
+        question: &str,
+        limit: usize,
+    ) -> Result<String, EarlyExit> {
         self.print(question);
         let mut answer = self.host.read(limit, Echo::Plain).await;
         match answer.pop() {
             // At EOF, redis-cli repeats the prompt in an infinite loop.
-            None => return Err(Stop::EndlessPrompt(question.trim_end().to_owned())),
+            None => return Err(EarlyExit::PromptAtEof(question.trim_end().to_owned())),
             Some(b'\n') => {}
             Some(_) => self.skip_line().await,
         }

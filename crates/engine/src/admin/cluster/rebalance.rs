@@ -2,7 +2,7 @@
 
 use super::move_slot::{MoveMode, SlotMove};
 use super::plan::PlannedMove;
-use super::{Host, Manager, MemberIx, Stop};
+use super::{ClusterManager, EarlyExit, Host, MemberIx};
 use crate::admin::cluster::atomic::TaskProgress;
 use crate::admin::cluster::check::{NodeList, succeeded};
 use crate::admin::numbers::{atof, to_int};
@@ -13,9 +13,9 @@ use sim_store::slot::SLOTS;
 
 const REJECTS_MISSING_WEIGHT: Since = Since::redis(7, 0);
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Runs `rebalance host:port`.
-    pub(super) async fn rebalance(&mut self, arguments: &[String]) -> Result<(), Stop> {
+    pub(super) async fn rebalance(&mut self, arguments: &[String]) -> Result<(), EarlyExit> {
         self.load_argument(arguments).await?;
         self.set_weights()?;
         let involved = self.involved_masters();
@@ -54,7 +54,7 @@ impl<H: Host> Manager<'_, H> {
         self.move_surplus(&sorted).await
     }
 
-    fn set_weights(&mut self) -> Result<(), Stop> {
+    fn set_weights(&mut self) -> Result<(), EarlyExit> {
         for word in &self.options.weights {
             let (name, weight) = match word.split_once('=') {
                 Some(parts) => parts,
@@ -126,7 +126,7 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Moves slots from the nodes with the largest surplus to the nodes with the largest deficit.
-    async fn move_surplus(&mut self, sorted: &[MemberIx]) -> Result<(), Stop> {
+    async fn move_surplus(&mut self, sorted: &[MemberIx]) -> Result<(), EarlyExit> {
         let atomic = !self.options.simulate && self.supports_atomic_migration().await;
 
         // The nodes are sorted by balance: targets at the front, sources at the back.
@@ -161,8 +161,8 @@ impl<H: Host> Manager<'_, H> {
         target: MemberIx,
         count: i32,
         atomic: bool,
-    ) -> Result<(), Stop> {
-        self.print(format!("Moving {count} slots {}\n", self.route(source, target)));
+    ) -> Result<(), EarlyExit> {
+        self.print(format!("Moving {count} slots {}\n", self.format_route(source, target)));
         let plan = self.plan(&[source], count);
         if self.release.has(MOVES_SLOT_RANGES) {
             return self.move_ranges(&plan, target, count).await;
@@ -179,14 +179,14 @@ impl<H: Host> Manager<'_, H> {
         for PlannedMove { source, slot } in plan {
             let step = SlotMove { source, target, slot, mode: MoveMode::Rebalance };
             if atomic {
-                self.note_moved(step);
+                self.record_slot_move(step);
             } else if !self.options.simulate {
                 let outcome = self.move_slot(step).await;
-                if let Err(Stop::Failed) = outcome {
+                if let Err(EarlyExit::Failed) = outcome {
                     self.print_move_error("*** clusterManagerMoveSlot");
                 }
                 outcome?;
-                self.note_moved(step);
+                self.record_slot_move(step);
             }
             self.print("#");
         }
@@ -200,7 +200,7 @@ impl<H: Host> Manager<'_, H> {
         plan: &[PlannedMove],
         target: MemberIx,
         count: i32,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), EarlyExit> {
         if self.options.simulate {
             self.print("#".repeat(count as usize) + "\n");
             return Ok(());

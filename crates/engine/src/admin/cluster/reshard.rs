@@ -5,13 +5,13 @@ use super::check::{NodeList, succeeded};
 use super::move_slot::{MoveMode, SlotMove};
 use super::plan::PlannedMove;
 use super::table::Batch;
-use super::{Host, Manager, MemberIx, Stop};
+use super::{ClusterManager, EarlyExit, Host, MemberIx};
 use crate::admin::cluster::atomic::TaskProgress;
 use crate::admin::numbers::atoi;
 use crate::admin::release::MOVES_SLOT_RANGES;
 use sim_store::slot::{SLOTS, Slot};
 
-const ASK_SOURCES: &str = "Please enter all the source node IDs.\n  \
+const SOURCES_PROMPT: &str = "Please enter all the source node IDs.\n  \
     Type 'all' to use all the nodes as source nodes for the hash slots.\n  \
     Type 'done' once you entered all the source nodes IDs.\n";
 
@@ -26,9 +26,9 @@ enum ReshardSource {
 /// The size of the read at a prompt for a node ID.
 const NODE_ID_INPUT_BYTES: usize = 255;
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Runs `reshard host:port`.
-    pub(super) async fn reshard(&mut self, arguments: &[String]) -> Result<(), Stop> {
+    pub(super) async fn reshard(&mut self, arguments: &[String]) -> Result<(), EarlyExit> {
         self.load_argument(arguments).await?;
         // redis-cli ignores the result of the check and only looks at the error count.
         succeeded(self.check_cluster(NodeList::Shown).await)?;
@@ -38,9 +38,9 @@ impl<H: Host> Manager<'_, H> {
             );
         }
 
-        let count = self.ask_count().await?;
-        let target = self.ask_target().await?;
-        let sources = self.ask_sources(target).await?;
+        let count = self.prompt_slot_count().await?;
+        let target = self.prompt_target().await?;
+        let sources = self.prompt_sources(target).await?;
         if sources.is_empty() {
             return Err(self.fail_on_stderr("*** No source nodes given, operation aborted.\n"));
         }
@@ -50,7 +50,7 @@ impl<H: Host> Manager<'_, H> {
         if !self.options.yes {
             self.print("Do you want to proceed with the proposed reshard plan (yes/no)? ");
             if !self.read_yes().await {
-                return Err(Stop::Failed);
+                return Err(EarlyExit::Failed);
             }
         }
 
@@ -68,11 +68,11 @@ impl<H: Host> Manager<'_, H> {
         &mut self,
         target: MemberIx,
         plan: &[PlannedMove],
-    ) -> Result<(), Stop> {
+    ) -> Result<(), EarlyExit> {
         for &PlannedMove { source, slot } in plan {
             let step = SlotMove { source, target, slot, mode: MoveMode::Reshard };
             let outcome = self.move_slot(step).await;
-            if let Err(Stop::Failed) = outcome
+            if let Err(EarlyExit::Failed) = outcome
                 && self.last_error.is_some()
             {
                 self.print_move_error("clusterManagerMoveSlot failed");
@@ -88,7 +88,7 @@ impl<H: Host> Manager<'_, H> {
         sources: &[MemberIx],
         target: MemberIx,
         plan: &[PlannedMove],
-    ) -> Result<(), Stop> {
+    ) -> Result<(), EarlyExit> {
         for &source in sources {
             let slots = plan.iter().filter(|planned| planned.source == source);
             let slots: Vec<Slot> = slots.map(|planned| planned.slot).collect();
@@ -96,13 +96,17 @@ impl<H: Host> Manager<'_, H> {
                 continue;
             }
 
-            self.print(format!("Moving {} slots {}\n", slots.len(), self.route(source, target)));
+            self.print(format!(
+                "Moving {} slots {}\n",
+                slots.len(),
+                self.format_route(source, target)
+            ));
             self.migrate_atomically(source, target, slots, TaskProgress::Shown).await?;
         }
         Ok(())
     }
 
-    async fn ask_count(&mut self) -> Result<i32, Stop> {
+    async fn prompt_slot_count(&mut self) -> Result<i32, EarlyExit> {
         if self.options.slots != 0 {
             return Ok(self.options.slots);
         }
@@ -115,7 +119,7 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    async fn ask_target(&mut self) -> Result<MemberIx, Stop> {
+    async fn prompt_target(&mut self) -> Result<MemberIx, EarlyExit> {
         if let Some(name) = &self.options.to {
             return self.master_named(name);
         }
@@ -128,7 +132,7 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Looks up a master by ID. If the ID is unknown, the command fails instead of prompting again.
-    fn master_named(&mut self, name: &str) -> Result<MemberIx, Stop> {
+    fn master_named(&mut self, name: &str) -> Result<MemberIx, EarlyExit> {
         match self.by_name(name) {
             Some(node) if !self[node].flags.slave => Ok(node),
             _ => {
@@ -141,7 +145,7 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Returns the nodes of `--cluster-from`, or else prompts for them.
-    async fn ask_sources(&mut self, target: MemberIx) -> Result<Vec<MemberIx>, Stop> {
+    async fn prompt_sources(&mut self, target: MemberIx) -> Result<Vec<MemberIx>, EarlyExit> {
         let mut sources = Vec::new();
         if let Some(list) = &self.options.from {
             // A trailing comma does not produce an empty entry.
@@ -156,7 +160,7 @@ impl<H: Host> Manager<'_, H> {
             return Ok(sources);
         }
 
-        self.print(ASK_SOURCES);
+        self.print(SOURCES_PROMPT);
         loop {
             let question = format!("Source node #{}: ", sources.len() + 1);
             let word = self.prompt(&question, NODE_ID_INPUT_BYTES).await?;
@@ -171,7 +175,7 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    fn source_named(&mut self, word: &str, target: MemberIx) -> Result<ReshardSource, Stop> {
+    fn source_named(&mut self, word: &str, target: MemberIx) -> Result<ReshardSource, EarlyExit> {
         if word == "all" {
             return Ok(ReshardSource::All);
         }

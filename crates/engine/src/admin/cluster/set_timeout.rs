@@ -1,15 +1,15 @@
 //! The `set-timeout` subcommand, which sets `cluster-node-timeout` on every node (cli §14).
 
-use super::{Host, Manager, MemberIx, Stop};
+use super::{ClusterManager, EarlyExit, Host, MemberIx};
 use crate::admin::numbers::atoi;
 use sim_store::resp::{Args, Reply, args};
 use sim_store::rules::Since;
 
 const FIXES_TIMEOUT_TYPO: Since = Since::redis(7, 0);
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Runs `set-timeout host:port milliseconds`.
-    pub(super) async fn set_timeout(&mut self, arguments: &[String]) -> Result<(), Stop> {
+    pub(super) async fn set_timeout(&mut self, arguments: &[String]) -> Result<(), EarlyExit> {
         let address = self.address_argument(&arguments[..1])?;
         let timeout = atoi(&arguments[1]);
         if timeout < 100 {
@@ -22,7 +22,7 @@ impl<H: Host> Manager<'_, H> {
         self.info(">>> Reconfiguring node timeout in every cluster node...\n");
         let mut done = 0;
         let mut failed = 0;
-        for node in self.all() {
+        for node in self.all_members() {
             let outcome = self.set_and_save(node, timeout).await;
             let address = self[node].address.clone();
             match outcome {

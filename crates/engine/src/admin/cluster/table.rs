@@ -6,7 +6,7 @@ use super::check::succeeded;
 use super::load::text_of;
 use super::move_slot::{MoveMode, SlotMove};
 use super::plan::PlannedMove;
-use super::{Host, Manager, MemberIx, Stop};
+use super::{ClusterManager, EarlyExit, Host, MemberIx};
 use sim_store::resp::{Reply, args};
 use sim_store::slot::SlotSet;
 use sim_store::time::Span;
@@ -38,14 +38,14 @@ impl Batch {
     }
 }
 
-impl<H: Host> Manager<'_, H> {
+impl<H: Host> ClusterManager<'_, H> {
     /// Moves the slots in a plan. Prints an error and returns false if a move fails.
     pub(super) async fn apply_table(
         &mut self,
         plan: &[PlannedMove],
         target: MemberIx,
         mode: MoveMode,
-    ) -> Result<bool, Stop> {
+    ) -> Result<bool, EarlyExit> {
         for batch in Batch::all(plan) {
             let source = batch.source;
             let atomic = self.options.use_atomic_slot_migration;
@@ -68,7 +68,7 @@ impl<H: Host> Manager<'_, H> {
                     }
                 }
                 if mode == MoveMode::Rebalance {
-                    self.note_moved(step);
+                    self.record_slot_move(step);
                 }
                 self.print("#");
             }
@@ -86,7 +86,7 @@ impl<H: Host> Manager<'_, H> {
         let source = batch.source;
         let ranges = batch.ranges();
         if !mode.is_quiet() {
-            let route = self.route(source, target);
+            let route = self.format_route(source, target);
             self.print(format!("Moving slot range {ranges} {route} via atomic slot migration"));
         }
 

@@ -4,14 +4,14 @@ use sim_store::resp3::Reply;
 
 /// The escaping style for JSON strings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Strings {
+pub(super) enum StringEscaping {
     /// Standard JSON escaping that leaves non-ASCII bytes unchanged (`--json`).
     Unicode,
     /// redis-cli's standard quoting, with backslashes escaped a second time (`--quoted-json`).
     Quoted,
 }
 
-pub(super) fn push(reply: &Reply, strings: Strings, text: &mut Vec<u8>) {
+pub(super) fn push(reply: &Reply, strings: StringEscaping, text: &mut Vec<u8>) {
     match reply {
         Reply::Error(error) => {
             text.extend(b"error:");
@@ -54,7 +54,7 @@ pub(super) fn push(reply: &Reply, strings: Strings, text: &mut Vec<u8>) {
 }
 
 /// Appends an object key, adding quotes if the reply is not a string.
-fn push_name(name: &Reply, strings: Strings, text: &mut Vec<u8>) {
+fn push_name(name: &Reply, strings: StringEscaping, text: &mut Vec<u8>) {
     let mut encoded = Vec::new();
     push(name, strings, &mut encoded);
     if encoded.starts_with(b"\"") {
@@ -66,8 +66,8 @@ fn push_name(name: &Reply, strings: Strings, text: &mut Vec<u8>) {
     }
 }
 
-fn push_string(bytes: &[u8], strings: Strings, text: &mut Vec<u8>) {
-    if strings == Strings::Quoted {
+fn push_string(bytes: &[u8], strings: StringEscaping, text: &mut Vec<u8>) {
+    if strings == StringEscaping::Quoted {
         text.extend(super::quoted(bytes).replace('\\', "\\\\").bytes());
         return;
     }

@@ -1,10 +1,10 @@
 //! Connection handling and redirection for the plain client (cli §18.3, cli §18.5).
 
-use super::{ConnectMode, HELP, SendResult, Session};
-use crate::admin::host::{Address, Connection, ConnectionLoss, Host, Lost};
+use super::{CliSession, ConnectMode, HELP, SendResult};
+use crate::admin::host::{Address, Connection, ConnectionLoss, ConnectionLost, Host};
 use crate::admin::numbers::atoi;
-use crate::admin::options::Resp3;
-use crate::admin::{Stop, format};
+use crate::admin::options::Resp3Mode;
+use crate::admin::{EarlyExit, format};
 use sim_store::resp::{Reply, args};
 use sim_store::rules::Since;
 use sim_store::time::Span;
@@ -12,14 +12,14 @@ use sim_store::time::Span;
 const REPORTS_FAILED_HELLO: Since = Since::redis(7, 0);
 const FOLLOWS_ASK: Since = Since::redis(7, 0);
 
-impl<H: Host> Session<'_, H> {
+impl<H: Host> CliSession<'_, H> {
     /// Sends a command, following redirections and reconnecting once if the connection is lost (cli
     /// §18.5).
     pub(super) async fn issue(
         &mut self,
         words: &[Vec<u8>],
         repeat: i64,
-    ) -> Result<SendResult, Stop> {
+    ) -> Result<SendResult, EarlyExit> {
         loop {
             // `send` sets this flag if the reply is a redirection to follow.
             self.redirected = false;
@@ -31,7 +31,7 @@ impl<H: Host> Session<'_, H> {
 
             if result == SendResult::Failed {
                 if let Some(connection) = self.connection {
-                    self.eprint(format!("Error: {}\n", self.host.loss(connection)));
+                    self.eprint(format!("Error: {}\n", self.host.loss_reason(connection)));
                 }
                 return Ok(SendResult::Failed);
             }
@@ -86,7 +86,7 @@ impl<H: Host> Session<'_, H> {
 
     /// Sends `AUTH`, `SELECT` and `HELLO` as needed. If `AUTH` fails, only a warning is printed. If
     /// `SELECT` fails, the connection attempt fails silently.
-    async fn init_connection(&mut self, connection: Connection) -> Result<bool, Lost> {
+    async fn init_connection(&mut self, connection: Connection) -> Result<bool, ConnectionLost> {
         if let Some(command) = self.options.credentials.auth_command()
             && let Reply::Error(_) = self.host.call(connection, command).await?
         {
@@ -95,8 +95,8 @@ impl<H: Host> Session<'_, H> {
         Ok(self.select(connection).await? && self.switch_to_resp3(connection).await?)
     }
 
-    async fn switch_to_resp3(&mut self, connection: Connection) -> Result<bool, Lost> {
-        if self.options.resp3 == Resp3::No || self.options.resp2 {
+    async fn switch_to_resp3(&mut self, connection: Connection) -> Result<bool, ConnectionLost> {
+        if self.options.resp3 == Resp3Mode::Disabled || self.options.resp2 {
             return Ok(true);
         }
         let reply = self.host.call(connection, args(["HELLO", "3"])).await?;
@@ -104,12 +104,12 @@ impl<H: Host> Session<'_, H> {
             if self.release.has(REPORTS_FAILED_HELLO) {
                 self.eprint(format!("HELLO 3 failed: {error}\n"));
             }
-            return Ok(self.options.resp3 == Resp3::IfPossible);
+            return Ok(self.options.resp3 == Resp3Mode::IfPossible);
         }
         Ok(true)
     }
 
-    async fn select(&mut self, connection: Connection) -> Result<bool, Lost> {
+    async fn select(&mut self, connection: Connection) -> Result<bool, ConnectionLost> {
         if self.database == 0 {
             return Ok(true);
         }
@@ -119,7 +119,7 @@ impl<H: Host> Session<'_, H> {
     }
 
     /// Sends a command `repeat` times and prints each reply, stopping early on a redirection.
-    async fn send(&mut self, words: &[Vec<u8>], repeat: i64) -> Result<SendResult, Stop> {
+    async fn send(&mut self, words: &[Vec<u8>], repeat: i64) -> Result<SendResult, EarlyExit> {
         let name = lowercase(words, 0);
         if matches!(name.as_str(), "help" | "?") {
             // The command table is not modelled, so asking for help on any topic prints an empty
@@ -128,7 +128,7 @@ impl<H: Host> Session<'_, H> {
             return Ok(SendResult::Done);
         }
         if !is_simulated(&name) {
-            return Err(Stop::Unsupported(name));
+            return Err(EarlyExit::Unsupported(name));
         }
         if name == "shutdown" {
             self.shutting_down = true;
@@ -146,7 +146,7 @@ impl<H: Host> Session<'_, H> {
             if result == SendResult::Failed {
                 return Ok(SendResult::Failed);
             }
-            self.note_state(&name, words).await;
+            self.track_state(&name, words).await;
 
             if self.redirected || self.connection.is_none() {
                 break;
@@ -163,7 +163,7 @@ impl<H: Host> Session<'_, H> {
         &mut self,
         connection: Connection,
         words: &[Vec<u8>],
-    ) -> Result<SendResult, Stop> {
+    ) -> Result<SendResult, EarlyExit> {
         if self.send_asking {
             self.send_asking = false;
             // The reply to ASKING is ignored.
@@ -183,7 +183,7 @@ impl<H: Host> Session<'_, H> {
             }
             if !self.interactive && self.options.errors_set_exit_code {
                 self.eprint(format!("{error}\n"));
-                return Err(Stop::exit(1));
+                return Err(EarlyExit::exit(1));
             }
         }
 
@@ -191,18 +191,18 @@ impl<H: Host> Session<'_, H> {
         Ok(SendResult::Done)
     }
 
-    fn handle_lost_connection(&mut self, connection: Connection) -> Result<SendResult, Stop> {
+    fn handle_lost_connection(&mut self, connection: Connection) -> Result<SendResult, EarlyExit> {
         if self.shutting_down {
             self.host.close(connection);
             self.connection = None;
             return Ok(SendResult::Done);
         }
-        let loss = self.host.loss(connection);
+        let loss = self.host.loss_reason(connection);
         if self.interactive && matches!(loss, ConnectionLoss::Closed | ConnectionLoss::Reset) {
             return Ok(SendResult::Failed);
         }
         self.eprint(format!("Error: {loss}\n"));
-        Err(Stop::exit(1))
+        Err(EarlyExit::exit(1))
     }
 
     /// Switches to the server named in a `MOVED` or `ASK` error.
@@ -220,7 +220,7 @@ impl<H: Host> Session<'_, H> {
     }
 
     /// Tracks the selected database and the transaction state, which appear in the prompt.
-    async fn note_state(&mut self, name: &str, words: &[Vec<u8>]) {
+    async fn track_state(&mut self, name: &str, words: &[Vec<u8>]) {
         let refused = self.last_reply_was_error;
         let operands = words.get(1..).unwrap_or_default();
         match (name, operands) {
@@ -253,8 +253,8 @@ impl<H: Host> Session<'_, H> {
 /// simulated.
 #[must_use]
 pub fn is_simulated(name: &str) -> bool {
-    const LISTENING: [&str; 5] = ["monitor", "subscribe", "psubscribe", "sync", "psync"];
-    !LISTENING.iter().any(|listening| name.eq_ignore_ascii_case(listening))
+    const STREAMING_COMMANDS: [&str; 5] = ["monitor", "subscribe", "psubscribe", "sync", "psync"];
+    !STREAMING_COMMANDS.iter().any(|listening| name.eq_ignore_ascii_case(listening))
 }
 
 fn lowercase(words: &[Vec<u8>], index: usize) -> String {

@@ -9,11 +9,11 @@ mod exchange;
 
 pub use exchange::is_simulated;
 
-use crate::admin::host::{Address, Channel, Connection, Echo, Host};
+use crate::admin::host::{Address, Connection, Echo, Host, OutputStream};
 use crate::admin::numbers::{atoi, strtol};
-use crate::admin::options::{ReplyFormat, ToolOptions};
-use crate::admin::release::ToolRelease;
-use crate::admin::{Shell, Stop};
+use crate::admin::options::{CliOptions, ReplyFormat};
+use crate::admin::release::CliRelease;
+use crate::admin::{EarlyExit, ShellEnvironment};
 use crate::codec::split_args;
 use sim_store::resp::{Args, args};
 
@@ -26,10 +26,10 @@ const HELP: &str =
 
 pub(super) async fn run<H: Host>(
     host: &mut H,
-    shell: &Shell,
-    options: &ToolOptions,
-) -> Result<(), Stop> {
-    let mut session = Session::new(host, options);
+    shell: &ShellEnvironment,
+    options: &CliOptions,
+) -> Result<(), EarlyExit> {
+    let mut session = CliSession::new(host, options);
 
     // The releases with `-t` make a silent attempt before a single command, so an unanswered one
     // takes twice the timeout. Without that option, only the second attempt is simulated.
@@ -46,16 +46,16 @@ pub(super) async fn run<H: Host>(
         return session.run_repl(shell).await;
     }
     if !is_connected {
-        return Err(Stop::exit(1));
+        return Err(EarlyExit::exit(1));
     }
     session.run_one_shot().await
 }
 
-struct Session<'a, H> {
+struct CliSession<'a, H> {
     host: &'a mut H,
-    options: &'a ToolOptions,
+    options: &'a CliOptions,
     address: Address,
-    release: ToolRelease,
+    release: CliRelease,
     connection: Option<Connection>,
     database: i32,
     /// The database that was selected when the current `MULTI` transaction began, or `None` outside
@@ -89,10 +89,10 @@ enum SendResult {
     Failed,
 }
 
-impl<'a, H: Host> Session<'a, H> {
-    fn new(host: &'a mut H, options: &'a ToolOptions) -> Session<'a, H> {
-        Session {
-            release: ToolRelease(host.release()),
+impl<'a, H: Host> CliSession<'a, H> {
+    fn new(host: &'a mut H, options: &'a CliOptions) -> CliSession<'a, H> {
+        CliSession {
+            release: CliRelease(host.release()),
             send_asking: false,
             host,
             options,
@@ -108,20 +108,20 @@ impl<'a, H: Host> Session<'a, H> {
     }
 
     fn print(&mut self, text: impl AsRef<[u8]>) {
-        self.host.print(Channel::Stdout, text.as_ref());
+        self.host.print(OutputStream::Stdout, text.as_ref());
     }
 
     fn eprint(&mut self, text: impl AsRef<[u8]>) {
-        self.host.print(Channel::Stderr, text.as_ref());
+        self.host.print(OutputStream::Stderr, text.as_ref());
     }
 
-    async fn run_one_shot(&mut self) -> Result<(), Stop> {
+    async fn run_one_shot(&mut self) -> Result<(), EarlyExit> {
         let mut words = args(&self.options.command);
         if self.options.quoted_input {
             let unquoted: Option<Args> = words.iter().map(|word| unquote(word)).collect();
             let Some(unquoted) = unquoted else {
                 self.print("Invalid quoted string\n");
-                return Err(Stop::exit(1));
+                return Err(EarlyExit::exit(1));
             };
             words = unquoted;
         }
@@ -130,7 +130,7 @@ impl<'a, H: Host> Session<'a, H> {
         }
         match self.issue(&words, self.options.repeat).await? {
             SendResult::Done => Ok(()),
-            SendResult::Failed => Err(Stop::exit(255)),
+            SendResult::Failed => Err(EarlyExit::exit(255)),
         }
     }
 
@@ -145,7 +145,7 @@ impl<'a, H: Host> Session<'a, H> {
         }
     }
 
-    async fn run_repl(&mut self, shell: &Shell) -> Result<(), Stop> {
+    async fn run_repl(&mut self, shell: &ShellEnvironment) -> Result<(), EarlyExit> {
         // redis-cli fetches the command table for its hints and does not print the reply.
         let is_connected = self.connect(ConnectMode::IfMissing).await;
         if is_connected && let Some(connection) = self.connection {
@@ -183,7 +183,7 @@ impl<'a, H: Host> Session<'a, H> {
     }
 
     /// Executes one line of REPL input.
-    async fn execute_line(&mut self, line: &[u8]) -> Result<(), Stop> {
+    async fn execute_line(&mut self, line: &[u8]) -> Result<(), EarlyExit> {
         let Some(words) = split_args(line) else {
             self.print("Invalid argument(s)\n");
             return Ok(());
@@ -203,7 +203,7 @@ impl<'a, H: Host> Session<'a, H> {
 
         // redis-cli handles a few commands itself.
         match first_word.as_str() {
-            "quit" | "exit" => return Err(Stop::exit(0)),
+            "quit" | "exit" => return Err(EarlyExit::exit(0)),
             "restart" => self.print("Use 'restart' only in Lua debugging mode."),
             "clear" if words.len() == 1 => self.print("\x1b[H\x1b[2J"),
             "connect" if words.len() == 3 => {
@@ -232,7 +232,7 @@ impl<'a, H: Host> Session<'a, H> {
     }
 
     /// Sends a REPL command and prints the elapsed time if it was slow (cli §18.4).
-    async fn issue_timed(&mut self, words: &[Vec<u8>], repeat: i64) -> Result<(), Stop> {
+    async fn issue_timed(&mut self, words: &[Vec<u8>], repeat: i64) -> Result<(), EarlyExit> {
         let start = self.host.now().millis();
         self.issue(words, repeat).await?;
         let elapsed = (self.host.now().millis() - start).0;
@@ -246,25 +246,25 @@ impl<'a, H: Host> Session<'a, H> {
 /// A line reader for stdin.
 #[derive(Default)]
 struct LineInput {
-    read: Vec<u8>,
+    buffer: Vec<u8>,
 }
 
 impl LineInput {
     /// Returns the next line without its newline, or `None` at EOF.
     async fn next_line<H: Host>(&mut self, host: &mut H) -> Option<Vec<u8>> {
         loop {
-            if let Some(end) = self.read.iter().position(|&byte| byte == b'\n') {
-                let rest = self.read.split_off(end + 1);
-                let mut line = std::mem::replace(&mut self.read, rest);
+            if let Some(end) = self.buffer.iter().position(|&byte| byte == b'\n') {
+                let rest = self.buffer.split_off(end + 1);
+                let mut line = std::mem::replace(&mut self.buffer, rest);
                 line.pop();
                 return Some(line);
             }
             let piece = host.read(4096, Echo::Plain).await;
             if piece.is_empty() {
-                let last = std::mem::take(&mut self.read);
+                let last = std::mem::take(&mut self.buffer);
                 return (!last.is_empty()).then_some(last);
             }
-            self.read.extend(piece);
+            self.buffer.extend(piece);
         }
     }
 }

@@ -7,44 +7,44 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use super::Invocation;
-use super::mailbox::{MailboxHost, ToolMailbox, ToolResponse};
-use crate::admin::executor::Task;
-use crate::admin::{CliRunError, ExitCode, Shell, run};
+use super::mailbox::{CliMailbox, CliResponse, MailboxHost};
+use crate::admin::executor::LocalTask;
+use crate::admin::{CliRunError, ExitCode, ShellEnvironment, run};
 use sim_store::time::{Time, Wall};
 
-pub(super) type CliTask = Task<'static, Result<ExitCode, CliRunError>>;
+pub(super) type CliTask = LocalTask<'static, Result<ExitCode, CliRunError>>;
 
 /// Returns the future of a redis-cli that has not started.
 pub(super) fn spawn(
-    mailbox: &Rc<RefCell<ToolMailbox>>,
-    shell: Shell,
+    mailbox: &Rc<RefCell<CliMailbox>>,
+    shell: ShellEnvironment,
     words: Vec<String>,
 ) -> CliTask {
     let mut host = MailboxHost(Rc::clone(mailbox));
-    Task::new(async move { run(&mut host, &shell, &words).await })
+    LocalTask::new(async move { run(&mut host, &shell, &words).await })
 }
 
 /// The inputs of a redis-cli so far.
 #[derive(Clone)]
-pub(super) struct Journal {
-    shell: Shell,
+pub(super) struct InputJournal {
+    shell: ShellEnvironment,
     words: Vec<String>,
-    resumptions: Vec<(Time, Wall, Option<ToolResponse>)>,
+    resumptions: Vec<(Time, Wall, Option<CliResponse>)>,
 }
 
-impl Journal {
-    pub(super) fn new(invocation: &Invocation) -> Journal {
-        let Invocation { shell, words, .. } = invocation.clone();
-        Journal { shell, words, resumptions: Vec::new() }
+impl InputJournal {
+    pub(super) fn new(invocation: &Invocation) -> InputJournal {
+        let Invocation { shell, args, .. } = invocation.clone();
+        InputJournal { shell, words: args, resumptions: Vec::new() }
     }
 
-    pub(super) fn record(&mut self, now: Time, wall: Wall, answer: Option<ToolResponse>) {
+    pub(super) fn record(&mut self, now: Time, wall: Wall, answer: Option<CliResponse>) {
         self.resumptions.push((now, wall, answer));
     }
 
     /// Returns a future in the state of the recorded one. `mailbox` must be a copy of that one's
     /// mailbox, and is left unchanged.
-    pub(super) fn replay(&self, mailbox: &Rc<RefCell<ToolMailbox>>) -> CliTask {
+    pub(super) fn replay(&self, mailbox: &Rc<RefCell<CliMailbox>>) -> CliTask {
         let initial = mailbox.borrow().for_replay();
         let current = mailbox.replace(initial);
 

@@ -5,13 +5,13 @@
 //! unacknowledged, it retransmits with exponential backoff instead.
 
 use crate::admin::host::ConnectionLoss;
-use crate::network::Probe;
-use crate::network::kernel::{RetransmitSchedule, Segments, TimerWheel};
+use crate::network::ProbeOutcome;
+use crate::network::kernel::{RetransmitSchedule, Segmentation, TimerWheel};
 use sim_store::time::{Span, Time};
 
-const IDLE: Span = Span::secs(15);
+const IDLE_TIME: Span = Span::secs(15);
 const PROBE_INTERVAL: Span = Span::secs(5);
-const PROBES: u32 = 3;
+const PROBES_MAX: u32 = 3;
 
 /// How long Linux retransmits unacknowledged data with the default `tcp_retries2` of 15.
 const RETRANSMIT_TIMEOUT: Span = Span::millis(924_600);
@@ -21,7 +21,7 @@ fn next_retransmission(sent: Time, now: Time) -> Time {
     let schedule = RetransmitSchedule {
         wheel: TimerWheel::default(),
         back_off: true,
-        segments: Segments::One,
+        segments: Segmentation::Single,
     };
     schedule.next(sent, now)
 }
@@ -29,68 +29,70 @@ fn next_retransmission(sent: Time, now: Time) -> Time {
 /// The keepalive timer of one connection.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Keepalive {
-    next: Time,
+    next_probe_at: Time,
     state: KeepaliveState,
-    lost: Option<ConnectionLoss>,
+    loss: Option<ConnectionLoss>,
 }
 
 #[derive(Debug, Clone, Copy)]
 enum KeepaliveState {
     /// The number of consecutive unanswered probes.
-    Probes(u32),
+    Probing(u32),
     /// The send time of data that is still unacknowledged.
-    Request(Time),
+    AwaitingAck(Time),
 }
 
 impl Keepalive {
     /// Creates the keepalive state for a connection that has just received data.
     pub(super) fn after_receive(now: Time) -> Keepalive {
-        Keepalive { next: now + IDLE, state: KeepaliveState::Probes(0), lost: None }
+        Keepalive { next_probe_at: now + IDLE_TIME, state: KeepaliveState::Probing(0), loss: None }
     }
 
     /// Records outgoing data. Starts the retransmission timer if the data is not acknowledged.
-    pub(super) fn sent(&mut self, now: Time, probe: Probe) {
-        if probe != Probe::Answered && self.lost.is_none() {
-            self.state = KeepaliveState::Request(now);
-            self.next = next_retransmission(now, now);
+    pub(super) fn on_send(&mut self, now: Time, probe: ProbeOutcome) {
+        if probe != ProbeOutcome::Answered && self.loss.is_none() {
+            self.state = KeepaliveState::AwaitingAck(now);
+            self.next_probe_at = next_retransmission(now, now);
         }
     }
 
     /// Returns the time of the next probe or retransmission.
-    pub(super) fn next(&self) -> Time {
-        self.next
+    pub(super) fn next_probe_at(&self) -> Time {
+        self.next_probe_at
     }
 
-    pub(super) fn lost(&self) -> Option<ConnectionLoss> {
-        self.lost
+    pub(super) fn loss(&self) -> Option<ConnectionLoss> {
+        self.loss
     }
 
     /// Records the result of a probe or retransmission. `awaits_reply` determines which error is
     /// reported if the connection times out.
-    pub(super) fn probed(&mut self, now: Time, probe: Probe, awaits_reply: bool) {
+    pub(super) fn on_probe_result(&mut self, now: Time, probe: ProbeOutcome, awaits_reply: bool) {
         match probe {
-            Probe::Reset => self.lost = Some(ConnectionLoss::Reset),
-            Probe::Answered => *self = Keepalive::after_receive(now),
-            Probe::Unanswered if awaits_reply => self.retry_or_fail(now, ConnectionLoss::NoReply),
-            Probe::Unanswered => self.retry_or_fail(now, ConnectionLoss::TimedOut),
+            ProbeOutcome::Reset => self.loss = Some(ConnectionLoss::Reset),
+            ProbeOutcome::Answered => *self = Keepalive::after_receive(now),
+            ProbeOutcome::Unanswered if awaits_reply => {
+                self.retry_or_fail(now, ConnectionLoss::NoReply)
+            }
+            ProbeOutcome::Unanswered => self.retry_or_fail(now, ConnectionLoss::TimedOut),
         }
     }
 
     /// Schedules the next probe or retransmission, or records `loss` if this was the last one.
     fn retry_or_fail(&mut self, now: Time, loss: ConnectionLoss) {
         match self.state {
-            KeepaliveState::Probes(PROBES) => self.lost = Some(loss),
-            KeepaliveState::Probes(count) => {
-                self.state = KeepaliveState::Probes(count + 1);
-                self.next = now + PROBE_INTERVAL;
+            KeepaliveState::Probing(PROBES_MAX) => self.loss = Some(loss),
+            KeepaliveState::Probing(count) => {
+                self.state = KeepaliveState::Probing(count + 1);
+                self.next_probe_at = now + PROBE_INTERVAL;
             }
-            KeepaliveState::Request(since) => {
+            KeepaliveState::AwaitingAck(since) => {
                 let gives_up_at = since + RETRANSMIT_TIMEOUT;
                 if now >= gives_up_at {
-                    self.lost = Some(loss);
+                    self.loss = Some(loss);
                 }
                 let next = next_retransmission(since, now + Span::micros(1));
-                self.next = next.min(gives_up_at);
+                self.next_probe_at = next.min(gives_up_at);
             }
         }
     }
@@ -104,10 +106,11 @@ mod tests {
     /// connection loss.
     fn run_until_lost(mut keepalive: Keepalive, silent: Time) -> (Time, ConnectionLoss) {
         loop {
-            let now = keepalive.next();
-            let probe = if now < silent { Probe::Answered } else { Probe::Unanswered };
-            keepalive.probed(now, probe, true);
-            if let Some(loss) = keepalive.lost() {
+            let now = keepalive.next_probe_at();
+            let probe =
+                if now < silent { ProbeOutcome::Answered } else { ProbeOutcome::Unanswered };
+            keepalive.on_probe_result(now, probe, true);
+            if let Some(loss) = keepalive.loss() {
                 return (now, loss);
             }
         }
@@ -131,7 +134,7 @@ mod tests {
     #[test]
     fn unacknowledged_data_times_out_after_15_minutes() {
         let mut watch = Keepalive::after_receive(Time::ZERO);
-        watch.sent(Time::ZERO + Span::secs(1), Probe::Unanswered);
+        watch.on_send(Time::ZERO + Span::secs(1), ProbeOutcome::Unanswered);
         let end = Time::ZERO + Span::secs(1) + RETRANSMIT_TIMEOUT;
         assert_eq!(run_until_lost(watch, Time::ZERO), (end, ConnectionLoss::NoReply));
     }
@@ -139,9 +142,9 @@ mod tests {
     #[test]
     fn probe_detects_reset_connection() {
         let mut watch = Keepalive::after_receive(Time::ZERO);
-        watch.probed(Time::ZERO + IDLE, Probe::Unanswered, false);
-        assert_eq!(watch.next(), Time::ZERO + Span::secs(20));
-        watch.probed(Time::ZERO + Span::secs(20), Probe::Reset, false);
-        assert_eq!(watch.lost(), Some(ConnectionLoss::Reset));
+        watch.on_probe_result(Time::ZERO + IDLE_TIME, ProbeOutcome::Unanswered, false);
+        assert_eq!(watch.next_probe_at(), Time::ZERO + Span::secs(20));
+        watch.on_probe_result(Time::ZERO + Span::secs(20), ProbeOutcome::Reset, false);
+        assert_eq!(watch.loss(), Some(ConnectionLoss::Reset));
     }
 }

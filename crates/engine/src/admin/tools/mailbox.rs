@@ -11,9 +11,11 @@ use std::rc::Rc;
 use std::task::Poll;
 
 use super::directories;
-use super::stdin::{InputPiece, Stdin};
-use super::{Printed, TextSource};
-use crate::admin::host::{Address, Channel, Connection, ConnectionLoss, Echo, Host, Lost};
+use super::stdin::{InputChunk, Stdin};
+use super::{OutputChunk, TextSource};
+use crate::admin::host::{
+    Address, Connection, ConnectionLoss, ConnectionLost, Echo, Host, OutputStream,
+};
 use sim_store::resp::{Args, Reply};
 use sim_store::resp3;
 use sim_store::rng::{RngPurpose, RngStream, Seed};
@@ -32,26 +34,26 @@ pub(super) enum Request {
 
 /// The result of a `Request`.
 #[derive(Debug, Clone)]
-pub(super) enum ToolResponse {
+pub(super) enum CliResponse {
     Connected(Result<Connection, String>),
-    Replied(Result<Reply, Lost>),
+    Reply(Result<Reply, ConnectionLost>),
     /// A reply on a RESP3 connection.
-    RepliedTyped(resp3::Reply),
+    TypedReply(resp3::Reply),
     AllowsDebug(bool),
-    Woken,
-    Read(InputPiece),
+    SleepEnded,
+    Read(InputChunk),
 }
 
 /// The state shared between a tool and its driver.
 #[derive(Debug, Clone)]
-pub(super) struct ToolMailbox {
+pub(super) struct CliMailbox {
     release: Release,
     cluster_databases: u32,
     now: Time,
     wall: Wall,
     request: Option<Request>,
-    answer: Option<ToolResponse>,
-    pub(super) printed: Vec<Printed>,
+    response: Option<CliResponse>,
+    pub(super) output: Vec<OutputChunk>,
     pub(super) stdin: Stdin,
     pub(super) files: BTreeMap<String, Vec<u8>>,
     /// Why each connection was lost. There is no entry if the peer closed it normally.
@@ -63,21 +65,21 @@ pub(super) struct ToolMailbox {
     rng: RngStream,
 }
 
-impl ToolMailbox {
+impl CliMailbox {
     pub(super) fn new(
         seed: Seed,
         release: Release,
         cluster_databases: u32,
         stdin: Stdin,
-    ) -> ToolMailbox {
-        ToolMailbox {
+    ) -> CliMailbox {
+        CliMailbox {
             release,
             cluster_databases,
             now: Time::ZERO,
             wall: Wall::default(),
             request: None,
-            answer: None,
-            printed: Vec::new(),
+            response: None,
+            output: Vec::new(),
             stdin,
             files: BTreeMap::new(),
             losses: BTreeMap::new(),
@@ -89,17 +91,17 @@ impl ToolMailbox {
     }
 
     /// Returns the initial mailbox of the same process. It has the losses, which the responses lack.
-    pub(super) fn for_replay(&self) -> ToolMailbox {
+    pub(super) fn for_replay(&self) -> CliMailbox {
         let stdin = Stdin::new(false);
-        let initial = ToolMailbox::new(self.seed, self.release, self.cluster_databases, stdin);
-        ToolMailbox { losses: self.losses.clone(), ..initial }
+        let initial = CliMailbox::new(self.seed, self.release, self.cluster_databases, stdin);
+        CliMailbox { losses: self.losses.clone(), ..initial }
     }
 
     /// Sets the current time and the response before the tool is resumed.
-    pub(super) fn prepare_resume(&mut self, now: Time, wall: Wall, answer: Option<ToolResponse>) {
+    pub(super) fn prepare_resume(&mut self, now: Time, wall: Wall, answer: Option<CliResponse>) {
         self.now = now;
         self.wall = wall;
-        self.answer = answer;
+        self.response = answer;
     }
 
     /// Removes and returns the tool's closed connections and its pending request.
@@ -109,16 +111,15 @@ impl ToolMailbox {
 
     fn print(&mut self, source: TextSource, text: &[u8]) {
         let at = self.now;
-        match self.printed.last_mut() {
+        match self.output.last_mut() {
             Some(last) if last.source == source && last.at == at => last.text.extend(text),
-            _ => self.printed.push(Printed { at, source, text: text.to_vec() }),
+            _ => self.output.push(OutputChunk { at, source, text: text.to_vec() }),
         }
     }
 
     /// Returns true if the output contains `line` with no `next` after it.
-    pub(super) fn printed_without(&self, line: &str, next: &str) -> bool {
-        let pieces =
-            self.printed.iter().rev().map(|printed| String::from_utf8_lossy(&printed.text));
+    pub(super) fn has_line_not_followed_by(&self, line: &str, next: &str) -> bool {
+        let pieces = self.output.iter().rev().map(|chunk| String::from_utf8_lossy(&chunk.text));
         for text in pieces {
             if let Some(start) = text.rfind(line) {
                 return !text[start..].contains(next);
@@ -134,10 +135,10 @@ impl ToolMailbox {
     /// input.
     pub(super) fn unfinished_line(&self) -> String {
         let mut line = Vec::new();
-        for printed in self.printed.iter().rev() {
-            let end = printed.text.rsplit(|&byte| byte == b'\n').next().unwrap_or_default();
+        for chunk in self.output.iter().rev() {
+            let end = chunk.text.rsplit(|&byte| byte == b'\n').next().unwrap_or_default();
             line.splice(0..0, end.iter().copied());
-            if end.len() < printed.text.len() {
+            if end.len() < chunk.text.len() {
                 break;
             }
         }
@@ -147,12 +148,12 @@ impl ToolMailbox {
 
 /// A `Host` that forwards requests through the mailbox.
 #[derive(Debug)]
-pub(super) struct MailboxHost(pub(super) Rc<RefCell<ToolMailbox>>);
+pub(super) struct MailboxHost(pub(super) Rc<RefCell<CliMailbox>>);
 
 impl MailboxHost {
-    async fn submit(&mut self, request: Request) -> ToolResponse {
+    async fn submit(&mut self, request: Request) -> CliResponse {
         self.0.borrow_mut().request = Some(request);
-        poll_fn(|_| match self.0.borrow_mut().answer.take() {
+        poll_fn(|_| match self.0.borrow_mut().response.take() {
             Some(answer) => Poll::Ready(answer),
             None => Poll::Pending,
         })
@@ -171,7 +172,7 @@ impl Host for MailboxHost {
 
     async fn allows_debug(&mut self, server: &Address) -> bool {
         match self.submit(Request::AllowsDebug(server.clone())).await {
-            ToolResponse::AllowsDebug(is_allowed) => is_allowed,
+            CliResponse::AllowsDebug(is_allowed) => is_allowed,
             other => unreachable!("expected the access to DEBUG, got {other:?}"),
         }
     }
@@ -182,15 +183,19 @@ impl Host for MailboxHost {
 
     async fn connect(&mut self, to: &Address) -> Result<Connection, String> {
         match self.submit(Request::Connect(to.clone())).await {
-            ToolResponse::Connected(outcome) => outcome,
+            CliResponse::Connected(outcome) => outcome,
             other => unreachable!("expected a connection, got {other:?}"),
         }
     }
 
-    async fn call(&mut self, connection: Connection, command: Args) -> Result<Reply, Lost> {
+    async fn call(
+        &mut self,
+        connection: Connection,
+        command: Args,
+    ) -> Result<Reply, ConnectionLost> {
         match self.submit(Request::Call(connection, command)).await {
-            ToolResponse::Replied(outcome) => outcome,
-            ToolResponse::RepliedTyped(reply) => Ok(reply.into_resp2()),
+            CliResponse::Reply(outcome) => outcome,
+            CliResponse::TypedReply(reply) => Ok(reply.into_resp2()),
             other => unreachable!("expected a reply, got {other:?}"),
         }
     }
@@ -199,15 +204,15 @@ impl Host for MailboxHost {
         &mut self,
         connection: Connection,
         command: Args,
-    ) -> Result<resp3::Reply, Lost> {
+    ) -> Result<resp3::Reply, ConnectionLost> {
         match self.submit(Request::Call(connection, command)).await {
-            ToolResponse::Replied(outcome) => outcome.map(Into::into),
-            ToolResponse::RepliedTyped(reply) => Ok(reply),
+            CliResponse::Reply(outcome) => outcome.map(Into::into),
+            CliResponse::TypedReply(reply) => Ok(reply),
             other => unreachable!("expected a reply, got {other:?}"),
         }
     }
 
-    fn loss(&self, connection: Connection) -> ConnectionLoss {
+    fn loss_reason(&self, connection: Connection) -> ConnectionLoss {
         self.0.borrow().losses.get(&connection).copied().unwrap_or_default()
     }
 
@@ -223,33 +228,33 @@ impl Host for MailboxHost {
         self.0.borrow().wall
     }
 
-    fn print(&mut self, channel: Channel, text: &[u8]) {
-        let source = match channel {
-            Channel::Stdout => TextSource::Stdout,
-            Channel::Stderr => TextSource::Stderr,
+    fn print(&mut self, stream: OutputStream, text: &[u8]) {
+        let source = match stream {
+            OutputStream::Stdout => TextSource::Stdout,
+            OutputStream::Stderr => TextSource::Stderr,
         };
         self.0.borrow_mut().print(source, text);
     }
 
     async fn read(&mut self, limit: usize, echo: Echo) -> Vec<u8> {
         match self.submit(Request::Read { limit, echo }).await {
-            ToolResponse::Read(piece) => {
-                if !piece.echoed.is_empty() {
-                    self.0.borrow_mut().print(TextSource::Typed, &piece.echoed);
+            CliResponse::Read(chunk) => {
+                if !chunk.echoed.is_empty() {
+                    self.0.borrow_mut().print(TextSource::EchoedInput, &chunk.echoed);
                 }
-                piece.bytes
+                chunk.bytes
             }
             other => unreachable!("expected input, got {other:?}"),
         }
     }
 
-    fn seed_draws(&mut self) {
+    fn seed_rng(&mut self) {
         let mut mailbox = self.0.borrow_mut();
         let second = mailbox.wall.secs() as u64;
         mailbox.rng = mailbox.seed.stream(RngPurpose::Admin, second, 0);
     }
 
-    fn draw(&mut self, bound: u32) -> u32 {
+    fn random_below(&mut self, bound: u32) -> u32 {
         self.0.borrow_mut().rng.below(bound)
     }
 

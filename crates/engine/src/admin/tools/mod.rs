@@ -2,7 +2,7 @@
 //!
 //! Each process is called a tool. A tool only consumes virtual time while it sleeps or waits for a
 //! request to complete. Like other clients, tools run outside the simulated machines. A
-//! [`Stage`](crate::stage::Stage) advances them together with the world and delivers their
+//! [`Simulation`](crate::stage::Simulation) advances them together with the world and delivers their
 //! connection events.
 
 mod directories;
@@ -22,37 +22,37 @@ use std::net::SocketAddr;
 use std::num::NonZeroU32;
 use std::rc::Rc;
 
-use crate::admin::{Address, CliRunError, ExitCode, Shell, initial_addresses};
+use crate::admin::{Address, CliRunError, ExitCode, ShellEnvironment, initial_addresses};
 use crate::network::Site;
+pub use crate::world::CliId;
 use crate::world::ClientNotification;
-pub use crate::world::ToolNo;
-use journal::Journal;
+use journal::InputJournal;
 use sim_store::rng::Seed;
 use sim_store::rules::version::Release;
 use sim_store::time::Time;
-use tool::Tool;
+use tool::CliProcess;
 pub use tool::resolve;
-pub use transport::ToolTransport;
+pub use transport::CliTransport;
 pub use wire_trace::SentRequest;
 
 /// The arguments and environment for starting `redis-cli`.
 #[derive(Debug, Clone, Default)]
 pub struct Invocation {
     /// The arguments, excluding the program name.
-    pub words: Vec<String>,
-    pub shell: Shell,
+    pub args: Vec<String>,
+    pub shell: ShellEnvironment,
     /// The lines that are already available on stdin at startup.
-    pub typed: Vec<String>,
+    pub stdin_lines: Vec<String>,
     /// If set, the process is killed with SIGKILL right after it has sent this many commands. The
     /// server still receives the last command, and then sees all of the process's connections
     /// close. Connection attempts and sleeps are not counted, so the count matches a packet
     /// capture.
-    pub dies_after: Option<NonZeroU32>,
+    pub kill_after_requests: Option<NonZeroU32>,
 }
 
 /// A chunk of terminal output.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Printed {
+pub struct OutputChunk {
     pub at: Time,
     pub source: TextSource,
     pub text: Vec<u8>,
@@ -64,29 +64,29 @@ pub enum TextSource {
     Stdout,
     Stderr,
     /// Echoed user input.
-    Typed,
+    EchoedInput,
 }
 
 /// The state of a `redis-cli` process.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Status {
+pub enum CliStatus {
     /// The process is waiting for a server or sleeping.
     Running,
     /// The process is waiting for input.
-    Asks { question: String },
+    WaitingForInput { question: String },
     /// The process exited.
-    Ended(ExitCode),
+    Exited(ExitCode),
     /// The process was interrupted, or was killed because it reached its request limit.
     Interrupted,
     /// The process needs a feature that is not simulated.
-    Stuck(CliRunError),
+    Unsupported(CliRunError),
 }
 
-impl Status {
+impl CliStatus {
     /// Returns true if the process has not terminated.
     #[must_use]
     pub fn is_alive(&self) -> bool {
-        matches!(self, Status::Running | Status::Asks { .. })
+        matches!(self, CliStatus::Running | CliStatus::WaitingForInput { .. })
     }
 }
 
@@ -103,27 +103,27 @@ pub enum BlockedOn {
 
 /// The set of simulated `redis-cli` processes.
 #[derive(Debug)]
-pub struct Tools {
+pub struct CliProcesses {
     seed: Seed,
     /// The redis-cli release to use for new processes, or `None` to use the same release as the
     /// server.
     release: Option<Release>,
-    started: usize,
-    tools: BTreeMap<ToolNo, Tool>,
+    started_count: usize,
+    processes: BTreeMap<CliId, CliProcess>,
     /// The tools that are still running, in start order.
-    running: Vec<ToolNo>,
+    running: Vec<CliId>,
     keeps_journals: bool,
 }
 
-impl Tools {
+impl CliProcesses {
     /// Creates an empty set. The seed drives redis-cli's random choices.
     #[must_use]
-    pub fn new(seed: Seed) -> Tools {
-        Tools {
+    pub fn new(seed: Seed) -> CliProcesses {
+        CliProcesses {
             seed,
             release: None,
-            started: 0,
-            tools: BTreeMap::new(),
+            started_count: 0,
+            processes: BTreeMap::new(),
             running: Vec::new(),
             keeps_journals: false,
         }
@@ -134,17 +134,21 @@ impl Tools {
         self.keeps_journals = true;
     }
 
-    /// Undoes [`Tools::keep_journals`], also for the running processes.
+    /// Undoes [`CliProcesses::keep_journals`], also for the running processes.
     pub fn drop_journals(&mut self) {
         self.keeps_journals = false;
-        for tool in self.tools.values_mut() {
-            tool.journal = None;
+        for process in self.processes.values_mut() {
+            process.journal = None;
         }
     }
 
-    pub(crate) fn duplicate(&self) -> Tools {
-        Tools {
-            tools: self.tools.iter().map(|(&no, tool)| (no, tool.duplicate())).collect(),
+    pub(crate) fn duplicate(&self) -> CliProcesses {
+        CliProcesses {
+            processes: self
+                .processes
+                .iter()
+                .map(|(&no, process)| (no, process.duplicate()))
+                .collect(),
             running: self.running.clone(),
             ..*self
         }
@@ -156,20 +160,20 @@ impl Tools {
         self.release = Some(release);
     }
 
-    fn tool(&self, tool: ToolNo) -> &Tool {
-        &self.tools[&tool]
+    fn process(&self, tool: CliId) -> &CliProcess {
+        &self.processes[&tool]
     }
 
     /// Applies a function to a tool, and removes it from the running list if it has terminated.
-    fn update(&mut self, no: ToolNo, action: impl FnOnce(&mut Tool)) {
-        let Some(tool) = self.tools.get_mut(&no) else { return };
-        action(tool);
-        if tool.has_terminated() {
+    fn update(&mut self, no: CliId, action: impl FnOnce(&mut CliProcess)) {
+        let Some(process) = self.processes.get_mut(&no) else { return };
+        action(process);
+        if process.has_terminated() {
             self.running.retain(|&other| other != no);
         }
     }
 
-    pub fn start(&mut self, net: &mut dyn ToolTransport, invocation: Invocation) -> ToolNo {
+    pub fn start(&mut self, net: &mut dyn CliTransport, invocation: Invocation) -> CliId {
         self.start_at(net, Site::Clients, invocation)
     }
 
@@ -177,88 +181,89 @@ impl Tools {
     /// partitions as that node.
     pub fn start_at(
         &mut self,
-        net: &mut dyn ToolTransport,
+        net: &mut dyn CliTransport,
         site: Site,
         invocation: Invocation,
-    ) -> ToolNo {
-        let no = ToolNo(self.started);
-        self.started += 1;
+    ) -> CliId {
+        let no = CliId(self.started_count);
+        self.started_count += 1;
         let release =
-            self.release.unwrap_or_else(|| net.release_at(first_contact(&invocation.words)));
-        let journal = self.keeps_journals.then(|| Rc::new(Journal::new(&invocation)));
-        let mut tool = Tool::new(no, self.seed, release, net.cluster_databases(), site, invocation);
-        tool.journal = journal;
+            self.release.unwrap_or_else(|| net.release_at(first_server_address(&invocation.args)));
+        let journal = self.keeps_journals.then(|| Rc::new(InputJournal::new(&invocation)));
+        let mut process =
+            CliProcess::new(no, self.seed, release, net.cluster_databases(), site, invocation);
+        process.journal = journal;
 
-        self.tools.insert(no, tool);
+        self.processes.insert(no, process);
         self.running.push(no);
-        self.update(no, |tool| tool.launch(net));
+        self.update(no, |process| process.launch(net));
         no
     }
 
     /// Returns an empty set whose tools do not reuse the numbers of these, because a copy of the
     /// world still has their connections.
-    pub(crate) fn successor(&self) -> Tools {
-        Tools { started: self.started, ..Tools::new(self.seed) }
+    pub(crate) fn successor(&self) -> CliProcesses {
+        CliProcesses { started_count: self.started_count, ..CliProcesses::new(self.seed) }
     }
 
-    /// Kills a tool if it is still running and discards its output. The `ToolNo` must not be used
+    /// Kills a tool if it is still running and discards its output. The `CliId` must not be used
     /// afterwards.
-    pub fn forget(&mut self, net: &mut dyn ToolTransport, tool: ToolNo) {
+    pub fn forget(&mut self, net: &mut dyn CliTransport, tool: CliId) {
         self.interrupt(net, tool);
-        self.tools.remove(&tool);
+        self.processes.remove(&tool);
     }
 
     #[must_use]
-    pub fn status(&self, tool: ToolNo) -> Status {
-        self.tool(tool).status()
+    pub fn status(&self, tool: CliId) -> CliStatus {
+        self.process(tool).status()
     }
 
     /// Calls `inspect` with all of a tool's terminal output so far.
-    pub fn printed<T>(&self, tool: ToolNo, inspect: impl FnOnce(&[Printed]) -> T) -> T {
-        inspect(&self.tool(tool).mailbox().printed)
+    pub fn with_output<T>(&self, tool: CliId, inspect: impl FnOnce(&[OutputChunk]) -> T) -> T {
+        inspect(&self.process(tool).mailbox().output)
     }
 
     #[must_use]
-    pub fn requests(&self, tool: ToolNo) -> u32 {
-        self.tool(tool).requests()
+    pub fn requests(&self, tool: CliId) -> u32 {
+        self.process(tool).requests()
     }
 
     #[must_use]
-    pub fn last_sent(&self, tool: ToolNo) -> Option<&SentRequest> {
-        self.tool(tool).last_sent()
+    pub fn last_sent(&self, tool: CliId) -> Option<&SentRequest> {
+        self.process(tool).last_sent()
     }
 
     /// Returns the operation that a tool is blocked on, or `None` if it is sleeping or has
     /// terminated.
     #[must_use]
-    pub fn blocked_on(&self, tool: ToolNo) -> Option<BlockedOn> {
-        self.tool(tool).blocked_on()
+    pub fn blocked_on(&self, tool: CliId) -> Option<BlockedOn> {
+        self.process(tool).blocked_on()
     }
 
     #[must_use]
-    pub fn files(&self, tool: ToolNo) -> BTreeMap<String, Vec<u8>> {
-        self.tool(tool).mailbox().files.clone()
+    pub fn files(&self, tool: CliId) -> BTreeMap<String, Vec<u8>> {
+        self.process(tool).mailbox().files.clone()
     }
 
     /// Writes a line to a tool's stdin.
-    pub fn type_line(&mut self, net: &mut dyn ToolTransport, tool: ToolNo, line: &str) {
-        self.update(tool, |tool| {
-            tool.mailbox().stdin.push_line(line);
-            tool.advance(net);
+    pub fn type_line(&mut self, net: &mut dyn CliTransport, process: CliId, line: &str) {
+        self.update(process, |process| {
+            process.mailbox().stdin.push_line(line);
+            process.advance(net);
         });
     }
 
     /// Closes a tool's stdin.
-    pub fn end_input(&mut self, net: &mut dyn ToolTransport, tool: ToolNo) {
-        self.update(tool, |tool| {
-            tool.mailbox().stdin.end();
-            tool.advance(net);
+    pub fn end_input(&mut self, net: &mut dyn CliTransport, process: CliId) {
+        self.update(process, |process| {
+            process.mailbox().stdin.end();
+            process.advance(net);
         });
     }
 
     /// Kills a tool and closes its connections.
-    pub fn interrupt(&mut self, net: &mut dyn ToolTransport, tool: ToolNo) {
-        self.update(tool, |tool| tool.interrupt(net));
+    pub fn interrupt(&mut self, net: &mut dyn CliTransport, process: CliId) {
+        self.update(process, |process| process.interrupt(net));
     }
 
     #[must_use]
@@ -268,7 +273,7 @@ impl Tools {
 
     /// Returns the processes that have not terminated, in start order.
     #[must_use]
-    pub fn running(&self) -> &[ToolNo] {
+    pub fn running(&self) -> &[CliId] {
         &self.running
     }
 
@@ -281,27 +286,27 @@ impl Tools {
     /// Returns the earliest time at which a tool's timer fires.
     #[must_use]
     pub fn next_wake(&self) -> Option<Time> {
-        self.running.iter().filter_map(|&tool| self.tool(tool).wakes_at()).min()
+        self.running.iter().filter_map(|&tool| self.process(tool).wakes_at()).min()
     }
 
-    /// Delivers a connection event to a tool, which handles it on the next [`Tools::advance`].
-    pub fn deliver(&mut self, tool: ToolNo, event: ClientNotification) {
-        if let Some(tool) = self.tools.get_mut(&tool) {
-            tool.deliver(event);
+    /// Delivers a connection event to a tool, which handles it on the next [`CliProcesses::advance`].
+    pub fn deliver(&mut self, process: CliId, event: ClientNotification) {
+        if let Some(process) = self.processes.get_mut(&process) {
+            process.deliver(event);
         }
     }
 
     /// Resumes every tool that is ready, in start order.
-    pub fn advance(&mut self, net: &mut dyn ToolTransport) {
+    pub fn advance(&mut self, net: &mut dyn CliTransport) {
         self.running.retain(|no| {
-            let Some(tool) = self.tools.get_mut(no) else { return false };
-            tool.advance(net);
-            !tool.has_terminated()
+            let Some(process) = self.processes.get_mut(no) else { return false };
+            process.advance(net);
+            !process.has_terminated()
         });
     }
 }
 
 /// Returns the address of the first server that a tool connects to.
-fn first_contact(words: &[String]) -> Option<SocketAddr> {
+fn first_server_address(words: &[String]) -> Option<SocketAddr> {
     initial_addresses(words).first().and_then(|contact| resolve(contact).ok()).map(SocketAddr::from)
 }

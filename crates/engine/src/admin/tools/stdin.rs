@@ -9,7 +9,7 @@ use crate::admin::host::Echo;
 pub(super) struct Stdin {
     kind: InputKind,
     /// Whether the input has been closed.
-    ended: bool,
+    is_closed: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -22,7 +22,7 @@ enum InputKind {
 
 /// The result of one read.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct InputPiece {
+pub(super) struct InputChunk {
     pub(super) bytes: Vec<u8>,
     /// The bytes that the terminal echoes for this read.
     pub(super) echoed: Vec<u8>,
@@ -35,7 +35,7 @@ impl Stdin {
         } else {
             InputKind::Pipe(Vec::new())
         };
-        Stdin { kind, ended: false }
+        Stdin { kind, is_closed: false }
     }
 
     /// Appends a line and its newline to the input.
@@ -49,11 +49,11 @@ impl Stdin {
 
     /// Closes the input, so that reads return EOF once the buffer is empty.
     pub(super) fn end(&mut self) {
-        self.ended = true;
+        self.is_closed = true;
     }
 
     /// Reads up to `limit` bytes, or returns `None` if the read would block.
-    pub(super) fn read(&mut self, limit: usize, echo: Echo) -> Option<InputPiece> {
+    pub(super) fn read(&mut self, limit: usize, echo: Echo) -> Option<InputChunk> {
         let mut echoed = Vec::new();
         let buffer = match &mut self.kind {
             InputKind::Pipe(bytes) => bytes,
@@ -64,23 +64,23 @@ impl Stdin {
                 {
                     echoed = match echo {
                         Echo::Plain => line.clone(),
-                        Echo::Masked => stars(&line),
+                        Echo::Masked => mask_input(&line),
                     };
                     *current_line = line;
                 }
                 current_line
             }
         };
-        if buffer.is_empty() && !self.ended {
+        if buffer.is_empty() && !self.is_closed {
             return None;
         }
 
         let count = limit.min(buffer.len());
-        Some(InputPiece { bytes: buffer.drain(..count).collect(), echoed })
+        Some(InputChunk { bytes: buffer.drain(..count).collect(), echoed })
     }
 }
 
-fn stars(line: &[u8]) -> Vec<u8> {
+fn mask_input(line: &[u8]) -> Vec<u8> {
     let mut shown = vec![b'*'; line.len().saturating_sub(1)];
     shown.push(b'\n');
     shown
@@ -90,8 +90,8 @@ fn stars(line: &[u8]) -> Vec<u8> {
 mod tests {
     use super::*;
 
-    fn piece(bytes: &str, shown: &str) -> Option<InputPiece> {
-        Some(InputPiece { bytes: bytes.into(), echoed: shown.into() })
+    fn piece(bytes: &str, shown: &str) -> Option<InputChunk> {
+        Some(InputChunk { bytes: bytes.into(), echoed: shown.into() })
     }
 
     #[test]

@@ -45,10 +45,10 @@ impl Program for EchoServer {
 
 struct ToolHarness {
     world: World<EchoServer>,
-    tools: Tools,
+    tools: CliProcesses,
 }
 
-const TERMINAL: Shell = Shell {
+const TERMINAL: ShellEnvironment = ShellEnvironment {
     stdin_is_terminal: true,
     stdout_is_terminal: true,
     colours: false,
@@ -61,31 +61,33 @@ impl ToolHarness {
     fn new() -> ToolHarness {
         let config = Config { port: 7000, ..Config::default() };
         let setup = Setup::cluster(Seed(1), 2, 0, &config);
-        let mut world = World::new(Setup { formed: None, ..setup });
+        let mut world = World::new(Setup { initial_topology: None, ..setup });
         world.start(NodeNo(0)).unwrap();
         world.start(NodeNo(1)).unwrap();
         world.run_until(Time::ZERO + Span::secs(1)).unwrap();
-        ToolHarness { world, tools: Tools::new(Seed(1)) }
+        ToolHarness { world, tools: CliProcesses::new(Seed(1)) }
     }
 
-    fn start(&mut self, words: &str, typed: &[&str], kill_after: Option<u32>) -> ToolNo {
-        let words = words.split(' ').map(str::to_owned).collect();
-        let typed = typed.iter().map(|&line| line.to_owned()).collect();
+    fn start(&mut self, words: &str, typed: &[&str], kill_after: Option<u32>) -> CliId {
+        let args = words.split(' ').map(str::to_owned).collect();
+        let stdin_lines = typed.iter().map(|&line| line.to_owned()).collect();
         let shell = TERMINAL;
         let kill_after = kill_after.and_then(NonZeroU32::new);
-        self.tools
-            .start(&mut self.world, Invocation { words, shell, typed, dies_after: kill_after })
+        self.tools.start(
+            &mut self.world,
+            Invocation { args, shell, stdin_lines, kill_after_requests: kill_after },
+        )
     }
 
     /// Runs a tool for up to a minute of virtual time.
-    fn run(&mut self, tool: ToolNo) -> Status {
+    fn run(&mut self, tool: CliId) -> CliStatus {
         let limit = self.world.now() + Span::secs(60);
         self.run_tool(tool, limit)
     }
 
     /// Runs until a tool exits or blocks on input, or until `limit`.
-    fn run_tool(&mut self, tool: ToolNo, limit: Time) -> Status {
-        while self.tools.status(tool) == Status::Running && self.step(limit) {}
+    fn run_tool(&mut self, tool: CliId, limit: Time) -> CliStatus {
+        while self.tools.status(tool) == CliStatus::Running && self.step(limit) {}
         self.tools.status(tool)
     }
 
@@ -93,21 +95,21 @@ impl ToolHarness {
         while self.step(time) {}
     }
 
-    /// Like `Stage::step`, which cannot be used because a `Stage` only runs Redis.
+    /// Like `Simulation::step`, which cannot be used because a `Simulation` only runs Redis.
     fn step(&mut self, limit: Time) -> bool {
         let wakeup = self.tools.next_wake().filter(|&wakeup| wakeup <= limit);
         let had_event = self.world.step_or_advance(wakeup.unwrap_or(limit)).unwrap();
         while let Some((owner, notification)) = self.world.take_notification() {
-            let ClientOwner::Tool(tool) = owner else { panic!("unexpected client: {owner:?}") };
+            let ClientOwner::Cli(tool) = owner else { panic!("unexpected client: {owner:?}") };
             self.tools.deliver(tool, notification);
         }
         self.tools.advance(&mut self.world);
         had_event || wakeup.is_some()
     }
 
-    fn text(&self, tool: ToolNo) -> String {
-        self.tools.printed(tool, |printed| {
-            printed.iter().map(|piece| String::from_utf8_lossy(&piece.text)).collect()
+    fn text(&self, tool: CliId) -> String {
+        self.tools.with_output(tool, |chunk| {
+            chunk.iter().map(|piece| String::from_utf8_lossy(&piece.text)).collect()
         })
     }
 }
@@ -116,8 +118,8 @@ impl ToolHarness {
 fn single_command_prints_reply_and_exits_18_1() {
     let mut harness = ToolHarness::new();
     let tool = harness.start("-p 7000 hello you", &[], None);
-    assert_eq!(harness.tools.status(tool), Status::Running);
-    assert_eq!(harness.run(tool), Status::Ended(ExitCode(0)));
+    assert_eq!(harness.tools.status(tool), CliStatus::Running);
+    assert_eq!(harness.run(tool), CliStatus::Exited(ExitCode(0)));
     assert_eq!(harness.text(tool), "\"hello you\"\n");
 }
 
@@ -125,7 +127,7 @@ fn single_command_prints_reply_and_exits_18_1() {
 fn closed_port_refuses_connection_18_5() {
     let mut harness = ToolHarness::new();
     let tool = harness.start("-p 7002 hello", &[], None);
-    assert_eq!(harness.run(tool), Status::Ended(ExitCode(1)));
+    assert_eq!(harness.run(tool), CliStatus::Exited(ExitCode(1)));
     let expected = "Could not connect to Redis at 127.0.0.1:7002: Connection refused\n";
     assert_eq!(harness.text(tool), expected);
 }
@@ -134,7 +136,7 @@ fn closed_port_refuses_connection_18_5() {
 fn unknown_host_fails_to_resolve_3_1() {
     let mut harness = ToolHarness::new();
     let tool = harness.start("-h nosuch -p 7000 hello", &[], None);
-    assert_eq!(harness.run(tool), Status::Ended(ExitCode(1)));
+    assert_eq!(harness.run(tool), CliStatus::Exited(ExitCode(1)));
     assert!(harness.text(tool).ends_with("nosuch:7000: Name or service not known\n"));
 }
 
@@ -145,16 +147,16 @@ fn repl_echoes_input_and_prompts_again_18_4() {
     let question = "127.0.0.1:7000> ".to_owned();
     // The second server redirects to itself, so the client loops forever without prompting.
     let limit = harness.world.now() + Span::secs(1);
-    assert_eq!(harness.run_tool(tool, limit), Status::Running);
+    assert_eq!(harness.run_tool(tool, limit), CliStatus::Running);
     harness.tools.interrupt(&mut harness.world, tool);
-    assert_eq!(harness.tools.status(tool), Status::Interrupted);
+    assert_eq!(harness.tools.status(tool), CliStatus::Interrupted);
 
     let tool = harness.start("-p 7000", &["hello"], None);
-    assert_eq!(harness.run(tool), Status::Asks { question: question.clone() });
+    assert_eq!(harness.run(tool), CliStatus::WaitingForInput { question: question.clone() });
     harness.tools.type_line(&mut harness.world, tool, "hang-up");
-    assert_eq!(harness.run(tool), Status::Asks { question });
+    assert_eq!(harness.run(tool), CliStatus::WaitingForInput { question });
     harness.tools.end_input(&mut harness.world, tool);
-    assert_eq!(harness.run(tool), Status::Ended(ExitCode(0)));
+    assert_eq!(harness.run(tool), CliStatus::Exited(ExitCode(0)));
     // The client retries once after a lost connection and then gives up.
     assert_eq!(
         harness.text(tool),
@@ -169,10 +171,10 @@ fn slow_commands_print_elapsed_time_18_4() {
     let tool = harness.start("-p 7000", &["silence"], None);
     let later = harness.world.now() + Span::millis(1_230);
     harness.run_until(later);
-    assert_eq!(harness.tools.status(tool), Status::Running);
+    assert_eq!(harness.tools.status(tool), CliStatus::Running);
     harness.world.kill(NodeNo(0)).unwrap();
     let question = "not connected> ".to_owned();
-    assert_eq!(harness.run(tool), Status::Asks { question });
+    assert_eq!(harness.run(tool), CliStatus::WaitingForInput { question });
     let text = harness.text(tool);
     assert!(text.ends_with("Connection refused\n(1.23s)\nnot connected> "), "{text}");
 }
@@ -181,7 +183,7 @@ fn slow_commands_print_elapsed_time_18_4() {
 fn last_request_of_killed_tool_reaches_server() {
     let mut harness = ToolHarness::new();
     let tool = harness.start("-r 5 -p 7000 hello", &[], Some(3));
-    assert_eq!(harness.run(tool), Status::Interrupted);
+    assert_eq!(harness.run(tool), CliStatus::Interrupted);
     assert_eq!(harness.text(tool), "\"hello\"\n".repeat(2));
     assert_eq!(harness.tools.requests(tool), 3);
     let last = harness.tools.last_sent(tool).unwrap().to_string();
@@ -196,7 +198,7 @@ fn last_request_of_killed_tool_reaches_server() {
 fn tool_exits_normally_below_request_limit() {
     let mut harness = ToolHarness::new();
     let tool = harness.start("-r 2 -p 7000 hello", &[], Some(3));
-    assert_eq!(harness.run(tool), Status::Ended(ExitCode(0)));
+    assert_eq!(harness.run(tool), CliStatus::Exited(ExitCode(0)));
     assert_eq!(harness.tools.requests(tool), 2);
 }
 
@@ -205,18 +207,18 @@ fn tools_run_concurrently() {
     let mut harness = ToolHarness::new();
     let slow = harness.start("-r 3 -i 1 -p 7000 slow", &[], None);
     let fast = harness.start("-r 2 -i 0.25 -p 7001 fast", &[], None);
-    assert_eq!(harness.run(fast), Status::Ended(ExitCode(0)));
-    assert_eq!(harness.tools.status(slow), Status::Running);
+    assert_eq!(harness.run(fast), CliStatus::Exited(ExitCode(0)));
+    assert_eq!(harness.tools.status(slow), CliStatus::Running);
     let times = |tool| {
-        harness.tools.printed(tool, |printed| {
-            printed
+        harness.tools.with_output(tool, |chunk| {
+            chunk
                 .iter()
                 .map(|piece| piece.at.since(Time::ZERO).as_millis() / 100)
                 .collect::<Vec<_>>()
         })
     };
     assert_eq!((times(fast), times(slow)), (vec![10, 12], vec![10]));
-    assert_eq!(harness.run(slow), Status::Ended(ExitCode(0)));
+    assert_eq!(harness.run(slow), CliStatus::Exited(ExitCode(0)));
 }
 
 #[test]
@@ -224,9 +226,9 @@ fn password_prompt_waits_for_input_2_9() {
     let mut harness = ToolHarness::new();
     let tool = harness.start("--askpass -p 7000 hello", &[], None);
     let question = "Please input password: ".to_owned();
-    assert_eq!(harness.tools.status(tool), Status::Asks { question });
+    assert_eq!(harness.tools.status(tool), CliStatus::WaitingForInput { question });
     harness.tools.type_line(&mut harness.world, tool, "secret");
-    assert_eq!(harness.run(tool), Status::Ended(ExitCode(0)));
+    assert_eq!(harness.run(tool), CliStatus::Exited(ExitCode(0)));
     assert_eq!(harness.text(tool), "Please input password: ******\n\"hello\"\n");
 }
 
@@ -235,14 +237,14 @@ fn unsupported_mode_is_reported() {
     let mut harness = ToolHarness::new();
     let tool = harness.start("-p 7000 --latency", &[], None);
     let stuck = CliRunError::Unsupported("--latency".to_owned());
-    assert_eq!(harness.tools.status(tool), Status::Stuck(stuck));
+    assert_eq!(harness.tools.status(tool), CliStatus::Unsupported(stuck));
 }
 
 #[test]
 fn out_of_range_port_fails_to_resolve_3_1() {
     let mut harness = ToolHarness::new();
     let tool = harness.start("-p 70000 hello", &[], None);
-    assert_eq!(harness.run(tool), Status::Ended(ExitCode(1)));
+    assert_eq!(harness.run(tool), CliStatus::Exited(ExitCode(1)));
     assert!(
         harness.text(tool).ends_with("127.0.0.1:70000: Servname not supported for ai_socktype\n")
     );
@@ -258,16 +260,16 @@ fn usage_errors_go_to_stderr_and_check_results_to_stdout_2_7() {
         ("--cluster check 127.0.0.1:7000", "", "[ERR] Node 127.0.0.1:7000 is not configured"),
     ] {
         let tool = harness.start(words, &[], None);
-        assert_eq!(harness.run(tool), Status::Ended(ExitCode(1)), "{words}");
-        let printed = |source: TextSource| {
-            harness.tools.printed(tool, |printed| {
-                let own = printed.iter().filter(|piece| piece.source == source);
+        assert_eq!(harness.run(tool), CliStatus::Exited(ExitCode(1)), "{words}");
+        let chunk = |source: TextSource| {
+            harness.tools.with_output(tool, |chunk| {
+                let own = chunk.iter().filter(|piece| piece.source == source);
                 own.map(|piece| String::from_utf8_lossy(&piece.text)).collect::<String>()
             })
         };
         for (source, expected) in [(TextSource::Stderr, on_stderr), (TextSource::Stdout, on_stdout)]
         {
-            let text = printed(source);
+            let text = chunk(source);
             assert!(text.starts_with(expected), "{words}: {text}");
             assert_eq!(text.is_empty(), expected.is_empty(), "{words}: {text}");
         }
@@ -285,7 +287,7 @@ fn after_a_power_failure(words: &str, typed: &[&str], back_after: Option<Span>) 
         harness.run_until(later + span);
         harness.world.start(NodeNo(0)).unwrap();
     }
-    assert_ne!(harness.run(tool), Status::Running);
+    assert_ne!(harness.run(tool), CliStatus::Running);
     (harness.world.now(), harness.text(tool))
 }
 
@@ -320,11 +322,11 @@ fn forgotten_tools_are_freed() {
     let mut harness = ToolHarness::new();
     for _ in 0..100 {
         let tool = harness.start("-p 7000 hello", &[], None);
-        assert_eq!(harness.run(tool), Status::Ended(ExitCode(0)));
+        assert_eq!(harness.run(tool), CliStatus::Exited(ExitCode(0)));
         assert!(!harness.tools.any_running(), "an exited tool should not count as running");
         harness.tools.forget(&mut harness.world, tool);
     }
-    assert!(harness.tools.tools.is_empty());
+    assert!(harness.tools.processes.is_empty());
     assert_eq!(harness.world.client_count(), 0);
 }
 
@@ -350,5 +352,5 @@ fn lost_idle_connection_is_detected_at_next_command_18_5() {
     // The keepalive probes went unanswered, so the kernel dropped the connection.
     let (status, text) = session(|world| world.power_off(NodeNo(0)).unwrap());
     assert_eq!(text, "127.0.0.1:7000> again\nError: Connection timed out\n");
-    assert_eq!(status, Status::Ended(ExitCode(1)));
+    assert_eq!(status, CliStatus::Exited(ExitCode(1)));
 }

@@ -8,15 +8,15 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::num::NonZeroU32;
 use std::rc::Rc;
 
-use super::journal::{CliTask, Journal, spawn};
+use super::journal::{CliTask, InputJournal, spawn};
 use super::keepalive::Keepalive;
-use super::mailbox::{Request, ToolMailbox, ToolResponse};
+use super::mailbox::{CliMailbox, CliResponse, Request};
 use super::stdin::Stdin;
-use super::{BlockedOn, Invocation, SentRequest, Status, ToolTransport};
-use crate::admin::cluster::JOINING;
-use crate::admin::host::{Address, Connection, Echo, Lost};
+use super::{BlockedOn, CliStatus, CliTransport, Invocation, SentRequest};
+use crate::admin::cluster::JOIN_WAIT_MESSAGE;
+use crate::admin::host::{Address, Connection, ConnectionLost, Echo};
 use crate::network::Site;
-use crate::world::{ClientEvent, ClientNo, ClientNotification, ToolNo};
+use crate::world::{CliId, ClientEvent, ClientNo, ClientNotification};
 use sim_store::resp::Args;
 use sim_store::rng::Seed;
 use sim_store::rules::version::Release;
@@ -30,15 +30,15 @@ const TIMED_OUT: &str = "Connection timed out";
 const NEVER: Time = Time(u64::MAX);
 
 /// A `redis-cli` process.
-pub(super) struct Tool {
-    no: ToolNo,
+pub(super) struct CliProcess {
+    id: CliId,
     /// The process's future, or `None` once it has terminated.
     task: Option<CliTask>,
     /// Copies share it until one of them goes on.
-    pub(super) journal: Option<Rc<Journal>>,
-    mailbox: Rc<RefCell<ToolMailbox>>,
-    waiting: Suspension,
-    end: Option<Status>,
+    pub(super) journal: Option<Rc<InputJournal>>,
+    mailbox: Rc<RefCell<CliMailbox>>,
+    suspension: Suspension,
+    end: Option<CliStatus>,
     /// The open connections. Each handle's number matches its `ClientNo` in the world.
     open: BTreeMap<Connection, OpenConnection>,
     /// Connection events that the process has not consumed yet.
@@ -51,7 +51,7 @@ pub(super) struct Tool {
     kill_after: Option<NonZeroU32>,
     site: Site,
     /// The event recorded as the cause of the tool's next action.
-    reason: EventId,
+    cause: EventId,
 }
 
 #[derive(Debug, Clone)]
@@ -65,7 +65,7 @@ struct OpenConnection {
 #[derive(Debug, Clone)]
 enum Suspension {
     /// The tool is not suspended, because it is running or has not started.
-    Nothing,
+    None,
     /// Waiting for a connection attempt that started at the given time.
     Connect(ClientNo, Address, Time),
     Reply(Connection, ClientNo),
@@ -75,58 +75,58 @@ enum Suspension {
     Input(usize, Echo),
 }
 
-impl fmt::Debug for Tool {
+impl fmt::Debug for CliProcess {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Tool").field("waiting", &self.waiting).field("end", &self.end).finish()
+        f.debug_struct("Tool").field("waiting", &self.suspension).field("end", &self.end).finish()
     }
 }
 
-impl Tool {
+impl CliProcess {
     pub(super) fn new(
-        no: ToolNo,
+        id: CliId,
         seed: Seed,
         release: Release,
         databases: u32,
         site: Site,
         invocation: Invocation,
-    ) -> Tool {
-        let Invocation { words, shell, typed, dies_after } = invocation;
+    ) -> CliProcess {
+        let Invocation { args, shell, stdin_lines, kill_after_requests } = invocation;
         let mut stdin = Stdin::new(shell.stdin_is_terminal);
-        for line in &typed {
+        for line in &stdin_lines {
             stdin.push_line(line);
         }
 
-        let mailbox = Rc::new(RefCell::new(ToolMailbox::new(seed, release, databases, stdin)));
-        Tool {
-            no,
-            task: Some(spawn(&mailbox, shell, words)),
+        let mailbox = Rc::new(RefCell::new(CliMailbox::new(seed, release, databases, stdin)));
+        CliProcess {
+            id,
+            task: Some(spawn(&mailbox, shell, args)),
             journal: None,
             mailbox,
-            waiting: Suspension::Nothing,
+            suspension: Suspension::None,
             end: None,
             open: BTreeMap::new(),
             unread: Vec::new(),
             next_probe: NEVER,
             requests: 0,
             last_sent: None,
-            kill_after: dies_after,
+            kill_after: kill_after_requests,
             site,
-            reason: EventId::EXTERNAL,
+            cause: EventId::EXTERNAL,
         }
     }
 
-    pub(super) fn duplicate(&self) -> Tool {
+    pub(super) fn duplicate(&self) -> CliProcess {
         let mailbox = Rc::new(RefCell::new(self.mailbox.borrow().clone()));
         let mut task = None;
         if self.task.is_some() {
             let journal = self.journal.as_ref().expect("a running redis-cli needs a journal");
             task = Some(journal.replay(&mailbox));
         }
-        Tool {
+        CliProcess {
             task,
             journal: self.journal.clone(),
             mailbox,
-            waiting: self.waiting.clone(),
+            suspension: self.suspension.clone(),
             end: self.end.clone(),
             open: self.open.clone(),
             unread: self.unread.clone(),
@@ -135,17 +135,17 @@ impl Tool {
         }
     }
 
-    pub(super) fn mailbox(&self) -> RefMut<'_, ToolMailbox> {
+    pub(super) fn mailbox(&self) -> RefMut<'_, CliMailbox> {
         self.mailbox.borrow_mut()
     }
 
-    pub(super) fn status(&self) -> Status {
-        match (&self.end, &self.waiting) {
+    pub(super) fn status(&self) -> CliStatus {
+        match (&self.end, &self.suspension) {
             (Some(end), _) => end.clone(),
             (None, Suspension::Input(..)) => {
-                Status::Asks { question: self.mailbox().unfinished_line() }
+                CliStatus::WaitingForInput { question: self.mailbox().unfinished_line() }
             }
-            (None, _) => Status::Running,
+            (None, _) => CliStatus::Running,
         }
     }
 
@@ -165,10 +165,10 @@ impl Tool {
         if self.end.is_some() {
             return None;
         }
-        if self.mailbox().printed_without(JOINING, ">>>") {
+        if self.mailbox().has_line_not_followed_by(JOIN_WAIT_MESSAGE, ">>>") {
             return Some(BlockedOn::Join);
         }
-        match &self.waiting {
+        match &self.suspension {
             Suspension::Connect(_, to, _) => Some(BlockedOn::Connection(to.clone())),
             Suspension::Reply(..) => self.last_sent.clone().map(BlockedOn::Reply),
             _ => None,
@@ -178,7 +178,7 @@ impl Tool {
     /// Returns the time at which the tool's sleep or connection attempt ends, or its next keepalive
     /// timer fires.
     pub(super) fn wakes_at(&self) -> Option<Time> {
-        let waits_until = match self.waiting {
+        let waits_until = match self.suspension {
             Suspension::Sleep(until) => until,
             Suspension::Connect(_, _, started_at) => self.connect_deadline(started_at),
             _ => NEVER,
@@ -192,8 +192,8 @@ impl Tool {
         self.mailbox.borrow().connect_timeout.map_or(NEVER, |timeout| started_at + timeout)
     }
 
-    pub(super) fn launch(&mut self, net: &mut dyn ToolTransport) {
-        net.react_to(self.reason);
+    pub(super) fn launch(&mut self, net: &mut dyn CliTransport) {
+        net.set_cause(self.cause);
         let answer = self.resume(net, None);
         self.run_until_blocked(net, answer);
     }
@@ -206,8 +206,8 @@ impl Tool {
     }
 
     /// Fires any due keepalive timers and resumes the process if it is ready.
-    pub(super) fn advance(&mut self, net: &mut dyn ToolTransport) {
-        net.react_to(self.reason);
+    pub(super) fn advance(&mut self, net: &mut dyn CliTransport) {
+        net.set_cause(self.cause);
         if self.next_probe <= net.now() {
             self.probe(net);
         }
@@ -215,35 +215,35 @@ impl Tool {
     }
 
     /// Sends the keepalive probes that are due, and drops the connections that have failed.
-    fn probe(&mut self, net: &mut dyn ToolTransport) {
+    fn probe(&mut self, net: &mut dyn CliTransport) {
         let now = net.now();
-        let awaited = match self.waiting {
+        let awaited = match self.suspension {
             Suspension::Reply(connection, _) => Some(connection),
             _ => None,
         };
 
         for (&connection, open) in &mut self.open {
             let awaits_reply = awaited == Some(connection);
-            if open.keepalive.next() <= now {
+            if open.keepalive.next_probe_at() <= now {
                 let probe = net.probe(open.client);
-                open.keepalive.probed(now, probe, awaits_reply);
+                open.keepalive.on_probe_result(now, probe, awaits_reply);
             }
 
-            if let Some(loss) = open.keepalive.lost() {
+            if let Some(loss) = open.keepalive.loss() {
                 net.abort(open.client);
                 self.mailbox.borrow_mut().losses.insert(connection, loss);
                 if awaits_reply {
-                    self.waiting = Suspension::LostReply;
+                    self.suspension = Suspension::LostReply;
                 }
             }
         }
 
-        self.open.retain(|_, open| open.keepalive.lost().is_none());
-        let timers = self.open.values().map(|open| open.keepalive.next());
+        self.open.retain(|_, open| open.keepalive.loss().is_none());
+        let timers = self.open.values().map(|open| open.keepalive.next_probe_at());
         self.next_probe = timers.min().unwrap_or(NEVER);
     }
 
-    fn run_until_blocked(&mut self, net: &mut dyn ToolTransport, mut ready: Option<ToolResponse>) {
+    fn run_until_blocked(&mut self, net: &mut dyn CliTransport, mut ready: Option<CliResponse>) {
         while self.end.is_none() {
             if ready.is_none() {
                 ready = self.take_response(net);
@@ -251,20 +251,20 @@ impl Tool {
             let Some(answer) = ready else { break };
             ready = self.resume(net, Some(answer));
         }
-        self.reason = net.reason();
+        self.cause = net.current_cause();
     }
 
     /// Returns the response to the pending request, if it is available.
-    fn take_response(&mut self, net: &mut dyn ToolTransport) -> Option<ToolResponse> {
-        match self.waiting {
-            Suspension::Nothing => None,
+    fn take_response(&mut self, net: &mut dyn CliTransport) -> Option<CliResponse> {
+        match self.suspension {
+            Suspension::None => None,
             Suspension::Connect(client, ref to, started_at) => {
                 let Some(event) = next_event(&mut self.unread, client, net) else {
                     if net.now() < self.connect_deadline(started_at) {
                         return None;
                     }
                     net.close(client);
-                    return Some(ToolResponse::Connected(Err(TIMED_OUT.to_owned())));
+                    return Some(CliResponse::Connected(Err(TIMED_OUT.to_owned())));
                 };
                 let outcome = if matches!(event, ClientEvent::Connected) {
                     Ok(self.add_connection(client, to.clone(), net.now()))
@@ -273,14 +273,14 @@ impl Tool {
                 } else {
                     Err("Connection refused".to_owned())
                 };
-                Some(ToolResponse::Connected(outcome))
+                Some(CliResponse::Connected(outcome))
             }
             Suspension::Reply(connection, client) => self.take_reply(net, connection, client),
-            Suspension::LostReply => Some(ToolResponse::Replied(Err(Lost))),
+            Suspension::LostReply => Some(CliResponse::Reply(Err(ConnectionLost))),
             Suspension::Sleep(until) if net.now() < until => None,
-            Suspension::Sleep(_) => Some(ToolResponse::Woken),
+            Suspension::Sleep(_) => Some(CliResponse::SleepEnded),
             Suspension::Input(limit, echo) => {
-                self.mailbox().stdin.read(limit, echo).map(ToolResponse::Read)
+                self.mailbox().stdin.read(limit, echo).map(CliResponse::Read)
             }
         }
     }
@@ -288,7 +288,7 @@ impl Tool {
     fn add_connection(&mut self, client: ClientNo, to: Address, now: Time) -> Connection {
         let connection = Connection(client.0);
         let keepalive = Keepalive::after_receive(now);
-        self.next_probe = self.next_probe.min(keepalive.next());
+        self.next_probe = self.next_probe.min(keepalive.next_probe_at());
         self.open.insert(connection, OpenConnection { client, to, keepalive });
         connection
     }
@@ -296,28 +296,28 @@ impl Tool {
     /// Returns the reply or the loss of the connection, or `None` if neither has arrived.
     fn take_reply(
         &mut self,
-        net: &mut dyn ToolTransport,
+        net: &mut dyn CliTransport,
         connection: Connection,
         client: ClientNo,
-    ) -> Option<ToolResponse> {
+    ) -> Option<CliResponse> {
         let response = loop {
             match next_event(&mut self.unread, client, net)? {
-                ClientEvent::Reply(reply) => break ToolResponse::Replied(Ok(reply)),
+                ClientEvent::Reply(reply) => break CliResponse::Reply(Ok(reply)),
                 ClientEvent::Frame(frame) if frame.ends_command => {
-                    break ToolResponse::RepliedTyped(frame.reply);
+                    break CliResponse::TypedReply(frame.reply);
                 }
                 // Push messages are discarded.
                 ClientEvent::Frame(_) => {}
                 // Any other event ends the connection.
                 _ => {
                     self.open.remove(&connection);
-                    return Some(ToolResponse::Replied(Err(Lost)));
+                    return Some(CliResponse::Reply(Err(ConnectionLost)));
                 }
             }
         };
 
         let Some(open) = self.open.get_mut(&connection) else {
-            return Some(ToolResponse::Replied(Err(Lost)));
+            return Some(CliResponse::Reply(Err(ConnectionLost)));
         };
         open.keepalive = Keepalive::after_receive(net.now());
         Some(response)
@@ -327,10 +327,10 @@ impl Tool {
     /// available immediately.
     fn resume(
         &mut self,
-        net: &mut dyn ToolTransport,
-        answer: Option<ToolResponse>,
-    ) -> Option<ToolResponse> {
-        self.waiting = Suspension::Nothing;
+        net: &mut dyn CliTransport,
+        answer: Option<CliResponse>,
+    ) -> Option<CliResponse> {
+        self.suspension = Suspension::None;
         if let Some(journal) = &mut self.journal {
             Rc::make_mut(journal).record(net.now(), net.wall(), answer.clone());
         }
@@ -346,8 +346,8 @@ impl Tool {
         }
 
         match (exit, request) {
-            (Some(Ok(code)), _) => self.finish(net, Status::Ended(code)),
-            (Some(Err(stuck)), _) => self.finish(net, Status::Stuck(stuck)),
+            (Some(Ok(code)), _) => self.finish(net, CliStatus::Exited(code)),
+            (Some(Err(stuck)), _) => self.finish(net, CliStatus::Unsupported(stuck)),
             (None, Some(request)) => return self.begin(net, request),
             (None, None) => unreachable!("tool suspended without posting a request"),
         }
@@ -355,27 +355,27 @@ impl Tool {
     }
 
     /// Starts a request. Returns a response only if the request completes immediately.
-    fn begin(&mut self, net: &mut dyn ToolTransport, request: Request) -> Option<ToolResponse> {
+    fn begin(&mut self, net: &mut dyn CliTransport, request: Request) -> Option<CliResponse> {
         match request {
             Request::Connect(to) => {
                 let address = match resolve(&to) {
                     Ok(address) => address,
-                    Err(error) => return Some(ToolResponse::Connected(Err(error.to_owned()))),
+                    Err(error) => return Some(CliResponse::Connected(Err(error.to_owned()))),
                 };
-                let client = net.connect(self.no, self.site, address.into());
-                self.waiting = Suspension::Connect(client, to, net.now());
+                let client = net.connect(self.id, self.site, address.into());
+                self.suspension = Suspension::Connect(client, to, net.now());
             }
             Request::Call(connection, command) => {
                 if let Err(lost) = self.send_command(net, connection, command) {
-                    return Some(ToolResponse::Replied(Err(lost)));
+                    return Some(CliResponse::Reply(Err(lost)));
                 }
             }
             Request::AllowsDebug(server) => {
                 let is_refused = resolve(&server).is_ok_and(|to| !net.allows_debug(to.into()));
-                return Some(ToolResponse::AllowsDebug(!is_refused));
+                return Some(CliResponse::AllowsDebug(!is_refused));
             }
-            Request::Sleep(span) => self.waiting = Suspension::Sleep(net.now() + span),
-            Request::Read { limit, echo } => self.waiting = Suspension::Input(limit, echo),
+            Request::Sleep(span) => self.suspension = Suspension::Sleep(net.now() + span),
+            Request::Read { limit, echo } => self.suspension = Suspension::Input(limit, echo),
         }
         None
     }
@@ -384,41 +384,41 @@ impl Tool {
     /// `kill_after`, the process is killed instead, which simulates an interrupted tool.
     fn send_command(
         &mut self,
-        net: &mut dyn ToolTransport,
+        net: &mut dyn CliTransport,
         connection: Connection,
         command: Args,
-    ) -> Result<(), Lost> {
-        let open = self.open.get_mut(&connection).ok_or(Lost)?;
+    ) -> Result<(), ConnectionLost> {
+        let open = self.open.get_mut(&connection).ok_or(ConnectionLost)?;
         let client = open.client;
         self.last_sent = Some(SentRequest { to: open.to.clone(), command: command.clone() });
         self.requests += 1;
 
-        open.keepalive.sent(net.now(), net.probe(client));
-        self.next_probe = self.next_probe.min(open.keepalive.next());
+        open.keepalive.on_send(net.now(), net.probe(client));
+        self.next_probe = self.next_probe.min(open.keepalive.next_probe_at());
         net.send(client, command);
 
         if self.kill_after.is_some_and(|limit| self.requests >= limit.get()) {
             self.interrupt(net);
         } else {
-            self.waiting = Suspension::Reply(connection, client);
+            self.suspension = Suspension::Reply(connection, client);
         }
         Ok(())
     }
 
-    pub(super) fn interrupt(&mut self, net: &mut dyn ToolTransport) {
+    pub(super) fn interrupt(&mut self, net: &mut dyn CliTransport) {
         if self.end.is_none() {
-            net.react_to(self.reason);
-            self.finish(net, Status::Interrupted);
+            net.set_cause(self.cause);
+            self.finish(net, CliStatus::Interrupted);
         }
     }
 
     /// Terminates the process and closes its connections.
-    fn finish(&mut self, net: &mut dyn ToolTransport, end: Status) {
+    fn finish(&mut self, net: &mut dyn CliTransport, end: CliStatus) {
         self.task = None;
         self.journal = None;
         self.end = Some(end);
         self.unread.clear();
-        if let Suspension::Connect(client, ..) = self.waiting {
+        if let Suspension::Connect(client, ..) = self.suspension {
             net.close(client);
         }
         for open in std::mem::take(&mut self.open).into_values() {
@@ -431,11 +431,11 @@ impl Tool {
 fn next_event(
     unread: &mut Vec<ClientNotification>,
     client: ClientNo,
-    net: &mut dyn ToolTransport,
+    net: &mut dyn CliTransport,
 ) -> Option<ClientEvent> {
     let index = unread.iter().position(|notification| notification.client == client)?;
     let notification = unread.remove(index);
-    net.react_to(notification.during);
+    net.set_cause(notification.cause);
     Some(notification.event)
 }
 

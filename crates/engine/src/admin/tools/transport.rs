@@ -3,16 +3,16 @@
 use std::net::SocketAddr;
 
 use crate::admin::DebugAccess;
-use crate::network::{ClientNo, NodeNo, Probe, Site};
-use crate::world::{ClientOwner, Program, ToolNo, World};
+use crate::network::{ClientNo, NodeNo, ProbeOutcome, Site};
+use crate::world::{CliId, ClientOwner, Program, World};
 use sim_store::resp::Args;
 use sim_store::rules::Version;
 use sim_store::rules::version::Release;
 use sim_store::time::{EventId, Time, Wall};
 
-/// Connects [`Tools`](super::Tools) to simulated nodes, or to real servers on virtual time. The
-/// caller passes the events of these connections to [`Tools::deliver`](super::Tools::deliver).
-pub trait ToolTransport {
+/// Connects [`CliProcesses`](super::CliProcesses) to simulated nodes, or to real servers on virtual time. The
+/// caller passes the events of these connections to [`CliProcesses::deliver`](super::CliProcesses::deliver).
+pub trait CliTransport {
     fn now(&self) -> Time;
     fn wall(&self) -> Wall;
     /// Returns the release of the server at an address, falling back to the first node.
@@ -26,23 +26,23 @@ pub trait ToolTransport {
         true
     }
 
-    fn connect(&mut self, tool: ToolNo, from: Site, to: SocketAddr) -> ClientNo;
+    fn connect(&mut self, tool: CliId, from: Site, to: SocketAddr) -> ClientNo;
     fn send(&mut self, client: ClientNo, command: Args);
     /// Returns the outcome of a TCP keepalive probe.
-    fn probe(&self, client: ClientNo) -> Probe;
+    fn probe(&self, client: ClientNo) -> ProbeOutcome;
     fn close(&mut self, client: ClientNo);
     /// Drops a connection whose keepalive has failed.
     fn abort(&mut self, client: ClientNo);
 
-    /// Returns the event recorded as the cause of a client's next action. See [`World::reason`].
-    fn reason(&self) -> EventId {
+    /// Returns the event recorded as the cause of a client's next action. See [`World::current_cause`].
+    fn current_cause(&self) -> EventId {
         EventId::EXTERNAL
     }
     /// Sets the event recorded as the cause of a client's next action.
-    fn react_to(&mut self, _event: EventId) {}
+    fn set_cause(&mut self, _event: EventId) {}
 }
 
-impl<P: Program> ToolTransport for World<P> {
+impl<P: Program> CliTransport for World<P> {
     fn now(&self) -> Time {
         World::now(self)
     }
@@ -70,15 +70,15 @@ impl<P: Program> ToolTransport for World<P> {
         DebugAccess::of(&setup.config).allows(setup.config.version.release(), address)
     }
 
-    fn connect(&mut self, tool: ToolNo, from: Site, to: SocketAddr) -> ClientNo {
-        self.client_connect_from(from, to, ClientOwner::Tool(tool))
+    fn connect(&mut self, tool: CliId, from: Site, to: SocketAddr) -> ClientNo {
+        self.client_connect_from(from, to, ClientOwner::Cli(tool))
     }
 
     fn send(&mut self, client: ClientNo, command: Args) {
         self.client_send(client, command);
     }
 
-    fn probe(&self, client: ClientNo) -> Probe {
+    fn probe(&self, client: ClientNo) -> ProbeOutcome {
         self.client_probe(client)
     }
 
@@ -90,11 +90,11 @@ impl<P: Program> ToolTransport for World<P> {
         self.client_abort(client);
     }
 
-    fn reason(&self) -> EventId {
-        World::reason(self)
+    fn current_cause(&self) -> EventId {
+        World::current_cause(self)
     }
 
-    fn react_to(&mut self, event: EventId) {
-        World::react_to(self, event);
+    fn set_cause(&mut self, event: EventId) {
+        World::set_cause(self, event);
     }
 }

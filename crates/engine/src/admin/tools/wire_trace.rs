@@ -13,7 +13,7 @@ pub struct SentRequest {
 
 /// A command is truncated if it has more than this many arguments and is also longer than
 /// `CHARS_MAX` characters.
-const WORDS_MAX: usize = 16;
+const ARGS_MAX: usize = 16;
 const CHARS_MAX: usize = 110;
 
 impl fmt::Display for SentRequest {
@@ -21,7 +21,7 @@ impl fmt::Display for SentRequest {
         let SentRequest { to, command } = self;
         let text = String::from_utf8_lossy(&command.join(&b' ')).into_owned();
         match text.char_indices().nth(CHARS_MAX) {
-            Some((end, _)) if command.len() > WORDS_MAX => {
+            Some((end, _)) if command.len() > ARGS_MAX => {
                 write!(f, "{to} <- {} ... ({} args)", &text[..end], command.len())
             }
             _ => write!(f, "{to} <- {text}"),

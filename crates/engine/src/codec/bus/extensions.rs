@@ -14,12 +14,12 @@ pub(super) const SUPPORTS_EXTENSIONS: u8 = 4;
 /// The offset of `mflags[0]` in a packet.
 const FLAG_OFFSET: usize = 2_253;
 /// The size of an extension header: the length, the type and two unused bytes.
-const HEAD_BYTES: usize = 8;
+const HEADER_BYTES: usize = 8;
 
 const HOST_NAME: u16 = 0;
 const HUMAN_NAME: u16 = 1;
-const FORGOTTEN: u16 = 2;
-const SHARD: u16 = 3;
+const FORGOTTEN_NODE: u16 = 2;
+const SHARD_ID: u16 = 3;
 
 /// Returns true if the sender of a packet supports extensions.
 #[must_use]
@@ -37,7 +37,7 @@ pub(super) struct EncodedExtensions {
 impl EncodedExtensions {
     /// Appends one extension, padded to a multiple of eight bytes.
     fn push(&mut self, kind: u16, content: &[u8]) {
-        let length = (HEAD_BYTES + content.len()).next_multiple_of(8);
+        let length = (HEADER_BYTES + content.len()).next_multiple_of(8);
         let padded_end = self.bytes.len() + length;
 
         self.bytes.extend((length as u32).to_be_bytes());
@@ -64,13 +64,13 @@ pub(super) fn write(extensions: &Extensions, ids: &Ids) -> EncodedExtensions {
     for &(node, seconds) in &extensions.forgotten {
         let node_id = ids.id(node).to_string();
         let ttl = seconds.max(0).to_be_bytes();
-        out.push(FORGOTTEN, &[node_id.as_bytes(), &ttl].concat());
+        out.push(FORGOTTEN_NODE, &[node_id.as_bytes(), &ttl].concat());
     }
 
     // The model identifies a shard by the node that created it.
-    if let Some(founder) = extensions.shard {
-        let shard_id = ids.id(founder).to_shard_id().to_string();
-        out.push(SHARD, shard_id.as_bytes());
+    if let Some(shard) = extensions.shard {
+        let shard_id = ids.id(shard).to_shard_id().to_string();
+        out.push(SHARD_ID, shard_id.as_bytes());
     }
     out
 }
@@ -88,19 +88,19 @@ pub(super) fn read(
         let total_len = input.u32()? as usize;
         let kind = input.u16()?;
         let _unused = input.u16()?;
-        let content_len = total_len.checked_sub(HEAD_BYTES).ok_or(WireError::Malformed)?;
+        let content_len = total_len.checked_sub(HEADER_BYTES).ok_or(WireError::Malformed)?;
         let content = input.take(content_len)?;
 
         let mut fields = FieldReader(content);
         match kind {
             HOST_NAME => names.host = text(content),
             HUMAN_NAME => names.human_nodename = text(content),
-            FORGOTTEN => {
+            FORGOTTEN_NODE => {
                 let node = fields.required_name(ids)?;
                 let seconds = i64::try_from(fields.u64()?).unwrap_or(i64::MAX);
                 extensions.forgotten.push((node, seconds));
             }
-            SHARD => {
+            SHARD_ID => {
                 let digits = fields.take(NAME_BYTES)?;
                 let id = NodeId::from_argument(digits).ok_or(WireError::Malformed)?;
                 // The conversion is its own inverse, so this yields the ID of the shard's founder.

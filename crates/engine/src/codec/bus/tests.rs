@@ -195,7 +195,7 @@ fn extensions_round_trip() {
 #[test]
 fn bad_prefix_is_a_signature_error_3_6() {
     let mut ids = Ids::new();
-    assert_eq!(decode(b"GET / HTTP/1.1\r\n", &mut ids).err(), Some(WireError::Signature));
-    assert_eq!(decode(b"RCmb\0\0\x08\xcf", &mut ids).err(), Some(WireError::Signature));
-    assert_eq!(decode(b"RC", &mut ids).err(), Some(WireError::Signature));
+    assert_eq!(decode(b"GET / HTTP/1.1\r\n", &mut ids).err(), Some(WireError::InvalidSignature));
+    assert_eq!(decode(b"RCmb\0\0\x08\xcf", &mut ids).err(), Some(WireError::InvalidSignature));
+    assert_eq!(decode(b"RC", &mut ids).err(), Some(WireError::InvalidSignature));
 }

@@ -1,7 +1,7 @@
 //! Availability: a core with a quorum serves every shard that it has a copy of.
 
 use crate::invariants::messages::ViolationKind;
-use crate::invariants::properties::core::{Core, Member};
+use crate::invariants::properties::core::{HealthyCore, Member};
 use crate::invariants::properties::{handover_bound, recovery_bound};
 use crate::invariants::{Exemption, Invariant, Report};
 use crate::network::NodeNo;
@@ -14,7 +14,7 @@ use sim_store::time::Time;
 /// Checks that a core with a quorum has a master for every slot, and that its members are up.
 ///
 /// A core is a set of healthy, mutually connected nodes.
-pub(super) fn check(core: &Core<'_>, deadline: Time, report: &mut Report) {
+pub(super) fn check(core: &HealthyCore<'_>, deadline: Time, report: &mut Report) {
     if !core.has_quorum() {
         return;
     }
@@ -42,7 +42,7 @@ pub(super) fn check(core: &Core<'_>, deadline: Time, report: &mut Report) {
 }
 
 /// Returns true if a slot range is served, or claimed by a member of the core.
-fn has_working_master(core: &Core<'_>, run: &OwnedRun<NodeIx>) -> bool {
+fn has_working_master(core: &HealthyCore<'_>, run: &OwnedRun<NodeIx>) -> bool {
     if core.contains(run.owner) || core.service.is_served(run.first, run.last) {
         return true;
     }
@@ -53,7 +53,12 @@ fn has_working_master(core: &Core<'_>, run: &OwnedRun<NodeIx>) -> bool {
 }
 
 /// Reports a slot range whose owner is lost and has not been replaced, unless it is exempt.
-fn report_lost_owner(core: &Core<'_>, run: &OwnedRun<NodeIx>, deadline: Time, report: &mut Report) {
+fn report_lost_owner(
+    core: &HealthyCore<'_>,
+    run: &OwnedRun<NodeIx>,
+    deadline: Time,
+    report: &mut Report,
+) {
     let Some((candidate, copied_at)) = failover_candidate(core, run.owner) else {
         report.exempt(Exemption::NoCopy);
         return;
@@ -75,7 +80,7 @@ fn report_lost_owner(core: &Core<'_>, run: &OwnedRun<NodeIx>, deadline: Time, re
 
 /// Returns a member that has the data of `master` and is allowed to fail over, and the time since
 /// which some such member has had it.
-fn failover_candidate<'a>(core: &Core<'a>, master: NodeIx) -> Option<(Member<'a>, Time)> {
+fn failover_candidate<'a>(core: &HealthyCore<'a>, master: NodeIx) -> Option<(Member<'a>, Time)> {
     let ownership = &core.state.ownership;
     let shard = ownership.shard(master)?;
     let mut candidates = core.members().filter(|member| {
@@ -89,7 +94,12 @@ fn failover_candidate<'a>(core: &Core<'a>, master: NodeIx) -> Option<(Member<'a>
 }
 
 /// Reports a slot range that no node claims, unless it is exempt.
-fn report_gap(core: &Core<'_>, (first, last): (Slot, Slot), deadline: Time, report: &mut Report) {
+fn report_gap(
+    core: &HealthyCore<'_>,
+    (first, last): (Slot, Slot),
+    deadline: Time,
+    report: &mut Report,
+) {
     let ownership = &core.state.ownership;
     let Some(last_owner) = ownership.assigned().owner(first) else {
         report.exempt(Exemption::UnassignedSlot);
@@ -109,10 +119,10 @@ fn report_gap(core: &Core<'_>, (first, last): (Slot, Slot), deadline: Time, repo
 }
 
 /// Checks that a member accepts commands.
-fn check_state(core: &Core<'_>, member: Member<'_>, deadline: Time, report: &mut Report) {
+fn check_state(core: &HealthyCore<'_>, member: Member<'_>, deadline: Time, report: &mut Report) {
     let Member { node, view, .. } = member;
     report.checked(Invariant::Availability);
-    report.checked(Invariant::ClustersComeBack);
+    report.checked(Invariant::ClusterStateRecovers);
     if view.state_ok() {
         return;
     }
@@ -129,7 +139,7 @@ fn check_state(core: &Core<'_>, member: Member<'_>, deadline: Time, report: &mut
     }
 
     let (kind, witness) = explain_down_state(view, &failing_runs);
-    if kind == ViolationKind::DownSlotsUnassigned && cannot_learn_missing_slots(core, member) {
+    if kind == ViolationKind::DownWithUnassignedSlots && cannot_learn_missing_slots(core, member) {
         return;
     }
     report.add_for_slot(kind, state_deadline(core, node, deadline), vec![node], witness);
@@ -137,7 +147,7 @@ fn check_state(core: &Core<'_>, member: Member<'_>, deadline: Time, report: &mut
 
 /// Returns true if a member is cut off from the owner of a slot that it sees as unassigned. Only the
 /// owner announces a slot (§5.8).
-fn cannot_learn_missing_slots(core: &Core<'_>, member: Member<'_>) -> bool {
+fn cannot_learn_missing_slots(core: &HealthyCore<'_>, member: Member<'_>) -> bool {
     let is_cut_off = |owner| {
         let owner = core.state.view.named(owner);
         owner.is_some_and(|owner| !core.state.faults.is_connected(member.node, owner))
@@ -152,25 +162,25 @@ fn explain_down_state(
     failing: &[&OwnedRun<NodeIx>],
 ) -> (ViolationKind, Option<Slot>) {
     if let Some(failed) = failing.iter().find(|run| view.marks_failed(run.owner)) {
-        return (ViolationKind::DownOwnerFailing, Some(failed.first));
+        return (ViolationKind::DownWithFailingOwner, Some(failed.first));
     }
 
     // A PFAIL flag does not affect coverage, so a gap takes precedence over it.
     if let Some(&(unassigned, _)) = gaps(view.slots()).first()
         && (failing.is_empty() || view.settings().require_full_coverage)
     {
-        return (ViolationKind::DownSlotsUnassigned, Some(unassigned));
+        return (ViolationKind::DownWithUnassignedSlots, Some(unassigned));
     }
 
     match failing.first() {
-        Some(suspected) => (ViolationKind::DownOwnerFailing, Some(suspected.first)),
+        Some(suspected) => (ViolationKind::DownWithFailingOwner, Some(suspected.first)),
         None => (ViolationKind::DownWithoutReason, None),
     }
 }
 
 /// Returns the time from which a node counts as staying down, which may be in the future. A node
 /// needs time to hear from the slot owners after it goes down, and after an owner changes.
-fn state_deadline(core: &Core<'_>, node: NodeNo, deadline: Time) -> Time {
+fn state_deadline(core: &HealthyCore<'_>, node: NodeNo, deadline: Time) -> Time {
     let Some(down_since) = core.service.down_since(node) else { return deadline };
     let claims = core.owners.runs().iter().filter_map(|run| core.state.ownership.claim(run.owner));
     let since = claims.map(|claim| claim.changed_at).fold(down_since, Time::max);

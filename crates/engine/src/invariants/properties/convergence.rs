@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use crate::invariants::messages::ViolationKind;
-use crate::invariants::properties::core::{Core, Member};
+use crate::invariants::properties::core::{HealthyCore, Member};
 use crate::invariants::{Exemption, Invariant, Report};
 use sim_node::effect::notice::NodeRole;
 use sim_store::id::NodeIx;
 use sim_store::slot::owners::Owners;
 use sim_store::time::Time;
 
-pub(super) fn check(core: &Core<'_>, deadline: Time, report: &mut Report) {
+pub(super) fn check(core: &HealthyCore<'_>, deadline: Time, report: &mut Report) {
     check_membership(core, deadline, report);
     let has_several_members = core.members().nth(1).is_some();
     if !has_several_members {
@@ -27,9 +27,14 @@ pub(super) fn check(core: &Core<'_>, deadline: Time, report: &mut Report) {
 }
 
 /// Checks that each member's slot table matches the masters' own `claims`.
-fn check_slots(core: &Core<'_>, claims: &Owners<NodeIx>, deadline: Time, report: &mut Report) {
+fn check_slots(
+    core: &HealthyCore<'_>,
+    claims: &Owners<NodeIx>,
+    deadline: Time,
+    report: &mut Report,
+) {
     for member in core.members() {
-        report.checked(Invariant::NodesComeToAgree);
+        report.checked(Invariant::SlotMapsConverge);
         for mismatch in claims.changes(member.view.slots()) {
             // A mismatch is a slot range with its owner in each of the two tables.
             let (claimant, listed_owner) = mismatch.owner;
@@ -58,7 +63,7 @@ fn check_slots(core: &Core<'_>, claims: &Owners<NodeIx>, deadline: Time, report:
             }
 
             let kind = if claimant.is_none() {
-                ViolationKind::SlotsDisowned
+                ViolationKind::ListedOwnerLacksClaim
             } else if listed_owner.is_none() {
                 ViolationKind::UnassignedOnSomeNodes
             } else {
@@ -70,12 +75,17 @@ fn check_slots(core: &Core<'_>, claims: &Owners<NodeIx>, deadline: Time, report:
 }
 
 /// Checks that each migrated slot is still in the shard that it was moved to.
-fn check_moves(core: &Core<'_>, claims: &Owners<NodeIx>, deadline: Time, report: &mut Report) {
+fn check_moves(
+    core: &HealthyCore<'_>,
+    claims: &Owners<NodeIx>,
+    deadline: Time,
+    report: &mut Report,
+) {
     let state = core.state;
     for (slot, target) in state.operator.confirmed_moves() {
         let claimant = claims.owner(slot);
         if claimant.is_some_and(|id| state.ownership.is_same_shard(id, target)) {
-            report.checked(Invariant::MovedSlotsStayMoved);
+            report.checked(Invariant::NoOwnershipRollback);
             continue;
         }
 
@@ -87,7 +97,7 @@ fn check_moves(core: &Core<'_>, claims: &Owners<NodeIx>, deadline: Time, report:
             continue;
         }
 
-        report.checked(Invariant::MovedSlotsStayMoved);
+        report.checked(Invariant::NoOwnershipRollback);
         let kind = match claimant {
             Some(_) => ViolationKind::MovedSlotReverted,
             None => ViolationKind::MovedSlotUnassigned,
@@ -98,7 +108,7 @@ fn check_moves(core: &Core<'_>, claims: &Owners<NodeIx>, deadline: Time, report:
 }
 
 /// Checks that each member has the right role and no failure flag for every other member.
-fn check_peers(core: &Core<'_>, deadline: Time, report: &mut Report) {
+fn check_peers(core: &HealthyCore<'_>, deadline: Time, report: &mut Report) {
     for Member { id, node, view } in core.members() {
         report.checked(Invariant::FailIsCleared);
         let own_role = comparable_role(core, view.role());
@@ -125,7 +135,7 @@ fn check_peers(core: &Core<'_>, deadline: Time, report: &mut Report) {
 
 /// Leaves out a replica's master if it is outside the core. A node cannot learn the ID of a master
 /// that it has never met (§3.8).
-fn comparable_role(core: &Core<'_>, role: NodeRole) -> NodeRole {
+fn comparable_role(core: &HealthyCore<'_>, role: NodeRole) -> NodeRole {
     match role {
         NodeRole::Replica(Some(master)) if !core.contains(master) => NodeRole::Replica(None),
         _ => role,
@@ -133,10 +143,10 @@ fn comparable_role(core: &Core<'_>, role: NodeRole) -> NodeRole {
 }
 
 /// Checks that no two masters with slots share a config epoch.
-fn check_epochs(core: &Core<'_>, deadline: Time, report: &mut Report) {
+fn check_epochs(core: &HealthyCore<'_>, deadline: Time, report: &mut Report) {
     let mut masters_by_epoch = BTreeMap::new();
     for master in core.members().filter(|member| core.masters.contains(&member.id)) {
-        report.checked(Invariant::EpochsComeToDiffer);
+        report.checked(Invariant::UniqueConfigEpochs);
         let collision = masters_by_epoch.insert(master.view.config_epoch(), master.node);
         if let Some(other) = collision {
             report.add_outcome(ViolationKind::EpochCollision, deadline, vec![other, master.node]);
@@ -145,7 +155,7 @@ fn check_epochs(core: &Core<'_>, deadline: Time, report: &mut Report) {
 }
 
 /// Checks that a member and a healthy node that it is connected to know each other, or neither does.
-fn check_membership(core: &Core<'_>, deadline: Time, report: &mut Report) {
+fn check_membership(core: &HealthyCore<'_>, deadline: Time, report: &mut Report) {
     let state = core.state;
     for (peer, peer_view) in state.view.nodes() {
         if !peer_view.is_responsive() || !state.faults.is_healthy(peer) {
@@ -177,7 +187,7 @@ fn check_membership(core: &Core<'_>, deadline: Time, report: &mut Report) {
 /// Checks that a core with a quorum marks every unreachable node as FAIL.
 ///
 /// A core is a set of healthy, mutually connected nodes, so all its members reach the same nodes.
-pub(super) fn check_failure_detection(core: &Core<'_>, deadline: Time, report: &mut Report) {
+pub(super) fn check_failure_detection(core: &HealthyCore<'_>, deadline: Time, report: &mut Report) {
     let Some(any_member) = core.members().next() else { return };
     if !core.has_quorum() {
         return;
@@ -200,7 +210,7 @@ pub(super) fn check_failure_detection(core: &Core<'_>, deadline: Time, report: &
             continue;
         }
 
-        report.checked(Invariant::DeadNodesAreDetected);
+        report.checked(Invariant::FailureDetection);
         for member in core.members() {
             if !member.view.marks_failed(peer) {
                 report_undetected(core, member, peer, deadline, report);
@@ -211,7 +221,7 @@ pub(super) fn check_failure_detection(core: &Core<'_>, deadline: Time, report: &
 
 /// Reports that `member` has not marked the dead or unreachable `peer` as FAIL.
 fn report_undetected(
-    core: &Core<'_>,
+    core: &HealthyCore<'_>,
     member: Member<'_>,
     peer: NodeIx,
     deadline: Time,
@@ -219,7 +229,7 @@ fn report_undetected(
 ) {
     let peer_node = core.state.view.named(peer);
     let kind = if !member.view.suspects(peer) {
-        ViolationKind::NeverPfail
+        ViolationKind::FailureUndetected
     } else if peer_node.is_some_and(|node| core.state.view.node(node).is_running()) {
         ViolationKind::UnreachableStuckInPfail
     } else {

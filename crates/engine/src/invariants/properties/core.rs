@@ -14,7 +14,7 @@ use sim_store::slot::owners::Owners;
 use sim_store::time::Time;
 
 /// A set of healthy nodes that know each other and are all directly connected.
-pub(super) struct Core<'a> {
+pub(super) struct HealthyCore<'a> {
     pub(super) state: &'a ObservedState,
     pub(super) service: &'a SlotAvailability,
     pub(super) failovers: &'a FailoverLog,
@@ -26,7 +26,7 @@ pub(super) struct Core<'a> {
     pub(super) masters: BTreeSet<NodeIx>,
 }
 
-/// A node in a [`Core`].
+/// A node in a [`HealthyCore`].
 #[derive(Clone, Copy)]
 pub(super) struct Member<'a> {
     pub(super) id: NodeIx,
@@ -34,7 +34,7 @@ pub(super) struct Member<'a> {
     pub(super) view: &'a NodeView,
 }
 
-impl<'a> Core<'a> {
+impl<'a> HealthyCore<'a> {
     /// Returns the core of each cluster that has a healthy node.
     ///
     /// A core is a set of healthy nodes that know each other and are all directly connected.
@@ -43,7 +43,7 @@ impl<'a> Core<'a> {
         service: &'a SlotAvailability,
         failovers: &'a FailoverLog,
         quiet_since: Time,
-    ) -> Vec<Core<'a>> {
+    ) -> Vec<HealthyCore<'a>> {
         let mut clusters: BTreeMap<NodeIx, Vec<(NodeIx, NodeNo)>> = BTreeMap::new();
         for (node, view) in state.view.nodes() {
             let is_healthy = view.is_responsive() && state.faults.is_healthy(node);
@@ -57,7 +57,15 @@ impl<'a> Core<'a> {
             let owners = state.ownership.cluster_owners(cluster);
             let masters = owners.runs().iter().map(|run| run.owner).collect();
             let members = largest_clique(healthy, &masters, state);
-            cores.push(Core { state, service, failovers, quiet_since, members, owners, masters });
+            cores.push(HealthyCore {
+                state,
+                service,
+                failovers,
+                quiet_since,
+                members,
+                owners,
+                masters,
+            });
         }
         cores
     }

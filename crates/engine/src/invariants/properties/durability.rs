@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use crate::invariants::messages::ViolationKind;
 use crate::invariants::properties::failovers::{FailoverLog, Promotion};
 use crate::invariants::properties::handover_bound;
-use crate::invariants::report::LostWrite;
+use crate::invariants::report::LostWriteRecord;
 use crate::invariants::state::ObservedState;
 use crate::invariants::{Exemption, Invariant, Report};
 use crate::network::NodeNo;
-use crate::workload::{AuditedWrites, Cause, Event, Loss, Summary};
+use crate::workload::{AuditedWrites, WorkloadSummary, WriteLoss, WriteLossCause, WriteLossEvent};
 use sim_store::slot::Slot;
 use sim_store::time::{Span, Time};
 
@@ -34,7 +34,7 @@ pub(super) fn check(
         report.checked(Invariant::Durability);
         report.checked(Invariant::ReplicatedWritesSurvive);
         if log.promotions.iter().any(|promotion| promotion.is_coordinated) {
-            report.checked(Invariant::ManualFailoversLoseNothing);
+            report.checked(Invariant::LosslessManualFailover);
         }
         count_writes(summary, &mut report);
 
@@ -43,7 +43,7 @@ pub(super) fn check(
         for (loss, &holder) in summary.losses.iter().zip(holders) {
             let event = &summary.events[loss.event];
             let key_number = *key_numbers.entry(&loss.key).or_insert(report.lost_writes.len());
-            report.lost_writes.push(LostWrite {
+            report.lost_writes.push(LostWriteRecord {
                 at: event.at,
                 acknowledged: loss.acknowledged.map(|(at, _)| at),
                 key: key_number,
@@ -62,18 +62,18 @@ pub(super) fn check(
     report
 }
 
-fn count_writes(summary: &Summary, report: &mut Report) {
+fn count_writes(summary: &WorkloadSummary, report: &mut Report) {
     report.writes.acknowledged += summary.acknowledged;
     report.harm.lost_writes += summary.losses.len() as u64;
     for event in summary.events.iter().filter(|event| event.lost > 0) {
-        *report.writes.lost.entry(event.cause.word().to_owned()).or_default() += event.lost;
+        *report.writes.lost.entry(event.cause.label().to_owned()).or_default() += event.lost;
     }
 }
 
 /// Reports or exempts a write that was lost in `event`. `holder` is a replica that had received it.
 fn check_loss(
-    loss: &Loss,
-    event: &Event,
+    loss: &WriteLoss,
+    event: &WriteLossEvent,
     holder: Option<NodeNo>,
     log: &FailoverLog,
     state: &ObservedState,
@@ -92,7 +92,7 @@ fn check_loss(
             _ => vec![node],
         };
         report.add_outcome(kind, event.at, nodes);
-    } else if !matches!(event.cause, Cause::Flush(_)) {
+    } else if !matches!(event.cause, WriteLossCause::Flush(_)) {
         report.exempt(Exemption::UnreplicatedWrite);
     }
 
@@ -104,18 +104,19 @@ fn check_loss(
 }
 
 /// Returns true if a write is missing because a client deleted its key at `deleted_at`.
-fn is_explained_by_deletion(loss: &Loss, event: &Event, deleted_at: Time) -> bool {
+fn is_explained_by_deletion(loss: &WriteLoss, event: &WriteLossEvent, deleted_at: Time) -> bool {
     // The audit blames the next failover or restart for a missing key, if there is one.
     let acknowledged = loss.acknowledged.map_or(Time::ZERO, |(at, _)| at);
-    matches!(event.cause, Cause::Unseen(_)) || (acknowledged..=event.at).contains(&deleted_at)
+    matches!(event.cause, WriteLossCause::Unknown(_))
+        || (acknowledged..=event.at).contains(&deleted_at)
 }
 
 /// Returns true if `node` acknowledged a write and lost it by being replaced. It may still hold the
 /// write as a replica, but that does not mean that the write was replicated.
-fn is_replaced_writer(loss: &Loss, event: &Event, node: NodeNo) -> bool {
+fn is_replaced_writer(loss: &WriteLoss, event: &WriteLossEvent, node: NodeNo) -> bool {
     let was_replaced = match event.cause {
-        Cause::Failover { master, .. } => master == Some(node),
-        Cause::Merge { master, .. } => master == node,
+        WriteLossCause::Failover { master, .. } => master == Some(node),
+        WriteLossCause::StaleMaster { master, .. } => master == node,
         _ => false,
     };
     was_replaced && loss.acknowledged.is_some_and(|(_, writer)| writer == node)
@@ -125,27 +126,27 @@ fn is_replaced_writer(loss: &Loss, event: &Event, node: NodeNo) -> bool {
 ///
 /// `holder` is a replica that had received the write. Returns `None` if the loss is permitted.
 fn classify(
-    loss: &Loss,
-    event: &Event,
+    loss: &WriteLoss,
+    event: &WriteLossEvent,
     holder: Option<NodeNo>,
     promotions: &[Promotion],
 ) -> Option<(ViolationKind, NodeNo)> {
     let was_replicated = holder.is_some();
     match event.cause {
-        Cause::Flush(_) => None,
-        Cause::Restart(_) | Cause::Merge { .. } if !was_replicated => None,
-        Cause::Unseen(node) => Some((ViolationKind::UnexplainedLoss, node)),
-        Cause::Restart(node) => Some((ViolationKind::MasterRestartedWithoutWrite, node)),
-        Cause::Merge { master, heir: successor, .. } => {
+        WriteLossCause::Flush(_) => None,
+        WriteLossCause::Restart(_) | WriteLossCause::StaleMaster { .. } if !was_replicated => None,
+        WriteLossCause::Unknown(node) => Some((ViolationKind::UnexplainedLoss, node)),
+        WriteLossCause::Restart(node) => Some((ViolationKind::MasterRestartedWithoutWrite, node)),
+        WriteLossCause::StaleMaster { master, successor, .. } => {
             let was_written_elsewhere =
                 loss.acknowledged.is_some_and(|(_, writer)| writer != master);
             if was_written_elsewhere {
                 Some((ViolationKind::LostAfterMigration, successor))
             } else {
-                Some((ViolationKind::StaleSideDiscarded, successor))
+                Some((ViolationKind::OldOwnerWriteDiscarded, successor))
             }
         }
-        Cause::Failover { heir: winner, .. } => {
+        WriteLossCause::Failover { successor: winner, .. } => {
             let promotions = promotions_until(promotions, event.at);
             let kind = classify_failover(loss, winner, holder, promotions)?;
             Some((kind, winner))
@@ -157,7 +158,7 @@ fn classify(
 ///
 /// `holder` is a replica that had received the write. Returns `None` if the loss is permitted.
 fn classify_failover(
-    loss: &Loss,
+    loss: &WriteLoss,
     winner: NodeNo,
     holder: Option<NodeNo>,
     promotions: &[Promotion],
@@ -169,7 +170,7 @@ fn classify_failover(
             return Some(ViolationKind::NewMasterLacksWrites);
         }
         if promotion.was_empty && promotion.was_cut_off_from_copy {
-            return Some(ViolationKind::EmptyReplicaCutOff);
+            return Some(ViolationKind::IsolatedEmptyReplicaPromoted);
         }
         if promotion.was_empty {
             return Some(ViolationKind::EmptyReplicaPromoted);
@@ -177,7 +178,7 @@ fn classify_failover(
     }
 
     match holder {
-        Some(holder) if holder == winner => Some(ViolationKind::DroppedByWinner),
+        Some(holder) if holder == winner => Some(ViolationKind::WinnerDroppedWrite),
         Some(_) => Some(ViolationKind::WinnerLackedWrite),
         None => None,
     }
@@ -185,7 +186,7 @@ fn classify_failover(
 
 /// Returns true if a coordinated failover must preserve a write. This holds if the old master
 /// acknowledged the write, and has neither restarted nor been replaced since (§8.5).
-fn is_write_guaranteed(loss: &Loss, promotion: &Promotion, earlier: &[Promotion]) -> bool {
+fn is_write_guaranteed(loss: &WriteLoss, promotion: &Promotion, earlier: &[Promotion]) -> bool {
     let Some((acked_at, writer)) = loss.acknowledged else { return false };
     if !promotion.is_coordinated || promotion.old_master != Some(writer) {
         return false;
@@ -202,7 +203,11 @@ fn is_write_guaranteed(loss: &Loss, promotion: &Promotion, earlier: &[Promotion]
 
 /// Returns a master that acknowledged a lost write more than `bound` after a replica was elected in
 /// its place, along with that replica. This violates the single owner property.
-fn find_stale_writer(loss: &Loss, promotions: &[Promotion], bound: Span) -> Option<Vec<NodeNo>> {
+fn find_stale_writer(
+    loss: &WriteLoss,
+    promotions: &[Promotion],
+    bound: Span,
+) -> Option<Vec<NodeNo>> {
     let (acked_at, writer) = loss.acknowledged?;
     let promotion = last_promotion_involving(promotions, writer, acked_at)?;
     let was_voted_out = promotion.winner != writer && promotion.is_automatic;

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use crate::invariants::messages::ViolationKind;
 use crate::invariants::per_node::PerNode;
-use crate::invariants::properties::core::Core;
+use crate::invariants::properties::core::HealthyCore;
 use crate::invariants::properties::recovery_bound;
 use crate::invariants::state::{ObservedState, ShardNo};
 use crate::invariants::{Invariant, Report};
@@ -76,7 +76,7 @@ impl FailoverLog {
 
         match *payload {
             RecordPayload::Started { node, .. } => *self.started.of(node) = at,
-            RecordPayload::Ended { node, .. } => {
+            RecordPayload::Exited { node, .. } => {
                 if let Some(id) = state.view.node(node).id() {
                     self.stop_tracking_winner(id);
                 }
@@ -224,7 +224,7 @@ impl FailoverLog {
         };
         self.promotions.push(promotion);
         if is_automatic {
-            report.checked(Invariant::ShardsGetNewMasters);
+            report.checked(Invariant::FailoverCompletes);
         }
 
         // Remember the new roles, and retire any CLUSTER FAILOVER that the shard was waiting for.
@@ -264,7 +264,7 @@ impl FailoverLog {
         let limit = shard_nodes.count().max(2);
         if *count > limit {
             let nodes = old_master.into_iter().chain([winner]).collect();
-            report.add_outcome(ViolationKind::RolesKeepChanging, at, nodes);
+            report.add_outcome(ViolationKind::RepeatedFailovers, at, nodes);
         }
     }
 
@@ -278,7 +278,7 @@ impl FailoverLog {
     }
 
     /// Returns true if `master` won its shard's last failover, and the old master is out of reach.
-    pub(super) fn is_old_master_down(&self, master: NodeIx, core: &Core<'_>) -> bool {
+    pub(super) fn is_old_master_down(&self, master: NodeIx, core: &HealthyCore<'_>) -> bool {
         let Some(member) = core.member(master) else { return false };
         self.shards.values().any(|failover| {
             failover.winner == master && member.view.marks_failed(failover.old_master)
@@ -288,13 +288,13 @@ impl FailoverLog {
     /// Checks that each accepted CLUSTER FAILOVER has happened and was not reverted.
     pub(super) fn check_manual_failovers(
         &self,
-        core: &Core<'_>,
+        core: &HealthyCore<'_>,
         deadline: Time,
         report: &mut Report,
     ) {
         for failover in self.shards.values().filter(|failover| failover.must_not_revert) {
             let Some(winner) = core.member(failover.winner) else { continue };
-            report.checked(Invariant::MovedSlotsStayMoved);
+            report.checked(Invariant::NoOwnershipRollback);
 
             let is_reverted =
                 !core.masters.contains(&winner.id) && core.masters.contains(&failover.old_master);

@@ -2,7 +2,7 @@
 //!
 //! A *quiet period* starts with each fault, repair or administrative command. Availability and
 //! convergence must hold once a quiet period has lasted longer than their bounds. They apply to the
-//! healthy [core](Core) of each cluster, so other faults may be permanent.
+//! healthy [core](HealthyCore) of each cluster, so other faults may be permanent.
 
 mod availability;
 mod convergence;
@@ -13,7 +13,7 @@ mod replicas;
 pub(super) mod replication;
 mod service;
 
-use crate::invariants::properties::core::Core;
+use crate::invariants::properties::core::HealthyCore;
 use crate::invariants::properties::durability::DeletionTimes;
 use crate::invariants::properties::failovers::FailoverLog;
 use crate::invariants::properties::service::SlotAvailability;
@@ -69,7 +69,7 @@ pub struct PropertyChecker {
     /// The last time at which any node changed a failure flag or its cluster state.
     last_flag_change: Time,
     /// The last time at which a node added a peer to its table.
-    last_introduction: Time,
+    last_peer_added_at: Time,
     /// The earliest time of the next availability check, or `None` if the current state is judged.
     next_availability_check: Option<Time>,
     /// The results that do not depend on the current state.
@@ -77,7 +77,7 @@ pub struct PropertyChecker {
 }
 
 /// A check of a cluster's core, which adds its violations at the given deadline.
-type CoreCheck = fn(&Core<'_>, Time, &mut Report);
+type CoreCheck = fn(&HealthyCore<'_>, Time, &mut Report);
 
 impl PropertyChecker {
     /// Creates a checker. `configs` lists the initial configuration of each node.
@@ -95,7 +95,7 @@ impl PropertyChecker {
             quiet_since: now,
             last_change: now,
             last_flag_change: now,
-            last_introduction: now,
+            last_peer_added_at: now,
             next_availability_check: Some(now),
             history: Report::default(),
         }
@@ -103,7 +103,7 @@ impl PropertyChecker {
 
     /// Processes a record. Each batch of a node's notices must end with [`Notice::EndOfBatch`].
     pub fn record(&mut self, at: Time, payload: &RecordPayload<'_>) {
-        self.service_log.absorb(at, payload);
+        self.service_log.apply(at, payload);
         if let RecordPayload::Service(..) = payload {
             return;
         }
@@ -166,16 +166,16 @@ impl PropertyChecker {
 
         match notice {
             Notice::Role { .. } | Notice::Slots { .. } => self.last_change = at,
-            Notice::NodeAdded(_) => self.last_introduction = at,
+            Notice::NodeAdded(_) => self.last_peer_added_at = at,
             Notice::DebugSleep(span) => {
                 self.quiet_since = self.quiet_since.max(at + span);
                 self.service.reset_overlap_timers(node, at + span);
             }
             // These events test an invariant even if the final state shows no trace of them.
-            Notice::Fail { .. } => self.history.checked(Invariant::DeadNodesAreDetected),
+            Notice::Fail { .. } => self.history.checked(Invariant::FailureDetection),
             Notice::ReplicaMigrated { .. } => self.history.checked(Invariant::OrphansGetReplicas),
             Notice::State { ok: false, reason: Coverage::Minority { .. } } => {
-                self.history.checked(Invariant::MinoritiesStopServing);
+                self.history.checked(Invariant::MinorityStopsServing);
             }
             _ => {}
         }
@@ -211,7 +211,7 @@ impl PropertyChecker {
 
     /// A node can only time out on a peer once it has learned of it.
     fn detection_deadline(&self) -> Time {
-        self.quiet_since.max(self.last_introduction) + recovery_bound(self.state.faults.timeout())
+        self.quiet_since.max(self.last_peer_added_at) + recovery_bound(self.state.faults.timeout())
     }
 
     fn convergence_deadline(&self) -> Time {
@@ -242,8 +242,9 @@ impl PropertyChecker {
 
     /// Returns the time by which the current state is judged, provided that it does not change.
     pub(super) fn verdict_time(&self) -> Time {
-        let lasting = self.service.changed_at() + handover_bound(self.state.faults.timeout());
-        self.last_deadline().max(lasting).max(self.last_failover_deadline())
+        let handover_deadline =
+            self.service.changed_at() + handover_bound(self.state.faults.timeout());
+        self.last_deadline().max(handover_deadline).max(self.last_failover_deadline())
     }
 
     /// Returns the time by which even the replica that synced last must have replaced a lost master.
@@ -257,8 +258,8 @@ impl PropertyChecker {
         self.quiet_since.max(self.last_change).max(self.last_flag_change)
     }
 
-    fn cores(&self) -> Vec<Core<'_>> {
-        Core::all(&self.state, &self.service, &self.failovers, self.quiet_since)
+    fn cores(&self) -> Vec<HealthyCore<'_>> {
+        HealthyCore::all(&self.state, &self.service, &self.failovers, self.quiet_since)
     }
 
     /// Runs a check on the current state, as if its deadline had passed.
@@ -312,7 +313,7 @@ impl PropertyChecker {
     }
 
     /// Returns true if the current state violates no property.
-    pub(super) fn holds_now(&self, now: Time) -> bool {
+    pub(super) fn is_satisfied(&self, now: Time) -> bool {
         let (report, is_pending) = self.check_state(now, false);
         report.is_clean() && !is_pending
     }
@@ -346,7 +347,7 @@ impl PropertyChecker {
         let mut report = self.history.clone();
         report.merge(durability_report);
         report.merge(state_report);
-        report.harm.served_twice = self.service.longest_overlap(now);
+        report.harm.dual_master_time = self.service.longest_overlap(now);
         report
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::invariants::messages::ViolationKind;
-use crate::invariants::properties::core::{Core, Member};
+use crate::invariants::properties::core::{HealthyCore, Member};
 use crate::invariants::state::ObservedState;
 use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
@@ -13,7 +13,7 @@ use sim_store::id::NodeIx;
 use sim_store::time::Time;
 
 /// Checks that each member has the right role, and that each replica follows a working master.
-pub(super) fn check(core: &Core<'_>, deadline: Time, report: &mut Report) {
+pub(super) fn check(core: &HealthyCore<'_>, deadline: Time, report: &mut Report) {
     let mut replicas_by_master: BTreeMap<NodeIx, Vec<&NodeView>> = BTreeMap::new();
     for member in core.members() {
         if core.failovers.was_replaced(member.id) {
@@ -46,7 +46,12 @@ pub(super) fn check(core: &Core<'_>, deadline: Time, report: &mut Report) {
 }
 
 /// Checks that a replaced master does not remain a master without slots.
-fn check_replaced_master(core: &Core<'_>, member: Member<'_>, deadline: Time, report: &mut Report) {
+fn check_replaced_master(
+    core: &HealthyCore<'_>,
+    member: Member<'_>,
+    deadline: Time,
+    report: &mut Report,
+) {
     let ownership = &core.state.ownership;
     let shard_has_slots = core.masters.iter().any(|&id| ownership.is_same_shard(id, member.id));
     if !shard_has_slots {
@@ -55,7 +60,7 @@ fn check_replaced_master(core: &Core<'_>, member: Member<'_>, deadline: Time, re
 
     report.checked(Invariant::OldMastersBecomeReplicas);
     if member.view.role() == NodeRole::Master && ownership.slots_of(member.id).is_empty() {
-        report.add_outcome(ViolationKind::StaysEmptyMaster, deadline, vec![member.node]);
+        report.add_outcome(ViolationKind::OldMasterNotDemoted, deadline, vec![member.node]);
     }
 }
 
@@ -75,7 +80,7 @@ fn has_working_replica(state: &ObservedState, master: NodeIx, master_node: NodeN
 
 /// Checks that a master that has lost all its replicas gets a spare one (§8.7).
 fn check_orphans(
-    core: &Core<'_>,
+    core: &HealthyCore<'_>,
     replicas_by_master: &BTreeMap<NodeIx, Vec<&NodeView>>,
     deadline: Time,
     report: &mut Report,
@@ -103,7 +108,7 @@ fn check_orphans(
             });
         if has_lost_all {
             report.checked(Invariant::OrphansGetReplicas);
-            report.add_outcome(ViolationKind::NoReplicaMigrates, deadline, vec![node]);
+            report.add_outcome(ViolationKind::NoReplicaMigration, deadline, vec![node]);
         }
     }
 }

@@ -139,12 +139,12 @@ impl PropertyChecker {
                         (ViolationKind::ReplicaLinkDown, converge_by + retry_delay)
                     }
                     ReplicaState::Undecided => {
-                        report.leave_undecided(Invariant::Convergence);
+                        report.mark_undecided(Invariant::Convergence);
                         continue;
                     }
                 };
                 if now < deadline {
-                    report.leave_undecided(Invariant::Convergence);
+                    report.mark_undecided(Invariant::Convergence);
                 } else {
                     // The state is only known for this instant, not for the deadline.
                     report.add_outcome(kind, now, vec![replica.node, master.node]);

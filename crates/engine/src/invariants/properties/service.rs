@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::invariants::messages::ViolationKind;
-use crate::invariants::properties::core::Core;
+use crate::invariants::properties::core::HealthyCore;
 use crate::invariants::properties::handover_bound;
 use crate::invariants::state::ObservedState;
 use crate::invariants::{Invariant, Report};
@@ -20,7 +20,7 @@ pub(super) struct SlotAvailability {
     served: Owners<()>,
     changed_at: Time,
     /// Whether all assigned slots have ever been served.
-    was_ever_fully_served: bool,
+    has_had_full_coverage: bool,
     /// The pairs of masters that serve a common slot.
     overlaps: BTreeMap<(NodeNo, NodeNo), SplitBrainPeriod>,
     longest_overlap: Span,
@@ -71,9 +71,9 @@ impl SlotAvailability {
         self.update_overlaps(at, &ranges, state, report);
         self.changed_at = at;
 
-        if !self.was_ever_fully_served {
+        if !self.has_had_full_coverage {
             let assigned = state.ownership.assigned().runs();
-            self.was_ever_fully_served = !assigned.is_empty()
+            self.has_had_full_coverage = !assigned.is_empty()
                 && assigned.iter().all(|run| self.is_served(run.first, run.last));
         }
 
@@ -155,7 +155,7 @@ impl SlotAvailability {
         state: &ObservedState,
         report: &mut Report,
     ) -> bool {
-        if self.was_ever_fully_served {
+        if self.has_had_full_coverage {
             report.checked(Invariant::SingleOwner);
         }
 
@@ -163,7 +163,7 @@ impl SlotAvailability {
         for (&pair, &overlap) in &self.overlaps {
             let is_overdue = report_if_overdue(pair, overlap, now, state, report);
             if !is_overdue {
-                pending.add_outcome(ViolationKind::TwoMastersServe, now, Vec::new());
+                pending.add_outcome(ViolationKind::TwoMastersServeSlot, now, Vec::new());
             }
         }
 
@@ -199,16 +199,20 @@ fn report_if_overdue(
     }
 
     let kind = if overlap.is_partitioned {
-        ViolationKind::BothSidesServe
+        ViolationKind::BothPartitionSidesServe
     } else {
-        ViolationKind::TwoMastersServe
+        ViolationKind::TwoMastersServeSlot
     };
     report.add_outcome(kind, deadline, vec![master, rival]);
     true
 }
 
 /// Checks that no master serves without being able to reach a majority of masters (§6.6).
-pub(super) fn check_minority_partitions(core: &Core<'_>, deadline: Time, report: &mut Report) {
+pub(super) fn check_minority_partitions(
+    core: &HealthyCore<'_>,
+    deadline: Time,
+    report: &mut Report,
+) {
     let state = core.state;
     let Some(member) = core.members().next() else { return };
     let cluster = state.ownership.cluster(member.id);

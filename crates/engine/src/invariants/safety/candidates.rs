@@ -30,7 +30,7 @@ struct ScheduledElection {
 
 impl CandidateChecks {
     pub(super) fn record(&mut self, ctx: &EventContext<'_>, report: &mut Report) {
-        let RecordPayload::Notice { node, notice } = ctx.record.what else { return };
+        let RecordPayload::Notice { node, notice } = ctx.record.payload else { return };
         match notice {
             Notice::ElectionScheduled { delay, offset, .. } => {
                 self.schedule_election(ctx, node, delay, offset)
@@ -101,7 +101,7 @@ impl CandidateChecks {
         if ctx.state.ownership.lacks_data(winner, old_master, &ctx.state.view) {
             report.add_violation(ViolationKind::WinnerLackedData, ctx.record, vec![winner]);
         } else if self.preempted_better_replica.get(winner) {
-            report.add_violation(ViolationKind::BetterReplicaWaiting, ctx.record, vec![winner]);
+            report.add_violation(ViolationKind::BetterReplicaPreempted, ctx.record, vec![winner]);
         }
     }
 

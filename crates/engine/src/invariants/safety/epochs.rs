@@ -73,16 +73,16 @@ impl EpochChecks {
     /// epochs.
     pub(super) fn record(&mut self, ctx: &EventContext<'_>, report: &mut Report) {
         let at = ctx.record.at;
-        match ctx.record.what {
-            RecordPayload::Saved { node, fsync, takes } => {
+        match ctx.record.payload {
+            RecordPayload::ConfigSaved { node, fsync, duration } => {
                 let epochs = self.0.of(node);
                 epochs.unsaved_election = None;
                 if fsync {
                     epochs.complete_fsync_if_due(at);
-                    epochs.syncing = Some((at + takes, epochs.in_memory));
+                    epochs.syncing = Some((at + duration, epochs.in_memory));
                 }
             }
-            RecordPayload::Ended { node, .. } => {
+            RecordPayload::Exited { node, .. } => {
                 let epochs = self.0.of(node);
                 epochs.unsaved_election = None;
                 epochs.complete_fsync_if_due(at);
@@ -152,7 +152,7 @@ impl EpochChecks {
             return;
         }
 
-        report.checked(Invariant::OwnEpochsNeverFall);
+        report.checked(Invariant::OwnEpochsMonotonic);
         if epoch < ctx.epoch_before {
             report.add_violation(ViolationKind::ConfigEpochDecreased, ctx.record, vec![node]);
         }
@@ -176,7 +176,7 @@ impl EpochChecks {
         epochs.announced = epochs.announced.max(epoch);
         epochs.complete_fsync_if_due(ctx.record.at);
 
-        report.checked(Invariant::SavedBeforeSaid);
+        report.checked(Invariant::PersistBeforeSend);
         if epochs.on_disk.config < epoch {
             report.add_violation(ViolationKind::ConfigEpochSentUnsaved, ctx.record, vec![sender]);
         }
@@ -192,7 +192,7 @@ impl EpochChecks {
         epoch: Epoch,
     ) {
         let Some(replica) = ctx.state.view.named(replica_id) else { return };
-        report.checked(Invariant::SavedBeforeSaid);
+        report.checked(Invariant::PersistBeforeSend);
         if self.0.of(replica).unsaved_election == Some(epoch) {
             report.add_violation(ViolationKind::VoteRequestSentUnsaved, ctx.record, vec![replica]);
         }
@@ -210,7 +210,7 @@ impl EpochChecks {
         let epochs = self.0.of(voter);
         epochs.complete_fsync_if_due(ctx.record.at);
 
-        report.checked(Invariant::SavedBeforeSaid);
+        report.checked(Invariant::PersistBeforeSend);
         if epochs.on_disk.last_vote < epoch {
             report.add_violation(ViolationKind::VoteSentUnsaved, ctx.record, vec![voter]);
         }
@@ -223,7 +223,7 @@ impl EpochChecks {
             return;
         }
 
-        report.checked(Invariant::OwnEpochsNeverFall);
+        report.checked(Invariant::OwnEpochsMonotonic);
         if epochs.in_memory.config < epochs.announced {
             report.add_violation(ViolationKind::RestartedWithOldEpoch, ctx.record, vec![node]);
         }
@@ -233,18 +233,18 @@ impl EpochChecks {
 fn check_current_epoch(ctx: &EventContext<'_>, report: &mut Report, node: NodeNo, epoch: Epoch) {
     // Not every increase of the current epoch is saved, so a restart may lower it (15.20).
     let trigger = ctx.state.trigger;
-    if trigger.is_start || trigger.order == Some(AdminCommand::Reset) {
+    if trigger.is_start || trigger.command == Some(AdminCommand::Reset) {
         return;
     }
 
-    report.checked(Invariant::OwnEpochsNeverFall);
+    report.checked(Invariant::OwnEpochsMonotonic);
     if epoch < ctx.epoch_before {
         report.add_violation(ViolationKind::CurrentEpochDecreased, ctx.record, vec![node]);
     }
 }
 
 fn check_peer_epoch(ctx: &EventContext<'_>, report: &mut Report, node: NodeNo, epoch: Epoch) {
-    report.checked(Invariant::KnownEpochsNeverFall);
+    report.checked(Invariant::PeerEpochsMonotonic);
     if epoch < ctx.epoch_before {
         report.add_violation(ViolationKind::PeerEpochDecreased, ctx.record, vec![node]);
     }

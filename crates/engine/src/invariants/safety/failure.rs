@@ -44,7 +44,7 @@ impl FailureChecks {
         self.reports.record(ctx);
 
         let at = ctx.record.at;
-        match ctx.record.what {
+        match ctx.record.payload {
             RecordPayload::Started { node, .. } => {
                 *self.nodes.of(node) =
                     ServingDelays { started: Some(at), ..ServingDelays::default() };
@@ -90,7 +90,7 @@ impl FailureChecks {
             return;
         }
 
-        report.checked(Invariant::FailNeedsAMajority);
+        report.checked(Invariant::FailRequiresQuorum);
         let counts = self.count_reports(ctx, node, peer, reporters);
         let quorum = ctx.quorum(node);
         if counts.valid >= quorum {
@@ -106,7 +106,7 @@ impl FailureChecks {
             ViolationKind::NonOwnerReportsCounted
         } else if self.is_starting(ctx, node) && applied_quorum == 1 && view.voters().len() > 1 {
             // The cluster size is zero until it is first computed, which makes the quorum one.
-            ViolationKind::FailBeforeClusterSize
+            ViolationKind::FailBeforeClusterSizeKnown
         } else if counts.valid >= majority(view.voters().len()) {
             ViolationKind::FailWithStaleMasterSet
         } else {
@@ -155,7 +155,7 @@ impl FailureChecks {
             return;
         }
 
-        report.checked(Invariant::RejoiningMastersWait);
+        report.checked(Invariant::RejoinDelay);
         let timing = view.timing();
         let required_waits = [
             (ViolationKind::ServedEarlyAfterStart, delays.started, timing.writable_delay()),

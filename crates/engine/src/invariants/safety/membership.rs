@@ -27,12 +27,12 @@ impl MembershipChecks {
     /// Tracks CLUSTER MEET and CLUSTER FORGET, and checks each new peer against them.
     pub(super) fn record(&mut self, ctx: &EventContext<'_>, report: &mut Report) {
         let at = ctx.record.at;
-        match ctx.record.what {
+        match ctx.record.payload {
             RecordPayload::Started { node, .. } => *self.started.of(node) = at,
             // A CLUSTER FORGET does not count if the process died before it could reply.
-            RecordPayload::Ended { node, .. } => {
-                self.forgotten.retain(|&(forgetter, _), forgotten_at| {
-                    forgetter != node || *forgotten_at != at
+            RecordPayload::Exited { node, .. } => {
+                self.forgotten.retain(|&(forgetting_node, _), forgotten_at| {
+                    forgetting_node != node || *forgotten_at != at
                 });
             }
             RecordPayload::Notice { node, notice } => match notice {
@@ -41,11 +41,11 @@ impl MembershipChecks {
                     self.meet_sender_ids.extend(ctx.view(node).id());
                 }
                 Notice::AdminCommandSucceeded(AdminCommand::Forget(peer)) => {
-                    report.checked(Invariant::ForgottenNodesStayAway);
+                    report.checked(Invariant::ForgetBlacklist);
                     self.forgotten.insert((node, peer), at);
                 }
                 Notice::AdminCommandSucceeded(AdminCommand::Reset) => {
-                    self.forgotten.retain(|&(forgetter, _), _| forgetter != node)
+                    self.forgotten.retain(|&(forgetting_node, _), _| forgetting_node != node)
                 }
                 Notice::NodeAdded(peer) => self.check_new_peer(ctx, report, node, peer),
                 _ => {}
@@ -84,7 +84,7 @@ impl MembershipChecks {
         if is_start || (repeats_meet && !was_introduced) {
             return;
         }
-        report.checked(Invariant::StrangersStayOut);
+        report.checked(Invariant::JoinRequiresMeet);
         let is_from_other_cluster = ctx.state.ownership.has_merged_clusters;
         if is_from_other_cluster && !was_introduced {
             report.add_violation(ViolationKind::HandshakeWithoutMeet, ctx.record, both_nodes);

@@ -2,7 +2,7 @@
 
 use crate::invariants::{Invariant, InvariantChecker};
 use crate::network::NodeNo;
-use crate::world::observe::{Observer as _, Record, RecordPayload};
+use crate::world::observe::{Observer as _, RecordPayload, WorldRecord};
 use crate::world::{Setup, World};
 use sim_node::config::{Config, Mode};
 use sim_node::effect::Notice;
@@ -30,7 +30,7 @@ pub(super) fn state(ok: bool) -> Notice {
 }
 
 /// Returns a notice that reassigns the initial slots of `master`.
-pub(super) fn moved(master: u32, to: Option<u32>) -> Notice {
+pub(super) fn slots_moved_notice(master: u32, to: Option<u32>) -> Notice {
     let (first, last) = slot_range(master);
     Notice::Slots { first, last, from: Some(NodeIx(master)), to: to.map(NodeIx) }
 }
@@ -69,7 +69,7 @@ impl MockCluster {
             notices
                 .extend([Notice::Role { node: of, role }, Notice::ConfigEpoch { node: of, epoch }]);
         }
-        notices.extend((0..3).map(|master| moved(master, Some(master))));
+        notices.extend((0..3).map(|master| slots_moved_notice(master, Some(master))));
         notices.extend([
             Notice::CurrentEpoch(Epoch(6)),
             Notice::MasterLink { up: node >= 3 },
@@ -79,7 +79,7 @@ impl MockCluster {
     }
 
     pub(super) fn kill(&mut self, node: u32) {
-        self.feed(RecordPayload::Ended { node: NodeNo(node), pid: 1, exit: None });
+        self.feed(RecordPayload::Exited { node: NodeNo(node), pid: 1, exit: None });
     }
 
     /// Emits one batch of notices.
@@ -90,14 +90,14 @@ impl MockCluster {
     }
 
     /// Writes and syncs a node's nodes.conf.
-    pub(super) fn save(&mut self, node: u32, takes: Span) {
-        self.feed(RecordPayload::Saved { node: NodeNo(node), fsync: true, takes });
+    pub(super) fn save(&mut self, node: u32, duration: Span) {
+        self.feed(RecordPayload::ConfigSaved { node: NodeNo(node), fsync: true, duration });
     }
 
-    pub(super) fn feed(&mut self, what: RecordPayload<'_>) {
+    pub(super) fn feed(&mut self, payload: RecordPayload<'_>) {
         let (event, cause) = (EventId(1), EventId::EXTERNAL);
         self.checker.record(
-            &Record { at: self.now, wall: Wall(self.now.0), event, cause, what },
+            &WorldRecord { at: self.now, wall: Wall(self.now.0), event, cause, payload },
             &self.ids,
         );
     }
@@ -112,11 +112,11 @@ impl MockCluster {
 
     /// Returns the IDs of the safety violations so far.
     pub(super) fn violations(&self) -> Vec<&'static str> {
-        self.checker.report_so_far().violations().map(|it| it.id()).collect()
+        self.checker.partial_report().violations().map(|it| it.id()).collect()
     }
 
     pub(super) fn violations_of(&self, invariant: Invariant) -> Vec<&'static str> {
-        let violations = self.checker.report_so_far().violations();
+        let violations = self.checker.partial_report().violations();
         violations.filter(|it| it.violates(invariant)).map(|it| it.id()).collect()
     }
 }

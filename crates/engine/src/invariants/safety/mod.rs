@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 use crate::invariants::Report;
 use crate::invariants::state::ObservedState;
 use crate::network::NodeNo;
-use crate::world::observe::Record;
+use crate::world::observe::WorldRecord;
 use crate::world::view::NodeView;
 use sim_node::wire::packet::Epoch;
 use sim_store::id::{Ids, NodeIx};
@@ -26,7 +26,7 @@ use sim_store::rules::majority;
 
 /// A record, and the state after it was applied.
 pub(super) struct EventContext<'a> {
-    pub(super) record: &'a Record<'a>,
+    pub(super) record: &'a WorldRecord<'a>,
     pub(super) ids: &'a Ids,
     /// The previous value, if the record changes an epoch.
     pub(super) epoch_before: Epoch,

@@ -19,41 +19,41 @@ type PairTimes = BTreeMap<(NodeIx, NodeIx), Time>;
 #[derive(Debug, Clone, Default)]
 pub(super) struct ReportHistory {
     /// The time at which each reporter stopped flagging each peer.
-    cleared: PairTimes,
+    cleared_at: PairTimes,
     /// The time at which each node filed a new report, by reporter and peer.
-    filed: BTreeMap<NodeNo, PairTimes>,
+    filed_at: BTreeMap<NodeNo, PairTimes>,
     /// The time at which each node saw each peer lose slots.
-    lost_slots: PairTimes,
+    slots_lost_at: PairTimes,
     /// The time at which each node read a backlog of messages. These can renew a report, which
     /// causes no notice.
-    read_backlog: PerNode<Option<Time>>,
+    backlog_read_at: PerNode<Option<Time>>,
 }
 
 impl ReportHistory {
     /// Records the times that later determine whether a failure report was still valid.
     pub(super) fn record(&mut self, ctx: &EventContext<'_>) {
         let at = ctx.record.at;
-        match ctx.record.what {
+        match ctx.record.payload {
             // The node now reads delayed messages, which can renew a report without a notice.
             RecordPayload::Fault(&(Fault::Resume(node) | Fault::Release(_, node))) => {
-                *self.read_backlog.of(node) = Some(at);
+                *self.backlog_read_at.of(node) = Some(at);
             }
             RecordPayload::Notice { node, notice } => {
                 let Some(id) = ctx.view(node).id() else { return };
                 match notice {
                     Notice::PfailCleared(suspect) | Notice::FailCleared(suspect) => {
-                        self.cleared.insert((id, suspect), at);
+                        self.cleared_at.insert((id, suspect), at);
                     }
                     // Otherwise the reporter can only clear its flag later, and that time is used.
                     Notice::ReportAdded { suspect, reporter }
-                        if self.cleared.contains_key(&(reporter, suspect)) =>
+                        if self.cleared_at.contains_key(&(reporter, suspect)) =>
                     {
-                        self.filed.entry(node).or_default().insert((reporter, suspect), at);
+                        self.filed_at.entry(node).or_default().insert((reporter, suspect), at);
                     }
                     Notice::Slots { from: Some(owner), .. } => {
-                        self.lost_slots.insert((id, owner), at);
+                        self.slots_lost_at.insert((id, owner), at);
                     }
-                    Notice::DebugSleep(span) => *self.read_backlog.of(node) = Some(at + span),
+                    Notice::DebugSleep(span) => *self.backlog_read_at.of(node) = Some(at + span),
                     _ => {}
                 }
             }
@@ -72,9 +72,9 @@ impl ReportHistory {
         about: NodeIx,
         since: Time,
     ) -> bool {
-        let filed_at = self.filed.get(&node).and_then(|reports| reports.get(&(reporter, about)));
+        let filed_at = self.filed_at.get(&node).and_then(|reports| reports.get(&(reporter, about)));
         // Reading a backlog of messages can renew a report without a notice.
-        let last_read = filed_at.copied().max(self.read_backlog.get(node));
+        let last_read = filed_at.copied().max(self.backlog_read_at.get(node));
         if last_read.is_some_and(|at| at >= since) {
             return true;
         }
@@ -84,7 +84,7 @@ impl ReportHistory {
         let view = ctx.view(sender);
         view.suspects(about)
             || view.marks_failed(about)
-            || self.cleared.get(&(reporter, about)).is_none_or(|&at| at >= since)
+            || self.cleared_at.get(&(reporter, about)).is_none_or(|&at| at >= since)
     }
 
     /// Returns true if `reporter` has owned slots at or after `since`, in its own view or in that
@@ -97,7 +97,7 @@ impl ReportHistory {
         since: Time,
     ) -> bool {
         let view = ctx.view(node);
-        let lost_slots = view.id().and_then(|id| self.lost_slots.get(&(id, reporter)));
+        let lost_slots = view.id().and_then(|id| self.slots_lost_at.get(&(id, reporter)));
         view.owns_slots(reporter)
             || lost_slots.is_some_and(|&at| at >= since)
             || ctx.state.ownership.had_slots_since(reporter, since)

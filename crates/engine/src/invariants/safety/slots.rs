@@ -29,13 +29,13 @@ pub(super) struct SlotChecks {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum SlotChange {
     BecomesReplica,
-    GetsSlots,
+    GainsSlots,
 }
 
 impl SlotChecks {
     /// Checks each change of a slot's owner, and that no replica ends up owning slots.
     pub(super) fn record(&mut self, ctx: &EventContext<'_>, report: &mut Report) {
-        let RecordPayload::Notice { node, notice } = ctx.record.what else { return };
+        let RecordPayload::Notice { node, notice } = ctx.record.payload else { return };
         if ctx.state.trigger.is_start {
             *self.granted.of(node) = Owners::new();
             return;
@@ -63,7 +63,7 @@ impl SlotChecks {
             Notice::Slots { first, last, from, to } => {
                 self.check_owner_change(ctx, report, node, (first, last), from, to);
                 if let Some(new_owner) = to {
-                    self.changed.of(node).push((new_owner, SlotChange::GetsSlots));
+                    self.changed.of(node).push((new_owner, SlotChange::GainsSlots));
                 }
             }
             // Roles and slots only have to be consistent at the end of a batch of notices.
@@ -93,7 +93,7 @@ impl SlotChecks {
 
         // Any node may take an unassigned slot, and an operator may reassign any slot.
         let Some(old_owner) = old_owner else { return };
-        if ctx.state.trigger.order.is_some() {
+        if ctx.state.trigger.command.is_some() {
             return;
         }
 
@@ -138,7 +138,7 @@ fn check_claim(
         }
     }
 
-    report.checked(Invariant::NewerClaimsWin);
+    report.checked(Invariant::HigherEpochWinsSlot);
     if view.config_epoch_of(new_owner) <= view.config_epoch_of(old_owner) {
         let nodes = ctx.node_and_peer(node, new_owner);
         report.add_violation(ViolationKind::ClaimWithoutHigherEpoch, ctx.record, nodes);
@@ -191,7 +191,7 @@ fn check_role(
         return;
     }
 
-    let kind = if change == SlotChange::GetsSlots {
+    let kind = if change == SlotChange::GainsSlots {
         ViolationKind::ReplicaGivenSlots
     } else if ctx.state.ownership.slots_of(peer).is_empty() {
         ViolationKind::DemotedOwnerKeptSlots
@@ -227,7 +227,7 @@ impl Report {
         target: NodeNo,
         is_on_source: bool,
     ) {
-        self.checked(Invariant::OneCopyOfEachKey);
+        self.checked(Invariant::NoDuplicateKeys);
         if is_on_source {
             self.add_outcome(ViolationKind::KeyOnBothMasters, at, vec![source, target]);
         }
@@ -259,7 +259,7 @@ fn running_masters(world: &World) -> impl Iterator<Item = RunningMaster<'_>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::safety::mock_cluster::{MockCluster, moved};
+    use crate::invariants::safety::mock_cluster::{MockCluster, slots_moved_notice};
     use sim_node::effect::notice::AdminCommand;
     use sim_node::wire::packet::Epoch;
 
@@ -275,7 +275,7 @@ mod tests {
             (Notice::AdminCommandReceived(AdminCommand::ChangeSlots), None),
         ] {
             let mut mock = MockCluster::new();
-            mock.emit(2, [before, moved(1, Some(0))]);
+            mock.emit(2, [before, slots_moved_notice(1, Some(0))]);
             assert_eq!(mock.violations(), Vec::from_iter(expected));
         }
     }
@@ -294,10 +294,13 @@ mod tests {
                 mock.kill(1);
                 mock.emit(
                     4,
-                    [Notice::Role { node: NodeIx(4), role: NodeRole::Master }, moved(1, Some(4))],
+                    [
+                        Notice::Role { node: NodeIx(4), role: NodeRole::Master },
+                        slots_moved_notice(1, Some(4)),
+                    ],
                 );
             }
-            mock.emit(2, before.into_iter().chain([moved(1, None)]));
+            mock.emit(2, before.into_iter().chain([slots_moved_notice(1, None)]));
             assert_eq!(mock.violations(), Vec::from_iter(expected));
         }
     }
@@ -307,11 +310,11 @@ mod tests {
         for (steps_down, notice, expected) in [
             (true, DEMOTED, "demoted-owner-kept-slots"),
             (false, DEMOTED, "owner-seen-as-replica"),
-            (false, moved(1, Some(5)), "replica-given-slots"),
+            (false, slots_moved_notice(1, Some(5)), "replica-given-slots"),
         ] {
             let mut mock = MockCluster::new();
             if steps_down {
-                mock.emit(1, [DEMOTED, moved(1, None)]);
+                mock.emit(1, [DEMOTED, slots_moved_notice(1, None)]);
             }
             mock.emit(0, [notice]);
             assert_eq!(mock.violations(), [expected]);

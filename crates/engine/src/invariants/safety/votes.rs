@@ -39,7 +39,7 @@ impl VoteChecks {
     /// Tracks elections and votes, and checks each promotion against them.
     pub(super) fn record(&mut self, ctx: &EventContext<'_>, report: &mut Report) {
         let at = ctx.record.at;
-        match ctx.record.what {
+        match ctx.record.payload {
             RecordPayload::Started { node, .. } => *self.started.of(node) = at,
             RecordPayload::Notice { node, notice } => match notice {
                 Notice::Election { epoch, .. } => {
@@ -112,7 +112,7 @@ impl VoteChecks {
 
         if previous_winner == Some(winner) {
             let kind = if had_already_won {
-                ViolationKind::WonAgainWithoutRequest
+                ViolationKind::WonWithoutNewVoteRequest
             } else {
                 ViolationKind::WonTwiceInEpoch
             };
@@ -184,7 +184,7 @@ impl VoteChecks {
         winner_epoch: Epoch,
         basis: PromotionBasis,
     ) {
-        report.checked(Invariant::WinnerIsNewest);
+        report.checked(Invariant::WinnerHasHighestEpoch);
         let is_elected = basis != PromotionBasis::Takeover;
 
         // The winner's view still lists the slots that it takes under the old master.
@@ -218,10 +218,10 @@ impl VoteChecks {
             return;
         }
         let kind = match (is_elected, owner == old_master) {
-            (true, true) => ViolationKind::WinnerNotAboveMaster,
-            (true, false) => ViolationKind::WinnerNotAboveOwner,
-            (false, true) => ViolationKind::TakeoverNotAboveMaster,
-            (false, false) => ViolationKind::TakeoverNotAboveOwner,
+            (true, true) => ViolationKind::WinnerEpochNotAboveMaster,
+            (true, false) => ViolationKind::WinnerEpochNotAboveOwner,
+            (false, true) => ViolationKind::TakeoverEpochNotAboveMaster,
+            (false, false) => ViolationKind::TakeoverEpochNotAboveOwner,
         };
         report.add_violation(kind, ctx.record, vec![winner]);
     }
@@ -236,7 +236,7 @@ impl VoteChecks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::safety::mock_cluster::{MockCluster, moved};
+    use crate::invariants::safety::mock_cluster::{MockCluster, slots_moved_notice};
     use sim_store::time::{Millis, Span};
 
     fn request(mock: &mut MockCluster, replica: u32, epoch: u64) {
@@ -306,7 +306,7 @@ mod tests {
     #[test]
     fn quorum_includes_masters_that_the_winner_has_lost_track_of() {
         let mut mock = MockCluster::new();
-        mock.emit(3, [moved(1, None), moved(2, None)]);
+        mock.emit(3, [slots_moved_notice(1, None), slots_moved_notice(2, None)]);
         elect(&mut mock, 3, 8, &[0]);
         assert_eq!(mock.violations(), ["unassigned-while-owned", "elected-with-stale-master-set"]);
     }
@@ -338,7 +338,7 @@ mod tests {
             let mut mock = MockCluster::new();
             let epoch = Notice::ConfigEpoch { node: NodeIx(owner), epoch: Epoch(listed_epoch) };
             mock.emit(2, [epoch]);
-            mock.emit(2, (owner == 1).then(|| moved(0, Some(1))));
+            mock.emit(2, (owner == 1).then(|| slots_moved_notice(0, Some(1))));
             elect(&mut mock, 3, 8, &[1, 2]);
             assert_eq!(mock.violations(), Vec::from_iter(expected));
         }
@@ -348,7 +348,13 @@ mod tests {
     fn slot_may_get_a_newer_owner_during_an_election() {
         let mut mock = MockCluster::new();
         request(&mut mock, 3, 8);
-        mock.emit(1, [Notice::ConfigEpoch { node: NodeIx(1), epoch: Epoch(9) }, moved(0, Some(1))]);
+        mock.emit(
+            1,
+            [
+                Notice::ConfigEpoch { node: NodeIx(1), epoch: Epoch(9) },
+                slots_moved_notice(0, Some(1)),
+            ],
+        );
         for by in [1, 2] {
             vote(&mut mock, by, 3, 8);
         }

@@ -58,8 +58,8 @@ impl ActiveFaults {
             RecordPayload::Fault(fault) => self.is_disturbing_fault(fault),
             RecordPayload::Started { .. }
             | RecordPayload::Crashed { .. }
-            | RecordPayload::Ended { .. }
-            | RecordPayload::Trapped(..) => true,
+            | RecordPayload::Exited { .. }
+            | RecordPayload::Intercepted(..) => true,
             RecordPayload::Notice { notice, .. } => matches!(
                 notice,
                 Notice::AdminCommandReceived(_)
@@ -112,7 +112,7 @@ impl ActiveFaults {
     pub(super) fn apply(&mut self, at: Time, payload: &RecordPayload<'_>) {
         match *payload {
             RecordPayload::Fault(fault) => self.apply_fault(at, fault),
-            RecordPayload::Trapped((from, to, _), Interception::Hold) => {
+            RecordPayload::Intercepted((from, to, _), Interception::Hold) => {
                 self.held.insert((from, to));
             }
             RecordPayload::Started { node, .. } => self.machines.of(node).is_loading = true,
@@ -134,8 +134,8 @@ impl ActiveFaults {
             Fault::Release(from, to) => {
                 self.held.remove(&(from, to));
             }
-            Fault::SlowDisk(node, takes) => {
-                self.machines.of(node).has_slow_disk = takes > self.tolerated_delay();
+            Fault::SlowDisk(node, duration) => {
+                self.machines.of(node).has_slow_disk = duration > self.tolerated_delay();
             }
             Fault::Drift(node, drift) => {
                 self.machines.of(node).is_drifting = drift.unsigned_abs() > TOLERATED_DRIFT;

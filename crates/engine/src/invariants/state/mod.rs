@@ -48,7 +48,7 @@ impl ObservedState {
 
     /// Applies a record. Returns true if the slots that some node serves may have changed.
     pub(super) fn apply(&mut self, at: Time, payload: &RecordPayload<'_>) -> bool {
-        self.view.absorb(payload);
+        self.view.apply(payload);
         self.trigger = self.triggers.of(payload);
         self.faults.apply(at, payload);
         self.operator.apply(payload, &self.view);

@@ -14,22 +14,22 @@ pub(crate) struct OperatorActions {
     /// The slots that each node has in the IMPORTING or MIGRATING state.
     open: BTreeSet<(Slot, NodeNo)>,
     /// The last reassignment of each slot.
-    moves: BTreeMap<Slot, SlotMove>,
+    moves: BTreeMap<Slot, SlotReassignment>,
     /// The unconfirmed reassignments that a concurrent one has overtaken, by slot and target.
-    superseded: BTreeMap<(Slot, NodeIx), SlotMove>,
+    superseded: BTreeMap<(Slot, NodeIx), SlotReassignment>,
     /// The nodes that were forgotten by any peer, or reset.
     removed: BTreeSet<NodeIx>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct SlotMove {
+struct SlotReassignment {
     from: Option<NodeIx>,
     to: NodeIx,
     is_confirmed_by_source: bool,
     is_confirmed_by_target: bool,
 }
 
-impl SlotMove {
+impl SlotReassignment {
     fn is_confirmed(&self) -> bool {
         self.is_confirmed_by_source && self.is_confirmed_by_target
     }
@@ -58,7 +58,7 @@ impl OperatorActions {
             // An atomic migration needs no further confirmation.
             Notice::SlotsImported { from, first, last } => {
                 let Some(to) = own_id else { return };
-                let confirmed_move = SlotMove {
+                let confirmed_move = SlotReassignment {
                     from: Some(from),
                     to,
                     is_confirmed_by_source: true,
@@ -108,7 +108,7 @@ impl OperatorActions {
     fn record_move(&mut self, node: NodeNo, slot: Slot, to: NodeIx, view: &View) {
         // The view still shows the old owner, because slot changes are published later.
         let from = view.node(node).slots().owner(slot);
-        let new_move = SlotMove {
+        let new_move = SlotReassignment {
             from,
             to,
             is_confirmed_by_source: from.is_none(),

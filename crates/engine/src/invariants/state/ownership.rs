@@ -37,7 +37,7 @@ pub(crate) struct SlotClaim {
 }
 
 #[derive(Debug, Clone, Copy, Default)]
-struct NodeData {
+struct TrackedDataset {
     id: Option<NodeIx>,
     /// Whether the node's data survives a restart.
     has_aof: bool,
@@ -60,7 +60,7 @@ pub(crate) struct Ownership {
     claims: BTreeMap<NodeIx, SlotClaim>,
     shards: BTreeMap<NodeIx, ShardNo>,
     shard_count: u32,
-    nodes: PerNode<NodeData>,
+    nodes: PerNode<TrackedDataset>,
     /// The last node to claim each slot, except for slots that an operator has unassigned.
     last_claimants: Owners<NodeIx>,
     /// The representative of each node's cluster, indexed by `NodeIx`.
@@ -92,13 +92,13 @@ impl Ownership {
             RecordPayload::Notice { node, notice } => {
                 self.apply_notice(at, node, notice, trigger, view.node(node))
             }
-            RecordPayload::Ended { node, .. } => {
+            RecordPayload::Exited { node, .. } => {
                 // Without an AOF, the node's copy of its shard's data ends with the process.
-                let data = self.nodes.of(node);
-                if !data.has_aof {
-                    data.copy = None;
+                let dataset = self.nodes.of(node);
+                if !dataset.has_aof {
+                    dataset.copy = None;
                 }
-                data.previous_copy = None;
+                dataset.previous_copy = None;
                 true
             }
             RecordPayload::Fault(&Fault::LoseDisk(node)) => {
@@ -171,18 +171,18 @@ impl Ownership {
         }
 
         // A node with a new ID no longer counts as a copy of its shard.
-        let data = self.nodes.of(node);
-        let old_id = data.id.unwrap_or(id);
-        data.id = Some(id);
+        let dataset = self.nodes.of(node);
+        let old_id = dataset.id.unwrap_or(id);
+        dataset.id = Some(id);
         if old_id != id {
-            data.copy = None;
+            dataset.copy = None;
         }
 
-        let was_empty_master = data.is_empty_master;
-        data.is_empty_master = is_master && slots.is_empty();
+        let was_empty_master = dataset.is_empty_master;
+        dataset.is_empty_master = is_master && slots.is_empty();
 
         // Slots that an operator has removed need not be served. The rest are claimed again below.
-        if matches!(trigger.order, Some(AdminCommand::ChangeSlots | AdminCommand::Reset)) {
+        if matches!(trigger.command, Some(AdminCommand::ChangeSlots | AdminCommand::Reset)) {
             let old_claim = self.claims.remove(&old_id).unwrap_or_default();
             for (first, last) in old_claim.slots {
                 self.last_claimants.assign(first, last, None);
@@ -211,20 +211,20 @@ impl Ownership {
         };
         let shard = self.get_or_create_shard(master);
 
-        let data = self.nodes.of(node);
+        let dataset = self.nodes.of(node);
         let is_master_down = view.role() == NodeRole::Master && !view.state_ok();
-        if is_master_down || data.copy == Some(shard) {
+        if is_master_down || dataset.copy == Some(shard) {
             return;
         }
 
         // The old shard is only remembered if the node has left it without an operator's command.
-        data.previous_copy = match data.copy {
-            Some(old_shard) if !data.is_reassigned => Some((old_shard, at)),
+        dataset.previous_copy = match dataset.copy {
+            Some(old_shard) if !dataset.is_reassigned => Some((old_shard, at)),
             _ => None,
         };
-        data.copy = Some(shard);
-        data.copied_at = at;
-        data.is_reassigned = false;
+        dataset.copy = Some(shard);
+        dataset.copied_at = at;
+        dataset.is_reassigned = false;
         self.last_copy_at = at;
     }
 
@@ -346,15 +346,15 @@ impl Ownership {
 
     /// Returns true if a node holds a shard's data, or migrated away after `since`.
     pub(crate) fn has_copy(&self, node: NodeNo, shard: ShardNo, since: Time) -> bool {
-        let data = self.nodes.get(node);
-        data.copy == Some(shard)
-            || data.previous_copy.is_some_and(|(old, left_at)| old == shard && left_at > since)
+        let dataset = self.nodes.get(node);
+        dataset.copy == Some(shard)
+            || dataset.previous_copy.is_some_and(|(old, left_at)| old == shard && left_at > since)
     }
 
     /// Returns the time at which a node got the data of its present shard, or zero for an earlier shard.
     pub(crate) fn copied_at(&self, node: NodeNo, shard: ShardNo) -> Time {
-        let data = self.nodes.get(node);
-        if data.copy == Some(shard) { data.copied_at } else { Time::ZERO }
+        let dataset = self.nodes.get(node);
+        if dataset.copy == Some(shard) { dataset.copied_at } else { Time::ZERO }
     }
 
     /// Returns true if `winner` replaces `master` without its data, although a running node has it.

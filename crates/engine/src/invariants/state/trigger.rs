@@ -9,7 +9,7 @@ use sim_node::effect::notice::AdminCommand;
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct NoticeTrigger {
     /// The administrative command that the node is executing.
-    pub(crate) order: Option<AdminCommand>,
+    pub(crate) command: Option<AdminCommand>,
     /// Whether the notices describe the state that the node loaded at startup.
     pub(crate) is_start: bool,
 }
@@ -30,8 +30,8 @@ impl NoticeTriggers {
 
         let current = self.0.of(node);
         match notice {
-            Notice::AdminCommandReceived(order) => current.order = Some(order),
-            Notice::OwnId(_) if current.order.is_none() => current.is_start = true,
+            Notice::AdminCommandReceived(order) => current.command = Some(order),
+            Notice::OwnId(_) if current.command.is_none() => current.is_start = true,
             // This notice ends the batch, but still belongs to it.
             Notice::EndOfBatch => return std::mem::take(current),
             _ => {}

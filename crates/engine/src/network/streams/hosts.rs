@@ -22,7 +22,7 @@ impl Streams {
             // A closed socket may still be retransmitting.
             let is_live = self.state(link).is_in_use() || !connection.held(link).is_empty();
             if is_live && self.site(link) == Some(Site::Node(node)) {
-                self.vanish(link);
+                self.drop_silently(link);
             }
         }
         self.network.power_off(node);
@@ -54,11 +54,11 @@ impl Streams {
     }
 
     /// Drops one end of a connection without notifying the peer.
-    pub(super) fn vanish(&mut self, link: LinkId) {
+    pub(super) fn drop_silently(&mut self, link: LinkId) {
         if self.state(link) == EndState::Connecting {
-            self.forget(link.other());
+            self.forget_end(link.other());
         }
-        self.network.connection_mut(link).end_mut(link).state = EndState::Vanished;
+        self.network.connection_mut(link).end_mut(link).state = EndState::PoweredOff;
         self.drop_held(link);
     }
 }

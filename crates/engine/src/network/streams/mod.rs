@@ -16,11 +16,14 @@ pub use options::{DRAIN_STEP, KeepaliveSettings};
 
 use crate::network::connection::EndState;
 use crate::network::graph::Paths;
-use crate::network::message::{Kind, Message};
-use crate::network::nagle::Pass;
+use crate::network::message::{LinkKind, Message};
+use crate::network::nagle::LoopIteration;
 use crate::network::ports::PortService;
 use crate::network::streams::options::Flow;
-use crate::network::{Attempt, Dial, Network, NetworkConfig, NodeNo, Retransmission, Sent, Site};
+use crate::network::{
+    ConnectOutcome, ConnectRequest, Network, NetworkConfig, NodeNo, Retransmission, SendOutcome,
+    Site,
+};
 use sim_node::effect::LinkId;
 use sim_store::rng::Seed;
 use sim_store::time::{EventId, Time};
@@ -55,7 +58,7 @@ enum QueuedEvent {
     Arrival(Message),
     /// A retransmission of the data that has been buffered since the given time.
     Resend(Time),
-    Orphan,
+    OrphanTimeout,
     Drained(usize),
     Keepalive,
 }
@@ -66,7 +69,7 @@ pub struct Streams {
     network: Network,
     /// Keyed by time and then by insertion order.
     queue: BTreeMap<(Time, u64), (LinkId, QueuedEvent)>,
-    scheduled: u64,
+    next_sequence: u64,
     /// Indexed by link, for every connection ID that has ever been allocated.
     flows: Vec<Flow>,
     /// The client address of each node.
@@ -93,7 +96,7 @@ impl Streams {
         Streams {
             network,
             queue: BTreeMap::new(),
-            scheduled: 0,
+            next_sequence: 0,
             flows: Vec::new(),
             nodes: nodes.to_vec(),
             write_number: 0,
@@ -133,8 +136,9 @@ impl Streams {
     /// [`Streams::close`], as it must every end for which it receives `Accepted`.
     pub fn connect(&mut self, now: Time, from: Site, to: SocketAddr) -> LinkId {
         let link = self.allocate_link();
-        let dial = Dial { link, kind: Kind::Call, from, to_ip: to.ip(), to_port: to.port() };
-        self.network.dial(now, dial);
+        let request =
+            ConnectRequest { link, kind: LinkKind::Call, from, to_ip: to.ip(), to_port: to.port() };
+        self.network.dial(now, request);
         // The caller holds this reference until it closes the link.
         self.network.connection_mut(link).references += 1;
 
@@ -184,7 +188,7 @@ impl Streams {
     /// Closes and releases a connection end. Like Linux, it sends a reset instead of a FIN if
     /// the program has left data unread.
     pub fn close(&mut self, now: Time, link: LinkId, has_unread_data: bool) {
-        self.shut(now, link, if has_unread_data { Message::Reset } else { Message::Close });
+        self.close_with(now, link, if has_unread_data { Message::Reset } else { Message::Close });
         self.release(link);
     }
 
@@ -205,23 +209,23 @@ impl Streams {
     /// Handles a segment or timer, and returns the event that the program sees, if any.
     fn process(&mut self, now: Time, link: LinkId, pending: QueuedEvent) -> Option<StreamEvent> {
         match pending {
-            QueuedEvent::Arrival(message) => self.arrive(now, link, message),
+            QueuedEvent::Arrival(message) => self.deliver_segment(now, link, message),
             QueuedEvent::Resend(since) => {
                 if self.network.should_retransmit(now, link, since) {
                     self.send_held(now, link, None);
                 }
                 None
             }
-            QueuedEvent::Orphan => {
+            QueuedEvent::OrphanTimeout => {
                 if self.network.orphan_deadline(link).is_some_and(|deadline| deadline <= now) {
-                    self.vanish(link);
+                    self.drop_silently(link);
                 }
                 None
             }
             QueuedEvent::Drained(count) => {
                 self.network.is_open(link).then_some(StreamEvent::Drained(count))
             }
-            QueuedEvent::Keepalive => self.keep_alive(now, link),
+            QueuedEvent::Keepalive => self.handle_keepalive_timer(now, link),
 
             // The remaining events belong to a handshake, which the program may have abandoned.
             _ if self.state(link) != EndState::Connecting => None,
@@ -236,7 +240,7 @@ impl Streams {
             QueuedEvent::NoListener => Some(self.syn_without_listener(now, link)),
             QueuedEvent::SynAck => Some(self.establish(now, link)),
             QueuedEvent::Failure(event) => {
-                self.forget(link);
+                self.forget_end(link);
                 Some(event)
             }
         }
@@ -265,7 +269,7 @@ impl Streams {
             return self.establish(now, link);
         }
 
-        self.forget(link);
+        self.forget_end(link);
         StreamEvent::Refused
     }
 
@@ -277,7 +281,12 @@ impl Streams {
     }
 
     /// Delivers a segment to the end `link`, and returns the event that the program sees, if any.
-    fn arrive(&mut self, now: Time, link: LinkId, message: Message) -> Option<StreamEvent> {
+    fn deliver_segment(
+        &mut self,
+        now: Time,
+        link: LinkId,
+        message: Message,
+    ) -> Option<StreamEvent> {
         if self.state(link) != EndState::Open {
             return None;
         }
@@ -291,7 +300,7 @@ impl Streams {
         match message {
             // The listener closed during the handshake.
             Message::Established if self.network.listener(link).is_none() => {
-                self.shut(now, link, Message::Reset);
+                self.close_with(now, link, Message::Reset);
                 None
             }
             Message::Established => {
@@ -301,11 +310,11 @@ impl Streams {
             }
             Message::Bytes(bytes) => Some(StreamEvent::Data(bytes.into_vec())),
             Message::Close => {
-                self.forget(link);
+                self.forget_end(link);
                 Some(StreamEvent::Closed)
             }
             Message::Reset => {
-                self.forget(link);
+                self.forget_end(link);
                 Some(StreamEvent::Reset)
             }
             typed => unreachable!("a byte stream carried {typed:?}"),
@@ -313,28 +322,30 @@ impl Streams {
     }
 
     fn send_syn(&mut self, now: Time, link: LinkId, attempt: u32) {
-        let (at, pending) = match self.network.attempt(now, link, attempt) {
-            Attempt::Arrives(at) => (at, QueuedEvent::Syn),
-            Attempt::Unheard(at) => (at, QueuedEvent::NoListener),
-            Attempt::RetryAt(at) => (at, QueuedEvent::SynRetry(attempt + 1)),
-            Attempt::FailsAt(at) => (at, QueuedEvent::Failure(StreamEvent::TimedOut)),
+        let (at, pending) = match self.network.attempt_connect(now, link, attempt) {
+            ConnectOutcome::Arrives(at) => (at, QueuedEvent::Syn),
+            ConnectOutcome::Refused(at) => (at, QueuedEvent::NoListener),
+            ConnectOutcome::RetryAt(at) => (at, QueuedEvent::SynRetry(attempt + 1)),
+            ConnectOutcome::FailsAt(at) => (at, QueuedEvent::Failure(StreamEvent::TimedOut)),
         };
         self.schedule(at, link, pending);
     }
 
     fn transmit(&mut self, now: Time, from: LinkId, message: Message) {
-        match self.network.send(self.pass(now), EventId::EXTERNAL, from, message) {
-            Sent::Arrives(at, message) => {
+        match self.network.send(self.loop_iteration(now), EventId::EXTERNAL, from, message) {
+            SendOutcome::Arrives(at, message) => {
                 self.schedule(at, from.other(), QueuedEvent::Arrival(message));
             }
-            Sent::HeldUntil(at) => self.schedule(at, from, QueuedEvent::Resend(now)),
-            Sent::Rejected(at, _) => self.schedule(at, from, QueuedEvent::Arrival(Message::Reset)),
-            Sent::Held | Sent::Lost(_) => {}
+            SendOutcome::HeldUntil(at) => self.schedule(at, from, QueuedEvent::Resend(now)),
+            SendOutcome::Rejected(at, _) => {
+                self.schedule(at, from, QueuedEvent::Arrival(Message::Reset))
+            }
+            SendOutcome::Held | SendOutcome::Lost(_) => {}
         }
     }
 
-    fn pass(&self, now: Time) -> Pass {
-        Pass { at: now, number: self.write_number }
+    fn loop_iteration(&self, now: Time) -> LoopIteration {
+        LoopIteration { at: now, number: self.write_number }
     }
 
     /// Flushes the send buffer, with `first` ahead of its contents.
@@ -349,15 +360,15 @@ impl Streams {
     }
 
     /// Closes one end of a connection, sending `fin_or_rst` if the connection is established.
-    fn shut(&mut self, now: Time, link: LinkId, fin_or_rst: Message) {
+    fn close_with(&mut self, now: Time, link: LinkId, fin_or_rst: Message) {
         let state = self.state(link);
         if !state.is_in_use() {
             return;
         }
         // There is no peer to notify, so both ends are dropped at once.
         if state == EndState::Connecting || !self.state(link.other()).is_in_use() {
-            self.forget(link);
-            self.forget(link.other());
+            self.forget_end(link);
+            self.forget_end(link.other());
             return;
         }
 
@@ -371,11 +382,11 @@ impl Streams {
 
         // The kernel retransmits the unsent data of a closed socket for a limited time.
         if let Some(deadline) = self.network.orphan_deadline(link) {
-            self.schedule(deadline.max(now), link, QueuedEvent::Orphan);
+            self.schedule(deadline.max(now), link, QueuedEvent::OrphanTimeout);
         }
     }
 
-    fn forget(&mut self, link: LinkId) {
+    fn forget_end(&mut self, link: LinkId) {
         self.network.connection_mut(link).end_mut(link).state = EndState::Closed;
         self.drop_held(link);
     }
@@ -391,8 +402,8 @@ impl Streams {
 
     fn schedule(&mut self, at: Time, link: LinkId, pending: QueuedEvent) {
         self.network.connection_mut(link).references += 1;
-        self.scheduled += 1;
-        self.queue.insert((at, self.scheduled), (link, pending));
+        self.next_sequence += 1;
+        self.queue.insert((at, self.next_sequence), (link, pending));
     }
 
     /// Drops a reference. IDs are reused because nodes redial a dead peer ten times a second.

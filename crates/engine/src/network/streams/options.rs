@@ -2,10 +2,10 @@
 
 use std::net::SocketAddr;
 
-use crate::network::kernel::Segments;
+use crate::network::kernel::Segmentation;
 use crate::network::streams::hosts::bus_port;
 use crate::network::streams::{QueuedEvent, StreamEvent, Streams};
-use crate::network::{Probe, Site};
+use crate::network::{ProbeOutcome, Site};
 use sim_node::effect::LinkId;
 use sim_store::time::{Span, Time};
 
@@ -39,7 +39,7 @@ impl Streams {
         flow.read += count;
         if flow.read >= DRAIN_STEP {
             let count = std::mem::take(&mut flow.read);
-            let at = self.network.hop(now, link);
+            let at = self.network.arrival_time(now, link);
             self.schedule(at, link.other(), QueuedEvent::Drained(count));
         }
     }
@@ -48,7 +48,7 @@ impl Streams {
     pub fn set_no_delay(&mut self, link: LinkId) {
         let connection = self.network.connection_mut(link);
         if link.is_initiator() && connection.uses_nagle() {
-            connection.segments = Segments::One;
+            connection.segments = Segmentation::Single;
         }
     }
 
@@ -62,12 +62,16 @@ impl Streams {
 
     /// Returns the outcome of a keepalive probe sent now.
     #[must_use]
-    pub fn probe(&self, now: Time, link: LinkId) -> Probe {
+    pub fn probe(&self, now: Time, link: LinkId) -> ProbeOutcome {
         self.network.probe(now, link)
     }
 
     /// Handles the keepalive timer.
-    pub(super) fn keep_alive(&mut self, now: Time, link: LinkId) -> Option<StreamEvent> {
+    pub(super) fn handle_keepalive_timer(
+        &mut self,
+        now: Time,
+        link: LinkId,
+    ) -> Option<StreamEvent> {
         let flow = *self.flow(link);
         let settings = flow.keepalive?;
         if !self.state(link).is_in_use() {
@@ -87,18 +91,18 @@ impl Streams {
         }
 
         if flow.unanswered_probes >= settings.probes {
-            self.vanish(link);
+            self.drop_silently(link);
             return Some(StreamEvent::TimedOut);
         }
 
         match self.probe(now, link) {
-            Probe::Answered => self.restart_keepalive(link, now + settings.idle),
-            Probe::Unanswered => {
+            ProbeOutcome::Answered => self.restart_keepalive(link, now + settings.idle),
+            ProbeOutcome::Unanswered => {
                 self.flow(link).unanswered_probes += 1;
                 self.schedule(now + settings.interval, link, QueuedEvent::Keepalive);
             }
-            Probe::Reset => {
-                self.forget(link);
+            ProbeOutcome::Reset => {
+                self.forget_end(link);
                 return Some(StreamEvent::Reset);
             }
         }
@@ -118,13 +122,13 @@ impl Streams {
         }
 
         let (local, _) = self.addresses(link);
-        let segments = self.network.config().bus_segments(local.ip() == to.ip());
-        self.network.connection_mut(link).segments = segments;
+        let segmentation = self.network.config().bus_segments(local.ip() == to.ip());
+        self.network.connection_mut(link).segments = segmentation;
     }
 
     /// Sends the data that Nagle's algorithm has delayed, if the previous data is acknowledged.
     pub(super) fn flush_acknowledged(&mut self, now: Time, opener: LinkId) {
-        if self.network.connection(opener).can_flush(self.pass(now)) {
+        if self.network.connection(opener).can_flush(self.loop_iteration(now)) {
             self.send_held(now, opener, None);
         }
     }

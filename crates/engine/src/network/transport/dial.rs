@@ -5,12 +5,12 @@ use std::net::IpAddr;
 use crate::network::addresses::AddressIx;
 use crate::network::connection::{TcpConnection, site_number};
 use crate::network::graph::{Path, Paths};
-use crate::network::kernel::STEADY_ATTEMPTS;
+use crate::network::kernel::SYN_ATTEMPTS_NO_BACKOFF;
 use crate::network::latencies::Latencies;
-use crate::network::message::Kind;
+use crate::network::message::LinkKind;
 use crate::network::transport::{Network, path_of};
-use crate::network::{Attempt, Dial, NetworkConfig, NodeNo, Site};
-use crate::network::{RefusedDial, delivery};
+use crate::network::{ConnectOutcome, ConnectRequest, NetworkConfig, NodeNo, Site};
+use crate::network::{RefusedConnect, delivery};
 use sim_node::effect::LinkId;
 use sim_store::id::Endpoint;
 use sim_store::time::{Span, Time};
@@ -31,22 +31,24 @@ impl Network {
     }
 
     /// Creates the state for a new connection without sending anything.
-    pub(crate) fn dial(&mut self, now: Time, dial: Dial) {
-        let dialled = self.ports.index(dial.to_ip, dial.to_port);
+    pub(crate) fn dial(&mut self, now: Time, request: ConnectRequest) {
+        let dialled = self.ports.index(request.to_ip, request.to_port);
         let to = self.ports.get(dialled).owner.map(Site::Node);
-        let opener_ip = self.address_of(dial.from);
-        let mut connection = TcpConnection::new(dial.kind, Some(dial.from), to, opener_ip, dialled);
+        let opener_ip = self.address_of(request.from);
+        let mut connection =
+            TcpConnection::new(request.kind, Some(request.from), to, opener_ip, dialled);
 
-        let rng = connection.latency(dial.link, &mut self.latencies).stream_at(now);
-        connection.draw_port(rng);
-        if matches!(dial.kind, Kind::Bus(_)) {
-            let is_same_host = self.addresses.ip(opener_ip) == dial.to_ip;
+        let rng = connection.latency(request.link, &mut self.latencies).stream_at(now);
+        connection.pick_source_port(rng);
+        if matches!(request.kind, LinkKind::Bus(_)) {
+            let is_same_host = self.addresses.ip(opener_ip) == request.to_ip;
             connection.segments = self.config.bus_segments(is_same_host);
         }
 
-        self.insert_connection(dial.link.connection(), connection);
-        self.site_tags[dial.link.connection()][dial.link.side()] = super::site_tag(dial.from);
-        self.refresh_both_ends(dial.link);
+        self.insert_connection(request.link.connection(), connection);
+        self.site_tags[request.link.connection()][request.link.side()] =
+            super::site_tag(request.from);
+        self.refresh_both_ends(request.link);
     }
 
     #[inline(always)]
@@ -75,7 +77,7 @@ impl Network {
         from: NodeNo,
         link: LinkId,
         to: &Endpoint,
-    ) -> Option<RefusedDial> {
+    ) -> Option<RefusedConnect> {
         // A link without state is recognised by the retired connection that has its ID.
         if link.connection() >= self.connections.len() || !self.stopped.is_empty() {
             return None;
@@ -93,7 +95,7 @@ impl Network {
         let back = self.latencies.compute(acceptor, opener);
         let syn = delivery::handshake_delay(Path::INTACT, &self.config, forward, now);
         let rst = delivery::handshake_delay(Path::INTACT, &self.config, back, now + syn);
-        Some(RefusedDial {
+        Some(RefusedConnect {
             port,
             syn_delay: syn.0.try_into().ok()?,
             rst_delay: rst.0.try_into().ok()?,
@@ -112,23 +114,33 @@ impl Network {
         refused_at: Time,
         from: NodeNo,
         link: LinkId,
-        kind: Kind,
-        course: RefusedDial,
+        kind: LinkKind,
+        refused: RefusedConnect,
     ) {
-        let port = self.ports.get(course.port);
-        let dial =
-            Dial { link, kind, from: Site::Node(from), to_ip: port.ip, to_port: port.number };
-        let dialled_at = Time(refused_at.0 - course.round_trip().0);
-        self.dial(dialled_at, dial);
+        let port = self.ports.get(refused.port);
+        let request = ConnectRequest {
+            link,
+            kind,
+            from: Site::Node(from),
+            to_ip: port.ip,
+            to_port: port.number,
+        };
+        let dialled_at = Time(refused_at.0 - refused.round_trip().0);
+        self.dial(dialled_at, request);
 
         let connection = self.connection_mut(link);
-        connection.in_order(link, dialled_at + Span(course.syn_delay.into()));
-        connection.in_order(link.other(), refused_at);
+        connection.ordered_arrival(link, dialled_at + Span(refused.syn_delay.into()));
+        connection.ordered_arrival(link.other(), refused_at);
     }
 
     /// Sends a SYN. `attempt` is zero for the first one.
-    pub(crate) fn attempt(&mut self, now: Time, link: LinkId, attempt: u32) -> Attempt {
-        let destination = self.ports.get(self.connection(link).dialled);
+    pub(crate) fn attempt_connect(
+        &mut self,
+        now: Time,
+        link: LinkId,
+        attempt: u32,
+    ) -> ConnectOutcome {
+        let destination = self.ports.get(self.connection(link).destination);
         if destination.is_silent {
             return self.syn_lost(now, attempt);
         }
@@ -144,27 +156,32 @@ impl Network {
     }
 
     /// Computes the outcome of a SYN that gets no reply.
-    fn syn_lost(&self, now: Time, attempt: u32) -> Attempt {
+    fn syn_lost(&self, now: Time, attempt: u32) -> ConnectOutcome {
         let kernel = self.config.kernel;
         let backs_off = self.config.syn_back_off;
         let timeout = if backs_off { kernel.connect_retry(attempt) } else { Span::secs(1) };
-        let max_attempts = if backs_off { kernel.connect_attempts() } else { STEADY_ATTEMPTS };
+        let max_attempts =
+            if backs_off { kernel.connect_attempts() } else { SYN_ATTEMPTS_NO_BACKOFF };
 
-        let expiry = self.wheel.fires(now, timeout);
-        if attempt + 1 < max_attempts { Attempt::RetryAt(expiry) } else { Attempt::FailsAt(expiry) }
+        let expiry = self.wheel.fires_at(now, timeout);
+        if attempt + 1 < max_attempts {
+            ConnectOutcome::RetryAt(expiry)
+        } else {
+            ConnectOutcome::FailsAt(expiry)
+        }
     }
 
     /// Records the impaired paths that a SYN and its reply use. Returns true if both are delivered.
     fn exchange_syn(&mut self, now: Time, link: LinkId) -> bool {
         let forward = self.path(link);
-        self.note_hit(now, link, forward);
+        self.record_path_hit(now, link, forward);
         if forward.is_closed() {
             return false;
         }
 
         let back = self.path(link.other());
-        self.note_hit(now, link.other(), back);
-        if back.is_closed() || self.lacks_power(self.peer_site(link)) {
+        self.record_path_hit(now, link.other(), back);
+        if back.is_closed() || self.is_powered_off(self.peer_site(link)) {
             return false;
         }
 
@@ -175,18 +192,18 @@ impl Network {
 
     /// Computes the outcome of a SYN that reaches the remote host.
     #[inline]
-    fn syn_arrives(&mut self, now: Time, link: LinkId) -> Attempt {
+    fn syn_arrives(&mut self, now: Time, link: LinkId) -> ConnectOutcome {
         let Network { paths, config, latencies, .. } = self;
         let connection = &mut self.connections[link.connection()];
 
         let arrival = handshake_arrival(paths, config, latencies, connection, link, now);
-        if self.ports.get(connection.dialled).listener(connection.kind).is_some() {
-            return Attempt::Arrives(arrival);
+        if self.ports.get(connection.destination).listener(connection.kind).is_some() {
+            return ConnectOutcome::Arrives(arrival);
         }
 
         let refusal =
             handshake_arrival(paths, config, latencies, connection, link.other(), arrival);
-        Attempt::Unheard(refusal)
+        ConnectOutcome::Refused(refusal)
     }
 
     /// Returns the time at which the SYN-ACK or RST reaches the connecting side.
@@ -197,12 +214,12 @@ impl Network {
     }
 
     /// Returns the arrival time of a message that is neither buffered nor lost.
-    pub(crate) fn hop(&mut self, now: Time, from: LinkId) -> Time {
+    pub(crate) fn arrival_time(&mut self, now: Time, from: LinkId) -> Time {
         let connection = &mut self.connections[from.connection()];
         let path = path_of(&self.paths, connection, from);
         let latency = connection.latency(from, &mut self.latencies);
         let arrival = now + delivery::message_delay(path, &self.config, latency, now);
-        connection.in_order(from, arrival)
+        connection.ordered_arrival(from, arrival)
     }
 }
 
@@ -219,5 +236,5 @@ fn handshake_arrival(
     let path = path_of(paths, connection, from);
     let latency = connection.latency(from, latencies);
     let arrival = now + delivery::handshake_delay(path, config, latency, now);
-    connection.in_order(from, arrival)
+    connection.ordered_arrival(from, arrival)
 }

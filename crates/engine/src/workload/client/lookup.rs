@@ -2,24 +2,24 @@
 
 use std::sync::Arc;
 
-use crate::workload::client::{ExpectedReply, Refresh, VirtualClient};
+use crate::workload::client::{ExpectedReply, RefreshState, VirtualClient};
 use crate::workload::endpoints::EndpointNo;
-use crate::workload::settings::Library;
-use crate::workload::shared::Shared;
+use crate::workload::settings::ClientLibrary;
+use crate::workload::shared::SharedClientState;
 use crate::workload::transport::Transport;
 use sim_store::resp::Reply;
 use sim_store::time::Time;
 
 /// A client that reuses its connections sends one in this many lookups to a random member, because
 /// all of its connections may lead to nodes with an outdated slot map.
-const ANY_MEMBER_ONCE_IN: u32 = 16;
+const RANDOM_LOOKUP_PERIOD: u32 = 16;
 
 impl VirtualClient {
     /// Returns the endpoint for a request that any cluster member can answer.
     pub(super) fn random_endpoint(
         &mut self,
         net: &impl Transport,
-        shared: &mut Shared,
+        shared: &mut SharedClientState,
     ) -> EndpointNo {
         if shared.settings.reuses_connections {
             let connected = self.random_connected_endpoint();
@@ -38,7 +38,7 @@ impl VirtualClient {
     fn random_connected_endpoint(&mut self) -> Option<EndpointNo> {
         let all = (0..self.connections.len() as u32).map(EndpointNo);
         let open = Vec::from_iter(all.filter(|to| self.connections[to.index()].is_some()));
-        let wants_any_member = self.rng.below(ANY_MEMBER_ONCE_IN) == 0;
+        let wants_any_member = self.rng.below(RANDOM_LOOKUP_PERIOD) == 0;
         if open.is_empty() || wants_any_member {
             return None;
         }
@@ -46,10 +46,14 @@ impl VirtualClient {
     }
 
     /// Sends `CLUSTER SLOTS` to refresh the slot map.
-    pub(super) fn request_slots(&mut self, net: &mut impl Transport, shared: &mut Shared) {
+    pub(super) fn request_slots(
+        &mut self,
+        net: &mut impl Transport,
+        shared: &mut SharedClientState,
+    ) {
         let to = match shared.settings.library {
-            Library::Usual => self.random_endpoint(net, shared),
-            Library::RedisRbCluster => {
+            ClientLibrary::Generic => self.random_endpoint(net, shared),
+            ClientLibrary::RedisRbCluster => {
                 // Try the members in turn, starting with the client's local node.
                 let local_node = shared.settings.site.routing_site().node();
                 let members = shared.endpoints.members();
@@ -61,10 +65,10 @@ impl VirtualClient {
         };
 
         self.refresh_attempts = self.refresh_attempts.wrapping_add(1);
-        self.refresh = Refresh::InFlight { to, until: net.now() + shared.settings.timeout };
+        self.refresh = RefreshState::InFlight { to, until: net.now() + shared.settings.timeout };
 
         let connection = self.connection(net, shared, to);
-        connection.awaited.push_back(ExpectedReply::Slots);
+        connection.expected_replies.push_back(ExpectedReply::Slots);
         net.send(connection.client, Arc::clone(&shared.commands.slots));
     }
 
@@ -72,30 +76,34 @@ impl VirtualClient {
     pub(super) fn handle_slots_reply(
         &mut self,
         net: &impl Transport,
-        shared: &mut Shared,
+        shared: &mut SharedClientState,
         from: EndpointNo,
         reply: &Reply,
     ) {
-        let has_slots = self.map.update(reply, &mut shared.endpoints, from);
+        let has_slots = self.slot_map.update(reply, &mut shared.endpoints, from);
         if !has_slots {
             self.handle_failed_refresh(net, shared);
-            self.refresh = Refresh::At(net.now() + shared.settings.back_off);
+            self.refresh = RefreshState::Scheduled(net.now() + shared.settings.back_off);
             return;
         }
 
-        self.refresh = Refresh::Idle;
+        self.refresh = RefreshState::Idle;
         self.refresh_attempts = 0;
         self.disconnected_since = None;
-        shared.outages.regroup(self.map.runs());
-        shared.tally.refreshes += 1;
+        shared.outages.regroup(self.slot_map.runs());
+        shared.stats.refreshes += 1;
         self.plan_rounds(shared);
     }
 
     /// Handles a failed slot map refresh. If no node is reachable, this counts as an outage of all
     /// slots.
-    pub(super) fn handle_failed_refresh(&mut self, net: &impl Transport, shared: &mut Shared) {
-        let Refresh::InFlight { until, .. } = self.refresh else { return };
-        if !shared.is_running || shared.settings.is_read_only() || shared.can_reach_a_node(net) {
+    pub(super) fn handle_failed_refresh(
+        &mut self,
+        net: &impl Transport,
+        shared: &mut SharedClientState,
+    ) {
+        let RefreshState::InFlight { until, .. } = self.refresh else { return };
+        if !shared.is_running || shared.settings.is_read_only() || shared.can_reach_any_node(net) {
             self.disconnected_since = None;
             return;
         }
@@ -103,7 +111,7 @@ impl VirtualClient {
         // The outage begins once the client has lost contact and its next command is due.
         let requested_at = Time(until.0.saturating_sub(shared.settings.timeout.0));
         let disconnected_since = *self.disconnected_since.get_or_insert(requested_at);
-        let outage_start = disconnected_since.max(self.due);
+        let outage_start = disconnected_since.max(self.next_command_at);
         if outage_start <= net.now() {
             shared.outages.mark_all_unreachable(outage_start);
         }

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use crate::workload::client::{CommandStage, ExpectedReply, VirtualClient};
 use crate::workload::endpoints::EndpointNo;
-use crate::workload::shared::Shared;
+use crate::workload::shared::SharedClientState;
 use crate::workload::transport::Transport;
 
 impl VirtualClient {
     /// Resets the list of nodes to probe for a command.
-    pub(super) fn reset_probe_list(&mut self, shared: &Shared, position: usize) {
+    pub(super) fn reset_probe_list(&mut self, shared: &SharedClientState, position: usize) {
         self.untried.resize(self.commands.len(), Vec::new());
         self.untried[position] = shared.endpoints.members().to_vec();
     }
@@ -20,7 +20,7 @@ impl VirtualClient {
     pub(super) fn probe_next(
         &mut self,
         net: &mut impl Transport,
-        shared: &mut Shared,
+        shared: &mut SharedClientState,
         position: usize,
     ) {
         let untried = self.untried.get_mut(position).filter(|untried| !untried.is_empty());
@@ -39,7 +39,7 @@ impl VirtualClient {
         command.stage = CommandStage::Probing { sequence, to, until };
 
         let connection = self.connection(net, shared, to);
-        connection.awaited.push_back(ExpectedReply::Pong { position, sequence });
+        connection.expected_replies.push_back(ExpectedReply::Pong { position, sequence });
         net.send(connection.client, Arc::clone(&shared.commands.ping));
     }
 
@@ -55,7 +55,7 @@ impl VirtualClient {
     pub(super) fn probe_succeeded(
         &mut self,
         net: &mut impl Transport,
-        shared: &mut Shared,
+        shared: &mut SharedClientState,
         position: usize,
         sequence: u64,
     ) {

@@ -1,11 +1,11 @@
 //! Reply handling for a simulated client.
 
 use crate::workload::client::{
-    ClientCommand, CommandStage, ExpectedReply, FailedCommand, Refresh, VirtualClient,
+    ClientCommand, CommandFailure, CommandStage, ExpectedReply, RefreshState, VirtualClient,
 };
 use crate::workload::endpoints::EndpointNo;
 use crate::workload::history::{AckedValue, parse_counter};
-use crate::workload::shared::Shared;
+use crate::workload::shared::SharedClientState;
 use crate::workload::slot_map::{Redirection, redirection};
 use crate::workload::transport::Transport;
 use crate::world::{ClientEvent, ClientNo};
@@ -21,7 +21,7 @@ fn clamp_value(value: i64) -> u32 {
 
 /// Compares the result of a read with the writes that were acknowledged before it.
 #[inline]
-fn check_read(shared: &mut Shared, command: &ClientCommand, reply: &Reply) {
+fn check_read(shared: &mut SharedClientState, command: &ClientCommand, reply: &Reply) {
     let value = match reply {
         Reply::Bulk(text) => parse_counter(text),
         Reply::Int(length) => clamp_value(*length),
@@ -29,11 +29,11 @@ fn check_read(shared: &mut Shared, command: &ClientCommand, reply: &Reply) {
     };
 
     // A write that has been lost since the read began does not make the read stale.
-    let expected = command.floor.min(shared.history.value(command.key));
+    let expected = command.min_expected_value.min(shared.history.value(command.key));
     if value < expected {
-        shared.tally.stale_reads += 1;
+        shared.stats.stale_reads += 1;
     }
-    shared.checks.read(command.key, value);
+    shared.checks.check_read(command.key, value);
 }
 
 impl VirtualClient {
@@ -42,22 +42,24 @@ impl VirtualClient {
     pub(crate) fn deliver(
         &mut self,
         net: &mut impl Transport,
-        shared: &mut Shared,
+        shared: &mut SharedClientState,
         (from, client): (EndpointNo, ClientNo),
         event: ClientEvent,
     ) {
-        self.reason = net.reason();
+        self.cause = net.current_cause();
         let connection = self.connections.get_mut(from.index()).and_then(Option::as_mut);
         let Some(connection) = connection.filter(|open| open.client == client) else { return };
 
         match event {
             ClientEvent::Connected | ClientEvent::Frame(_) => {}
             ClientEvent::Refused => {
-                self.disconnected(net, shared, from, FailedCommand::Unreachable)
+                self.disconnected(net, shared, from, CommandFailure::Unreachable)
             }
-            ClientEvent::Closed => self.disconnected(net, shared, from, FailedCommand::Lost),
+            ClientEvent::Closed => {
+                self.disconnected(net, shared, from, CommandFailure::ConnectionLost)
+            }
             ClientEvent::Reply(reply) => {
-                if let Some(awaited) = connection.awaited.pop_front() {
+                if let Some(awaited) = connection.expected_replies.pop_front() {
                     self.dispatch_reply(net, shared, from, awaited, &reply);
                 }
             }
@@ -71,7 +73,7 @@ impl VirtualClient {
     fn dispatch_reply(
         &mut self,
         net: &mut impl Transport,
-        shared: &mut Shared,
+        shared: &mut SharedClientState,
         from: EndpointNo,
         awaited: ExpectedReply,
         reply: &Reply,
@@ -115,7 +117,7 @@ impl VirtualClient {
     fn handle_reply(
         &mut self,
         net: &mut impl Transport,
-        shared: &mut Shared,
+        shared: &mut SharedClientState,
         position: usize,
         sequence: u64,
         reply: &Reply,
@@ -139,7 +141,7 @@ impl VirtualClient {
         let value = clamp_value(*value);
 
         // With a quorum, the write is not acknowledged until WAIT has replied.
-        if shared.settings.quorum.is_some() {
+        if shared.settings.wait.is_some() {
             if let CommandStage::Sent { value: pending, .. } = &mut command.stage {
                 *pending = Some(value);
             }
@@ -155,23 +157,23 @@ impl VirtualClient {
     fn handle_wait_reply(
         &mut self,
         net: &impl Transport,
-        shared: &mut Shared,
+        shared: &mut SharedClientState,
         position: usize,
         sequence: u64,
         reply: &Reply,
     ) {
-        let Some(quorum) = shared.settings.quorum else { return };
+        let Some(wait_args) = shared.settings.wait else { return };
         let Some((command, from)) = self.in_flight(position, sequence) else { return };
         // The reply to the write precedes this one, and has stored the value if it succeeded.
         let CommandStage::Sent { value: Some(value), .. } = command.stage else { return };
 
         // WAIT returns an error if the master has been demoted since the write.
         let replicas = if let Reply::Int(count) = reply { *count } else { 0 };
-        if replicas >= i64::from(quorum.replicas) {
+        if replicas >= i64::from(wait_args.replicas) {
             let written = AckedValue { value, number: command.number, sent: command.sent };
             shared.record_ack(net, command.key, written, from);
         } else {
-            shared.tally.too_few_replicas += 1;
+            shared.stats.too_few_replicas += 1;
         }
         self.commands[position] = None;
     }
@@ -180,7 +182,7 @@ impl VirtualClient {
     fn handle_error(
         &mut self,
         net: &mut impl Transport,
-        shared: &mut Shared,
+        shared: &mut SharedClientState,
         position: usize,
         from: EndpointNo,
         error: &str,
@@ -189,7 +191,7 @@ impl VirtualClient {
         let Some(command) = &mut self.commands[position] else { return };
 
         let redirect = match redirection(error, &mut shared.endpoints, from) {
-            Some(redirect) if command.may_follow(redirect, &shared.settings) => redirect,
+            Some(redirect) if command.may_follow_redirect(redirect, &shared.settings) => redirect,
             _ => {
                 shared.record_error(command.key, command.attempt(from), command.is_read, error);
                 if shared.settings.refreshes_on_clusterdown && error.starts_with("CLUSTERDOWN") {
@@ -202,31 +204,31 @@ impl VirtualClient {
 
         command.redirections += 1;
         command.is_routed = true;
-        shared.tally.redirections += 1;
+        shared.stats.redirections += 1;
 
         let asking = matches!(redirect, Redirection::Ask(_));
         match redirect {
             Redirection::Moved(slot, to) => {
-                self.moved(now, slot, to);
+                self.handle_moved(now, slot, to);
                 self.send(net, shared, position, to, asking);
             }
             Redirection::Ask(to) => self.send(net, shared, position, to, asking),
             Redirection::TryAgain => {
                 // Point the slot at the node that replied, and retry after a delay.
-                self.map.set(shared.history.slot(command.key), from);
+                self.slot_map.set(shared.history.slot(command.key), from);
                 command.stage = CommandStage::BackingOff(now + shared.settings.back_off);
             }
         }
     }
 
-    fn moved(&mut self, now: Time, slot: Slot, to: EndpointNo) {
-        self.map.set(slot, to);
+    fn handle_moved(&mut self, now: Time, slot: Slot, to: EndpointNo) {
+        self.slot_map.set(slot, to);
         self.refresh_at(now);
     }
 
     fn refresh_at(&mut self, time: Time) {
-        if matches!(self.refresh, Refresh::Idle) {
-            self.refresh = Refresh::At(time);
+        if matches!(self.refresh, RefreshState::Idle) {
+            self.refresh = RefreshState::Scheduled(time);
         }
     }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::workload::client::VirtualClient;
 use crate::workload::history::KeyNo;
-use crate::workload::shared::Shared;
+use crate::workload::shared::SharedClientState;
 use sim_store::time::{Span, Time};
 
 #[derive(Debug, Clone, Default)]
@@ -34,11 +34,11 @@ impl ShardRounds {
 
 impl VirtualClient {
     /// Chooses a key in each range of a new slot map.
-    pub(super) fn plan_rounds(&mut self, shared: &Shared) {
+    pub(super) fn plan_rounds(&mut self, shared: &SharedClientState) {
         if shared.settings.shard_interval.is_none() || shared.settings.is_read_only() {
             return;
         }
-        let ranges = self.map.runs();
+        let ranges = self.slot_map.runs();
         if ranges == self.rounds.ranges {
             return;
         }
@@ -62,7 +62,11 @@ impl VirtualClient {
     }
 
     /// Removes and returns the next key of the current round, after starting a round if one is due.
-    pub(super) fn take_round_key(&mut self, now: Time, shared: &Shared) -> Option<KeyNo> {
+    pub(super) fn take_round_key(
+        &mut self,
+        now: Time,
+        shared: &SharedClientState,
+    ) -> Option<KeyNo> {
         let interval = shared.settings.shard_interval?;
         if self.rounds.pending.is_empty() && self.rounds.next_round <= now {
             self.rounds.pending = self.overdue_keys(now, interval, shared);
@@ -79,19 +83,19 @@ impl VirtualClient {
 
     /// Returns a key for each range that has an outage, and for each other master that has not
     /// confirmed a write within `interval`.
-    fn overdue_keys(&self, now: Time, interval: Span, shared: &Shared) -> Vec<KeyNo> {
+    fn overdue_keys(&self, now: Time, interval: Span, shared: &SharedClientState) -> Vec<KeyNo> {
         let slots = self.rounds.keys.iter().map(|&key| (key, shared.history.slot(key)));
 
         let mut covered_masters = BTreeSet::new();
         for (_, slot) in slots.clone() {
             if shared.outages.last_success(slot).is_some_and(|time| now.since(time) < interval) {
-                covered_masters.insert(self.map.get(slot));
+                covered_masters.insert(self.slot_map.get(slot));
             }
         }
 
         let mut overdue = Vec::new();
         for (key, slot) in slots {
-            let is_first_of_master = covered_masters.insert(self.map.get(slot));
+            let is_first_of_master = covered_masters.insert(self.slot_map.get(slot));
             if is_first_of_master || shared.outages.is_failing(slot) {
                 overdue.push(key);
             }

@@ -1,6 +1,6 @@
 //! The ancestry of a key, traced back from the dataset that currently holds it.
 
-use crate::workload::history::key_history::{KeyHistory, Origin};
+use crate::workload::history::key_history::{KeyForkPoint, KeyHistory};
 use crate::workload::history::lineage::{DatasetLineages, LineageNo};
 use sim_store::time::Time;
 
@@ -66,8 +66,8 @@ impl KeyAncestry {
                 search_end = index;
             }
 
-            let origin = branch.and_then(|index| key_history.branches[index].from.as_deref());
-            if let Some(&Origin { branch: parent, inherited, at, incident }) = origin {
+            let point = branch.and_then(|index| key_history.branches[index].from.as_deref());
+            if let Some(&KeyForkPoint { branch: parent, inherited, at, incident }) = point {
                 // The key diverged on its own, so step back to its parent branch.
                 self.points.push(BranchPoint { inherited, at, incident });
                 limit = limit.min(inherited);
@@ -80,7 +80,7 @@ impl KeyAncestry {
                 let inherited = fork.inherited(key);
                 self.points.push(BranchPoint {
                     inherited,
-                    at: fork.began,
+                    at: fork.started_at,
                     incident: fork.incident,
                 });
                 limit = limit.min(inherited);

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::network::NodeNo;
-use crate::workload::event::{Cause, Event};
+use crate::workload::event::{WriteLossCause, WriteLossEvent};
 use crate::workload::history::ancestry::{BranchPoint, KeyAncestry};
 use crate::workload::history::copies::WritePosition;
 use crate::workload::history::key_history::{AckedWrite, KeyHistory, WriteRun};
 use crate::workload::history::lineage::LineageNo;
 use crate::workload::history::owners::{find_by_id, importers};
-use crate::workload::history::{FullResyncRecord, Loss, WriteHistory};
+use crate::workload::history::{FullResyncRecord, WriteHistory, WriteLoss};
 use crate::world::World;
 use sim_node::Node;
 use sim_store::shared_sort::SharedSort;
@@ -33,28 +33,32 @@ pub(crate) struct WriteAudit {
     /// The number of writes that are present but were never acknowledged.
     pub(crate) applied: u64,
     /// All failovers, plus any other events that caused acknowledged writes to be lost.
-    pub(crate) events: Vec<Event>,
+    pub(crate) events: Vec<WriteLossEvent>,
     /// The lost writes, grouped by event. The writes to each key are ordered from newest to oldest.
-    pub(crate) losses: Vec<Loss>,
+    pub(crate) losses: Vec<WriteLoss>,
     /// The position of each lost write in the history, in the same order.
     pub(super) positions: Vec<WritePosition>,
 }
 
 /// The cause of a lost write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Blame {
+enum LossAttribution {
     /// An index into [`incidents`](WriteHistory::incidents).
     Incident(usize),
     /// A stale master, the node that replaced it, and that node's config epoch.
-    Merge { master: NodeNo, successor: NodeNo, epoch: u64 },
+    StaleMaster { master: NodeNo, successor: NodeNo, epoch: u64 },
     /// The cause is unknown. The write is missing from this node.
-    Unseen(NodeNo),
+    Unknown(NodeNo),
 }
 
-impl Blame {
+impl LossAttribution {
     /// Blames the full resync in which a stale master discarded its data.
-    fn resync(resync: &FullResyncRecord) -> Blame {
-        Blame::Merge { master: resync.node, successor: resync.master, epoch: resync.epoch }
+    fn resync(resync: &FullResyncRecord) -> LossAttribution {
+        LossAttribution::StaleMaster {
+            master: resync.node,
+            successor: resync.master,
+            epoch: resync.epoch,
+        }
     }
 }
 
@@ -67,13 +71,13 @@ struct WriteAuditor<'a> {
     ancestry: KeyAncestry,
     result: WriteAudit,
     /// The cause of each lost write, in the same order as the losses.
-    blamed: Vec<Blame>,
-    blames: BTreeMap<Blame, BlamedWrites>,
+    loss_causes: Vec<LossAttribution>,
+    writes_by_cause: BTreeMap<LossAttribution, AttributedWrites>,
 }
 
 /// The lost writes that have the same cause.
 #[derive(Debug, Clone, Copy)]
-struct BlamedWrites {
+struct AttributedWrites {
     /// The time of the earliest write.
     since: Time,
     /// The slot of the earliest write, or `None` for a failover that lost nothing.
@@ -91,8 +95,8 @@ impl WriteHistory {
             importers: importers(world),
             ancestry: KeyAncestry::default(),
             result: WriteAudit::default(),
-            blamed: Vec::new(),
-            blames: BTreeMap::new(),
+            loss_causes: Vec::new(),
+            writes_by_cause: BTreeMap::new(),
         };
         for (key, key_history) in self.keys.iter().enumerate() {
             auditor.audit_key(key, key_history);
@@ -120,11 +124,11 @@ impl<'a> WriteAuditor<'a> {
         let mut surviving = 0;
         for write in key_history.recent.iter().rev() {
             let run = WriteRun { first: write.value, last: *write };
-            let acknowledged = Some((write.at, write.by));
+            let acknowledged = Some((write.at, write.node));
             surviving += self.audit_run(key, run, stored_value, node, acknowledged);
         }
         // Older writes have been compacted into runs, without their individual acknowledgements.
-        for run in key_history.older.iter().rev() {
+        for run in key_history.compacted.iter().rev() {
             surviving += self.audit_run(key, *run, stored_value, node, None);
         }
 
@@ -150,7 +154,7 @@ impl<'a> WriteAuditor<'a> {
 
         let recent = key_history.recent.iter().map(|&last| WriteRun { first: last.value, last });
         let mut count = 0;
-        for WriteRun { first, last } in recent.chain(key_history.older.iter().copied()) {
+        for WriteRun { first, last } in recent.chain(key_history.compacted.iter().copied()) {
             let highest_kept = last.value.min(self.ancestry.limit(last.branch as usize));
             count += u64::from(highest_kept.saturating_sub(best_copy.max(first.saturating_sub(1))));
         }
@@ -170,12 +174,12 @@ impl<'a> WriteAuditor<'a> {
     ) -> Option<LineageNo> {
         let lineages = &self.history.lineages;
         let Some(current) = holder.and_then(|node| lineages.current(node)) else {
-            return key_history.home;
+            return key_history.home_lineage;
         };
 
         // A migrated key may not have been written since it moved, so fall back to the last lineage
         // that held the key.
-        match key_history.home {
+        match key_history.home_lineage {
             Some(home) if !lineages.are_related(home, current) => Some(home),
             _ => Some(current),
         }
@@ -216,7 +220,7 @@ impl<'a> WriteAuditor<'a> {
         acknowledged: Option<(Time, NodeNo)>,
     ) -> u64 {
         let WriteRun { first: first_value, last: last_write } = run;
-        let holder = holder.unwrap_or(last_write.by);
+        let holder = holder.unwrap_or(last_write.node);
 
         // A write only returns 0 if another client overwrote the key. Never count such a write as
         // kept.
@@ -252,12 +256,15 @@ impl<'a> WriteAuditor<'a> {
         acknowledged: Option<(Time, NodeNo)>,
     ) {
         let key_history = &self.history.keys[key];
-        let blame = self.blame(key_history, value, write, holder);
+        let attribution = self.attribute_loss(key_history, value, write, holder);
 
         // Each cause keeps the time and slot of its earliest write.
         let slot = Some(key_history.slot);
-        let writes =
-            self.blames.entry(blame).or_insert(BlamedWrites { since: write.at, slot, lost: 0 });
+        let writes = self.writes_by_cause.entry(attribution).or_insert(AttributedWrites {
+            since: write.at,
+            slot,
+            lost: 0,
+        });
         if write.at < writes.since {
             writes.since = write.at;
             writes.slot = slot;
@@ -266,68 +273,75 @@ impl<'a> WriteAuditor<'a> {
 
         // `finish` fills in the index of the event.
         let name = String::from_utf8_lossy(&key_history.name).into_owned();
-        self.result.losses.push(Loss { key: name, value, acknowledged, event: 0 });
+        self.result.losses.push(WriteLoss { key: name, value, acknowledged, event: 0 });
         self.result.positions.push(WritePosition { key, branch: write.branch as usize, value });
-        self.blamed.push(blame);
+        self.loss_causes.push(attribution);
     }
 
     /// Determines why the write that returned `value` is missing from `holder`.
-    fn blame(
+    fn attribute_loss(
         &self,
         key_history: &KeyHistory,
         value: u32,
         write: &AckedWrite,
         holder: NodeNo,
-    ) -> Blame {
+    ) -> LossAttribution {
         let branch = write.branch as usize;
         if value == 0 {
             // Another client overwrote the key, which started this branch.
             let origin = key_history.branches[branch].from.as_ref();
             let incident = origin.and_then(|origin| origin.incident);
-            return incident.map_or(Blame::Unseen(write.by), Blame::Incident);
+            return incident
+                .map_or(LossAttribution::Unknown(write.node), LossAttribution::Incident);
         }
 
         // The node that acknowledged the write may have held divergent data until its next full
         // resync.
-        let resync = self.next_resync(write.by, write.at);
+        let resync = self.next_resync(write.node, write.at);
 
         // Look for a failover, restart or flush that left the write behind.
         let fork_blame = if self.ancestry.includes(branch) {
             self.ancestry
                 .points_from(branch, value)
                 .filter(|&point| !self.predates_write(key_history, point, write))
-                .find_map(|point| self.blame_branch_point(point, write))
+                .find_map(|point| self.attribute_branch_point(point, write))
         } else {
-            self.blame_abandoned_branch(key_history, write, resync)
+            self.attribute_abandoned_branch(key_history, write, resync)
         };
-        if let Some(blame) = fork_blame {
-            return blame;
+        if let Some(attribution) = fork_blame {
+            return attribution;
         }
 
         // Otherwise the writer was a stale master, unless it still holds the key.
         if let Some(resync) = resync {
-            Blame::resync(resync)
-        } else if holder != write.by {
-            Blame::Merge { master: write.by, successor: holder, epoch: self.epoch(holder) }
+            LossAttribution::resync(resync)
+        } else if holder != write.node {
+            LossAttribution::StaleMaster {
+                master: write.node,
+                successor: holder,
+                epoch: self.epoch(holder),
+            }
         } else {
-            self.blame_migration(key_history, write).unwrap_or(Blame::Unseen(holder))
+            self.attribute_migration(key_history, write).unwrap_or(LossAttribution::Unknown(holder))
         }
     }
 
     /// Finds the cause of a loss in a branch that the current data does not descend from. `resync`
     /// is the writer's first full resync after the write.
-    fn blame_abandoned_branch(
+    fn attribute_abandoned_branch(
         &self,
         key_history: &KeyHistory,
         write: &AckedWrite,
         resync: Option<&FullResyncRecord>,
-    ) -> Option<Blame> {
+    ) -> Option<LossAttribution> {
         let lineage = key_history.branches[write.branch as usize].lineage;
         for point in self.ancestry.points_since(&self.history.lineages, lineage) {
             let Some(incident) = point.incident else { continue };
             let affects_writer = match self.history.incidents[incident].cause {
-                Cause::Restart(node) | Cause::Flush(node) | Cause::Unseen(node) => node == write.by,
-                Cause::Failover { .. } | Cause::Merge { .. } => true,
+                WriteLossCause::Restart(node)
+                | WriteLossCause::Flush(node)
+                | WriteLossCause::Unknown(node) => node == write.node,
+                WriteLossCause::Failover { .. } | WriteLossCause::StaleMaster { .. } => true,
             };
             let was_already_lost = resync.is_some_and(|resync| resync.at < point.at);
             if !affects_writer || was_already_lost {
@@ -335,7 +349,7 @@ impl<'a> WriteAuditor<'a> {
             }
 
             if !self.predates_write(key_history, point, write) {
-                return self.blame_branch_point(point, write);
+                return self.attribute_branch_point(point, write);
             }
         }
         None
@@ -349,8 +363,12 @@ impl<'a> WriteAuditor<'a> {
     /// Finds the cause of a write lost during slot migration. This happens when the target fails
     /// over before it has replicated the key. By now, the source may be migrating the slot to the
     /// target's replacement.
-    fn blame_migration(&self, key_history: &KeyHistory, write: &AckedWrite) -> Option<Blame> {
-        let source = self.world.node(write.by).and_then(Node::cluster)?;
+    fn attribute_migration(
+        &self,
+        key_history: &KeyHistory,
+        write: &AckedWrite,
+    ) -> Option<LossAttribution> {
+        let source = self.world.node(write.node).and_then(Node::cluster)?;
         let target_peer = *source.slots.migrating.get(&key_history.slot)?;
         let (target, _) = find_by_id(self.world, source.table.node(target_peer))?;
 
@@ -358,7 +376,7 @@ impl<'a> WriteAuditor<'a> {
         newest_first
             .take_while(|resync| resync.at >= write.at)
             .find(|resync| resync.node == target || resync.master == target)
-            .map(Blame::resync)
+            .map(LossAttribution::resync)
     }
 
     /// Returns true if a branch point can be ruled out as the cause of a loss because it predates
@@ -380,33 +398,37 @@ impl<'a> WriteAuditor<'a> {
 
         match self.history.incidents[incident].cause {
             // A resync between the failover and the write shows that the writer was not stale.
-            Cause::Failover { heir: winner, .. } if winner != write.by => {
+            WriteLossCause::Failover { successor: winner, .. } if winner != write.node => {
                 let between = point.at..=write.at;
                 let mut resyncs = self.history.resyncs.iter();
-                resyncs.any(|resync| resync.node == write.by && between.contains(&resync.at))
+                resyncs.any(|resync| resync.node == write.node && between.contains(&resync.at))
             }
             // A write to a dataset that began after the restart or flush cannot have been lost in
             // it.
-            Cause::Restart(node) | Cause::Flush(node) if node == write.by => {
+            WriteLossCause::Restart(node) | WriteLossCause::Flush(node) if node == write.node => {
                 let lineage = key_history.branches[write.branch as usize].lineage;
-                self.history.lineages[lineage].began > point.at
+                self.history.lineages[lineage].started_at > point.at
             }
             _ => true,
         }
     }
 
     /// Determines why a write was lost at a branch point.
-    fn blame_branch_point(&self, point: BranchPoint, write: &AckedWrite) -> Option<Blame> {
+    fn attribute_branch_point(
+        &self,
+        point: BranchPoint,
+        write: &AckedWrite,
+    ) -> Option<LossAttribution> {
         let incident = point.incident?;
         let cause = self.history.incidents[incident].cause;
-        if let Cause::Failover { heir: successor, epoch, .. } = cause
+        if let WriteLossCause::Failover { successor, epoch, .. } = cause
             && write.at >= point.at
-            && write.by != successor
+            && write.node != successor
         {
             // A stale master acknowledged the write after the failover.
-            return Some(Blame::Merge { master: write.by, successor, epoch });
+            return Some(LossAttribution::StaleMaster { master: write.node, successor, epoch });
         }
-        Some(Blame::Incident(incident))
+        Some(LossAttribution::Incident(incident))
     }
 
     fn epoch(&self, node: NodeNo) -> u64 {
@@ -418,27 +440,27 @@ impl<'a> WriteAuditor<'a> {
     fn finish(mut self) -> WriteAudit {
         // Every failover is an event, even if it lost nothing.
         for (index, incident) in self.history.incidents.iter().enumerate() {
-            if matches!(incident.cause, Cause::Failover { .. }) {
-                let no_writes = BlamedWrites { since: incident.at, slot: None, lost: 0 };
-                self.blames.entry(Blame::Incident(index)).or_insert(no_writes);
+            if matches!(incident.cause, WriteLossCause::Failover { .. }) {
+                let no_writes = AttributedWrites { since: incident.at, slot: None, lost: 0 };
+                self.writes_by_cause.entry(LossAttribution::Incident(index)).or_insert(no_writes);
             }
         }
 
-        let mut events = Vec::with_capacity(self.blames.len());
-        for (&blame, &writes) in &self.blames {
-            let (sort_time, event) = self.event(blame, writes);
-            events.push((sort_time, blame, event));
+        let mut events = Vec::with_capacity(self.writes_by_cause.len());
+        for (&attribution, &writes) in &self.writes_by_cause {
+            let (sort_time, event) = self.event(attribution, writes);
+            events.push((sort_time, attribution, event));
         }
-        events.shared_sort_by_key(|&(sort_time, blame, _)| (sort_time, blame));
+        events.shared_sort_by_key(|&(sort_time, attribution, _)| (sort_time, attribution));
 
         let mut audit = self.result;
         let mut event_indices = BTreeMap::new();
-        for (_, blame, event) in events {
-            event_indices.insert(blame, audit.events.len());
+        for (_, attribution, event) in events {
+            event_indices.insert(attribution, audit.events.len());
             audit.events.push(event);
         }
-        for (loss, blame) in audit.losses.iter_mut().zip(&self.blamed) {
-            loss.event = event_indices[blame];
+        for (loss, attribution) in audit.losses.iter_mut().zip(&self.loss_causes) {
+            loss.event = event_indices[attribution];
         }
 
         // Group the losses by event, and keep their positions in the same order.
@@ -448,15 +470,19 @@ impl<'a> WriteAuditor<'a> {
         audit
     }
 
-    /// Builds the `Event` for a cause, and returns it along with the timestamp to sort it by.
-    fn event(&self, blame: Blame, writes: BlamedWrites) -> (Time, Event) {
-        let BlamedWrites { since: first_write_at, slot, lost } = writes;
-        match blame {
-            Blame::Incident(number) => {
+    /// Builds the `WriteLossEvent` for a cause, and returns it along with the timestamp to sort it by.
+    fn event(
+        &self,
+        attribution: LossAttribution,
+        writes: AttributedWrites,
+    ) -> (Time, WriteLossEvent) {
+        let AttributedWrites { since: first_write_at, slot, lost } = writes;
+        match attribution {
+            LossAttribution::Incident(number) => {
                 let incident = &self.history.incidents[number];
-                (incident.at, Event { at: incident.at, cause: incident.cause, lost })
+                (incident.at, WriteLossEvent { at: incident.at, cause: incident.cause, lost })
             }
-            Blame::Merge { master, successor, epoch } => {
+            LossAttribution::StaleMaster { master, successor, epoch } => {
                 // A stale master discards its writes when it resyncs or loses the slot.
                 let handovers = &self.history.handovers;
                 let discarded_at = match self.next_resync(master, first_write_at) {
@@ -472,12 +498,17 @@ impl<'a> WriteAuditor<'a> {
                     slot.and_then(|slot| handovers.owned_at(successor, slot, first_write_at));
                 let at = discarded_at.or(superseded_at).unwrap_or(self.world.now());
                 let is_discarded = discarded_at.is_some();
-                let cause = Cause::Merge { master, heir: successor, epoch, over: is_discarded };
-                (first_write_at, Event { at, cause, lost })
+                let cause = WriteLossCause::StaleMaster {
+                    master,
+                    successor,
+                    epoch,
+                    is_resolved: is_discarded,
+                };
+                (first_write_at, WriteLossEvent { at, cause, lost })
             }
-            Blame::Unseen(node) => {
+            LossAttribution::Unknown(node) => {
                 let at = self.world.now();
-                (at, Event { at, cause: Cause::Unseen(node), lost })
+                (at, WriteLossEvent { at, cause: WriteLossCause::Unknown(node), lost })
             }
         }
     }

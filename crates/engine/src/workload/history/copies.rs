@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 
 use crate::network::NodeNo;
-use crate::workload::event::{Cause, Event};
+use crate::workload::event::{WriteLossCause, WriteLossEvent};
 use crate::workload::history::ancestry::KeyAncestry;
 use crate::workload::history::lineage::LineageNo;
-use crate::workload::history::{Loss, WriteAudit, WriteHistory};
+use crate::workload::history::{WriteAudit, WriteHistory, WriteLoss};
 use crate::world::World;
 use sim_node::Node;
 use sim_node::bus::Bus;
@@ -134,8 +134,13 @@ impl WriteHistory {
         holders
     }
 
-    fn holder_query(&self, write: WritePosition, loss: &Loss, event: Event) -> HolderQuery {
-        let Cause::Merge { master, .. } = event.cause else {
+    fn holder_query(
+        &self,
+        write: WritePosition,
+        loss: &WriteLoss,
+        event: WriteLossEvent,
+    ) -> HolderQuery {
+        let WriteLossCause::StaleMaster { master, .. } = event.cause else {
             return HolderQuery { write, lost_at: event.at, discard_offset: None };
         };
 
@@ -167,8 +172,9 @@ impl WriteHistory {
 
         // A migration deletes the key from the source's replicas after the write.
         let key_history = &self.keys[write.key];
-        let has_migrated =
-            key_history.home.is_some_and(|home| !self.lineages.are_related(home, copy.lineage));
+        let has_migrated = key_history
+            .home_lineage
+            .is_some_and(|home| !self.lineages.are_related(home, copy.lineage));
         // A link stays up until `repl-timeout`, even if nothing gets through.
         let has_kept_up =
             copy.is_linked && query.discard_offset.is_none_or(|offset| copy.offset >= offset);

@@ -8,13 +8,13 @@ use sim_store::slot::owners::{OwnedRun, Owners};
 use sim_store::time::Time;
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct Handovers {
+pub(super) struct OwnershipHistory {
     /// The last effective owner of each slot, which may be down.
     current: Owners<NodeNo>,
     /// The argument of the last update.
     latest: Arc<Owners<NodeNo>>,
     /// The times at which nodes became the effective owners of slots, oldest first.
-    gains: Vec<(Time, OwnedRun<NodeNo>)>,
+    acquisitions: Vec<(Time, OwnedRun<NodeNo>)>,
     /// Oldest first.
     discards: Vec<SlotDiscard>,
 }
@@ -28,7 +28,7 @@ struct SlotDiscard {
     offset: u64,
 }
 
-impl Handovers {
+impl OwnershipHistory {
     /// Records the effective owners from `at` onwards.
     pub(super) fn update(&mut self, at: Time, owners: Arc<Owners<NodeNo>>) {
         if owners == self.latest {
@@ -38,7 +38,7 @@ impl Handovers {
         for OwnedRun { first, last, owner: (_, new_owner) } in self.current.changes(&owners) {
             if let Some(owner) = new_owner {
                 self.current.assign(first, last, Some(owner));
-                self.gains.push((at, OwnedRun { first, last, owner }));
+                self.acquisitions.push((at, OwnedRun { first, last, owner }));
             }
         }
         self.latest = owners;
@@ -51,7 +51,7 @@ impl Handovers {
     /// Returns the first time, not before `since`, at which `node` was the owner of `slot`.
     pub(super) fn owned_at(&self, node: NodeNo, slot: Slot, since: Time) -> Option<Time> {
         let (earlier, later) =
-            self.gains.split_at(self.gains.partition_point(|(at, _)| *at <= since));
+            self.acquisitions.split_at(self.acquisitions.partition_point(|(at, _)| *at <= since));
         let previous = earlier.iter().rfind(|(_, run)| (run.first..=run.last).contains(&slot));
         if previous.is_some_and(|(_, run)| run.owner == node) {
             return Some(since);

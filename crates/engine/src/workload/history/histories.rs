@@ -30,7 +30,7 @@ enum HistoryStep {
     /// Sends writes to a node. The fields are the node, the number of writes and the number of
     /// trailing replies to ignore.
     Write(usize, u8, u8),
-    Pass(u16),
+    AdvanceTime(u16),
     Takeover(usize, bool),
     Kill(usize),
     Start(usize),
@@ -49,7 +49,7 @@ fn step() -> impl Strategy<Value = HistoryStep> {
     let node = 0..SHARD.len();
     prop_oneof![
         12 => (node.clone(), 1..6_u8, 0..2_u8).prop_map(|(node, all, ignored)| HistoryStep::Write(node, all, ignored)),
-        4 => (1..3_000_u16).prop_map(HistoryStep::Pass),
+        4 => (1..3_000_u16).prop_map(HistoryStep::AdvanceTime),
         4 => (node.clone(), any::<bool>()).prop_map(|(node, forced)| HistoryStep::Takeover(node, forced)),
         2 => node.clone().prop_map(HistoryStep::Kill),
         4 => node.clone().prop_map(HistoryStep::Start),
@@ -83,21 +83,21 @@ impl HistoryFixture {
         let mut world = World::new(Setup::cluster(Seed(seed), 3, 2, &config));
         let changes = SharedChangeLog::default();
         world.observe(Box::new(changes.clone()));
-        let settings = |prefix: &str, command| Settings {
+        let settings = |prefix: &str, command| WorkloadSettings {
             keys: 1,
             prefix: prefix.to_owned(),
             command,
-            ..Settings::new("w")
+            ..WorkloadSettings::new("w")
         };
         let mut case = HistoryFixture {
             world,
             changes,
-            counts: WriteHistory::new(&settings("{b}", Write::Count)),
-            lists: WriteHistory::new(&settings("{b}l", Write::Push)),
+            counts: WriteHistory::new(&settings("{b}", WriteCommand::Incr)),
+            lists: WriteHistory::new(&settings("{b}l", WriteCommand::Rpush)),
             acknowledged: Vec::new(),
             sent: 0,
         };
-        case.pass(Span::secs(5));
+        case.advance(Span::secs(5));
         case.counts.start(&case.world);
         case.lists.start(&case.world);
         case
@@ -112,7 +112,7 @@ impl HistoryFixture {
         }
     }
 
-    fn pass(&mut self, span: Span) {
+    fn advance(&mut self, span: Span) {
         let end = self.world.now() + span;
         while self.world.next_event().is_some_and(|next| next <= end) {
             self.step();
@@ -129,7 +129,7 @@ impl HistoryFixture {
         }
         let mut replies = VecDeque::new();
         while replies.len() < commands.len() {
-            match self.world.client_take(client) {
+            match self.world.take_client_event(client) {
                 Some(ClientEvent::Reply(reply)) => replies.push_back(reply),
                 Some(ClientEvent::Connected | ClientEvent::Frame(_)) => {}
                 Some(ClientEvent::Refused | ClientEvent::Closed) => break,
@@ -157,7 +157,7 @@ impl HistoryFixture {
         }
     }
 
-    fn act(&mut self, step: HistoryStep) {
+    fn apply_step(&mut self, step: HistoryStep) {
         // A resumed node executes all of its queued commands in a single event, so the history
         // cannot observe the intermediate values.
         if let HistoryStep::Takeover(node, _) | HistoryStep::Flush(node) = step
@@ -173,7 +173,7 @@ impl HistoryFixture {
                     self.write(SHARD[node], number >= ignored);
                 }
             }
-            HistoryStep::Pass(millis) => self.pass(Span::millis(millis.into())),
+            HistoryStep::AdvanceTime(millis) => self.advance(Span::millis(millis.into())),
             HistoryStep::Takeover(node, forced) => {
                 let how =
                     if forced { "cluster failover force" } else { "cluster failover takeover" };
@@ -191,7 +191,7 @@ impl HistoryFixture {
             HistoryStep::Copy(node) => drop(world.snapshot(SHARD[node])),
             HistoryStep::Restore(node) => drop(world.restore(SHARD[node])),
         }
-        self.pass(Span::millis(1));
+        self.advance(Span::millis(1));
     }
 
     /// Heals the network, restarts all nodes and waits for the cluster to converge.
@@ -201,11 +201,11 @@ impl HistoryFixture {
             let _ = self.world.resume(node);
             let _ = self.world.start(node);
         }
-        self.pass(Span::secs(20));
+        self.advance(Span::secs(20));
     }
 
     /// Returns the list contents and the counter value on the slot's owner.
-    fn truth(&self) -> Option<(Vec<u64>, u64)> {
+    fn actual_data(&self) -> Option<(Vec<u64>, u64)> {
         let owners = slot_owners(self.world.claimants());
         let server = self.world.node(owners.owner(Slot::of_key(LIST.as_bytes()))?)?;
         let value = |key: &str| server.keys.get(key.as_bytes()).map(|entry| entry.value.clone());
@@ -223,7 +223,7 @@ impl HistoryFixture {
 }
 
 fn check(case: &HistoryFixture) -> Result<(), TestCaseError> {
-    let Some((present, count)) = case.truth() else { return Ok(()) };
+    let Some((present, count)) = case.actual_data() else { return Ok(()) };
     prop_assert_eq!(present.len() as u64, count);
     let kept = case.acknowledged.iter().filter(|number| present.contains(number)).count() as u64;
     let all = case.acknowledged.len() as u64;
@@ -234,12 +234,13 @@ fn check(case: &HistoryFixture) -> Result<(), TestCaseError> {
         prop_assert_eq!(audit.losses.len() as u64, all - kept);
         let lost: u64 = audit.events.iter().map(|event| event.lost).sum();
         prop_assert_eq!(lost, all - kept);
-        let unseen = audit.events.iter().find(|event| matches!(event.cause, Cause::Unseen(_)));
-        prop_assert!(unseen.is_none(), "{:?}", audit);
-        // An event cannot predate the writes that it lost, unless it is a `Cause::Merge`.
-        let is_older = |loss: &Loss| {
+        let unknown =
+            audit.events.iter().find(|event| matches!(event.cause, WriteLossCause::Unknown(_)));
+        prop_assert!(unknown.is_none(), "{:?}", audit);
+        // An event cannot predate the writes that it lost, unless it is a `WriteLossCause::StaleMaster`.
+        let is_older = |loss: &WriteLoss| {
             let event = &audit.events[loss.event];
-            let is_merge = matches!(event.cause, Cause::Merge { .. });
+            let is_merge = matches!(event.cause, WriteLossCause::StaleMaster { .. });
             !is_merge && loss.acknowledged.is_some_and(|(at, _)| event.at < at)
         };
         prop_assert!(!audit.losses.iter().any(is_older), "{:?}", audit);
@@ -254,7 +255,7 @@ fn histories(cases: u32, seed: u8) {
     let outcome = TestRunner::new_with_rng(config, rng).run(&cases, |(seed, appendonly, steps)| {
         let mut case = HistoryFixture::new(seed, appendonly);
         for step in steps {
-            case.act(step);
+            case.apply_step(step);
         }
         case.settle();
         check(&case)

@@ -20,7 +20,7 @@ pub(super) const RECENT_WRITES: usize = 256;
 pub(super) struct Branch {
     pub(super) lineage: LineageNo,
     /// The fork point in the parent branch, or `None` if the key simply follows its lineage.
-    pub(super) from: Option<Box<Origin>>,
+    pub(super) from: Option<Box<KeyForkPoint>>,
     /// The highest value acknowledged in this branch.
     pub(super) last: u32,
 }
@@ -28,7 +28,7 @@ pub(super) struct Branch {
 /// A point where a single key diverged from its dataset, either through migration or a write by
 /// another client.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Origin {
+pub(super) struct KeyForkPoint {
     pub(super) branch: usize,
     /// The key's value when it diverged.
     pub(super) inherited: u32,
@@ -41,7 +41,7 @@ pub(super) struct AckedWrite {
     pub(super) at: Time,
     /// The counter value or list length that the write returned.
     pub(super) value: u32,
-    pub(super) by: NodeNo,
+    pub(super) node: NodeNo,
     pub(super) branch: u32,
 }
 
@@ -55,7 +55,7 @@ pub(super) struct WriteRun {
 
 /// An acknowledged list element.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Element {
+pub(super) struct AckedElement {
     /// The length of the list after the push.
     pub(super) length: u32,
     pub(super) branch: u32,
@@ -65,8 +65,8 @@ pub(super) struct Element {
 /// The cached branch of the last acknowledged write. It is invalidated when a different node
 /// acknowledges a write or any node's data changes.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Tip {
-    pub(super) by: NodeNo,
+pub(super) struct BranchTip {
+    pub(super) node: NodeNo,
     /// The value of the history's change counter when this entry was cached.
     pub(super) changes: u32,
     pub(super) branch: u32,
@@ -81,13 +81,13 @@ pub(super) struct KeyHistory {
     /// The highest known value of the key on the slot's owner.
     pub(super) value: u32,
     /// The key's lineage when it was last seen on the slot's owner.
-    pub(super) home: Option<LineageNo>,
-    pub(super) tip: Option<Tip>,
+    pub(super) home_lineage: Option<LineageNo>,
+    pub(super) tip: Option<BranchTip>,
     pub(super) branches: Vec<Branch>,
-    pub(super) older: Vec<WriteRun>,
+    pub(super) compacted: Vec<WriteRun>,
     pub(super) recent: VecDeque<AckedWrite>,
     /// The acknowledged elements, or `None` if the key is a counter.
-    pub(super) elements: Option<Vec<Element>>,
+    pub(super) elements: Option<Vec<AckedElement>>,
 }
 
 impl KeyHistory {
@@ -96,10 +96,10 @@ impl KeyHistory {
             slot: Slot::of_key(name.as_bytes()),
             name: name.into_bytes().into(),
             value: 0,
-            home: None,
+            home_lineage: None,
             tip: None,
             branches: Vec::new(),
-            older: Vec::new(),
+            compacted: Vec::new(),
             recent: VecDeque::new(),
             elements: is_list.then(Vec::new),
         }
@@ -132,23 +132,23 @@ impl KeyHistory {
         let Some(oldest) = self.recent.pop_front() else { return };
         let lineage = self.branches[oldest.branch as usize].lineage;
 
-        if let Some(run) = self.older.last_mut()
+        if let Some(run) = self.compacted.last_mut()
             && run.last.branch == oldest.branch
-            && run.last.by == oldest.by
+            && run.last.node == oldest.node
             && run.last.value + 1 == oldest.value
             && has_no_fork_between(lineage, run.last.at, oldest.at)
         {
             run.last = oldest;
         } else {
-            self.older.push(WriteRun { first: oldest.value, last: oldest });
+            self.compacted.push(WriteRun { first: oldest.value, last: oldest });
         }
     }
 
     /// Returns the cached tip if it is still valid, and a write of `value` continues its branch.
     #[inline]
-    pub(super) fn continued_tip(&self, by: NodeNo, changes: u32, value: u32) -> Option<Tip> {
+    pub(super) fn continued_tip(&self, by: NodeNo, changes: u32, value: u32) -> Option<BranchTip> {
         self.tip.filter(|tip| {
-            tip.by == by
+            tip.node == by
                 && tip.changes == changes
                 && value > self.branches[tip.branch as usize].last
         })
@@ -162,12 +162,12 @@ impl KeyHistory {
         }
     }
 
-    /// Returns the last branch in a lineage, searching only the first `among` branches.
-    pub(super) fn branch_in(&self, lineage: LineageNo, among: usize) -> Option<usize> {
-        self.branches[..among].iter().rposition(|branch| branch.lineage == lineage)
+    /// Returns the last branch in a lineage, searching only the first `branch_count` branches.
+    pub(super) fn branch_in(&self, lineage: LineageNo, branch_count: usize) -> Option<usize> {
+        self.branches[..branch_count].iter().rposition(|branch| branch.lineage == lineage)
     }
 
-    pub(super) fn add(&mut self, lineage: LineageNo, from: Option<Origin>) -> usize {
+    pub(super) fn add(&mut self, lineage: LineageNo, from: Option<KeyForkPoint>) -> usize {
         self.branches.push(Branch { lineage, from: from.map(Box::new), last: 0 });
         self.branches.len() - 1
     }
@@ -180,13 +180,13 @@ impl KeyHistory {
         at: Time,
         incident: Option<usize>,
     ) {
-        if let Some(home) = self.home
+        if let Some(home) = self.home_lineage
             && !self.branches.is_empty()
         {
             let branch = self.get_or_add_branch(home);
-            self.add(lineage, Some(Origin { branch, inherited, at, incident }));
+            self.add(lineage, Some(KeyForkPoint { branch, inherited, at, incident }));
         }
-        self.home = Some(lineage);
+        self.home_lineage = Some(lineage);
     }
 
     fn key(&self) -> Key<'_> {
@@ -254,13 +254,13 @@ mod tests {
             let numbers: Vec<u32> = gaps.iter().map(|gap| { value += gap; value }).collect();
             for (at, &value) in (0..).map(Time).zip(&numbers) {
                 let has_no_fork_between = |_, from: Time, to: Time| !(from.0 < fork && fork <= to.0);
-                key_history.record(AckedWrite { at, value, by: NodeNo(1), branch: 0 }, has_no_fork_between);
+                key_history.record(AckedWrite { at, value, node: NodeNo(1), branch: 0 }, has_no_fork_between);
             }
-            let older = key_history.older.iter().flat_map(|run| run.first..=run.last.value);
+            let older = key_history.compacted.iter().flat_map(|run| run.first..=run.last.value);
             let all: Vec<u32> = older.chain(key_history.recent.iter().map(|entry| entry.value)).collect();
             prop_assert_eq!(&all, &numbers);
             prop_assert_eq!(key_history.recent.len(), numbers.len().min(RECENT_WRITES));
-            for run in &key_history.older {
+            for run in &key_history.compacted {
                 let first = run.last.at.0 - u64::from(run.last.value - run.first);
                 prop_assert!(first >= fork || run.last.at.0 < fork, "a range must not span a fork");
             }

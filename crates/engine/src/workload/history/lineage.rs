@@ -31,7 +31,7 @@ pub(super) struct DatasetLineage {
     pub(super) parent: Option<LineageNo>,
     /// The oldest ancestor of this lineage.
     pub(super) root: LineageNo,
-    pub(super) began: Time,
+    pub(super) started_at: Time,
     /// The index in [`incidents`](super::WriteHistory::incidents) of the event that caused the fork.
     pub(super) incident: Option<usize>,
     /// The times at which child lineages forked from this one.
@@ -125,20 +125,20 @@ impl DatasetLineages {
     pub(super) fn begin(
         &mut self,
         parent: Option<LineageNo>,
-        began: Time,
+        started_at: Time,
         incident: Option<usize>,
         inherited: Box<[u32]>,
     ) -> LineageNo {
         let lineage = LineageNo(u32::try_from(self.all.len()).unwrap_or(u32::MAX));
         let root = parent.map_or(lineage, |parent| self[parent].root);
         if let Some(parent) = parent {
-            self.all[parent.0 as usize].forks.push(began);
+            self.all[parent.0 as usize].forks.push(started_at);
         }
 
         self.all.push(DatasetLineage {
             parent,
             root,
-            began,
+            started_at,
             incident,
             forks: Vec::new(),
             inherited,
@@ -176,7 +176,7 @@ impl DatasetLineages {
     }
 
     /// Returns the lineage that a replica belonged to before its promotion.
-    pub(super) fn former(&self, node: &Node) -> Option<LineageNo> {
+    pub(super) fn before_promotion(&self, node: &Node) -> Option<LineageNo> {
         let (id, _) = node.replication.history.replid2?;
         self.by_id.get(&(id, node.keys.flush_count)).copied()
     }

@@ -34,17 +34,21 @@ impl AuditFixture {
     }
 
     fn configured(configure: fn(&mut Config)) -> AuditFixture {
-        AuditFixture::writing(Write::Count, configure)
+        AuditFixture::writing(WriteCommand::Incr, configure)
     }
 
-    fn writing(command: Write, configure: fn(&mut Config)) -> AuditFixture {
+    fn writing(command: WriteCommand, configure: fn(&mut Config)) -> AuditFixture {
         let mut config = Config { port: 7_000, node_timeout: Millis(1_000), ..Config::default() };
         configure(&mut config);
         let mut world = World::new(Setup::cluster(Seed(1), 3, 1, &config));
         let changes = SharedChangeLog::default();
         world.observe(Box::new(changes.clone()));
-        let settings =
-            Settings { keys: 2, prefix: "{b}".to_owned(), command, ..Settings::new("w") };
+        let settings = WorkloadSettings {
+            keys: 2,
+            prefix: "{b}".to_owned(),
+            command,
+            ..WorkloadSettings::new("w")
+        };
         let history = WriteHistory::new(&settings);
         let mut fixture = AuditFixture { world, changes, history, last_sent: Time::ZERO };
         fixture.pass(Span::secs(5));
@@ -91,7 +95,7 @@ impl AuditFixture {
         let client = self.world.client_connect(address.ip(), address.port());
         self.world.client_send(client, args(command.split(' ')));
         loop {
-            match self.world.client_take(client) {
+            match self.world.take_client_event(client) {
                 Some(ClientEvent::Reply(reply)) => {
                     self.world.client_close(client);
                     return reply;
@@ -160,7 +164,7 @@ impl AuditFixture {
     }
 
     /// Returns each lost value with its cause.
-    fn losses(&self) -> Vec<(u32, Cause)> {
+    fn losses(&self) -> Vec<(u32, WriteLossCause)> {
         let WriteAudit { losses, events, .. } = self.audit();
         losses.iter().map(|loss| (loss.value, events[loss.event].cause)).collect()
     }
@@ -226,7 +230,7 @@ fn failover_loses_unreplicated_writes() {
     fixture.world.kill(MASTER).unwrap();
     fixture.wait_for_role(REPLICA, true);
     fixture.pass(Span::secs(1));
-    let cause = Cause::Failover { heir: REPLICA, master: Some(MASTER), epoch: 7 };
+    let cause = WriteLossCause::Failover { successor: REPLICA, master: Some(MASTER), epoch: 7 };
     assert_eq!(fixture.losses(), [(5, cause), (4, cause), (3, cause)]);
     for loss in &fixture.audit().losses {
         let (at, by) = loss.acknowledged.unwrap();
@@ -259,12 +263,17 @@ fn writes_to_stale_master_are_lost_on_resync() {
     fixture.write(MASTER, A, 1);
     fixture.send(REPLICA, "cluster failover takeover");
     fixture.wait_for_role(REPLICA, true);
-    let failover = Cause::Failover { heir: REPLICA, master: Some(MASTER), epoch: 7 };
+    let failover = WriteLossCause::Failover { successor: REPLICA, master: Some(MASTER), epoch: 7 };
     assert_eq!(fixture.losses(), [(2, failover)]);
 
     // The old master is unaware of the takeover and keeps accepting writes.
     fixture.write(MASTER, A, 2);
-    let merge = |over| Cause::Merge { master: MASTER, heir: REPLICA, epoch: 7, over };
+    let merge = |is_resolved| WriteLossCause::StaleMaster {
+        master: MASTER,
+        successor: REPLICA,
+        epoch: 7,
+        is_resolved,
+    };
     assert_eq!(fixture.losses(), [(2, failover), (4, merge(false)), (3, merge(false))]);
     fixture.write(REPLICA, A, 1);
     assert_eq!(fixture.counts(), (2, 0, 0));
@@ -299,7 +308,7 @@ fn restart_without_persistence_loses_everything() {
     fixture.world.kill(MASTER).unwrap();
     fixture.world.start(MASTER).unwrap();
     fixture.pass(Span::secs(3));
-    let cause = Cause::Restart(MASTER);
+    let cause = WriteLossCause::Restart(MASTER);
     assert_eq!(fixture.losses(), [(2, cause), (1, cause), (1, cause)]);
     assert_eq!((fixture.counts(), fixture.audit().events.len()), ((0, 0, 0), 1));
 }
@@ -338,7 +347,10 @@ fn restart_loses_write_whose_reply_arrives_later() {
     fixture.world.start(MASTER).unwrap();
     fixture.pass(Span::secs(3));
     fixture.acknowledge(MASTER, A, value);
-    assert_eq!(fixture.losses(), [(2, Cause::Restart(MASTER)), (1, Cause::Restart(MASTER))]);
+    assert_eq!(
+        fixture.losses(),
+        [(2, WriteLossCause::Restart(MASTER)), (1, WriteLossCause::Restart(MASTER))]
+    );
 }
 
 #[test]
@@ -347,7 +359,10 @@ fn flush_loses_everything() {
     fixture.write(MASTER, A, 2);
     fixture.send(MASTER, "flushall");
     fixture.pass(Span::millis(50));
-    assert_eq!(fixture.losses(), [(2, Cause::Flush(MASTER)), (1, Cause::Flush(MASTER))]);
+    assert_eq!(
+        fixture.losses(),
+        [(2, WriteLossCause::Flush(MASTER)), (1, WriteLossCause::Flush(MASTER))]
+    );
     assert_eq!(fixture.counts(), (0, 0, 0));
 }
 
@@ -357,7 +372,7 @@ fn unexplained_loss_is_reported_as_unseen() {
     fixture.write(MASTER, A, 3);
     fixture.send(MASTER, "decr {b}:0:0");
     assert_eq!(fixture.counts(), (2, 0, 0));
-    assert_eq!(fixture.losses(), [(3, Cause::Unseen(MASTER))]);
+    assert_eq!(fixture.losses(), [(3, WriteLossCause::Unknown(MASTER))]);
 }
 
 #[test]
@@ -367,7 +382,7 @@ fn key_set_below_zero_loses_earlier_writes() {
     fixture.send(MASTER, "set {b}:0:0 -1");
     fixture.write(MASTER, A, 2);
     assert_eq!(fixture.counts(), (1, 0, 0), "only the increment from 0 to 1 should be kept");
-    let unseen = Cause::Unseen(MASTER);
+    let unseen = WriteLossCause::Unknown(MASTER);
     assert_eq!(fixture.losses(), [(0, unseen), (2, unseen), (1, unseen)]);
 }
 
@@ -392,7 +407,7 @@ fn writes_confirmed_by_wait_survive_failover() {
         fixture.world.client_send(client, args(["WAIT", "1", "50"]));
         let mut numbers = Vec::new();
         while numbers.len() < 2 {
-            match fixture.world.client_take(client) {
+            match fixture.world.take_client_event(client) {
                 Some(ClientEvent::Reply(Reply::Int(number))) => numbers.push(number as u32),
                 Some(ClientEvent::Connected) => {}
                 Some(other) => panic!("{other:?}"),
@@ -420,7 +435,7 @@ fn old_writes_keep_only_their_values() {
     fixture.write(MASTER, A, many);
     fixture.send(MASTER, "flushall");
     fixture.pass(Span::millis(50));
-    let known = |loss: &&Loss| loss.acknowledged.is_some();
+    let known = |loss: &&WriteLoss| loss.acknowledged.is_some();
     let losses = &fixture.audit().losses;
     assert_eq!(losses.len() as u32, many);
     assert_eq!(losses.iter().filter(known).count(), RECENT_WRITES);
@@ -472,7 +487,10 @@ fn restart_of_former_slot_owner_loses_nothing() {
     fixture.world.kill(OTHER).unwrap();
     fixture.world.start(OTHER).unwrap();
     fixture.pass(Span::secs(3));
-    assert_eq!(fixture.losses(), [(2, Cause::Restart(OTHER)), (1, Cause::Restart(OTHER))]);
+    assert_eq!(
+        fixture.losses(),
+        [(2, WriteLossCause::Restart(OTHER)), (1, WriteLossCause::Restart(OTHER))]
+    );
 }
 
 #[test]
@@ -490,7 +508,7 @@ fn list_is_valid_up_to_first_wrong_element() {
         ("set {l} 4", (0, 0, 0)),
     ];
     for (command, expected) in cases {
-        let mut fixture = AuditFixture::writing(Write::Push, |_| {});
+        let mut fixture = AuditFixture::writing(WriteCommand::Rpush, |_| {});
         (1..=4).for_each(|number| fixture.push(A, number * 10));
         assert_eq!(fixture.send(MASTER, &command.replace("{l}", list)).error(), None, "{command}");
         assert_eq!(fixture.counts(), expected, "{command}");
@@ -500,10 +518,10 @@ fn list_is_valid_up_to_first_wrong_element() {
 
 #[test]
 fn push_after_loss_reuses_lost_position() {
-    let mut fixture = AuditFixture::writing(Write::Push, |_| {});
+    let mut fixture = AuditFixture::writing(WriteCommand::Rpush, |_| {});
     (1..=4).for_each(|number| fixture.push(A, number));
     fixture.send(MASTER, "rpop {b}:0:0");
     (5..=6).for_each(|number| fixture.push(A, number));
     assert_eq!(fixture.counts(), (5, 0, 0), "1 2 3 5 6");
-    assert_eq!(fixture.losses(), [(4, Cause::Unseen(MASTER))]);
+    assert_eq!(fixture.losses(), [(4, WriteLossCause::Unknown(MASTER))]);
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::network::NodeNo;
 use crate::world::data::copies::{CopySearch, ServedKeys};
-use crate::world::data::{DataEvidence, DataRecord, DropCause, KeyLoss, KeyName, LossEvent};
+use crate::world::data::{DataEvidence, DataRecord, DropCause, KeyName, LossEvent, LostKeyGroup};
 use crate::world::{Program, World};
 use sim_node::effect::key_log::{KeyEvent, WriteOrigin};
 use sim_store::keys::keyspace::Keyspace;
@@ -15,7 +15,7 @@ const MERGE_WINDOW: Span = Span::millis(100);
 
 #[derive(Debug, Clone, Default)]
 pub(in crate::world) struct KeyLedger {
-    losses: Vec<KeyLoss>,
+    losses: Vec<LostKeyGroup>,
     /// The lost keys that no client has written since, each with its index in `losses`.
     missing: BTreeMap<KeyName, usize>,
     /// The keys that clients have deleted and not written since. Their stale copies do not count.
@@ -89,7 +89,7 @@ impl KeyLedger {
         name: KeyName,
         cause: DropCause,
     ) {
-        if self.is_expected(&name) && !world.copies().any(|(_, keys)| holds(keys, &name)) {
+        if self.should_exist(&name) && !world.copies().any(|(_, keys)| contains_key(keys, &name)) {
             self.add_loss(world.loss_event(node, cause), name);
         }
     }
@@ -108,7 +108,7 @@ impl KeyLedger {
             self.withdraw_losses(keys);
         }
 
-        at_risk.retain(|name| !world.has_copy_on(node, name) && self.is_expected(name));
+        at_risk.retain(|name| !world.has_copy_on(node, name) && self.should_exist(name));
         if at_risk.is_empty() {
             return;
         }
@@ -121,28 +121,28 @@ impl KeyLedger {
     /// Withdraws the loss of every missing key that has turned up in `keys`.
     fn withdraw_losses(&mut self, keys: &Keyspace) {
         self.missing.retain(|name, &mut index| {
-            let is_back = holds(keys, name);
-            if is_back {
+            let is_restored = contains_key(keys, name);
+            if is_restored {
                 self.losses[index].keys.remove(name);
             }
-            !is_back
+            !is_restored
         });
     }
 
     /// Returns true unless a key is already accounted for as deleted or lost.
-    fn is_expected(&self, name: &KeyName) -> bool {
+    fn should_exist(&self, name: &KeyName) -> bool {
         !self.deleted.contains(name) && !self.missing.contains_key(name)
     }
 
     fn add_loss(&mut self, event: LossEvent, name: KeyName) {
-        let last_event = self.losses.last().and_then(|loss| loss.event);
+        let last_event = self.losses.last().and_then(|group| group.event);
         let continues_last = last_event.is_some_and(|last| {
             last.node == event.node
                 && last.cause == event.cause
                 && event.at.elapsed_since(last.at) <= MERGE_WINDOW
         });
         if !continues_last {
-            self.losses.push(KeyLoss { event: Some(event), keys: BTreeSet::new() });
+            self.losses.push(LostKeyGroup { event: Some(event), keys: BTreeSet::new() });
         }
 
         let index = self.losses.len() - 1;
@@ -151,7 +151,7 @@ impl KeyLedger {
     }
 }
 
-fn holds(keys: &Keyspace, name: &KeyName) -> bool {
+fn contains_key(keys: &Keyspace, name: &KeyName) -> bool {
     keys.get_in(name.database, name.key()).is_some()
 }
 
@@ -162,7 +162,7 @@ impl<P: Program> World<P> {
     pub fn data_record(&self) -> DataRecord {
         let mut record = DataRecord::default();
         let Some(ledger) = &self.observers.ledger else { return record };
-        record.losses.extend(ledger.losses.iter().filter(|loss| !loss.keys.is_empty()).cloned());
+        record.losses.extend(ledger.losses.iter().filter(|group| !group.keys.is_empty()).cloned());
 
         // A live key is stranded if it has a copy, but none on a node that clients are sent to.
         let served = ServedKeys::new(self);
@@ -193,12 +193,12 @@ impl<P: Program> World<P> {
     /// Passes the key events that `node` has just reported to the ledger.
     #[inline]
     pub(in crate::world) fn record_key_events(&mut self, node: NodeNo) {
-        if self.out.key_log.events.is_empty() {
+        if self.outbox.key_log.events.is_empty() {
             return;
         }
-        let mut events = std::mem::take(&mut self.out.key_log.events);
+        let mut events = std::mem::take(&mut self.outbox.key_log.events);
         self.update_ledger(|ledger, world| ledger.apply(world, node, events.drain(..)));
-        self.out.key_log.events = events;
+        self.outbox.key_log.events = events;
     }
 
     /// Returns the keys that only `node` has. A fault that replaces the node's copy calls this
@@ -226,7 +226,7 @@ impl<P: Program> World<P> {
     fn update_ledger(&mut self, update: impl FnOnce(&mut KeyLedger, &World<P>)) {
         let Some(mut ledger) = self.observers.ledger.take() else { return };
         update(&mut ledger, self);
-        self.out.key_log.wants_writes = !ledger.missing.is_empty() || !ledger.deleted.is_empty();
+        self.outbox.key_log.wants_writes = !ledger.missing.is_empty() || !ledger.deleted.is_empty();
         self.observers.ledger = Some(ledger);
     }
 
@@ -248,7 +248,7 @@ impl<P: Program> World<P> {
     }
 
     fn has_copy_on(&self, node: NodeNo, name: &KeyName) -> bool {
-        self.copy_on(node).is_some_and(|keys| holds(keys, name))
+        self.copy_on(node).is_some_and(|keys| contains_key(keys, name))
     }
 
     fn loss_event(&self, node: NodeNo, cause: DropCause) -> LossEvent {
@@ -258,8 +258,8 @@ impl<P: Program> World<P> {
             }
             _ => None,
         };
-        let leaves_empty = self.copy_on(node).is_none_or(|keys| keys.total_len() == 0);
-        LossEvent { at: self.now, node, cause, master, leaves_empty }
+        let empties_node = self.copy_on(node).is_none_or(|keys| keys.total_len() == 0);
+        LossEvent { at: self.now, node, cause, master, empties_node }
     }
 
     /// Returns the running node at the address from which `replica` replicates.

@@ -23,7 +23,7 @@ use sim_store::time::Time;
 pub struct DataRecord {
     pub evidence: DataEvidence,
     /// The losses, in time order.
-    pub losses: Vec<KeyLoss>,
+    pub losses: Vec<LostKeyGroup>,
     /// The keys that still have a copy at the end, but not where clients are sent to read them.
     pub stranded: BTreeSet<KeyName>,
     /// The stranded keys of each node that has any.
@@ -49,7 +49,7 @@ pub enum DataEvidence {
 /// The keys that lost their last copy in one event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct KeyLoss {
+pub struct LostKeyGroup {
     /// `None` if the event was not observed.
     pub event: Option<LossEvent>,
     pub keys: BTreeSet<KeyName>,
@@ -65,14 +65,14 @@ pub struct LossEvent {
     /// The master of `node`, if the cause involves replication.
     pub master: Option<NodeNo>,
     /// True if `node` has no keys left.
-    pub leaves_empty: bool,
+    pub empties_node: bool,
 }
 
-impl KeyLoss {
+impl LostKeyGroup {
     /// Creates a loss whose time and cause are unknown.
     #[must_use]
-    pub fn unexplained(keys: BTreeSet<KeyName>) -> KeyLoss {
-        KeyLoss { event: None, keys }
+    pub fn unexplained(keys: BTreeSet<KeyName>) -> LostKeyGroup {
+        LostKeyGroup { event: None, keys }
     }
 }
 
@@ -86,7 +86,7 @@ impl DataRecord {
     /// Returns the keys that are known to have been lost at least once.
     #[must_use]
     pub fn lost(&self) -> BTreeSet<&KeyName> {
-        self.losses.iter().flat_map(|loss| &loss.keys).collect()
+        self.losses.iter().flat_map(|group| &group.keys).collect()
     }
 
     /// Returns the number of lost keys, or `None` if it is unknown.

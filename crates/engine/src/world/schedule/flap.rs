@@ -6,7 +6,7 @@ use crate::world::schedule::{NetworkBaseline, Schedule, ZeroIntervalError};
 use sim_store::time::{Span, Time};
 
 /// Repeatedly partitions and reconnects the groups, switching at intervals of `every`. The
-/// partition heals for good after `lasts`.
+/// partition heals for good after `duration`.
 ///
 /// # Errors
 /// Returns an error if `every` is zero.
@@ -14,16 +14,16 @@ pub fn flap(
     baseline: &NetworkBaseline,
     groups: &[Vec<NodeNo>],
     every: Span,
-    lasts: Span,
+    duration: Span,
 ) -> Result<Schedule, ZeroIntervalError> {
-    Flap::new(baseline, groups, every, lasts).map(Iterator::collect)
+    Flap::new(baseline, groups, every, duration).map(Iterator::collect)
 }
 
 /// A lazy iterator over the faults of [`flap()`].
 #[derive(Debug, Clone)]
 pub struct Flap {
     paths: Vec<(Site, Site)>,
-    every: Span,
+    interval: Span,
     end: Time,
     /// The time at which the partition next starts or heals.
     at: Time,
@@ -39,26 +39,27 @@ impl Flap {
         baseline: &NetworkBaseline,
         groups: &[Vec<NodeNo>],
         every: Span,
-        lasts: Span,
+        duration: Span,
     ) -> Result<Flap, ZeroIntervalError> {
-        let paths = baseline.between(groups).into_iter().map(|(from, to)| (from.into(), to.into()));
-        Flap::of_paths(baseline.begin, paths.collect(), every, lasts)
+        let paths =
+            baseline.paths_between(groups).into_iter().map(|(from, to)| (from.into(), to.into()));
+        Flap::of_paths(baseline.start, paths.collect(), every, duration)
     }
 
     /// Creates an iterator that cuts and restores the given one-way paths, starting at `begin`.
     ///
     /// # Errors
-    /// Returns an error if `every` is zero.
+    /// Returns an error if `interval` is zero.
     pub fn of_paths(
         begin: Time,
         paths: Vec<(Site, Site)>,
-        every: Span,
-        lasts: Span,
+        interval: Span,
+        duration: Span,
     ) -> Result<Flap, ZeroIntervalError> {
-        if every == Span::ZERO {
+        if interval == Span::ZERO {
             return Err(ZeroIntervalError);
         }
-        Ok(Flap { paths, every, end: begin + lasts, at: begin, is_cut: false })
+        Ok(Flap { paths, interval, end: begin + duration, at: begin, is_cut: false })
     }
 }
 
@@ -66,13 +67,13 @@ impl Iterator for Flap {
     type Item = (Time, Fault);
 
     fn next(&mut self) -> Option<(Time, Fault)> {
-        let has_healed_for_good = self.at >= self.end && !self.is_cut;
-        if self.paths.is_empty() || has_healed_for_good {
+        let is_finished = self.at >= self.end && !self.is_cut;
+        if self.paths.is_empty() || is_finished {
             return None;
         }
 
         let now = self.at;
-        self.at = self.end.min(now + self.every);
+        self.at = self.end.min(now + self.interval);
         self.is_cut = !self.is_cut;
 
         let paths = self.paths.clone();
@@ -88,7 +89,7 @@ mod tests {
     #[test]
     fn final_heal_happens_at_end_of_duration() {
         let baseline =
-            NetworkBaseline { begin: Time(10), nodes: 3, cut: [(NodeNo(0), NodeNo(1))].into() };
+            NetworkBaseline { start: Time(10), nodes: 3, cut: [(NodeNo(0), NodeNo(1))].into() };
         let schedule =
             flap(&baseline, &[vec![NodeNo(0)], vec![NodeNo(1)]], Span(4), Span(10)).unwrap();
         let changes = schedule.iter().map(|(at, fault)| (at.0, matches!(fault, Fault::Cut(_))));
@@ -101,15 +102,15 @@ mod tests {
 
     #[test]
     fn faults_are_generated_lazily() {
-        let baseline = NetworkBaseline { begin: Time(0), nodes: 2, cut: Default::default() };
-        let lasts = Span(u64::MAX);
-        let flap = Flap::new(&baseline, &[vec![NodeNo(0)]], Span(1), lasts).unwrap();
+        let baseline = NetworkBaseline { start: Time(0), nodes: 2, cut: Default::default() };
+        let duration = Span(u64::MAX);
+        let flap = Flap::new(&baseline, &[vec![NodeNo(0)]], Span(1), duration).unwrap();
         assert_eq!(flap.skip(1_000).map(|(at, _)| at).next(), Some(Time(1_000)));
     }
 
     #[test]
     fn zero_interval_is_an_error() {
-        let baseline = NetworkBaseline { begin: Time(0), nodes: 2, cut: Default::default() };
+        let baseline = NetworkBaseline { start: Time(0), nodes: 2, cut: Default::default() };
         assert_eq!(
             flap(&baseline, &[vec![NodeNo(0)]], Span::ZERO, Span(1)),
             Err(ZeroIntervalError)

@@ -1,5 +1,5 @@
 //! Fault schedules, which are generated before a run and executed by a
-//! [`Stage`](crate::stage::Stage).
+//! [`Simulation`](crate::stage::Simulation).
 //!
 //! [`flap()`], [`swizzle()`] and [`RandomPartitions`] generate recurring partitions. They only
 //! restore paths that they cut themselves, so existing cuts are not affected. [`FaultPattern`]
@@ -133,7 +133,7 @@ impl IntoIterator for Schedule {
 /// The network state at the start of a partition pattern.
 #[derive(Debug, Clone)]
 pub struct NetworkBaseline {
-    pub begin: Time,
+    pub start: Time,
     pub nodes: u32,
     /// The paths that are already cut, which the pattern leaves unchanged.
     pub cut: BTreeSet<NodePath>,
@@ -142,16 +142,16 @@ pub struct NetworkBaseline {
 impl NetworkBaseline {
     /// Captures the current state of a world.
     #[must_use]
-    pub fn of<P: Program>(world: &World<P>) -> NetworkBaseline {
-        NetworkBaseline::on(world.graph(), world.node_count(), world.now())
+    pub fn from_world<P: Program>(world: &World<P>) -> NetworkBaseline {
+        NetworkBaseline::from_network(world.graph(), world.node_count(), world.now())
     }
 
-    /// Captures the state of a network at time `begin`.
+    /// Captures the state of a network at time `start`.
     #[must_use]
-    pub fn on(paths: &Paths, nodes: usize, begin: Time) -> NetworkBaseline {
+    pub fn from_network(paths: &Paths, nodes: usize, start: Time) -> NetworkBaseline {
         let cut = paths.impaired().filter(|(_, _, path)| path.cut);
         let cut = cut.filter_map(|(from, to, _)| Some((from.node()?, to.node()?))).collect();
-        NetworkBaseline { begin, nodes: nodes as u32, cut }
+        NetworkBaseline { start, nodes: nodes as u32, cut }
     }
 
     fn all(&self) -> impl Iterator<Item = NodeNo> + use<> {
@@ -174,7 +174,7 @@ impl NetworkBaseline {
 
     /// Returns the paths that connect different groups and are not already cut.
     #[must_use]
-    pub fn between(&self, groups: &[Vec<NodeNo>]) -> Vec<NodePath> {
+    pub fn paths_between(&self, groups: &[Vec<NodeNo>]) -> Vec<NodePath> {
         let group_of = self.group_of(groups);
         let mut paths = Vec::new();
         for from in self.all() {
@@ -190,7 +190,7 @@ impl NetworkBaseline {
 
     /// Returns the open paths to and from the given nodes.
     #[must_use]
-    pub fn around(&self, nodes: &[NodeNo]) -> BTreeSet<NodePath> {
+    pub fn paths_around(&self, nodes: &[NodeNo]) -> BTreeSet<NodePath> {
         let mut paths = Vec::new();
         for &node in nodes {
             for other in self.all().filter(|&other| other != node) {

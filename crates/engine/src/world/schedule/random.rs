@@ -17,9 +17,9 @@ use sim_store::time::{Span, Time};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RandomPartitions {
     /// The mean interval between partitions across the whole cluster.
-    pub every: Span,
+    pub mean_interval: Span,
     /// The minimum and maximum duration of a block between two nodes.
-    pub lasts: (Span, Span),
+    pub duration: (Span, Span),
     /// The time at which the pattern ends and all of its cuts are restored.
     pub until: Time,
 }
@@ -46,14 +46,14 @@ impl RandomPartitions {
         baseline: &NetworkBaseline,
         rng: impl Fn(NodeNo) -> SmallRngStream,
     ) -> Result<RandomCuts, ZeroIntervalError> {
-        if self.every == Span::ZERO {
+        if self.mean_interval == Span::ZERO {
             return Err(ZeroIntervalError);
         }
 
         let mut nodes = Vec::with_capacity(baseline.nodes as usize);
         for node in baseline.all() {
             let mut node_rng = rng(node);
-            let next_partition = baseline.begin + self.sample_delay(baseline.nodes, &mut node_rng);
+            let next_partition = baseline.start + self.sample_delay(baseline.nodes, &mut node_rng);
             nodes.push(PartitionInitiator { next_partition, rng: node_rng });
         }
 
@@ -62,16 +62,16 @@ impl RandomPartitions {
         Ok(RandomCuts {
             state,
             cut: baseline.cut.clone(),
-            now: baseline.begin,
+            now: baseline.start,
             ready: Schedule::new(),
-            is_over: false,
+            is_finished: false,
         })
     }
 
     /// Samples the delay until a node starts its next partition. The delay is scaled so that the
     /// mean interval between partitions across the whole cluster is `every`.
     fn sample_delay(self, nodes: u32, rng: &mut SmallRngStream) -> Span {
-        let mean = self.every.0.saturating_mul(u64::from(nodes));
+        let mean = self.mean_interval.0.saturating_mul(u64::from(nodes));
         rng.span(Span::ZERO, Span(mean.saturating_mul(2)))
     }
 }
@@ -85,7 +85,7 @@ pub struct RandomCuts {
     now: Time,
     /// The faults at the current instant that have not been yielded yet.
     ready: Schedule,
-    is_over: bool,
+    is_finished: bool,
 }
 
 impl RandomCuts {
@@ -94,7 +94,7 @@ impl RandomCuts {
         if self.now >= self.state.params.until {
             let still_cut = self.state.expire_blocks(Time(u64::MAX));
             self.queue_fault(Fault::heal_paths, still_cut);
-            self.is_over = true;
+            self.is_finished = true;
             return;
         }
 
@@ -115,7 +115,7 @@ impl Iterator for RandomCuts {
     type Item = (Time, Fault);
 
     fn next(&mut self) -> Option<(Time, Fault)> {
-        while self.ready.is_empty() && !self.is_over {
+        while self.ready.is_empty() && !self.is_finished {
             self.advance();
         }
         self.ready.take_due(self.now)
@@ -146,7 +146,7 @@ impl PartitionState {
     }
 
     /// Returns true if either node blocks the other.
-    fn are_apart(&self, a: NodeNo, b: NodeNo) -> bool {
+    fn are_separated(&self, a: NodeNo, b: NodeNo) -> bool {
         self.blocked.contains_key(&(a, b)) || self.blocked.contains_key(&(b, a))
     }
 
@@ -183,9 +183,9 @@ impl PartitionState {
 
         // Only the members that the initiator can reach take part in the blocking.
         let mut blockers = side.clone();
-        blockers.retain(|&member| !self.are_apart(initiator, member));
+        blockers.retain(|&member| !self.are_separated(initiator, member));
 
-        let (shortest, longest) = self.params.lasts;
+        let (shortest, longest) = self.params.duration;
         for blocker in blockers {
             for outsider in (0..self.count).map(NodeNo).filter(|node| !side.contains(node)) {
                 let expiry = now + rng.span(shortest, longest);
@@ -193,7 +193,7 @@ impl PartitionState {
                     continue;
                 }
 
-                if !self.are_apart(blocker, outsider) {
+                if !self.are_separated(blocker, outsider) {
                     newly_cut.extend([(blocker, outsider), (outsider, blocker)]);
                 }
                 self.blocked.insert((blocker, outsider), expiry);
@@ -238,7 +238,7 @@ impl PartitionState {
         self.blocked.retain(|_, expiry| *expiry > now);
 
         // A pair stays disconnected while the block in the other direction lasts.
-        pairs.retain(|&(a, b)| !self.are_apart(a, b));
+        pairs.retain(|&(a, b)| !self.are_separated(a, b));
         pairs.into_iter().flat_map(|(a, b)| [(a, b), (b, a)]).collect()
     }
 }
@@ -250,10 +250,10 @@ mod tests {
 
     #[test]
     fn all_cuts_are_restored_at_the_end() {
-        let baseline = NetworkBaseline { begin: Time(0), nodes: 6, cut: BTreeSet::new() };
+        let baseline = NetworkBaseline { start: Time(0), nodes: 6, cut: BTreeSet::new() };
         let until = Time::ZERO + Span::secs(600);
-        let lasts = (Span::ZERO, Span::secs(20));
-        let partitions = RandomPartitions { every: Span::secs(20), lasts, until };
+        let duration = (Span::ZERO, Span::secs(20));
+        let partitions = RandomPartitions { mean_interval: Span::secs(20), duration, until };
         let rng = |node: NodeNo| Seed(1).small_stream(RngPurpose::Schedule, node.0.into(), 0);
         let schedule = partitions.schedule(&baseline, rng).unwrap();
         let mut cut = BTreeSet::new();

@@ -10,32 +10,32 @@ use sim_store::rng::SmallRngStream;
 use sim_store::time::Span;
 
 /// Isolates the nodes one by one in a random order, and then reconnects them in a different random
-/// order, at intervals of `every`. The path between two of these nodes stays cut as long as either
+/// order, at intervals of `interval`. The path between two of these nodes stays cut as long as either
 /// node is isolated.
 #[must_use]
 pub fn swizzle(
     baseline: &NetworkBaseline,
     nodes: &[NodeNo],
-    every: Span,
+    interval: Span,
     rng: &mut SmallRngStream,
 ) -> Schedule {
-    let open_paths = baseline.around(nodes);
+    let open_paths = baseline.paths_around(nodes);
     let mut schedule = Schedule::new();
-    let mut time = baseline.begin;
+    let mut time = baseline.start;
     let mut isolated = Vec::new();
 
     for node in shuffled(nodes, rng) {
         let paths = paths_to_connected_peers(&open_paths, node, &isolated);
         schedule.add_on_paths(time, Fault::Cut, paths);
         isolated.push(node);
-        time += every;
+        time += interval;
     }
 
     for node in shuffled(nodes, rng) {
         isolated.retain(|&other| other != node);
         let paths = paths_to_connected_peers(&open_paths, node, &isolated);
         schedule.add_on_paths(time, Fault::heal_paths, paths);
-        time += every;
+        time += interval;
     }
     schedule
 }
@@ -73,7 +73,7 @@ mod tests {
 
     #[test]
     fn every_cut_is_restored_once() {
-        let baseline = NetworkBaseline { begin: Time(0), nodes: 5, cut: BTreeSet::new() };
+        let baseline = NetworkBaseline { start: Time(0), nodes: 5, cut: BTreeSet::new() };
         let mut rng = Seed(1).small_stream(RngPurpose::Schedule, 0, 0);
         let schedule = swizzle(&baseline, &[NodeNo(0), NodeNo(1), NodeNo(2)], Span(10), &mut rng);
         let (mut cut, mut mended) = (Vec::new(), Vec::new());

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use crate::network::{NodeNo, Site};
 use crate::world::interception::Interception;
-use crate::world::observe::{Observer, Record, RecordPayload, Wants};
+use crate::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
 use crate::world::tests::harness::{LOCALHOST, Seen, WorldHarness, words};
 use sim_node::wire::packet::MessageType;
 use sim_store::id::Ids;
@@ -18,21 +18,21 @@ type Notes = Rc<RefCell<Vec<(EventId, EventId, String)>>>;
 struct CauseRecorder(Notes);
 
 impl Observer for CauseRecorder {
-    fn wants(&self) -> Wants {
-        Wants::everything(Level::Debug)
+    fn subscription(&self) -> Subscription {
+        Subscription::all(Level::Debug)
     }
 
-    fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        let what = match record.what {
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
+        let what = match record.payload {
             RecordPayload::Sent { packet, .. } => format!("sent {}", packet.current_epoch.0),
             RecordPayload::Delivered { packet, .. } => {
                 format!("delivered {}", packet.current_epoch.0)
             }
-            RecordPayload::ClientDials { .. } => "dials".to_owned(),
-            RecordPayload::ClientSends { args, .. } => format!("asks {}", text(args)),
+            RecordPayload::ClientConnecting { .. } => "dials".to_owned(),
+            RecordPayload::ClientCommand { args, .. } => format!("asks {}", text(args)),
             RecordPayload::Command { args, .. } => format!("reads {}", text(args)),
             RecordPayload::Reply { .. } => "answers".to_owned(),
-            RecordPayload::ClientHears { event, .. } => format!("hears {event:?}"),
+            RecordPayload::ClientEvent { event, .. } => format!("hears {event:?}"),
             RecordPayload::Connecting { .. } => "connecting".to_owned(),
             RecordPayload::LinkUp { .. } => "link up".to_owned(),
             _ => return,
@@ -116,17 +116,17 @@ fn reply_is_cause_of_next_client_action() {
     let (mut harness, notes) = watched(2);
     let client = harness.world.client_connect(LOCALHOST, 7000);
     harness.run(Span::millis(5));
-    assert!(harness.world.client_take(client).is_some());
+    assert!(harness.world.take_client_event(client).is_some());
     harness.world.client_send(client, words("ping"));
     assert!(harness.next_event(client, harness.world.now() + Span::secs(1)).is_some());
-    let reply_event = harness.world.reason();
+    let reply_event = harness.world.current_cause();
     harness.run(Span::secs(1));
     assert_eq!(
-        harness.world.reason(),
+        harness.world.current_cause(),
         EventId::EXTERNAL,
         "the reason should reset when time advances"
     );
-    harness.world.react_to(reply_event);
+    harness.world.set_cause(reply_event);
     let next = harness.world.client_connect(LOCALHOST, 7001);
     harness.world.client_send(next, words("ping 2"));
     harness.run(Span::secs(1));

@@ -11,7 +11,7 @@ fn connect_to_closed_port_is_refused() {
     let mut harness = WorldHarness::new(1);
     let client = harness.world.client_connect(LOCALHOST, 7009);
     assert_eq!(harness.next_event(client, Time(u64::MAX)), Some(ClientEvent::Refused));
-    assert_eq!(harness.world.client_take(client), None);
+    assert_eq!(harness.world.take_client_event(client), None);
 }
 
 #[test]
@@ -22,8 +22,8 @@ fn handshake_uses_its_own_latency() {
     let begin = harness.world.now();
     let client = harness.world.client_connect(LOCALHOST, 7000);
     assert!(harness.next_event(client, Time(u64::MAX)).is_some());
-    let took = harness.world.now().since(begin);
-    assert!((Span::micros(12)..=Span::micros(28)).contains(&took), "{took}");
+    let elapsed = harness.world.now().since(begin);
+    assert!((Span::micros(12)..=Span::micros(28)).contains(&elapsed), "{elapsed}");
 }
 
 #[test]
@@ -32,8 +32,8 @@ fn commands_can_be_sent_while_connecting() {
     let client = harness.world.client_connect(LOCALHOST, 7000);
     harness.world.client_send(client, words("ping"));
     harness.run(Span::millis(5));
-    assert_eq!(harness.world.client_take(client), Some(ClientEvent::Connected));
-    assert_eq!(harness.world.client_take(client), Some(ClientEvent::Reply(Reply::ok())));
+    assert_eq!(harness.world.take_client_event(client), Some(ClientEvent::Connected));
+    assert_eq!(harness.world.take_client_event(client), Some(ClientEvent::Reply(Reply::ok())));
 }
 
 #[test]
@@ -42,8 +42,8 @@ fn either_side_can_close() {
     let client = harness.world.client_connect(LOCALHOST, 7000);
     harness.world.client_send(client, words("hang-up"));
     harness.run(Span::millis(5));
-    assert_eq!(harness.world.client_take(client), Some(ClientEvent::Connected));
-    assert_eq!(harness.world.client_take(client), Some(ClientEvent::Closed));
+    assert_eq!(harness.world.take_client_event(client), Some(ClientEvent::Connected));
+    assert_eq!(harness.world.take_client_event(client), Some(ClientEvent::Closed));
     harness.world.client_send(client, words("ping"));
     let other = harness.world.client_connect(LOCALHOST, 7000);
     harness.run(Span::millis(5));

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use crate::network::NodeNo;
-use crate::world::observe::{Observer, Record, RecordPayload, Wants};
+use crate::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
 use crate::world::queue::EventId;
 use crate::world::tests::harness::{WorldHarness, setup};
 use sim_store::id::Ids;
@@ -18,12 +18,12 @@ type Note = (EventId, EventId, Option<&'static str>);
 struct Notes(Rc<RefCell<Vec<Note>>>);
 
 impl Observer for Notes {
-    fn wants(&self) -> Wants {
-        Wants::everything(Level::Debug)
+    fn subscription(&self) -> Subscription {
+        Subscription::all(Level::Debug)
     }
 
-    fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        let what = match record.what {
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
+        let what = match record.payload {
             RecordPayload::Sent { .. } => Some("sent"),
             RecordPayload::Delivered { .. } => Some("delivered"),
             _ => None,

@@ -116,12 +116,13 @@ fn crash_point_keeps_unsynced_write_unless_power_fails() {
     for (death, left) in [(DeathKind::Kill, "two"), (DeathKind::PowerOff, "one")] {
         let mut harness = WorldHarness::new(1);
         harness.exec(0, "save one fsync");
-        harness
-            .apply(|world| world.arm(NodeNo(0), Armed { point: Point::BeforeFsync, blow: death }));
+        harness.apply(|world| {
+            world.arm_crash(NodeNo(0), Armed { point: Point::BeforeFsync, blow: death })
+        });
         harness.send(0, "save two fsync");
         harness.run(Span::millis(5));
         assert!(harness.world.node(NodeNo(0)).is_none());
-        assert_eq!(harness.world.armed(NodeNo(0)), None);
+        assert_eq!(harness.world.armed_crash(NodeNo(0)), None);
         harness.apply(|world| world.start(NodeNo(0)));
         assert_eq!(harness.program(0).config_text.as_deref(), Some(left));
     }

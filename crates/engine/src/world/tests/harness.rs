@@ -216,9 +216,9 @@ pub(super) fn setup(count: u16) -> Setup {
         .collect();
     let mut setup = Setup::new(Seed(7), nodes);
     setup.network.nagle = false;
-    setup.input_takes = Span::ZERO;
-    setup.disks.write_takes = DurationModel::Exactly(Span::ZERO);
-    setup.disks.sync_takes = DurationModel::Exactly(Span::ZERO);
+    setup.input_cost = Span::ZERO;
+    setup.disks.write_latency = DurationModel::Fixed(Span::ZERO);
+    setup.disks.sync_latency = DurationModel::Fixed(Span::ZERO);
     setup
 }
 
@@ -250,7 +250,7 @@ impl WorldHarness {
         }
         harness.run(Span::millis(5));
         for client in harness.clients.clone() {
-            assert_eq!(harness.world.client_take(client), Some(ClientEvent::Connected));
+            assert_eq!(harness.world.take_client_event(client), Some(ClientEvent::Connected));
         }
         harness
     }
@@ -264,7 +264,7 @@ impl WorldHarness {
     /// Runs until a client has an event, and takes it. Returns `None` once the clock reaches `limit`.
     pub(super) fn next_event(&mut self, client: ClientNo, limit: Time) -> Option<ClientEvent> {
         while self.world.step_or_advance(limit).unwrap() {
-            if let Some(event) = self.world.client_take(client) {
+            if let Some(event) = self.world.take_client_event(client) {
                 return Some(event);
             }
         }
@@ -284,7 +284,7 @@ impl WorldHarness {
     }
 
     pub(super) fn reply(&mut self, node: u32) -> Option<ClientEvent> {
-        self.world.client_take(self.clients[node as usize])
+        self.world.take_client_event(self.clients[node as usize])
     }
 
     pub(super) fn program(&self, node: u32) -> &ScriptedProgram {

@@ -13,7 +13,7 @@ fn stage(change: impl FnOnce(&mut NetworkConfig)) -> WorldHarness {
 #[test]
 fn disabling_orphans_drops_stale_packets_3_9_2() {
     for orphans in [true, false] {
-        let mut harness = stage(|network| network.orphans = orphans);
+        let mut harness = stage(|network| network.delivers_orphaned_data = orphans);
         harness.link(0, 1);
         harness.world.partition(&[vec![NodeNo(1)]]);
         harness.exec(0, "send 1");

@@ -102,7 +102,7 @@ fn connection_ids_are_reused() {
         harness.link(0, 1);
         harness.exec(0, "close");
     }
-    assert!(harness.world.out.next_connection <= 4, "{}", harness.world.out.next_connection);
+    assert!(harness.world.outbox.next_connection <= 4, "{}", harness.world.outbox.next_connection);
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn aborted_connect_is_cleaned_up() {
     harness.exec(0, "close");
     harness.run(Span::millis(50));
     assert_eq!((harness.seen(0), harness.seen(1)), (vec![], vec![]));
-    assert_eq!(harness.world.out.free_connections.len(), 1);
+    assert_eq!(harness.world.outbox.free_connections.len(), 1);
 }
 
 #[test]

@@ -70,7 +70,7 @@ fn crashing_process_does_not_resume_an_interrupted_operation() {
 #[test]
 fn queued_messages_take_time_to_process() {
     let mut setup = setup(2);
-    setup.input_takes = Span::micros(40);
+    setup.input_cost = Span::micros(40);
     let mut harness = WorldHarness::with(setup);
     harness.link(0, 1);
     harness.apply(|world| world.pause(NodeNo(1)));
@@ -138,7 +138,7 @@ fn killing_paused_process_frees_connections() {
     harness.run(Span::millis(10));
     assert_eq!(harness.seen(0), [Seen::Up, Seen::Reset]);
     assert_eq!(harness.world.stats().lost, 1);
-    assert!(harness.world.out.free_connections.len() >= 2);
+    assert!(harness.world.outbox.free_connections.len() >= 2);
 }
 
 #[test]

@@ -24,7 +24,7 @@ fn packet(epoch: u64) -> Vec<u8> {
 }
 
 fn epoch_of(event: &RemoteEvent) -> u64 {
-    let RemoteEvent::Said(bytes) = event else { panic!("{event:?}") };
+    let RemoteEvent::Received(bytes) = event else { panic!("{event:?}") };
     bus::decode(bytes, &mut Ids::new()).unwrap().current_epoch.0
 }
 
@@ -32,12 +32,12 @@ fn epoch_of(event: &RemoteEvent) -> u64 {
 fn dialled(harness: &mut WorldHarness) -> RemoteLink {
     harness.exec(0, "connect 17001");
     let (link, event) = harness.world.take_remote_event().unwrap();
-    assert_eq!(event, RemoteEvent::Dialled((LOCALHOST, 17_001).into()));
+    assert_eq!(event, RemoteEvent::Connecting((LOCALHOST, 17_001).into()));
     link
 }
 
-fn acts(harness: &mut WorldHarness, link: RemoteLink, act: RemoteAction) {
-    harness.world.remote_act(link, act);
+fn acts(harness: &mut WorldHarness, link: RemoteLink, action: RemoteAction) {
+    harness.world.apply_remote_action(link, action);
     harness.run(Span::millis(5));
 }
 
@@ -47,13 +47,13 @@ fn inbound_connection_exchanges_packets_and_closes() {
     let link = dialled(&mut harness);
     assert_eq!(harness.seen(0), [], "the connect should wait for the server");
     acts(&mut harness, link, RemoteAction::Accept);
-    acts(&mut harness, link, RemoteAction::Say(packet(8)));
+    acts(&mut harness, link, RemoteAction::Send(packet(8)));
     harness.exec(0, "send 7");
     let (from, event) = harness.world.take_remote_event().unwrap();
     assert_eq!((from, epoch_of(&event)), (link, 7));
     acts(&mut harness, link, RemoteAction::Close);
     assert_eq!(harness.seen(0), [Seen::Up, Seen::Packet(8), Seen::Closed]);
-    acts(&mut harness, link, RemoteAction::Say(packet(9)));
+    acts(&mut harness, link, RemoteAction::Send(packet(9)));
     assert_eq!(harness.seen(0).len(), 3, "a closed connection should deliver nothing");
 }
 
@@ -70,9 +70,9 @@ fn outbound_connection_reports_close() {
     let mut harness = WorldHarness::with_real_server(1);
     let link = harness.world.next_remote_link();
     let [from, to] = [7_001, 17_000].map(|port| (LOCALHOST, port).into());
-    harness.world.remote_act(link, RemoteAction::Connect(from, to));
+    harness.world.apply_remote_action(link, RemoteAction::Connect(from, to));
     // The server can send before the connection is established.
-    acts(&mut harness, link, RemoteAction::Say(packet(5)));
+    acts(&mut harness, link, RemoteAction::Send(packet(5)));
     assert_eq!(harness.seen(0), [Seen::Accepted, Seen::Packet(5)]);
     harness.exec(0, "back 6");
     let (_, event) = harness.world.take_remote_event().unwrap();
@@ -94,7 +94,7 @@ fn remote_node_can_be_partitioned() {
     harness.world.cut(NodeNo(0), REAL);
     harness.world.cut(REAL, NodeNo(0));
     harness.exec(0, "send 7");
-    acts(&mut harness, link, RemoteAction::Say(packet(8)));
+    acts(&mut harness, link, RemoteAction::Send(packet(8)));
     assert_eq!(harness.world.take_remote_event(), None);
     assert_eq!(harness.seen(0), [Seen::Up]);
     harness.world.heal();
@@ -111,12 +111,12 @@ fn remote_node_serves_clients_but_rejects_process_faults() {
     harness.run(Span::millis(5));
     let (link, _) = harness.world.take_remote_event().unwrap();
     acts(&mut harness, link, RemoteAction::Accept);
-    let command = RemoteEvent::Said(b"*1\r\n$4\r\nPING\r\n".to_vec());
+    let command = RemoteEvent::Received(b"*1\r\n$4\r\nPING\r\n".to_vec());
     assert_eq!(harness.world.take_remote_event(), Some((link, command)));
-    acts(&mut harness, link, RemoteAction::Say(b"+PONG\r\n".to_vec()));
-    assert_eq!(harness.world.client_take(client), Some(ClientEvent::Connected));
+    acts(&mut harness, link, RemoteAction::Send(b"+PONG\r\n".to_vec()));
+    assert_eq!(harness.world.take_client_event(client), Some(ClientEvent::Connected));
     let pong = ClientEvent::Reply(Reply::Status("PONG".to_owned()));
-    assert_eq!(harness.world.client_take(client), Some(pong));
+    assert_eq!(harness.world.take_client_event(client), Some(pong));
     assert_eq!(harness.world.start(REAL), Err(FaultError::Real));
     assert_eq!(harness.world.kill(REAL), Err(FaultError::Real));
 }

@@ -2,7 +2,7 @@
 
 use crate::network::NodeNo;
 use crate::world::tests::harness::LOCALHOST;
-use crate::world::{Formation, NodeSetup, Setup, World};
+use crate::world::{InitialTopology, NodeSetup, Setup, World};
 use sim_node::Node;
 use sim_node::config::Config;
 use sim_node::table::PeerIx;
@@ -10,10 +10,10 @@ use sim_node::wire::packet::MessageType;
 use sim_store::rng::Seed;
 use sim_store::time::Span;
 
-fn cluster(formation: Formation) -> World {
-    let nodes = (0..formation.members().count() as u16)
+fn cluster(topology: InitialTopology) -> World {
+    let nodes = (0..topology.members().count() as u16)
         .map(|node| NodeSetup::new(LOCALHOST, Config { port: 7_000 + node, ..Config::default() }));
-    World::new(Setup { formed: Some(formation), ..Setup::new(Seed(1), nodes.collect()) })
+    World::new(Setup { initial_topology: Some(topology), ..Setup::new(Seed(1), nodes.collect()) })
 }
 
 fn run(world: &mut World, span: Span) {
@@ -51,8 +51,8 @@ fn summarize(node: &Node) -> Vec<String> {
 
 #[test]
 fn settled_cluster_matches_long_running_cluster() {
-    let mut started = cluster(Formation::even(3, 2));
-    let mut settled = cluster(Formation::even(3, 2).settled());
+    let mut started = cluster(InitialTopology::evenly_split(3, 2));
+    let mut settled = cluster(InitialTopology::evenly_split(3, 2).converged());
     run(&mut started, Span::secs(60));
     run(&mut settled, Span::ZERO);
     for node in (0..9).map(NodeNo) {
@@ -80,7 +80,7 @@ fn pings(world: &mut World, seconds: u64) -> u64 {
 #[ignore = "slow"]
 fn settled_cluster_starts_at_steady_ping_rate() {
     for nodes in [6, 60] {
-        let mut world = cluster(Formation::even(nodes, 0).settled());
+        let mut world = cluster(InitialTopology::evenly_split(nodes, 0).converged());
         let first: Vec<u64> = (0..10).map(|_| pings(&mut world, 2)).collect();
         run(&mut world, Span::secs(400));
         let usual = pings(&mut world, 200) / 100;
@@ -92,7 +92,7 @@ fn settled_cluster_starts_at_steady_ping_rate() {
 
 #[test]
 fn settled_cluster_can_fail_over_immediately() {
-    let mut world = cluster(Formation::even(3, 1).settled());
+    let mut world = cluster(InitialTopology::evenly_split(3, 1).converged());
     run(&mut world, Span::millis(10));
     world.kill(NodeNo(0)).unwrap();
     run(&mut world, Span::secs(30));
@@ -106,8 +106,8 @@ fn members_connect_normally_if_one_fails_to_start() {
     setup.nodes = [7_000, 7_001, 60_000]
         .map(|port| NodeSetup::new(LOCALHOST, Config { port, ..Config::default() }))
         .into();
-    let formed = Some(Formation::even(3, 0).settled());
-    let mut world: World = World::new(Setup { formed, ..setup });
+    let initial_topology = Some(InitialTopology::evenly_split(3, 0).converged());
+    let mut world: World = World::new(Setup { initial_topology, ..setup });
     run(&mut world, Span::secs(1));
     assert!(world.node(NodeNo(2)).is_none());
     let table = &world.node(NodeNo(0)).unwrap().cluster().unwrap().table;

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
 use crate::network::NodeNo;
-use crate::world::{Formation, NodeSetup, ProcessStatus, Setup, View, World};
+use crate::world::{InitialTopology, NodeSetup, ProcessStatus, Setup, View, World};
 use sim_node::config::Config;
 use sim_node::wire::flags::Flags;
 use sim_store::id::NodeIx;
@@ -23,9 +23,11 @@ fn cluster(seed: u64) -> World {
         let config = Config { port, node_timeout: Millis(1_000), ..Config::default() };
         NodeSetup::new(LOCALHOST, config)
     };
-    let formed = Some(Formation::even(3, 1));
-    let mut world =
-        World::new(Setup { formed, ..Setup::new(Seed(seed), (0..NODES).map(node).collect()) });
+    let initial_topology = Some(InitialTopology::evenly_split(3, 1));
+    let mut world = World::new(Setup {
+        initial_topology,
+        ..Setup::new(Seed(seed), (0..NODES).map(node).collect())
+    });
     // The last node is not a member of the cluster.
     world.start(NodeNo(NODES - 1)).unwrap();
     world

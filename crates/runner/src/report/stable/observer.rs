@@ -1,7 +1,7 @@
 //! The stable form of output from a run that is still in progress.
 
 use crate::report::stable::{self, Epochs, StableNames};
-use sim_engine::world::{Observer, Record, RecordPayload, View, Wants};
+use sim_engine::world::{Observer, RecordPayload, Subscription, View, WorldRecord};
 use sim_node::effect::Notice;
 use sim_scenario::plan::Plan;
 use sim_scenario::roster::Roster;
@@ -36,12 +36,12 @@ impl StableOutput {
 }
 
 impl Observer for StableOutput {
-    fn wants(&self) -> Wants {
-        View::BRIEF
+    fn subscription(&self) -> Subscription {
+        View::BRIEF_SUBSCRIPTION
     }
 
-    fn record(&mut self, record: &Record<'_>, ids: &Ids) {
-        if let RecordPayload::Notice { node, notice: Notice::OwnId(name) } = record.what {
+    fn record(&mut self, record: &WorldRecord<'_>, ids: &Ids) {
+        if let RecordPayload::Notice { node, notice: Notice::OwnId(name) } = record.payload {
             self.names.add(&self.roster, node, ids.id(name));
         }
     }

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use crate::report::stable::{Epochs, StableNames, cluster_nodes};
 use crate::runner::record::{Record, RecordEvent, Sink, SinkHooks, StepDuration};
 use sim_engine::network::NodeNo;
-use sim_engine::workload::Summary;
+use sim_engine::workload::WorkloadSummary;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 use sim_store::id::NodeId;
@@ -78,7 +78,7 @@ impl SinkHooks for StableRecords<'_> {
 }
 
 /// Summarises a workload without its counts, which all depend on timing.
-fn workload_verdict(summary: &Summary) -> &'static str {
+fn workload_verdict(summary: &WorkloadSummary) -> &'static str {
     if !summary.losses.is_empty() {
         "some acknowledged writes were lost"
     } else if summary.unknown > 0 {

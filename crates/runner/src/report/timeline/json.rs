@@ -102,7 +102,7 @@ impl TimelineReport<'_> {
             not_served.push(OutageRecord {
                 slots: ranges.collect(),
                 for_us: outage.time.as_micros(),
-                lasts: outage.lasts,
+                lasts: outage.is_ongoing,
             });
         }
 

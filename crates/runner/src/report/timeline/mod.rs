@@ -125,7 +125,7 @@ impl TimelineReport<'_> {
 
         // The column shows the outages of the opening, which are those of the majority side.
         let all = &self.timeline.lines;
-        let served = all.iter().zip(served_slots(self.story.service.of_majority(), all));
+        let served = all.iter().zip(served_slots(self.story.service.majority_history(), all));
         let served = served.filter(|(line, _)| self.overlaps(line.at, line.until));
 
         let mut previous_end: Option<Time> = None;
@@ -289,7 +289,7 @@ fn legend(width: Width, columns: &[TimelineColumn], lines: &[&Line]) -> String {
 }
 
 /// Summarises the outcome of a workload's writes.
-fn workload_summary(workload: &workload::Summary) -> String {
+fn workload_summary(workload: &workload::WorkloadSummary) -> String {
     let refused: u64 = workload.refused.values().sum();
     let mut text = format!(
         "Workload \"{}\": {} writes acknowledged, {} lost, {} refused.",

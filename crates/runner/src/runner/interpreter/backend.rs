@@ -7,7 +7,7 @@ use crate::runner::interpreter::{
 use crate::runner::record::{RecordEvent, Sink};
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
-use sim_engine::workload::{Figure, Summary, Transport};
+use sim_engine::workload::{Counter, Transport, WorkloadSummary};
 use sim_engine::world::interception::MessageFilter;
 use sim_engine::world::schedule::{FaultPattern, NetworkBaseline};
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
@@ -142,7 +142,7 @@ pub trait Backend<'p> {
 
     /// Returns the current time and the network paths that are currently cut.
     fn network_state(&self) -> NetworkBaseline {
-        NetworkBaseline::on(self.view().paths(), self.plan().nodes.len(), self.now())
+        NetworkBaseline::from_network(self.view().paths(), self.plan().nodes.len(), self.now())
     }
     /// Applies a fault without waiting for its effect.
     fn apply(&mut self, fault: &Fault) -> Result<(), FaultError>;
@@ -230,7 +230,7 @@ pub trait Backend<'p> {
     /// Stops the clients of a workload, and waits for their pending commands.
     fn stop_workload(&mut self, name: &str) -> RunResult;
     /// Audits the writes of a workload.
-    fn workload_summary(&mut self, name: &str) -> RunResult<Option<Summary>>;
+    fn workload_summary(&mut self, name: &str) -> RunResult<Option<WorkloadSummary>>;
     /// Returns true if the sink reads the records. Otherwise, stopped workloads are not audited.
     fn has_reader(&self) -> bool {
         true
@@ -238,7 +238,7 @@ pub trait Backend<'p> {
     /// Returns true if this backend can report the given workload statistic. Expectations about
     /// unsupported statistics are reported as skipped. All others are evaluated against
     /// [`Backend::workload_summary`].
-    fn can_count(&self, _figure: Figure) -> bool {
+    fn can_count(&self, _figure: Counter) -> bool {
         true
     }
 }

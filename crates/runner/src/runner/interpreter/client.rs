@@ -120,7 +120,7 @@ impl StepClient {
         }
 
         let stage = StepClientStage::Backoff(net.now());
-        let reason = net.reason();
+        let reason = net.current_cause();
         self.call = Some(PendingCommand { command, to, asking: false, tries: 0, stage, reason });
         self.send_or_connect(net);
     }
@@ -152,7 +152,7 @@ impl StepClient {
                     if net.now() < until {
                         return None;
                     }
-                    net.react_to(call.reason);
+                    net.set_cause(call.reason);
                     self.send_or_connect(net);
                 }
                 StepClientStage::Connecting(client) => {
@@ -246,7 +246,7 @@ impl StepClient {
         if !self.retries_refusals || closed == self.seed_address || call.tries > MAX_ATTEMPTS {
             return Some(NoReply::Refused);
         }
-        call.reason = net.reason();
+        call.reason = net.current_cause();
         call.to = self.seed_address;
         call.asking = false;
         call.stage = StepClientStage::Backoff(net.now() + RETRY_DELAY);
@@ -284,7 +284,7 @@ impl StepClient {
                 self.send_or_connect(net);
             }
             RetryInstruction::TryAgain => {
-                call.reason = net.reason();
+                call.reason = net.current_cause();
                 call.stage = StepClientStage::Backoff(net.now() + RETRY_DELAY);
             }
         }

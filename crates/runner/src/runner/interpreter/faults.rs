@@ -150,7 +150,7 @@ impl dyn Backend<'_> + '_ {
     /// Returns the network without its cuts, so that a new fault claims all of its paths.
     pub(super) fn intact_network(&self) -> NetworkBaseline {
         let nodes = self.plan().nodes.len() as u32;
-        NetworkBaseline { begin: self.now(), nodes, cut: BTreeSet::new() }
+        NetworkBaseline { start: self.now(), nodes, cut: BTreeSet::new() }
     }
 
     fn settings_of(&self, faults: &[Fault]) -> Vec<Setting> {
@@ -158,7 +158,7 @@ impl dyn Backend<'_> + '_ {
         for fault in faults {
             match fault {
                 Fault::Partition(groups) => {
-                    for (from, to) in self.intact_network().between(groups) {
+                    for (from, to) in self.intact_network().paths_between(groups) {
                         settings.push(Setting::Cut(from.into(), to.into(), true));
                     }
                 }

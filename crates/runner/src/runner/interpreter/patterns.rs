@@ -143,12 +143,12 @@ impl dyn Backend<'_> + '_ {
             Pattern::Flap { groups, every, lasts } => {
                 let faults = Flap::new(&network, groups, *every, *lasts).ok()?.into();
                 let group_of = network.group_of(groups);
-                Some(GeneratedPattern { faults, group_of, end: network.begin + *lasts })
+                Some(GeneratedPattern { faults, group_of, end: network.start + *lasts })
             }
             Pattern::FlapPaths { paths, every, lasts } => {
-                let flap = Flap::of_paths(network.begin, paths.clone(), *every, *lasts);
+                let flap = Flap::of_paths(network.start, paths.clone(), *every, *lasts);
                 let faults = flap.ok()?.into();
-                Some(GeneratedPattern { faults, group_of: Vec::new(), end: network.begin + *lasts })
+                Some(GeneratedPattern { faults, group_of: Vec::new(), end: network.start + *lasts })
             }
             Pattern::Swizzle { nodes, every } => {
                 let schedule = swizzle(&network, nodes, *every, &mut self.script_mut().choices);

@@ -17,9 +17,9 @@ use failures::unanswered;
 pub use failures::unread_input_hint;
 pub(crate) use failures::{PASSWORD_HINT, needless_password_hint};
 use sim_engine::admin::tools::{
-    Invocation, SentRequest, Status, TextSource, ToolNo, ToolTransport, Tools,
+    CliId, CliProcesses, CliStatus, CliTransport, Invocation, SentRequest, TextSource,
 };
-use sim_engine::admin::{CliRunError, ExitCode, Shell};
+use sim_engine::admin::{CliRunError, ExitCode, ShellEnvironment};
 use sim_engine::network::Site;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::auto_wait;
@@ -29,18 +29,18 @@ use sim_scenario::step::{CliRunMode, RedisCli, TypedLine};
 /// A backend on virtual time, which runs the model of redis-cli.
 ///
 /// The terminals are implemented as inherent methods of `dyn TerminalHost`. The backend advances
-/// the [`Tools`], and calls `show_background` and `show_detached` as time passes.
+/// the [`CliProcesses`], and calls `show_background` and `show_detached` as time passes.
 pub trait TerminalHost<'p>: Backend<'p> {
     fn terminals(&self) -> &Terminals;
     fn terminals_mut(&mut self) -> &mut Terminals;
-    fn tools(&self) -> &Tools;
+    fn tools(&self) -> &CliProcesses;
     /// Returns the redis-cli processes together with their transport.
-    fn tools_mut(&mut self) -> (&mut Tools, &mut dyn ToolTransport);
+    fn tools_mut(&mut self) -> (&mut CliProcesses, &mut dyn CliTransport);
 
     /// Advances time until a process exits or waits for input.
-    fn run_tool(&mut self, tool: ToolNo) -> RunResult {
+    fn run_tool(&mut self, tool: CliId) -> RunResult {
         let horizon = self.script().horizon;
-        while self.tools().status(tool) == Status::Running {
+        while self.tools().status(tool) == CliStatus::Running {
             if !self.tick(horizon)? {
                 return Err(Halt::TimeUp);
             }
@@ -70,7 +70,7 @@ pub trait TerminalHost<'p>: Backend<'p> {
 #[derive(Clone, Default)]
 pub struct Terminals {
     /// The foreground redis-cli of a step that has failed. It may still be running.
-    pub(crate) abandoned: Option<ToolNo>,
+    pub(crate) abandoned: Option<CliId>,
     /// The redis-cli that the current step is running.
     foreground: Option<AwaitedCli>,
     pub(crate) background: Option<Terminal>,
@@ -86,7 +86,7 @@ pub struct Terminals {
 /// A redis-cli process whose exit a step waits for.
 #[derive(Clone, Copy)]
 pub(crate) struct AwaitedCli {
-    pub(crate) tool: ToolNo,
+    pub(crate) tool: CliId,
     /// The most commands that it can need. It sends more only in a loop that may never end.
     pub(crate) requests_max: u32,
 }
@@ -157,7 +157,7 @@ struct OutputPosition {
 /// The terminal of one redis-cli process.
 #[derive(Clone)]
 pub(crate) struct Terminal {
-    pub(crate) tool: ToolNo,
+    pub(crate) tool: CliId,
     /// The byte range of the step that started the process.
     span: ByteSpan,
     job: Job,
@@ -196,8 +196,10 @@ impl dyn TerminalHost<'_> + '_ {
         }
 
         // Read the status first, because `conclude` releases the process.
-        let has_failed =
-            !matches!(self.tools().status(tool), Status::Ended(ExitCode(0)) | Status::Interrupted);
+        let has_failed = !matches!(
+            self.tools().status(tool),
+            CliStatus::Exited(ExitCode(0)) | CliStatus::Interrupted
+        );
         self.conclude(terminal)?;
         // Waiting does not make a node empty.
         let failure_hint = failure_hint.filter(|_| !self.script().output.contains("is not empty"));
@@ -210,7 +212,7 @@ impl dyn TerminalHost<'_> + '_ {
 
     /// Returns whether the background redis-cli is still running, or `None` if there is none.
     pub fn background_tool_is_running(&self) -> Option<bool> {
-        Some(self.tools().status(self.terminals().background.as_ref()?.tool) == Status::Running)
+        Some(self.tools().status(self.terminals().background.as_ref()?.tool) == CliStatus::Running)
     }
 
     /// Describes what the background redis-cli is waiting for.
@@ -224,41 +226,49 @@ impl dyn TerminalHost<'_> + '_ {
     /// Kills the redis-cli of a failed step, so that it cannot act during later steps.
     pub(crate) fn kill_abandoned_tool(&mut self) {
         if let Some(tool) = self.terminals_mut().abandoned.take() {
-            let (tools, net) = self.tools_mut();
-            tools.forget(net, tool);
+            let (processes, net) = self.tools_mut();
+            processes.forget(net, tool);
         }
     }
 
-    fn type_line(&mut self, tool: ToolNo, line: &str) {
-        let (tools, net) = self.tools_mut();
-        tools.type_line(net, tool, line);
+    fn type_line(&mut self, tool: CliId, line: &str) {
+        let (processes, net) = self.tools_mut();
+        processes.type_line(net, tool, line);
     }
 
-    fn end_input(&mut self, tool: ToolNo) {
-        let (tools, net) = self.tools_mut();
-        tools.end_input(net, tool);
+    fn end_input(&mut self, tool: CliId) {
+        let (processes, net) = self.tools_mut();
+        processes.end_input(net, tool);
     }
 
     /// Starts redis-cli in a new terminal.
     fn open_terminal(&mut self, cli: &RedisCli) -> Terminal {
-        let dies_after = match cli.manner {
+        let kill_after_requests = match cli.manner {
             CliRunMode::Aborted(requests) => Some(requests),
             _ => None,
         };
         let site = cli.beside().map_or(Site::Clients, Site::Beside);
 
         let stdout_is_terminal = cli.prints_to_terminal();
-        let shell = Shell { stdin_is_terminal: true, stdout_is_terminal, ..Shell::default() };
-        let invocation =
-            Invocation { words: cli.words.clone(), shell, dies_after, ..Invocation::default() };
-        let (tools, net) = self.tools_mut();
-        let tool = tools.start_at(net, site, invocation);
+        let shell = ShellEnvironment {
+            stdin_is_terminal: true,
+            stdout_is_terminal,
+            ..ShellEnvironment::default()
+        };
+        let invocation = Invocation {
+            args: cli.words.clone(),
+            shell,
+            kill_after_requests,
+            ..Invocation::default()
+        };
+        let (processes, net) = self.tools_mut();
+        let tool = processes.start_at(net, site, invocation);
 
         Terminal {
             tool,
             span: self.script().span.clone(),
             job: Job::Foreground,
-            expects_abort: dies_after.is_some(),
+            expects_abort: kill_after_requests.is_some(),
             cli: cli.clone(),
             taken: OutputPosition::default(),
             held_back: Vec::new(),
@@ -302,14 +312,15 @@ impl dyn TerminalHost<'_> + '_ {
         let mut last_typed = None;
 
         loop {
-            let is_at_prompt = matches!(self.tools().status(tool), Status::Asks { .. });
+            let is_at_prompt =
+                matches!(self.tools().status(tool), CliStatus::WaitingForInput { .. });
             if is_at_prompt && input.peek().is_some_and(|line| line.follows_auto_wait) {
                 self.settle_before_prompt(terminal)?;
             }
 
             self.show(terminal)?;
             match self.tools().status(tool) {
-                Status::Running => {
+                CliStatus::Running => {
                     // The script moves on once a background job has read all of its input.
                     if cli.manner == CliRunMode::Background && input.peek().is_none() {
                         return Ok(None);
@@ -319,7 +330,7 @@ impl dyn TerminalHost<'_> + '_ {
                         return Err(self.explain_time_limit(halt, terminal, pending_command));
                     }
                 }
-                Status::Asks { question } => {
+                CliStatus::WaitingForInput { question } => {
                     if let Some(line) = input.next() {
                         self.note_other_node(&question, line);
                         self.advance(self.now() + self.plan().header.typing)?;
@@ -331,7 +342,7 @@ impl dyn TerminalHost<'_> + '_ {
                         return Err(unanswered(terminal, &question));
                     }
                 }
-                Status::Ended(_) | Status::Interrupted | Status::Stuck(_) => {
+                CliStatus::Exited(_) | CliStatus::Interrupted | CliStatus::Unsupported(_) => {
                     // A script that is not strict shows a written answer as a skipped step.
                     let plan = self.plan();
                     let shows_unread = !plan.strict && !plan.roster.is_runbook;
@@ -389,7 +400,7 @@ impl dyn TerminalHost<'_> + '_ {
         self.print_held_back(&mut terminal, Vec::new())?;
         self.end_pipe(&mut terminal, ExitCode(0))?;
 
-        if let Status::Ended(ExitCode(code)) = self.tools().status(terminal.tool) {
+        if let CliStatus::Exited(ExitCode(code)) = self.tools().status(terminal.tool) {
             let Terminal { span, cli, output, piped, .. } = terminal;
             let now = self.now();
             self.script_mut().record_unawaited_cli(now, span, cli, output, &piped, code);
@@ -448,7 +459,7 @@ impl dyn TerminalHost<'_> + '_ {
     fn conclude(&mut self, mut terminal: Terminal) -> RunResult {
         let mut exit_code = 0;
         match self.tools().status(terminal.tool) {
-            Status::Ended(code) => {
+            CliStatus::Exited(code) => {
                 exit_code = code.0;
                 let ExitCode(code) = self.end_pipe(&mut terminal, code)?;
                 self.emit(RecordEvent::Exited(terminal.job, code))?;
@@ -456,21 +467,22 @@ impl dyn TerminalHost<'_> + '_ {
                     return Err(self.never_aborted(&terminal));
                 }
             }
-            Status::Interrupted => {
+            CliStatus::Interrupted => {
                 let requests = self.tools().requests(terminal.tool);
                 let last = self.tools().last_sent(terminal.tool).map(SentRequest::to_string);
                 self.emit(RecordEvent::Aborted { requests, last: last.unwrap_or_default() })?;
             }
-            Status::Asks { question } | Status::Stuck(CliRunError::AsksForEver(question)) => {
+            CliStatus::WaitingForInput { question }
+            | CliStatus::Unsupported(CliRunError::PromptAtEof(question)) => {
                 return Err(unanswered(&terminal, &question));
             }
-            Status::Stuck(stuck) => {
+            CliStatus::Unsupported(stuck) => {
                 let message = "redis-cli cannot continue";
                 let diagnostic = Diagnostic::new(message, terminal.span, stuck.to_string());
                 let hint = "remove this step, or run the scenario on real servers with `--server`";
                 return Err(Halt::Failed(Ending::Impossible, diagnostic.hint(hint)));
             }
-            Status::Running => unreachable!("redis-cli has already stopped"),
+            CliStatus::Running => unreachable!("redis-cli has already stopped"),
         }
 
         // `expect output` refers to the script's last command, not to that of a timer.
@@ -481,8 +493,8 @@ impl dyn TerminalHost<'_> + '_ {
         } else {
             self.script_mut().set_cli_output(cli, output, &piped, exit_code);
         }
-        let (tools, net) = self.tools_mut();
-        tools.forget(net, terminal.tool);
+        let (processes, net) = self.tools_mut();
+        processes.forget(net, terminal.tool);
         Ok(())
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use sim_engine::workload::{Summary, Transport};
+use sim_engine::workload::{Transport, WorkloadSummary};
 use sim_engine::world::{Fault, ProcessStatus};
 use sim_scenario::files::NodeFile;
 use sim_scenario::step::RedisCli;
@@ -122,7 +122,7 @@ impl<'p> Backend<'p> for Fake<'p> {
     fn stop_workload(&mut self, _: &str) -> RunResult {
         unreachable!()
     }
-    fn workload_summary(&mut self, _: &str) -> RunResult<Option<Summary>> {
+    fn workload_summary(&mut self, _: &str) -> RunResult<Option<WorkloadSummary>> {
         Ok(None)
     }
 }

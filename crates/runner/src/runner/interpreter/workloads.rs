@@ -4,7 +4,7 @@ use crate::runner::RunResult;
 use crate::runner::interpreter::Backend;
 use crate::runner::interpreter::warnings::Doubt;
 use crate::runner::record::{self, RecordEvent};
-use sim_engine::workload::{Figure, Summary};
+use sim_engine::workload::{Counter, WorkloadSummary};
 use sim_scenario::condition::Comparison;
 use sim_scenario::step::{WorkloadAssertion, WorkloadOperand};
 use sim_scenario::units::{human, plural};
@@ -44,12 +44,12 @@ impl dyn Backend<'_> + '_ {
     pub(super) fn expect_workload(
         &mut self,
         name: &str,
-        WorkloadAssertion { figure, comparison, operand }: WorkloadAssertion,
+        WorkloadAssertion { figure: counter, comparison, operand }: WorkloadAssertion,
         text: &str,
     ) -> RunResult {
         let is_supported = match operand {
-            WorkloadOperand::Number(_) => self.can_count(figure),
-            WorkloadOperand::Figure(other) => self.can_count(figure) && self.can_count(other),
+            WorkloadOperand::Number(_) => self.can_count(counter),
+            WorkloadOperand::Figure(other) => self.can_count(counter) && self.can_count(other),
         };
         if !is_supported {
             self.script_mut().warn(Some(Doubt {
@@ -66,9 +66,9 @@ impl dyn Backend<'_> + '_ {
             return self.script().untested("the workload has no results");
         };
 
-        let mut found = summary.figure(figure);
+        let mut found = summary.counter(counter);
         let mut workloads = self.plan().workloads.iter();
-        if figure == Figure::Lost
+        if counter == Counter::Lost
             && workloads.any(|workload| workload.settings.name == name && workload.stopped_for_good)
             && let Some(gone) = summary.without_copy
         {
@@ -77,29 +77,29 @@ impl dyn Backend<'_> + '_ {
             summary.unknown = 0;
         }
         let (other, label) = match operand {
-            WorkloadOperand::Number(number) => (number, describe_figure(&summary, figure, found)),
+            WorkloadOperand::Number(number) => (number, describe_figure(&summary, counter, found)),
             WorkloadOperand::Figure(asked) => {
-                let other = summary.figure(asked);
-                (other, format!("`{}` is {found}, `{}` is {other}", figure.name(), asked.name()))
+                let other = summary.counter(asked);
+                (other, format!("`{}` is {found}, `{}` is {other}", counter.name(), asked.name()))
             }
         };
         if comparison.holds(found, other) {
             // A lower bound needs no further evidence.
             let is_upper_bound = matches!(comparison, Comparison::Less | Comparison::AtMost);
-            if is_upper_bound && matches!(figure, Figure::LongestOutage | Figure::SlotSeconds) {
+            if is_upper_bound && matches!(counter, Counter::LongestOutage | Counter::SlotSeconds) {
                 self.check_no_outage_is_endless(&summary)?;
             }
             // A script with nothing but assertions is a list of promises for the fuzzer.
             let has_actions = self.plan().steps.iter().any(|planned| !planned.step.is_assertion());
             if has_actions && (is_upper_bound || found == 0) {
-                self.script_mut().warn(missing_evidence(&summary, figure));
+                self.script_mut().warn(missing_evidence(&summary, counter));
             }
             return self.emit(RecordEvent::Met(text.to_owned()));
         }
         self.script().unexpected("this expectation is not met", label)
     }
 
-    fn check_no_outage_is_endless(&self, summary: &Summary) -> RunResult {
+    fn check_no_outage_is_endless(&self, summary: &WorkloadSummary) -> RunResult {
         let mut workloads = self.plan().workloads.iter();
         let workload = workloads.find(|workload| workload.settings.name == summary.name);
         let Some(limit) = workload.and_then(|workload| workload.endless_after) else {
@@ -117,12 +117,12 @@ impl dyn Backend<'_> + '_ {
     }
 }
 
-fn describe_figure(summary: &Summary, figure: Figure, value: u64) -> String {
+fn describe_figure(summary: &WorkloadSummary, counter: Counter, value: u64) -> String {
     let were = if value == 1 { "was" } else { "were" };
-    match figure {
-        Figure::Lost => format!("{} {were} lost", plural(value as usize, "confirmed write")),
-        Figure::Refused => format!("{} {were} refused", plural(value as usize, "write")),
-        Figure::LongestOutage => {
+    match counter {
+        Counter::Lost => format!("{} {were} lost", plural(value as usize, "confirmed write")),
+        Counter::Refused => format!("{} {were} refused", plural(value as usize, "write")),
+        Counter::LongestOutage => {
             let longest = summary.outages.iter().max_by_key(|outage| outage.to.since(outage.from));
             let length = human(Span::millis(value));
             if longest.is_some_and(|outage| !outage.recovered) {
@@ -130,16 +130,19 @@ fn describe_figure(summary: &Summary, figure: Figure, value: u64) -> String {
             }
             format!("the longest outage lasted {length}")
         }
-        _ => format!("`{}` is {value}", figure.name()),
+        _ => format!("`{}` is {value}", counter.name()),
     }
 }
 
 /// Returns a warning if a counter is low only because there was nothing to count.
-fn missing_evidence(summary: &Summary, figure: Figure) -> Option<Doubt> {
+fn missing_evidence(summary: &WorkloadSummary, counter: Counter) -> Option<Doubt> {
     let name = &summary.name;
     let counts_losses = matches!(
-        figure,
-        Figure::Lost | Figure::LostByFailover | Figure::LostByMerge | Figure::LostUnseen
+        counter,
+        Counter::Lost
+            | Counter::LostByFailover
+            | Counter::LostByStaleMaster
+            | Counter::LostUnexplained
     );
     if counts_losses && summary.unknown > 0 {
         return Some(Doubt {
@@ -152,8 +155,9 @@ fn missing_evidence(summary: &Summary, figure: Figure) -> Option<Doubt> {
         });
     }
 
-    let counts_requests = matches!(figure, Figure::Writes | Figure::Acknowledged | Figure::Reads);
-    let needs_writes = counts_losses || figure == Figure::Kept || summary.reads == 0;
+    let counts_requests =
+        matches!(counter, Counter::Writes | Counter::Acknowledged | Counter::Reads);
+    let needs_writes = counts_losses || counter == Counter::Kept || summary.reads == 0;
     if counts_requests || !needs_writes || summary.acknowledged > 0 {
         return None;
     }

@@ -4,7 +4,7 @@ use crate::runner::record::LogLine;
 use crate::runner::session::{LiveSession, StepError};
 use crate::runner::simulator::shows_log_file;
 use sim_engine::network::NodeNo;
-use sim_engine::world::{Observer, Record, RecordPayload, Wants};
+use sim_engine::world::{Observer, RecordPayload, Subscription, WorldRecord};
 use sim_scenario::step::Step;
 use sim_store::id::Ids;
 use sim_store::text::log::Level;
@@ -31,13 +31,15 @@ impl LogFiles {
 }
 
 impl Observer for LogFiles {
-    fn wants(&self) -> Wants {
+    fn subscription(&self) -> Subscription {
         // Request every level; each node already filters by its own `loglevel`.
-        Wants { log: Some(Level::Debug), ..Wants::default() }
+        Subscription { log: Some(Level::Debug), ..Subscription::default() }
     }
 
-    fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        let RecordPayload::Log { node, pid, wall, level, role, text } = record.what else { return };
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
+        let RecordPayload::Log { node, pid, wall, level, role, text } = record.payload else {
+            return;
+        };
         if self.is_over_limit() {
             return self.texts.clear();
         }

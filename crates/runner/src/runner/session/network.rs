@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use crate::runner::session::LiveSession;
-use sim_engine::network::{NodeNo, Site, TcpReach};
+use sim_engine::network::{NodeNo, Site, TcpReachability};
 
 impl LiveSession<'_> {
     /// Returns a node's current address, which steps may have changed.
@@ -30,9 +30,9 @@ impl LiveSession<'_> {
 
     /// Returns what happens to the segments that a client sends, or `None` if it has no connection.
     #[must_use]
-    pub fn reach(&self, client: u32) -> Option<TcpReach> {
-        let stage = self.stage();
-        stage.external.reach(&stage.world, client)
+    pub fn reach(&self, client: u32) -> Option<TcpReachability> {
+        let simulation = self.stage();
+        simulation.external.reachability(&simulation.world, client)
     }
 
     /// Returns true if a path from or to the clients has a delay.

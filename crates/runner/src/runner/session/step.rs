@@ -2,7 +2,7 @@
 //! running.
 //!
 //! A [`RunningStep`] owns the state of the run and calls a [`Pacer`] between events. The pacer
-//! gives the session temporary access to the `Stage`. Client actions that arrive during the step
+//! gives the session temporary access to the `Simulation`. Client actions that arrive during the step
 //! are queued for the next microsecond, exactly like recorded actions. As a result, the live step
 //! and its replay see the same sequence of events.
 
@@ -15,7 +15,7 @@ use crate::runner::session::{
     Actor, LiveSession, StepError, StepErrorKind, StepResult, is_context,
 };
 use crate::runner::{Halt, Options, Pacer, RunCopy, RunResult, Suspended};
-use sim_engine::stage::Stage;
+use sim_engine::stage::Simulation;
 use sim_engine::world::Setup;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::inquiry::ClientQuery;
@@ -279,12 +279,12 @@ impl LiveSession<'_> {
         self.run.is_none()
     }
 
-    /// Swaps the running step's `Stage` into or out of the session. A pacer must call this both
+    /// Swaps the running step's `Simulation` into or out of the session. A pacer must call this both
     /// before and after using the session.
-    pub fn swap_stage(&mut self, stage: &mut Stage) {
+    pub fn swap_stage(&mut self, simulation: &mut Simulation) {
         if self.is_in_step() {
-            let empty = || Stage::new(Setup::new(self.plan.header.seed, Vec::new()));
-            std::mem::swap(self.lent.get_or_insert_with(empty), stage);
+            let empty = || Simulation::new(Setup::new(self.plan.header.seed, Vec::new()));
+            std::mem::swap(self.lent.get_or_insert_with(empty), simulation);
         }
     }
 
@@ -356,7 +356,7 @@ impl LiveSession<'_> {
     fn run_queued_client_actions(&mut self) {
         self.acted = Some((self.now(), Actor::Step));
         if !self.is_cut_short
-            && let Some(last) = self.stage().external.last()
+            && let Some(last) = self.stage().external.last_action_at()
         {
             self.pass(last);
             self.acted = Some((self.now(), Actor::Client));

@@ -158,9 +158,9 @@ fn session_with_real_server_replays_identically() {
         session.pass(session.now() + Span::millis(20));
         while let Some((link, event)) = session.take_server_event() {
             match event {
-                RemoteEvent::Dialled(_) => session.act_as_server(link, RemoteAction::Accept),
-                RemoteEvent::Said(_) => {
-                    session.act_as_server(link, RemoteAction::Say(packet(MessageType::Pong)));
+                RemoteEvent::Connecting(_) => session.act_as_server(link, RemoteAction::Accept),
+                RemoteEvent::Received(_) => {
+                    session.act_as_server(link, RemoteAction::Send(packet(MessageType::Pong)));
                 }
                 RemoteEvent::Closed => {}
             }
@@ -169,7 +169,7 @@ fn session_with_real_server_replays_identically() {
     assert_eq!(session.holds("7000 sees 7100 master"), Ok(true));
     assert_eq!(session.holds("7002 sees 7100 connected"), Ok(true), "learned through gossip");
     let link = session.connect_as_server(from, to);
-    session.act_as_server(link, RemoteAction::Say(packet(MessageType::Ping)));
+    session.act_as_server(link, RemoteAction::Send(packet(MessageType::Ping)));
     session.pass(session.now() + Span::secs(20));
     assert_eq!(session.holds("7000 sees 7100 fail"), Ok(true), "the server stopped replying");
     let text = session.scenario().unwrap();
@@ -194,13 +194,13 @@ fn step_with_client(
     events: u32,
 ) -> Result<StepResult, StepError> {
     let (step, mut count, mut client) = (session.start_step(line)?, 0, None);
-    let finished = step.run(&mut |stage| {
+    let finished = step.run(&mut |simulation| {
         count += 1;
         if count % period == 0 {
-            session.swap_stage(stage);
+            session.swap_stage(simulation);
             let client = *client.get_or_insert_with(|| connect(session, 7000));
             send(session, client, "INCR b");
-            session.swap_stage(stage);
+            session.swap_stage(simulation);
         }
         if count < events { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     });

@@ -10,10 +10,10 @@ use crate::runner::simulator::changes::ChangeDetector;
 use crate::runner::simulator::faults::Affected;
 use crate::runner::simulator::view::WorldView;
 use crate::runner::{Halt, RunResult};
-use sim_engine::admin::tools::{ToolNo, ToolTransport, Tools};
+use sim_engine::admin::tools::{CliId, CliProcesses, CliTransport};
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
-use sim_engine::workload::{Summary, Transport};
+use sim_engine::workload::{Transport, WorkloadSummary};
 use sim_engine::world::interception::{Interception, MessageFilter};
 use sim_engine::world::schedule::FaultPattern;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
@@ -90,8 +90,8 @@ impl<'a> Backend<'a> for Runner<'a> {
 
     fn wait_for(&mut self, goal: &mut WaitGoal<'_>, deadline: Time) -> RunResult<bool> {
         let mut changes = ChangeDetector::new(self.plan, goal.condition());
-        let is_reached = self.advance_until_change(deadline, &mut changes, |stage| {
-            goal.is_reached(&WorldView(&stage.world))
+        let is_reached = self.advance_until_change(deadline, &mut changes, |simulation| {
+            goal.is_reached(&WorldView(&simulation.world))
         })?;
         if changes.poll_services(&self.stage.world) {
             return Ok(goal.is_reached(&*self.view()));
@@ -221,7 +221,7 @@ impl<'a> Backend<'a> for Runner<'a> {
     }
 
     fn is_shutting_down(&self, node: NodeNo) -> bool {
-        self.stage.is_ending(node)
+        self.stage.is_stopping(node)
     }
 
     fn set_load_time(&mut self, node: NodeNo, time: Span) {
@@ -238,7 +238,7 @@ impl<'a> Backend<'a> for Runner<'a> {
     }
 
     fn is_armed(&self, node: NodeNo) -> bool {
-        self.stage.world.armed(node).is_some()
+        self.stage.world.armed_crash(node).is_some()
     }
 
     fn transport(&mut self) -> &mut dyn Transport {
@@ -277,7 +277,7 @@ impl<'a> Backend<'a> for Runner<'a> {
     }
 
     fn any_redis_cli_is_running(&self) -> bool {
-        self.stage.tools.any_running()
+        self.stage.cli.any_running()
     }
 
     fn describe_background(&self) -> Observed {
@@ -289,32 +289,32 @@ impl<'a> Backend<'a> for Runner<'a> {
     }
 
     fn start_workload(&mut self, name: &str) {
-        if let Some(workload) = self.stage.crew.named(name) {
+        if let Some(workload) = self.stage.workloads.named(name) {
             workload.start(&self.stage.world);
         }
     }
 
     fn workload_is_running(&mut self, name: &str) -> bool {
-        self.stage.crew.named(name).is_some_and(|workload| workload.is_running())
+        self.stage.workloads.named(name).is_some_and(|workload| workload.is_running())
     }
 
     fn stop_workload(&mut self, name: &str) -> RunResult {
-        if let Some(workload) = self.stage.crew.named(name) {
+        if let Some(workload) = self.stage.workloads.named(name) {
             workload.stop();
         }
-        while self.stage.crew.named(name).is_some_and(|workload| !workload.is_idle()) {
+        while self.stage.workloads.named(name).is_some_and(|workload| !workload.is_idle()) {
             if !self.next_event(self.script.horizon)? {
                 return Err(Halt::TimeUp);
             }
         }
-        if let Some(workload) = self.stage.crew.named(name) {
+        if let Some(workload) = self.stage.workloads.named(name) {
             workload.close(&mut self.stage.world);
         }
         Ok(())
     }
 
-    fn workload_summary(&mut self, name: &str) -> RunResult<Option<Summary>> {
-        Ok(self.stage.crew.named(name).map(|workload| workload.summary(&self.stage.world)))
+    fn workload_summary(&mut self, name: &str) -> RunResult<Option<WorkloadSummary>> {
+        Ok(self.stage.workloads.named(name).map(|workload| workload.summary(&self.stage.world)))
     }
 
     fn has_reader(&self) -> bool {
@@ -335,15 +335,15 @@ impl<'a> TerminalHost<'a> for Runner<'a> {
         self.sink.hooks().pipe_input(output)
     }
 
-    fn tools(&self) -> &Tools {
-        &self.stage.tools
+    fn tools(&self) -> &CliProcesses {
+        &self.stage.cli
     }
 
-    fn tools_mut(&mut self) -> (&mut Tools, &mut dyn ToolTransport) {
-        (&mut self.stage.tools, &mut self.stage.world)
+    fn tools_mut(&mut self) -> (&mut CliProcesses, &mut dyn CliTransport) {
+        (&mut self.stage.cli, &mut self.stage.world)
     }
 
-    fn run_tool(&mut self, tool: ToolNo) -> RunResult {
+    fn run_tool(&mut self, tool: CliId) -> RunResult {
         self.run_fetching_tool(tool)
     }
 

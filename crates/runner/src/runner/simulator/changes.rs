@@ -10,7 +10,7 @@ use crate::runner::simulator::service_cache::ServiceCache;
 use crate::runner::simulator::view::WorldView;
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
-use sim_engine::world::activity::{Activity, Touched};
+use sim_engine::world::activity::{ActivityCounter, ChangeScope};
 use sim_engine::world::{ProcessStatus, World};
 use sim_node::clients::command::AdmissionCache;
 use sim_node::effect::admission::Admission;
@@ -18,7 +18,7 @@ use sim_scenario::condition::{Condition, PeerStatus};
 use sim_scenario::plan::Plan;
 use sim_store::time::{Span, Time};
 
-/// A stall or a pause can become long, or end, without any [`Activity`]. The nodes that are blocked or
+/// A stall or a pause can become long, or end, without any [`ActivityCounter`]. The nodes that are blocked or
 /// paused are therefore checked at this interval.
 const STALL_SCAN_INTERVAL: Span = Span::millis(1);
 /// With debug assertions, the service caches of clusters up to this size are audited at every change.
@@ -27,7 +27,7 @@ const AUDITED_NODES_MAX: usize = 16;
 pub(crate) struct ChangeDetector<'a> {
     plan: &'a Plan,
     /// The activity at the last poll, or `None` before the first one.
-    activity: Option<Activity>,
+    activity: Option<ActivityCounter>,
     nodes: Vec<WatchedNode<'a>>,
     has_uncounted: bool,
     /// One cache for each part of the condition that depends on whether slots are served.
@@ -159,11 +159,11 @@ impl<'a> ChangeDetector<'a> {
     fn poll_activity(&mut self, world: &World) -> bool {
         let activity = world.activity();
         let earlier = self.activity.replace(activity);
-        match earlier.map_or(Touched::Everything, |earlier| activity.since(earlier)) {
-            Touched::Nothing => false,
-            Touched::Node(node) => self.poll_node(world, node),
-            Touched::AnyNode => self.poll_all(world),
-            Touched::Everything => {
+        match earlier.map_or(ChangeScope::All, |earlier| activity.changes_since(earlier)) {
+            ChangeScope::None => false,
+            ChangeScope::Node(node) => self.poll_node(world, node),
+            ChangeScope::AnyNode => self.poll_all(world),
+            ChangeScope::All => {
                 // A new process starts its counters again, so the stamps cannot be compared.
                 for watched in &mut self.nodes {
                     watched.stamp = None;

@@ -15,16 +15,16 @@ impl Runner<'_> {
             return None;
         }
 
-        let mut stage = self.stage.duplicate();
+        let mut simulation = self.stage.duplicate();
         let logs = Rc::new(RefCell::new(self.logs.borrow().clone()));
-        stage.world.reattach(Box::new(Rc::clone(&logs)));
+        simulation.world.reattach(Box::new(Rc::clone(&logs)));
         let judge = self.judge.as_ref().map(|judge| Rc::new(RefCell::new(judge.borrow().clone())));
         if let Some(judge) = &judge {
-            stage.world.reattach(Box::new(Rc::clone(judge)));
+            simulation.world.reattach(Box::new(Rc::clone(judge)));
         }
 
         Some(Suspended {
-            stage,
+            stage: simulation,
             script: self.script.duplicate(),
             logs,
             began: self.began,
@@ -51,6 +51,6 @@ impl Runner<'_> {
     }
 
     fn has_outside_clients(&self) -> bool {
-        self.stage.tools.any_running() || !self.stage.external.is_empty()
+        self.stage.cli.any_running() || !self.stage.external.is_empty()
     }
 }

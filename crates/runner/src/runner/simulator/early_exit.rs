@@ -3,7 +3,7 @@
 use crate::runner::Options;
 use crate::runner::simulator::Runner;
 use sim_engine::invariants::InvariantChecker;
-use sim_engine::workload::Workload;
+use sim_engine::workload::WorkloadDriver;
 use sim_node::clients::command::pauses_writes;
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::PlannedStep;
@@ -108,11 +108,13 @@ impl Runner<'_> {
         if !self.early_end.may_stop_clients {
             return false;
         }
-        let failed_attempts = self.stage.crew.workloads().map(Workload::failed_attempts).sum();
+        let failed_attempts =
+            self.stage.workloads.workloads().map(WorkloadDriver::failed_attempts).sum();
         let has_new_failure = failed_attempts != self.early_end.failed_attempts;
         self.early_end.failed_attempts = failed_attempts;
 
-        if has_new_failure || self.stage.crew.workloads().any(Workload::has_open_outage) {
+        if has_new_failure || self.stage.workloads.workloads().any(WorkloadDriver::has_open_outage)
+        {
             self.early_end.since = None;
             return false;
         }

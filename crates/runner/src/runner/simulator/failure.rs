@@ -11,7 +11,7 @@ use crate::runner::simulator::timing::assertions::{EarlyStep, Setbacks};
 use crate::runner::simulator::timing::{OtherWaits, StepResults};
 use crate::runner::{Halt, Options, WorldView};
 use sim_engine::network::NodeNo;
-use sim_engine::stage::Stage;
+use sim_engine::stage::Simulation;
 use sim_scenario::condition::{Condition, State};
 use sim_scenario::inquiry::{ClientQuery, QueryTarget};
 use sim_scenario::plan::{Plan, PlannedStep};
@@ -65,8 +65,8 @@ impl FailedAssertion {
         let mut silence = Silence;
         let setbacks = Rc::new(RefCell::new(Setbacks::default()));
         let last_event = Cell::new(0);
-        let mut stop_after_last_event = |stage: &mut Stage| {
-            let is_spent = stage.world.stats().events > last_event.get();
+        let mut stop_after_last_event = |simulation: &mut Simulation| {
+            let is_spent = simulation.world.stats().events > last_event.get();
             if is_spent { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
         let mut runner = Runner::new(plan, &options, &mut silence);

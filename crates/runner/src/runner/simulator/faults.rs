@@ -48,7 +48,7 @@ pub(super) enum Affected {
 impl ActiveNetworkFault {
     /// Returns true if the fault has affected any traffic.
     fn has_hit(&self, world: &World) -> bool {
-        world.hits().any(|(from, to, at)| at >= self.since && self.covers(from, to))
+        world.path_hits().any(|(from, to, at)| at >= self.since && self.covers(from, to))
     }
 
     fn covers(&self, from: Site, to: Site) -> bool {
@@ -78,7 +78,7 @@ impl Runner<'_> {
             [Fault::Heal] => return self.heal(),
             [Fault::Release(..), ..] => return self.release(faults),
             [Fault::Partition(groups)] => {
-                let group_of = NetworkBaseline::of(&self.stage.world).group_of(groups);
+                let group_of = NetworkBaseline::from_world(&self.stage.world).group_of(groups);
                 self.track_cut(Affected::Between(group_of));
             }
             [Fault::Cut(paths)] => self.track_cut(Affected::Paths(paths.clone())),

@@ -35,7 +35,7 @@ impl Runner<'_> {
         };
         let failure = {
             let mut judge = judge.borrow_mut();
-            let report = judge.report(&self.stage.world, &self.stage.crew);
+            let report = judge.report(&self.stage.world, &self.stage.workloads);
             invariant_failure(report, which, self.plan, self.script.span.clone())
         };
         match failure {

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use crate::runner::record::LogLine;
 use crate::runner::session::LogFiles;
 use sim_engine::network::NodeNo;
-use sim_engine::world::{Observer, Record, RecordPayload, Wants};
+use sim_engine::world::{Observer, RecordPayload, Subscription, WorldRecord};
 use sim_scenario::files::NodeFile;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::{Command, Step};
@@ -47,13 +47,18 @@ struct KeptLog {
 pub(crate) type SharedLogStore = Rc<RefCell<LogStore>>;
 
 impl Observer for LogStore {
-    fn wants(&self) -> Wants {
+    fn subscription(&self) -> Subscription {
         // Request every level; each node already filters by its own `loglevel`.
-        Wants { log: (!self.is_unsubscribed).then_some(Level::Debug), ..Wants::default() }
+        Subscription {
+            log: (!self.is_unsubscribed).then_some(Level::Debug),
+            ..Subscription::default()
+        }
     }
 
-    fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        let RecordPayload::Log { node, pid, wall, level, role, text } = record.what else { return };
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
+        let RecordPayload::Log { node, pid, wall, level, role, text } = record.payload else {
+            return;
+        };
         let line = || LogLine { node, pid, role, wall, level, text: text.to_owned() };
         if let Some(fresh) = &mut self.fresh {
             fresh.push(line());
@@ -197,7 +202,7 @@ mod tests {
         {
             store.reach(step);
             store.update_subscription(awaits_start);
-            assert_eq!(store.wants().log.is_some(), expected, "step {step}");
+            assert_eq!(store.subscription().log.is_some(), expected, "step {step}");
         }
     }
 
@@ -208,9 +213,9 @@ mod tests {
         let (node, wall, ids) = (NodeNo(0), Wall::default(), Ids::new());
         for text in ["first", "second", "third"] {
             let (pid, level, role) = (1, Level::Debug, Role::Master);
-            let what = RecordPayload::Log { node, pid, wall, level, role, text };
+            let payload = RecordPayload::Log { node, pid, wall, level, role, text };
             let (event, cause) = (EventId::EXTERNAL, EventId::EXTERNAL);
-            store.record(&Record { at: Time::ZERO, wall, event, cause, what }, &ids);
+            store.record(&WorldRecord { at: Time::ZERO, wall, event, cause, payload }, &ids);
         }
         assert_eq!((store.logs[0].lines.len(), store.last_of(node)), (0, "third"));
     }

@@ -37,7 +37,7 @@ use logs::{LogStore, SharedLogStore};
 use notes::RecentChanges;
 use sim_engine::invariants::{InvariantChecker, Report};
 use sim_engine::network::NodeNo;
-use sim_engine::stage::Stage;
+use sim_engine::stage::Simulation;
 use sim_engine::stage::external::ExternalClients;
 use sim_engine::workload::ClientGroups;
 use sim_scenario::diagnostic::Diagnostic;
@@ -54,7 +54,7 @@ pub(super) struct Runner<'a> {
     sink: &'a mut dyn Sink,
     /// The sink's answer to `may_look`, which keeps calls of its hooks out of the event loop.
     sink_may_look: bool,
-    pub(super) stage: Stage,
+    pub(super) stage: Simulation,
     pub(super) script: ScriptState,
     pub(super) logs: SharedLogStore,
     /// The time at which the script started.
@@ -83,7 +83,7 @@ pub(super) struct Runner<'a> {
 
 /// The state of a run between two steps, detached from its plan.
 pub(super) struct Suspended {
-    pub(super) stage: Stage,
+    pub(super) stage: Simulation,
     pub(super) script: ScriptState,
     pub(super) logs: SharedLogStore,
     began: Time,
@@ -99,14 +99,14 @@ impl Suspended {
         options: &'a Options,
         sink: &'a mut dyn Sink,
     ) -> Runner<'a> {
-        let Suspended { stage, script, logs, began, terminals, faults, judge } = self;
+        let Suspended { stage: simulation, script, logs, began, terminals, faults, judge } = self;
         Runner {
             logs,
             began,
             terminals,
             faults,
             judge,
-            ..Runner::on(stage, script, plan, options, sink)
+            ..Runner::on(simulation, script, plan, options, sink)
         }
     }
 
@@ -124,10 +124,10 @@ impl Suspended {
 impl<'a> Runner<'a> {
     pub(super) fn new(plan: &'a Plan, options: &'a Options, sink: &'a mut dyn Sink) -> Runner<'a> {
         let seed = options.seed.unwrap_or(plan.header.seed);
-        let stage = Stage::new(setup::of(plan, seed));
+        let simulation = Simulation::new(setup::of(plan, seed));
         let mut script = ScriptState::new(plan, seed, options.until);
         script.enable_reports_for(sink);
-        let mut runner = Runner::on(stage, script, plan, options, sink);
+        let mut runner = Runner::on(simulation, script, plan, options, sink);
 
         // Attach the observers.
         let world = &mut runner.stage.world;
@@ -145,23 +145,23 @@ impl<'a> Runner<'a> {
                 world.make_remote(NodeNo(number));
             }
         }
-        runner.stage.crew = ClientGroups::new(setup::workloads(plan, seed), world);
+        runner.stage.workloads = ClientGroups::new(setup::workloads(plan, seed), world);
         if runner.judge.is_some() {
-            runner.stage.crew.track_replicas(world);
+            runner.stage.workloads.track_replicas(world);
         }
-        runner.stage.external = ExternalClients::recorded(plan.recording.clone());
+        runner.stage.external = ExternalClients::from_recording(plan.recording.clone());
         runner
     }
 
     /// Creates a runner for an existing world.
     fn on(
-        mut stage: Stage,
+        mut simulation: Simulation,
         script: ScriptState,
         plan: &'a Plan,
         options: &'a Options,
         sink: &'a mut dyn Sink,
     ) -> Runner<'a> {
-        stage.ignores_outsiders = plan.ignores_outsiders;
+        simulation.ignores_non_members = plan.ignores_outsiders;
         let is_live = options.live_logs != LiveLogs::None;
         let logs = LogStore::new(plan.nodes.len(), &plan.steps, is_live);
         Runner {
@@ -169,7 +169,7 @@ impl<'a> Runner<'a> {
             options,
             sink_may_look: sink.hooks().may_look(),
             sink,
-            stage,
+            stage: simulation,
             script,
             logs: Rc::new(RefCell::new(logs)),
             began: Time::ZERO,
@@ -216,11 +216,12 @@ impl<'a> Runner<'a> {
     }
 
     pub(super) fn suspend(self) -> Suspended {
-        let Runner { mut stage, script, logs, began, terminals, faults, judge, .. } = self;
+        let Runner { stage: mut simulation, script, logs, began, terminals, faults, judge, .. } =
+            self;
         // Exceeding the memory budget does not end a session. Its clients get an error reply
         // instead.
-        stage.world.stop_at_memory_overrun(false);
-        Suspended { stage, script, logs, began, terminals, faults, judge }
+        simulation.world.stop_at_memory_overrun(false);
+        Suspended { stage: simulation, script, logs, began, terminals, faults, judge }
     }
 
     /// Runs the plan to its end.
@@ -240,9 +241,9 @@ impl<'a> Runner<'a> {
         self.script.report_warnings(self.sink);
 
         self.stage.world.publish_pending_views();
-        let Stage { world, crew, .. } = &self.stage;
+        let Simulation { world, workloads, .. } = &self.stage;
         world.audit_at_end();
-        for workload in crew.workloads() {
+        for workload in workloads.workloads() {
             if ending == Ending::EXPECTATION_FAILED || !workload.is_running() {
                 self.sink.hooks().look_at_unfinished(workload, world);
             }
@@ -250,7 +251,8 @@ impl<'a> Runner<'a> {
 
         let summary =
             Summary { ending, failure, stats: world.stats(), fingerprint: world.fingerprint() };
-        let report = self.judge.take().map(|judge| judge.borrow_mut().report(world, crew).clone());
+        let report =
+            self.judge.take().map(|judge| judge.borrow_mut().report(world, workloads).clone());
 
         // Ignore cancellation by the sink, since the run is over anyway.
         let _ = self.emit(RecordEvent::End(Box::new(summary.clone())));

@@ -14,14 +14,14 @@ use crate::runner::simulator::faults::TrackedFaults;
 use crate::runner::simulator::{Runner, early_exit, shows_a_log_file};
 use crate::runner::{Finished, Options, Sampler};
 use sim_engine::invariants::InvariantChecker;
-use sim_engine::stage::Stage;
+use sim_engine::stage::Simulation;
 use sim_engine::world::Observer;
 use sim_scenario::plan::Plan;
 use sim_scenario::plan::recording::is_recorded_session;
 use sim_store::time::Time;
 
 pub struct PausedRun {
-    stage: Stage,
+    stage: Simulation,
     script: ScriptState,
     began: Time,
     terminals: Terminals,
@@ -52,7 +52,7 @@ impl PausedRun {
         let mut sink = Silence;
         let mut runner = Runner::new(plan, &options, &mut sink);
         runner.stage.world.observe(observer);
-        runner.stage.tools.keep_journals();
+        runner.stage.cli.keep_journals();
 
         runner.start_cluster().ok()?;
         runner.interpreter().begin_script();
@@ -60,22 +60,22 @@ impl PausedRun {
     }
 
     #[must_use]
-    pub fn stage(&self) -> &Stage {
+    pub fn stage(&self) -> &Simulation {
         &self.stage
     }
 
     /// Copies the run. `observer` must be a copy of the one that the run was started with.
     #[must_use]
     pub fn fork(&self, observer: Box<dyn Observer>) -> PausedRun {
-        let mut stage = self.stage.duplicate();
-        stage.world.reattach(observer);
+        let mut simulation = self.stage.duplicate();
+        simulation.world.reattach(observer);
         let judge = self.judge.as_ref().map(|judge| Rc::new(RefCell::new(judge.borrow().clone())));
         if let Some(judge) = &judge {
-            stage.world.reattach(Box::new(Rc::clone(judge)));
+            simulation.world.reattach(Box::new(Rc::clone(judge)));
         }
 
         PausedRun {
-            stage,
+            stage: simulation,
             script: self.script.duplicate(),
             began: self.began,
             terminals: self.terminals.clone(),
@@ -124,19 +124,19 @@ impl PausedRun {
         options: &Options,
         sink: &mut dyn Sink,
     ) -> Continuation {
-        self.stage.tools.drop_journals();
+        self.stage.cli.drop_journals();
         let mut runner = self.resume(plan, options, sink);
         runner.early_end.quiet_from = early_exit::quiet_from(&plan.steps, options);
 
         let steps = runner.interpreter().run_steps(first..plan.steps.len());
         let result = steps.and_then(|()| runner.end_script());
-        let has_running_redis_cli = runner.stage.tools.any_running();
+        let has_running_redis_cli = runner.stage.cli.any_running();
         Continuation { finished: runner.finish(result), has_running_redis_cli }
     }
 
     fn of(runner: Runner<'_>) -> PausedRun {
-        let Runner { stage, script, began, terminals, faults, judge, .. } = runner;
-        PausedRun { stage, script, began, terminals, faults, judge }
+        let Runner { stage: simulation, script, began, terminals, faults, judge, .. } = runner;
+        PausedRun { stage: simulation, script, began, terminals, faults, judge }
     }
 
     fn resume<'a>(
@@ -145,10 +145,16 @@ impl PausedRun {
         options: &'a Options,
         sink: &'a mut dyn Sink,
     ) -> Runner<'a> {
-        let PausedRun { stage, mut script, began, terminals, faults, judge } = self;
+        let PausedRun { stage: simulation, mut script, began, terminals, faults, judge } = self;
         script.horizon = Time::ZERO + plan.header.limit;
         script.enable_reports_for(sink);
-        Runner { began, terminals, faults, judge, ..Runner::on(stage, script, plan, options, sink) }
+        Runner {
+            began,
+            terminals,
+            faults,
+            judge,
+            ..Runner::on(simulation, script, plan, options, sink)
+        }
     }
 }
 

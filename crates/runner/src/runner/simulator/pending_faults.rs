@@ -47,7 +47,7 @@ impl PendingEffect {
                 }
                 Interception::Hold => Some("no such message was sent".to_owned()),
             },
-            PendingEffect::Point(node) if world.armed(node).is_some() => {
+            PendingEffect::Point(node) if world.armed_crash(node).is_some() => {
                 Some("the node never reached this point".to_owned())
             }
             PendingEffect::Pause(_) if since == world.now() => {
@@ -135,12 +135,12 @@ impl Runner<'_> {
     /// Sets the time that a node's disk takes to sync. Zero restores the default.
     fn slow_disk(&mut self, node: NodeNo, sync_time: Span) -> RunResult {
         let is_repair = sync_time == Span::ZERO;
-        let default = self.plan.header.disks.sync_takes;
-        let new_latency = if is_repair { default } else { DurationModel::Exactly(sync_time) };
+        let default = self.plan.header.disks.sync_latency;
+        let new_latency = if is_repair { default } else { DurationModel::Fixed(sync_time) };
         if self.stage.world.sync_latency(node) == new_latency {
             let latency = match new_latency {
-                DurationModel::Exactly(span) => human(span),
-                DurationModel::About(span) => format!("about {}", human(span)),
+                DurationModel::Fixed(span) => human(span),
+                DurationModel::Jittered(span) => format!("about {}", human(span)),
             };
             let name = self.plan.name(node);
             let label = format!("a disk sync on node {name} already takes {latency}");

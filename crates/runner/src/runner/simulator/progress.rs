@@ -2,7 +2,7 @@
 
 use crate::runner::interpreter::{AwaitedCli, CliProgress};
 use crate::runner::simulator::Runner;
-use sim_engine::admin::tools::{BlockedOn, Status};
+use sim_engine::admin::tools::{BlockedOn, CliStatus};
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
 use sim_node::clients::command::{migrates_atomically, next_client_timeout};
@@ -17,19 +17,19 @@ impl Runner<'_> {
         let Some(AwaitedCli { tool, requests_max }) = self.terminals.awaited(in_background) else {
             return CliProgress::None;
         };
-        let tools = &self.stage.tools;
-        if tools.status(tool) != Status::Running {
+        let processes = &self.stage.cli;
+        if processes.status(tool) != CliStatus::Running {
             return CliProgress::None;
         }
 
-        let requests = tools.requests(tool);
+        let requests = processes.requests(tool);
         if requests.saturating_sub(requests_max) > SURPLUS_REQUESTS_MAX {
             return CliProgress::Spinning;
         }
         if requests > requests_max {
             return CliProgress::None;
         }
-        match tools.blocked_on(tool) {
+        match processes.blocked_on(tool) {
             // redis-cli polls forever for nodes that cannot meet.
             Some(BlockedOn::Join) => CliProgress::None,
             Some(BlockedOn::Connection(_) | BlockedOn::Reply(_)) => CliProgress::Requests(requests),

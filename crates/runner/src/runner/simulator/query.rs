@@ -4,7 +4,7 @@ use crate::runner::interpreter::{Patience, QueryVerdict, ScriptState};
 use crate::runner::record::Silence;
 use crate::runner::simulator::Runner;
 use crate::runner::{Options, Pacer, RunResult};
-use sim_engine::stage::Stage;
+use sim_engine::stage::Simulation;
 use sim_engine::world::World;
 use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::Plan;
@@ -56,21 +56,21 @@ impl Runner<'_> {
 
 /// A throwaway copy of a run.
 pub(crate) struct RunCopy {
-    stage: Stage,
+    stage: Simulation,
     script: ScriptState,
 }
 
 impl RunCopy {
     /// Copies a run with its timers, so that faults begin and end on time while a query waits.
-    pub(crate) fn of(plan: &Plan, stage: &Stage, script: &ScriptState) -> RunCopy {
-        RunCopy { stage: stage.fork(), script: script.fork(plan) }
+    pub(crate) fn of(plan: &Plan, simulation: &Simulation, script: &ScriptState) -> RunCopy {
+        RunCopy { stage: simulation.fork(), script: script.fork(plan) }
     }
 
     /// Copies only the world, whose faults then never end.
     pub(crate) fn of_world(plan: &Plan, world: &World) -> RunCopy {
         let mut script = ScriptState::new(plan, plan.header.seed, None);
         script.password = plan.last_password().map(str::to_owned);
-        RunCopy { stage: Stage::from_world(world.clone(), script.seed), script }
+        RunCopy { stage: Simulation::from_world(world.clone(), script.seed), script }
     }
 
     fn without_timers_from(mut self, cutoff: Time) -> RunCopy {

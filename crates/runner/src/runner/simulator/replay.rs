@@ -19,7 +19,7 @@ impl Runner<'_> {
         let Some(silent_since) = self.long_silence(start, next_step) else { return next_step };
 
         // A copy of the run has no workloads, tools or variables, which a timer may also need.
-        let has_other_clients = !self.stage.crew.is_empty() || self.stage.tools.any_running();
+        let has_other_clients = !self.stage.workloads.is_empty() || self.stage.cli.any_running();
         if has_other_clients || step.has_names || !self.script.timers.is_empty() {
             return next_step;
         }
@@ -48,14 +48,14 @@ impl Runner<'_> {
     /// Returns true if a wait ends by `deadline` on a copy of the run, which replays the traffic up to
     /// the recorded time `last_traffic`.
     fn would_end(&self, wait: &PlannedStep, last_traffic: Time, deadline: Time) -> bool {
-        let mut stage = self.stage.fork();
-        stage.external = self.stage.external.fork_until(last_traffic);
+        let mut simulation = self.stage.fork();
+        simulation.external = self.stage.external.fork_until(last_traffic);
         let mut script = self.script.fork(self.plan);
         script.horizon = deadline;
 
         let options = Options::default();
         let mut silence = Silence;
-        let mut copy = Runner::on(stage, script, self.plan, &options, &mut silence);
+        let mut copy = Runner::on(simulation, script, self.plan, &options, &mut silence);
         copy.interpreter().step(0, wait).is_ok()
     }
 }

@@ -4,9 +4,9 @@
 use crate::runner::simulator::Runner;
 use crate::runner::simulator::changes::ChangeDetector;
 use crate::runner::{Halt, LiveLogs, RunResult};
-use sim_engine::admin::tools::Tools;
+use sim_engine::admin::tools::CliProcesses;
 use sim_engine::network::NodeNo;
-use sim_engine::stage::{NEVER, Stage};
+use sim_engine::stage::{NEVER, Simulation};
 use sim_engine::world::ProcessStatus;
 use sim_store::time::{Span, Time};
 
@@ -69,8 +69,8 @@ impl Runner<'_> {
         // The batch also ends when a detached redis-cli exits, so that its output appears on time.
         let has_exited = self
             .stage
-            .run_until_tools(batch_end, |tools: &Tools| {
-                detached.iter().any(|terminal| !tools.status(terminal.tool).is_alive())
+            .run_until_cli_exits(batch_end, |processes: &CliProcesses| {
+                detached.iter().any(|terminal| !processes.status(terminal.tool).is_alive())
             })
             .unwrap_or(false);
         // Timers are due only if the batch ran to its end.
@@ -88,7 +88,7 @@ impl Runner<'_> {
     pub(crate) fn advance_until(
         &mut self,
         time: Time,
-        mut done: impl FnMut(&Stage) -> bool,
+        mut done: impl FnMut(&Simulation) -> bool,
     ) -> RunResult<bool> {
         let end = time.min(self.script.horizon);
         while !done(&self.stage) {
@@ -104,7 +104,7 @@ impl Runner<'_> {
         &mut self,
         time: Time,
         changes: &mut ChangeDetector<'_>,
-        mut done: impl FnMut(&Stage) -> bool,
+        mut done: impl FnMut(&Simulation) -> bool,
     ) -> RunResult<bool> {
         let end = time.min(self.script.horizon);
         loop {
@@ -134,7 +134,7 @@ impl Runner<'_> {
             return;
         }
         if self.needs_no_polling() {
-            self.stage.run_quiet_refusals(end.min(self.script.next_timer()).min(self.progress));
+            self.stage.run_trivial_refusals(end.min(self.script.next_timer()).min(self.progress));
         }
     }
 
@@ -223,7 +223,7 @@ impl Runner<'_> {
 
         if let Some(checker) = &self.judge
             && let Some(has_enough_violations) = self.is_enough
-            && has_enough_violations(checker.borrow().report_so_far())
+            && has_enough_violations(checker.borrow().partial_report())
         {
             return Err(Halt::Cancelled);
         }
@@ -236,8 +236,8 @@ impl Runner<'_> {
 
         // Each node only has to be seen running once, so the scan resumes where it stopped.
         let mut waiting = self.plan.roster.all().take(formation.nodes() as usize).peekable();
-        self.advance_until(NEVER, |stage| {
-            let runs = |node: NodeNo| stage.world.status(node) == ProcessStatus::Running;
+        self.advance_until(NEVER, |simulation| {
+            let runs = |node: NodeNo| simulation.world.status(node) == ProcessStatus::Running;
             while waiting.next_if(|&node| runs(node)).is_some() {}
             waiting.peek().is_none()
         })?;

@@ -32,7 +32,7 @@ fn written_schedule_matches_its_pattern() {
     for port in 7_000..7_006 {
         roster.add(([127, 0, 0, 1], port).into()).unwrap();
     }
-    let network = NetworkBaseline { begin: Time(3_000_000), nodes: 6, cut: BTreeSet::new() };
+    let network = NetworkBaseline { start: Time(3_000_000), nodes: 6, cut: BTreeSet::new() };
     let groups = [vec![NodeNo(0), NodeNo(4)], (1..4).chain([5]).map(NodeNo).collect()];
     let schedule = flap(&network, &groups, Span::secs(2), Span::secs(9)).unwrap();
     let mut lines = schedule_lines(&schedule, Time::ZERO, &roster).unwrap();

@@ -51,7 +51,7 @@ pub fn detection_remark(story: &Story<'_>, outages: &[Outage], names: &Names) ->
 pub fn remarks(story: &Story<'_>, names: &Names) -> Vec<String> {
     let record = &story.service;
     let mut sentences = Vec::new();
-    let all = record.of_majority().downtime();
+    let all = record.majority_history().downtime();
     let uncovered = all.filter(|period| {
         period.service.access.cause() == Some(UnavailableCause::ClusterDown(DownReason::Coverage))
     });
@@ -69,7 +69,7 @@ pub fn remarks(story: &Story<'_>, names: &Names) -> Vec<String> {
         ));
     }
 
-    let longest_doomed = record.doomed.iter().max_by_key(|period| period.length());
+    let longest_doomed = record.stale_periods.iter().max_by_key(|period| period.length());
     if let Some(doomed) = longest_doomed.filter(|period| period.length() >= LONG_STALL) {
         sentences.push(format!(
             "A client that stayed with {} would have lost {} of writes.",
@@ -80,7 +80,7 @@ pub fn remarks(story: &Story<'_>, names: &Names) -> Vec<String> {
 
     let downtime = record.clients.downtime();
     if service::differ(&all, &downtime) {
-        let ending = if downtime.lasts() { ", until the run ended" } else { "" };
+        let ending = if downtime.is_ongoing() { ", until the run ended" } else { "" };
         let faults = faults::collect(story);
         let others = match service::clients_of_majority(story, &faults, Time::ZERO, story.ended) {
             Clients::MajoritySide => "did not move to the majority side",

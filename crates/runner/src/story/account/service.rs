@@ -50,7 +50,7 @@ pub(super) fn collect(
             push(at, Span::ZERO, Fact::Obstacle(wait));
         }
 
-        let slots = downtime.filter(|period| period.lasts || !is_ongoing).slots();
+        let slots = downtime.filter(|period| period.is_ongoing || !is_ongoing).slots();
         let others = of_clients.filter(|period| period.from < to && from < period.to);
         let mut clients = Clients::All;
         if differ(downtime, &others) || downtime.slots() != others.slots() {
@@ -66,7 +66,7 @@ pub(super) fn collect(
         // Without a majority side, clients differ at most in when they notice the outage.
         let end = others.intervals().last().map_or(from, |&(_, end)| end);
         let ends_alike = end.0.abs_diff(to.0) < LONG_STALL.0
-            && slots == others.filter(|period| period.lasts == is_ongoing).slots();
+            && slots == others.filter(|period| period.is_ongoing == is_ongoing).slots();
         if clients != Clients::MajoritySide && ends_alike {
             clients = Clients::All;
         }
@@ -80,7 +80,7 @@ pub(super) fn collect(
 fn spells(all: &Downtime, slots: &SlotSet, is_ongoing: bool) -> Vec<(Time, Time, Service)> {
     let own = all.filter(|period| slots.overlaps_range(period.first, period.last));
     let describe = |(from, to)| {
-        let part = own.filter(|it| from <= it.from && it.to <= to && it.lasts == is_ongoing);
+        let part = own.filter(|it| from <= it.from && it.to <= to && it.is_ongoing == is_ongoing);
         let access = part.periods().iter().map(|period| period.service.access).max()?;
         let slots = slots.without(&slots.without(&part.slots()));
         let worst_slot = part.by_slots().first().map(|group| group.time);
@@ -134,7 +134,8 @@ fn recovery_position(story: &Story<'_>, outage: &Outage, zero: Time) -> usize {
 
 /// Returns true if clients would notice the difference between two downtimes.
 pub(super) fn differ(one: &Downtime, other: &Downtime) -> bool {
-    one.total().0.abs_diff(other.total().0) >= LONG_STALL.0 || one.lasts() != other.lasts()
+    one.total().0.abs_diff(other.total().0) >= LONG_STALL.0
+        || one.is_ongoing() != other.is_ongoing()
 }
 
 /// Returns the clients that the record of the majority is about, between two times.
@@ -186,7 +187,7 @@ pub(super) fn unheard_promotion(story: &Story<'_>) -> Option<Fact<'static>> {
 
 /// Returns a fact if some slots were served throughout a run in which others were refused.
 pub(super) fn spared_slots(story: &Story<'_>) -> Option<Fact<'static>> {
-    let downtime = story.service.of_majority().downtime();
+    let downtime = story.service.majority_history().downtime();
     let affected = downtime.slots();
     let are_others_served = story.service.clients.downtime().slots().without(&affected).is_empty();
     if affected.len() == SLOTS || !are_others_served || is_only_held(&downtime) {

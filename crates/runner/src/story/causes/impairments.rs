@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 
 use crate::story::hindrances::{Hindrances, Stall};
 use crate::story::{Act, Story, StoryEvent};
-use sim_engine::network::kernel::RETRANSMIT_FIRST;
+use sim_engine::network::kernel::RTO_INITIAL;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
 use sim_engine::world::interception::{Interception, MessageFilter, MessageMatch};
@@ -374,7 +374,7 @@ impl Evidence<'_> {
 /// Returns the time that TCP needs for the longest plausible series of losses, up to `limit`.
 fn retransmission_time(loss_per_mille: u64, limit: Span) -> Span {
     let mut total = Span::ZERO;
-    let mut backoff = RETRANSMIT_FIRST;
+    let mut backoff = RTO_INITIAL;
     let mut probability_ppm = loss_per_mille * 1_000;
     while probability_ppm >= PLAUSIBLE_PPM && total < limit {
         total = total + backoff;

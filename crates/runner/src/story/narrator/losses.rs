@@ -2,7 +2,7 @@
 
 use crate::story::narration::{Names, count};
 use sim_engine::network::NodeNo;
-use sim_engine::workload::Cause;
+use sim_engine::workload::WriteLossCause;
 
 #[must_use]
 pub fn lost_writes(writes: u64) -> String {
@@ -22,23 +22,27 @@ fn writes_are(writes: u64) -> String {
 
 /// Describes the cause of a loss. `pronoun` is the pronoun for the lost writes.
 #[must_use]
-pub fn describe_loss(names: &Names, cause: Cause, pronoun: &str) -> String {
+pub fn describe_loss(names: &Names, cause: WriteLossCause, pronoun: &str) -> String {
     let name = |node: NodeNo| names.of_node(node);
     match cause {
-        Cause::Failover { heir, .. } => format!("{} was promoted without {pronoun}", name(heir)),
-        Cause::Merge { master, heir, over: true, .. } => {
+        WriteLossCause::Failover { successor, .. } => {
+            format!("{} was promoted without {pronoun}", name(successor))
+        }
+        WriteLossCause::StaleMaster { master, successor, is_resolved: true, .. } => {
             let master = name(master);
             format!(
                 "{} had taken the slot from {master}, and {master} then dropped its data",
-                name(heir)
+                name(successor)
             )
         }
-        Cause::Merge { master, heir, over: false, .. } => {
-            format!("{} accepted {pronoun} after {} had replaced it", name(master), name(heir))
+        WriteLossCause::StaleMaster { master, successor, is_resolved: false, .. } => {
+            format!("{} accepted {pronoun} after {} had replaced it", name(master), name(successor))
         }
-        Cause::Restart(node) => format!("{} restarted with older data or none", name(node)),
-        Cause::Flush(node) => format!("{} deleted all its keys", name(node)),
-        Cause::Unseen(node) => {
+        WriteLossCause::Restart(node) => {
+            format!("{} restarted with older data or none", name(node))
+        }
+        WriteLossCause::Flush(node) => format!("{} deleted all its keys", name(node)),
+        WriteLossCause::Unknown(node) => {
             format!("{} does not have {pronoun}, for an unknown reason", name(node))
         }
     }

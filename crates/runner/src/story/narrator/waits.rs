@@ -401,7 +401,7 @@ impl Tally {
 fn obstacle_name(service: &SlotService) -> &'static str {
     let Some(cause) = service.access.cause() else { return "unexplained" };
     match cause {
-        _ if service.asked_by.is_some() => "slot migration",
+        _ if service.ask_source.is_some() => "slot migration",
         UnavailableCause::Trimming
         | UnavailableCause::RedirectLoop
         | UnavailableCause::StaleAddress => "slot migration",

@@ -7,7 +7,7 @@ use crate::story::shard::Tally;
 use crate::story::shard::ledger::{Ledger, Series, Timeout};
 use crate::story::{Act, Story, StoryEvent};
 use sim_engine::network::NodeNo;
-use sim_engine::service::SilentMaster;
+use sim_engine::service::UnresponsiveMaster;
 use sim_engine::world::Fault;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{ManualFailoverKind, NodeRole, PfailReason, PromotionBasis};
@@ -20,7 +20,7 @@ pub(in crate::story) struct Failures {
     /// The episodes, in the order in which they began.
     pub(in crate::story) episodes: Vec<Episode>,
     pub(in crate::story) failovers: Vec<Failover>,
-    pub(in crate::story) silent_masters: Vec<SilentMaster>,
+    pub(in crate::story) silent_masters: Vec<UnresponsiveMaster>,
 }
 
 /// A period in which a node was down, cut off from a quorum, or flagged. Events are identified by
@@ -473,7 +473,7 @@ impl Survey<'_> {
             .iter()
             .any(|master| master.node == node && master.to.is_none_or(|to| to >= promoted));
         if was_silent && promoted < given_up && !is_known {
-            masters.push(SilentMaster { node, from: promoted, to: Some(given_up) });
+            masters.push(UnresponsiveMaster { node, from: promoted, to: Some(given_up) });
         }
     }
 
@@ -484,7 +484,7 @@ impl Survey<'_> {
         let masters = &mut self.failures.silent_masters;
         let is_known = masters.iter().any(|master| master.node == node && master.to.is_none());
         if !is_known && view.role() == NodeRole::Master && view.owns_slots(id) {
-            masters.push(SilentMaster { node, from, to: None });
+            masters.push(UnresponsiveMaster { node, from, to: None });
         }
     }
 }

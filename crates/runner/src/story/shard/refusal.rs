@@ -27,7 +27,7 @@ impl Ledger<'_> {
                 | UnavailableCause::Blocked
                 | UnavailableCause::Unreachable,
                 Some(id),
-            ) if service.asked_by.is_none() && self.needs_replacement(node, id, cause) => {
+            ) if service.ask_source.is_none() && self.needs_replacement(node, id, cause) => {
                 Finding { master: Some(id), ..self.replacement(node, id, end) }
             }
             (UnavailableCause::Pause(PauseReason::Failover), _)

@@ -36,7 +36,7 @@ pub(super) fn rows(story: &Story<'_>, names: &Names) -> Vec<ClientRow> {
             let (current, later) = remaining.split_at(period_count);
             remaining = later;
             let outage = Downtime::from_iter(current.iter().copied());
-            if to.since(from) < LONG_STALL && !outage.lasts() {
+            if to.since(from) < LONG_STALL && !outage.is_ongoing() {
                 continue;
             }
 

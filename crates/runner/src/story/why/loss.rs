@@ -6,7 +6,7 @@ use crate::story::why::target::last_notice;
 use crate::story::why::{Answer, Explainer, MAX_SUGGESTIONS, NoAnswer, Reason, suggest};
 use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
-use sim_engine::workload::Cause;
+use sim_engine::workload::WriteLossCause;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{AdminCommand, NodeRole};
 use sim_scenario::step::quote_word;
@@ -16,7 +16,7 @@ use sim_store::time::Time;
 struct LostWrite {
     description: String,
     acknowledged: Option<(Time, NodeNo)>,
-    cause: Cause,
+    cause: WriteLossCause,
     lost_at: Time,
 }
 
@@ -97,13 +97,13 @@ impl Explainer<'_> {
     }
 
     /// Finds the events that caused a write to be lost at `lost_at`.
-    pub(super) fn loss_events(&self, cause: Cause, lost_at: Time) -> Vec<usize> {
+    pub(super) fn loss_events(&self, cause: WriteLossCause, lost_at: Time) -> Vec<usize> {
         let earlier = &self.story.turns[..self.events_until(lost_at)];
         match cause {
-            Cause::Failover { heir, epoch, .. } => {
-                find_promotion(earlier, heir, epoch).into_iter().collect()
+            WriteLossCause::Failover { successor, epoch, .. } => {
+                find_promotion(earlier, successor, epoch).into_iter().collect()
             }
-            Cause::Merge { master, heir, epoch, .. } => {
+            WriteLossCause::StaleMaster { master, successor, epoch, .. } => {
                 let demotion = last_notice(earlier, |node, notice| match notice {
                     Notice::Role { node: of, role: NodeRole::Replica(_) } => {
                         node == master && self.story.node(of) == Some(master)
@@ -112,8 +112,8 @@ impl Explainer<'_> {
                 });
 
                 // Without a promotion in that epoch, show how the new owner got its claim.
-                let Some(promotion) = find_promotion(earlier, heir, epoch) else {
-                    let mut events = self.claim_events(heir, earlier.len());
+                let Some(promotion) = find_promotion(earlier, successor, epoch) else {
+                    let mut events = self.claim_events(successor, earlier.len());
                     events.extend(demotion);
                     return events;
                 };
@@ -122,14 +122,14 @@ impl Explainer<'_> {
                     _ => vec![promotion],
                 }
             }
-            Cause::Restart(node) => last_restart(earlier, node),
-            Cause::Flush(node) => {
+            WriteLossCause::Restart(node) => last_restart(earlier, node),
+            WriteLossCause::Flush(node) => {
                 let flush = last_notice(earlier, |actor, notice| {
                     actor == node && notice == Notice::Flushed
                 });
                 flush.into_iter().collect()
             }
-            Cause::Unseen(_) => Vec::new(),
+            WriteLossCause::Unknown(_) => Vec::new(),
         }
     }
 

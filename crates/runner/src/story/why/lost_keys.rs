@@ -4,8 +4,8 @@ use crate::story::data_loss;
 use crate::story::why::suggestions::Prompt;
 use crate::story::why::{Answer, Explainer, NoAnswer, Reason};
 use sim_engine::network::NodeNo;
-use sim_engine::workload::{Cause, Event};
-use sim_engine::world::data::{KeyLoss, KeyName};
+use sim_engine::workload::{WriteLossCause, WriteLossEvent};
+use sim_engine::world::data::{KeyName, LostKeyGroup};
 use sim_node::effect::Notice;
 use sim_scenario::durations::offset;
 use sim_scenario::step::quote_word;
@@ -41,12 +41,12 @@ impl Explainer<'_> {
     /// the first loss of each kind is used.
     fn lost_write_or_key(&self, key: Option<&str>) -> Result<Answer, NoAnswer> {
         let write_answer = self.lost(key);
-        let key_loss = self.story.data.losses.iter().find(|loss| {
-            key.is_none_or(|key| loss.keys.iter().any(|name| *name.bytes == *key.as_bytes()))
+        let key_loss = self.story.data.losses.iter().find(|group| {
+            key.is_none_or(|key| group.keys.iter().any(|name| *name.bytes == *key.as_bytes()))
         });
-        let Some(loss) = key_loss else { return write_answer };
-        let Some(event) = loss.event else { return write_answer };
-        let drop_description = data_loss::describe(loss, event, &self.names);
+        let Some(group) = key_loss else { return write_answer };
+        let Some(event) = group.event else { return write_answer };
+        let drop_description = data_loss::describe(group, event, &self.names);
 
         if let Ok(mut answer) = write_answer {
             // The write may have been lost earlier, so this event is not one of its causes.
@@ -77,11 +77,11 @@ impl Explainer<'_> {
     }
 
     /// Returns notes on what happened to the copies of the writes that were lost in `event`.
-    pub(super) fn fate_of_data(&self, event: Event) -> Vec<String> {
+    pub(super) fn fate_of_data(&self, event: WriteLossEvent) -> Vec<String> {
         let mut lost_writes = Vec::new();
         for summary in &self.story.workloads {
             let losses = summary.losses.iter();
-            lost_writes.extend(losses.filter(|loss| summary.events[loss.event].at == event.at));
+            lost_writes.extend(losses.filter(|group| summary.events[group.event].at == event.at));
         }
         let Some((acknowledged_at, writer)) =
             lost_writes.iter().find_map(|write| write.acknowledged)
@@ -94,9 +94,9 @@ impl Explainer<'_> {
         // Find the events that dropped the last copy of an affected key after it was written.
         let data = &self.story.data;
         let mut drops = Vec::new();
-        for loss in data.losses.iter().filter(|loss| loss.keys.iter().any(is_affected)) {
-            if let Some(dropped) = loss.event.filter(|dropped| dropped.at >= acknowledged_at) {
-                drops.push((loss, dropped));
+        for group in data.losses.iter().filter(|group| group.keys.iter().any(is_affected)) {
+            if let Some(dropped) = group.event.filter(|dropped| dropped.at >= acknowledged_at) {
+                drops.push((group, dropped));
             }
         }
 
@@ -110,8 +110,8 @@ impl Explainer<'_> {
             let at = offset(at, self.zero);
             notes.push(format!("{node} replaces its data in a full resync at {at}"));
         }
-        for (loss, dropped) in drops {
-            let text = data_loss::describe(loss, dropped, &self.names);
+        for (group, dropped) in drops {
+            let text = data_loss::describe(group, dropped, &self.names);
             notes.push(format!("{text} (at {})", offset(dropped.at, self.zero)));
         }
         if data.stranded.iter().any(is_affected) {
@@ -125,15 +125,22 @@ impl Explainer<'_> {
 
     /// Returns the full resyncs that may have erased a write: that of the promoted replica before
     /// the loss, and that of the acknowledging node `writer` after it.
-    fn resyncs_around(&self, loss: Event, writer: NodeNo, written: Time) -> Vec<(NodeNo, Time)> {
+    fn resyncs_around(
+        &self,
+        loss: WriteLossEvent,
+        writer: NodeNo,
+        written: Time,
+    ) -> Vec<(NodeNo, Time)> {
         let mut resyncs = Vec::new();
-        if let Cause::Failover { heir, .. } = loss.cause
-            && let Some(at) = self.first_resync(heir, written, loss.at)
+        if let WriteLossCause::Failover { successor, .. } = loss.cause
+            && let Some(at) = self.first_resync(successor, written, loss.at)
         {
-            resyncs.push((heir, at));
+            resyncs.push((successor, at));
         }
-        if matches!(loss.cause, Cause::Failover { .. } | Cause::Merge { .. })
-            && let Some(at) = self.first_resync(writer, loss.at, self.story.ended)
+        if matches!(
+            loss.cause,
+            WriteLossCause::Failover { .. } | WriteLossCause::StaleMaster { .. }
+        ) && let Some(at) = self.first_resync(writer, loss.at, self.story.ended)
         {
             resyncs.push((writer, at));
         }
@@ -149,15 +156,15 @@ impl Explainer<'_> {
     }
 
     pub(super) fn key_losses(&self) -> Vec<Prompt> {
-        let dropped = self.story.data.losses.iter().filter_map(|loss| self.key_loss_prompt(loss));
+        let dropped = self.story.data.losses.iter().filter_map(|group| self.key_loss_prompt(group));
         dropped.chain(self.stranded_prompt()).collect()
     }
 
-    fn key_loss_prompt(&self, loss: &KeyLoss) -> Option<Prompt> {
-        let event = loss.event?;
-        let key = loss.keys.iter().find_map(|name| str::from_utf8(&name.bytes).ok())?;
+    fn key_loss_prompt(&self, group: &LostKeyGroup) -> Option<Prompt> {
+        let event = group.event?;
+        let key = group.keys.iter().find_map(|name| str::from_utf8(&name.bytes).ok())?;
         let node = self.names.of_node(event.node);
-        let what = format!("{node} drops the last copy of {}", data_loss::keys(loss.keys.len()));
+        let what = format!("{node} drops the last copy of {}", data_loss::keys(group.keys.len()));
         Some(Prompt { at: event.at, what, question: format!("lost {}", quote_word(key)) })
     }
 

@@ -192,7 +192,7 @@ pub fn missing_failover(story: &Story<'_>, master: Option<NodeNo>) -> Option<Ans
     let periods = downtime.periods().iter();
     let master = periods
         .filter(|period| {
-            period.lasts && period.service.access == Access::Down(UnavailableCause::Stopped)
+            period.is_ongoing && period.service.access == Access::Down(UnavailableCause::Stopped)
         })
         .filter_map(|period| period.service.node)
         .find(|&node| master.is_none_or(|master| master == node))?;

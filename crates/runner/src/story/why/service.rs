@@ -22,7 +22,7 @@ impl Explainer<'_> {
     pub(super) fn outage(&self, slot: Option<Slot>, at: Option<Time>) -> Result<Answer, NoAnswer> {
         // The majority's outage explains a failover, but clients that stay behind can have others.
         let record = &self.story.service;
-        let mut downtime = record.of_majority().downtime();
+        let mut downtime = record.majority_history().downtime();
         let is_asked = |period: &OutagePeriod| {
             at.is_none_or(|at| is_during(period, at))
                 && slot.is_none_or(|slot| (period.first..=period.last).contains(&slot))
@@ -47,7 +47,7 @@ impl Explainer<'_> {
         }
 
         // The final cluster state may explain why the outage never ends.
-        if selected.lasts()
+        if selected.is_ongoing()
             && let Ok(state_answer) = self.why_not(&CLUSTER_OK, Some(self.story.ended))
         {
             answer.notes.extend(state_answer.notes);
@@ -61,14 +61,14 @@ impl Explainer<'_> {
         let intervals = cause.downtime.intervals().into_iter().rev();
         let (from, to) = intervals
             .max_by_key(|&(from, to)| {
-                let is_ongoing = cause.downtime.lasts() && to == self.story.ended;
+                let is_ongoing = cause.downtime.is_ongoing() && to == self.story.ended;
                 (is_ongoing, to.since(from))
             })
             .expect("a cause has at least one outage");
         let mut downtime = cause.downtime.filter(|period| (from..=to).contains(&period.from));
-        if downtime.lasts() {
+        if downtime.is_ongoing() {
             // The answer says "onwards", which is false for slots that have recovered.
-            let lasting = downtime.filter(|period| period.lasts).slots();
+            let lasting = downtime.filter(|period| period.is_ongoing).slots();
             downtime = downtime.filter(|period| lasting.overlaps_range(period.first, period.last));
         }
         let from = downtime.periods().first().map_or(from, |period| period.from);
@@ -103,11 +103,11 @@ impl Explainer<'_> {
             ));
         }
         answer.from = Some(from);
-        answer.to = if downtime.lasts() { None } else { Some(to) };
+        answer.to = if downtime.is_ongoing() { None } else { Some(to) };
 
         // Extend the chain to the start of the outage if it stops short of it.
         if answer.reasons.last().is_some_and(|last| last.until < from) {
-            let earlier = self.story.service.of_majority().outages();
+            let earlier = self.story.service.majority_history().outages();
             let is_continued = earlier.iter().any(|period| period.from < from && from <= period.to);
             let text =
                 if is_continued { "this part of the outage begins" } else { "the outage begins" };
@@ -274,7 +274,7 @@ fn of_slot(downtime: &Downtime, slot: Slot) -> Downtime {
 }
 
 fn is_during(period: &OutagePeriod, at: Time) -> bool {
-    period.from <= at && (at < period.to || period.lasts)
+    period.from <= at && (at < period.to || period.is_ongoing)
 }
 
 /// Removes the full stop, which the report adds to each note.

@@ -42,11 +42,11 @@ impl Explainer<'_> {
         let view = &self.view_before(end);
         match (kind, violation.nodes.as_slice()) {
             (
-                Kind::SlotsDisowned
+                Kind::ListedOwnerLacksClaim
                 | Kind::UnassignedOnSomeNodes
                 | Kind::OwnerDiffers
-                | Kind::DownSlotsUnassigned
-                | Kind::DownOwnerFailing
+                | Kind::DownWithUnassignedSlots
+                | Kind::DownWithFailingOwner
                 | Kind::SlotsWithoutOwner
                 | Kind::MovedSlotReverted
                 | Kind::MovedSlotUnassigned
@@ -63,7 +63,7 @@ impl Explainer<'_> {
                 self.accepted_claim(view, violation, node)
             }
             (Kind::FollowsReplica, &[replica]) => self.replica_chain(view, replica, end),
-            (Kind::NoReplicaMigrates, &[orphan]) => self.stalled_migration(view, orphan, end),
+            (Kind::NoReplicaMigration, &[orphan]) => self.stalled_migration(view, orphan, end),
             (Kind::OneSidedMembership, &[one, other]) => {
                 self.one_sided_membership(view, one, other, end)
             }

@@ -9,7 +9,7 @@ use crate::story::why::views::ViewEvidence;
 use crate::story::why::{Answer, Explainer, Reason, UNKNOWN_CAUSE};
 use sim_engine::invariants::{Invariant, Violation};
 use sim_engine::network::NodeNo;
-use sim_engine::workload::{Cause, Event};
+use sim_engine::workload::{WriteLossCause, WriteLossEvent};
 use sim_node::effect::Notice;
 use sim_scenario::durations::offset;
 use sim_store::time::EventId;
@@ -88,7 +88,7 @@ impl Explainer<'_> {
     }
 
     /// Returns the event of the write audit that a violation reports, if it reports one.
-    fn violating_loss(&self, violation: &Violation) -> Option<Event> {
+    fn violating_loss(&self, violation: &Violation) -> Option<WriteLossEvent> {
         if violation.invariant.property() != Some(Invariant::Durability)
             && violation.invariant != Invariant::Durability
         {
@@ -98,9 +98,9 @@ impl Explainer<'_> {
         events.copied().find(|event| event.lost > 0 && event.at == violation.at)
     }
 
-    fn of_lost_writes(&self, claim: String, loss: Event) -> Answer {
+    fn of_lost_writes(&self, claim: String, loss: WriteLossEvent) -> Answer {
         let mut answer = self.answer(claim, &self.loss_events(loss.cause, loss.at));
-        if matches!(loss.cause, Cause::Unseen(_)) {
+        if matches!(loss.cause, WriteLossCause::Unknown(_)) {
             answer.notes.push(UNKNOWN_CAUSE.to_owned());
             return answer;
         }
@@ -144,7 +144,7 @@ impl Explainer<'_> {
 
     /// Returns a note if a replica that missed the deadline at event `end` takes over later.
     fn late_promotion(&self, violation: &Violation, end: usize) -> Option<String> {
-        if violation.invariant != Invariant::ShardsGetNewMasters {
+        if violation.invariant != Invariant::FailoverCompletes {
             return None;
         }
         let replica = *violation.nodes.first()?;
@@ -158,11 +158,11 @@ impl Explainer<'_> {
     /// Returns the protocol step that should have happened before event `end`, and its obstacle.
     fn missing_step(&self, violation: &Violation, end: usize) -> Option<(String, Blocker)> {
         match (violation.invariant, violation.nodes.as_slice()) {
-            (Invariant::ShardsGetNewMasters, &[replica]) => {
+            (Invariant::FailoverCompletes, &[replica]) => {
                 let step = format!("{} does not take over", self.names.of_node(replica));
                 Some((step, self.current_obstacle(replica, end)?))
             }
-            (Invariant::DeadNodesAreDetected, &[.., observer]) => {
+            (Invariant::FailureDetection, &[.., observer]) => {
                 let mut decisions = self.decisions_of(observer, end);
                 let last =
                     decisions.rfind(|&(_, notice)| self.sets_state(violation, observer, notice))?;
@@ -181,13 +181,13 @@ impl Explainer<'_> {
 
     /// Returns true if a notice of `node` changes the state that the violated invariant examines.
     fn sets_state(&self, violation: &Violation, node: NodeNo, notice: Notice) -> bool {
-        use Invariant::{DeadNodesAreDetected, EpochsComeToDiffer, FailIsCleared};
+        use Invariant::{FailIsCleared, FailureDetection, UniqueConfigEpochs};
 
         let is_involved =
             |id| self.story.node(id).is_some_and(|peer| violation.nodes.contains(&peer));
         match (violation.invariant, notice) {
             (
-                DeadNodesAreDetected | FailIsCleared,
+                FailureDetection | FailIsCleared,
                 Notice::Pfail { peer: about, .. }
                 | Notice::Fail { peer: about, .. }
                 | Notice::AddressLost { peer: about, .. },
@@ -198,11 +198,11 @@ impl Explainer<'_> {
                     violation.nodes.len() == 1 && matches!(notice, Notice::AddressLost { .. });
                 is_observer && (is_involved(about) || is_vanished_id)
             }
-            (EpochsComeToDiffer, Notice::ConfigEpoch { node: of, .. }) => {
+            (UniqueConfigEpochs, Notice::ConfigEpoch { node: of, .. }) => {
                 self.story.node(of) == Some(node)
             }
-            (DeadNodesAreDetected | FailIsCleared | EpochsComeToDiffer, _) => false,
-            (Invariant::ClustersComeBack, _) => matches!(notice, Notice::State { .. }),
+            (FailureDetection | FailIsCleared | UniqueConfigEpochs, _) => false,
+            (Invariant::ClusterStateRecovers, _) => matches!(notice, Notice::State { .. }),
             (Invariant::Convergence, Notice::MasterLink { up: false }) => true,
             (_, Notice::Role { node: of, .. }) => is_involved(of),
             (

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::story::writes::ShardLayout;
 use sim_engine::network::NodeNo;
-use sim_engine::workload::Cause;
+use sim_engine::workload::WriteLossCause;
 use sim_engine::world::traffic::TrafficRecord;
 use sim_engine::world::{Fault, RecordPayload};
 use sim_node::effect::Notice;
@@ -192,20 +192,30 @@ impl HistoryTree {
 
     /// Returns the reason why `owner` lacks a write that was left behind at `fork`.
     #[must_use]
-    pub fn cause(&self, write: AppliedWrite, fork: Option<HistoryFork>, owner: NodeNo) -> Cause {
-        let Some(fork) = fork else { return Cause::Unseen(owner) };
+    pub fn cause(
+        &self,
+        write: AppliedWrite,
+        fork: Option<HistoryFork>,
+        owner: NodeNo,
+    ) -> WriteLossCause {
+        let Some(fork) = fork else { return WriteLossCause::Unknown(owner) };
         let master = write.node;
         match fork.cause {
             // The master had already been replaced when it executed the write.
             ForkCause::Promotion(epoch) if fork.at < write.at => {
                 let has_stepped_down = !self.is_master(master);
-                Cause::Merge { master, heir: fork.node, epoch, over: has_stepped_down }
+                WriteLossCause::StaleMaster {
+                    master,
+                    successor: fork.node,
+                    epoch,
+                    is_resolved: has_stepped_down,
+                }
             }
             ForkCause::Promotion(epoch) => {
-                Cause::Failover { heir: fork.node, master: Some(master), epoch }
+                WriteLossCause::Failover { successor: fork.node, master: Some(master), epoch }
             }
-            ForkCause::Restart => Cause::Restart(fork.node),
-            ForkCause::Other => Cause::Unseen(owner),
+            ForkCause::Restart => WriteLossCause::Restart(fork.node),
+            ForkCause::Other => WriteLossCause::Unknown(owner),
         }
     }
 

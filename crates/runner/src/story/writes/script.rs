@@ -6,7 +6,7 @@ use crate::story::clients::{ClientLoss, ClientTraffic};
 use crate::story::writes::read_back::WrittenValues;
 use crate::story::writes::{AppliedWrite, HistoryTree, ShardLayout, WriteFate};
 use sim_engine::network::{ClientNo, NodeNo};
-use sim_engine::workload::Cause;
+use sim_engine::workload::WriteLossCause;
 use sim_engine::world::traffic::TrafficRecord;
 use sim_engine::world::{ClientEvent, ClientOwner, RecordPayload, World};
 use sim_node::Node;
@@ -51,7 +51,7 @@ pub(in crate::story) struct LostStep {
     name: &'static str,
     keys: Vec<Vec<u8>>,
     pub(in crate::story) acknowledged: (Time, NodeNo),
-    pub(in crate::story) cause: Cause,
+    pub(in crate::story) cause: WriteLossCause,
     /// The time of the promotion or restart that lost the write, if it followed the write.
     pub(in crate::story) lost_at: Option<Time>,
 }
@@ -120,28 +120,28 @@ impl WriteLog {
                 self.standalone.remove(&node);
             }
             // A node does not answer an empty command.
-            RecordPayload::ClientSends { client, args } if !args.is_empty() => {
+            RecordPayload::ClientCommand { client, args } if !args.is_empty() => {
                 self.record_command(client, args);
             }
-            RecordPayload::ClientHears { client, event } => self.record_reply(at, client, event),
+            RecordPayload::ClientEvent { client, event } => self.record_reply(at, client, event),
             _ => {}
         }
     }
 
     fn record_traffic(&mut self, at: Time, record: TrafficRecord<'_>) {
         match record {
-            TrafficRecord::Opened { client, owner: Some(ClientOwner::Tool(_)) | None, .. } => {
+            TrafficRecord::Opened { client, owner: Some(ClientOwner::Cli(_)) | None, .. } => {
                 self.connections.insert(client, Connection::default());
             }
             TrafficRecord::Opened { client, .. } | TrafficRecord::Closed(client) => {
                 self.connections.remove(&client);
             }
-            TrafficRecord::Answered { node, client, ends_command } => {
+            TrafficRecord::Replied { node, client, ends_command } => {
                 let Some(connection) = self.connections.get_mut(&client) else { return };
                 let command = if ends_command { connection.unanswered.pop_front() } else { None };
                 connection.in_flight.push_back((command.unwrap_or_default(), at, node));
             }
-            TrafficRecord::Wrote { node, client, offset } => {
+            TrafficRecord::WriteApplied { node, client, offset } => {
                 let Some(connection) = self.connections.get(&client) else { return };
                 let Some(history) = self.histories.current(node) else { return };
                 if self.standalone.contains(&node) {
@@ -153,7 +153,7 @@ impl WriteLog {
                     self.writes[index].applied = Some(AppliedWrite { at, node, history, offset });
                 }
             }
-            TrafficRecord::Rehearsed(..) | TrafficRecord::Dataset(..) => {}
+            TrafficRecord::WritePredicted(..) | TrafficRecord::Dataset(..) => {}
         }
     }
 

@@ -11,7 +11,7 @@ use crate::plan::{Formation, start};
 use crate::roster::GroupKind;
 use crate::source::ByteSpan;
 use sim_engine::network::NodeNo;
-use sim_engine::world::FormedMaster;
+use sim_engine::world::InitialMaster;
 use sim_node::config::Mode;
 use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeId;
@@ -192,12 +192,12 @@ impl Builder<'_, '_> {
     }
 }
 
-fn masters(nodes: &[ListedNode], numbers: &BTreeMap<NodeId, NodeNo>) -> Vec<FormedMaster> {
+fn masters(nodes: &[ListedNode], numbers: &BTreeMap<NodeId, NodeNo>) -> Vec<InitialMaster> {
     let mut masters = Vec::new();
     for master in nodes {
         let listing::ListedRole::Master(slots) = &master.role else { continue };
         let replicas = nodes.iter().filter(|node| node.master() == Some(master.id));
-        masters.push(FormedMaster {
+        masters.push(InitialMaster {
             node: numbers[&master.id],
             config_epoch: Epoch(master.config_epoch),
             slots: slots.as_ref().clone(),

@@ -8,7 +8,7 @@ use crate::source::ByteSpan;
 use crate::step::{WorkloadAssertion as Question, WorkloadOperand as Operand};
 use crate::suggest;
 use sim_engine::network::Site;
-use sim_engine::workload::{Figure, Settings};
+use sim_engine::workload::{Counter, WorkloadSettings};
 
 /// The workloads and their state at the current step.
 pub(super) struct Workloads<'a> {
@@ -138,7 +138,7 @@ impl ScriptCheck<'_> {
 
 /// Explains why a workload assertion is always true or always false. Returns `None` if it can go
 /// either way.
-fn why_trivial(settings: &Settings, check: Question) -> Option<String> {
+fn why_trivial(settings: &WorkloadSettings, check: Question) -> Option<String> {
     if check.operand == Operand::Figure(check.figure) {
         return Some("the counter is compared with itself".to_owned());
     }
@@ -155,12 +155,12 @@ fn why_trivial(settings: &Settings, check: Question) -> Option<String> {
 }
 
 /// Returns the key that a workload would need for `counter` to count anything.
-fn missing_key(settings: &Settings, counter: Figure) -> Option<&'static str> {
+fn missing_key(settings: &WorkloadSettings, counter: Counter) -> Option<&'static str> {
     let has_reads = settings.reads_per_mille != 0 || settings.checks;
     match counter {
-        Figure::Reads | Figure::StaleReads if !has_reads => Some("reads"),
-        Figure::NoticedLost | Figure::NoticedApplied if !settings.checks => Some("checks"),
-        Figure::TooFewReplicas if settings.quorum.is_none() => Some("wait"),
+        Counter::Reads | Counter::StaleReads if !has_reads => Some("reads"),
+        Counter::DetectedLost | Counter::DetectedUnacked if !settings.checks => Some("checks"),
+        Counter::TooFewReplicas if settings.wait.is_none() => Some("wait"),
         _ => None,
     }
 }

@@ -33,9 +33,9 @@ pub(super) fn pattern(pattern: &Pattern, roster: &Roster) -> String {
             format!("swizzle {} every {every}", names(nodes, roster))
         }
         Pattern::Random(random) => {
-            let lasts = range(random.lasts.0, random.lasts.1);
+            let lasts = range(random.duration.0, random.duration.1);
             let until = Span(random.until.0);
-            format!("random partitions every {} for {lasts} until {until}", random.every)
+            format!("random partitions every {} for {lasts} until {until}", random.mean_interval)
         }
     }
 }

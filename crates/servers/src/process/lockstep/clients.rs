@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use crate::process::lockstep::{Cluster, LockstepError};
-use sim_engine::codec::{Replies, Requests, write_command};
+use sim_engine::codec::{ReplyDecoder, RequestDecoder, write_command};
 use sim_engine::network::streams::StreamEvent;
-use sim_engine::network::{NodeNo, Probe, Site};
+use sim_engine::network::{NodeNo, ProbeOutcome, Site};
 use sim_node::effect::LinkId;
 use sim_store::resp::{Args, Reply};
 use sim_store::time::Span;
@@ -47,7 +47,7 @@ pub struct ServerWrites {
 #[derive(Debug)]
 struct StreamClient {
     state: ClientState,
-    requests: Requests,
+    requests: RequestDecoder,
     received: Vec<u8>,
 }
 
@@ -96,7 +96,7 @@ impl Cluster {
         let link = self.net.connect(self.now(), from, to);
         let client = StreamClient {
             state: ClientState::Connecting,
-            requests: Requests::default(),
+            requests: RequestDecoder::default(),
             received: Vec::new(),
         };
         self.clients.open.insert(link, client);
@@ -154,7 +154,7 @@ impl Cluster {
 
     /// Returns the outcome of a TCP keepalive probe sent now.
     #[must_use]
-    pub fn probe(&self, client: &ClientId) -> Probe {
+    pub fn probe(&self, client: &ClientId) -> ProbeOutcome {
         self.net.probe(self.now(), client.0)
     }
 
@@ -189,11 +189,11 @@ impl Cluster {
         timeout: Span,
     ) -> Result<Reply, LockstepError> {
         let deadline = self.now() + timeout;
-        let mut replies = Replies::default();
+        let mut decoder = ReplyDecoder::default();
 
         while self.step(deadline)?.is_some() {
-            replies.push(&self.read(client));
-            if let Some(reply) = replies.take().map_err(|_| LockstepError::InvalidReply(address))? {
+            decoder.push(&self.read(client));
+            if let Some(reply) = decoder.take().map_err(|_| LockstepError::InvalidReply(address))? {
                 return Ok(reply);
             }
             if matches!(self.client_state(client), ClientState::Failed | ClientState::Closed) {

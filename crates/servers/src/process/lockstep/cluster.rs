@@ -334,8 +334,8 @@ impl Cluster {
         // A peek only contributes to the run's fingerprint through the log.
         let mut scratch_fingerprint = Fingerprint::default();
         let fingerprint = if is_peek { &mut scratch_fingerprint } else { &mut self.fingerprint };
-        fingerprint.absorb(now.0);
-        fingerprint.absorb(number.0.into());
+        fingerprint.mix(now.0);
+        fingerprint.mix(number.0.into());
         let result = node.run_turn(now, is_peek, &mut self.net, fingerprint);
 
         // Record the turn even if it has failed.
@@ -344,7 +344,7 @@ impl Cluster {
         }
         let log_start = self.log.len();
         for text in node.log.take_lines() {
-            self.fingerprint.absorb_bytes(text.as_bytes());
+            self.fingerprint.mix_bytes(text.as_bytes());
             self.log.push(LoggedLine { node: number, at: now, text: text.to_owned() });
         }
         if !is_peek {

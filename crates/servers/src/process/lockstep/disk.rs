@@ -202,7 +202,7 @@ impl NodeDisk {
         if starts_with_id || name.to_string_lossy().contains("nodes.conf") {
             self.synced_nodes_conf = Some(image.clone().into_bytes().map_err(failed)?);
         }
-        if self.config.syncs {
+        if self.config.honours_fsync {
             entry.syncing = Some((now + self.sync_time, image));
         }
         Ok(())
@@ -231,7 +231,7 @@ impl NodeDisk {
             let path = self.directory.join(name);
             let durable = entry.durable.take();
 
-            let tears = self.config.tears && name == Path::new("nodes.conf");
+            let tears = self.config.torn_writes && name == Path::new("nodes.conf");
             if tears
                 && let Ok(text) = fs::read_to_string(&path)
                 && let Some(torn) = first_half(&text)

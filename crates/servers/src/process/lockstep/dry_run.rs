@@ -2,7 +2,7 @@
 
 use crate::process::lockstep::protocol::{DRY_RUN_BYTES, DriverRecord, NodeRecord};
 use crate::process::lockstep::{Cluster, LockstepError};
-use sim_engine::codec::{Replies, write_command};
+use sim_engine::codec::{ReplyDecoder, write_command};
 use sim_engine::network::NodeNo;
 use sim_engine::world::fingerprint::Fingerprint;
 use sim_store::resp::{Args, Reply, args};
@@ -60,7 +60,7 @@ impl Cluster {
 }
 
 fn after_marker(bytes: &[u8]) -> Option<Vec<Reply>> {
-    let mut stream = Replies::default();
+    let mut stream = ReplyDecoder::default();
     stream.push(bytes);
 
     let mut replies = Vec::new();

@@ -288,7 +288,7 @@ impl LockstepNode {
         let status = running.process.exit_status()?;
         let output = running.process.output()?;
         let log_start = running.log_start;
-        fingerprint.absorb(status.into_raw() as u64);
+        fingerprint.mix(status.into_raw() as u64);
         self.kill(now, net);
 
         self.read_log()?;

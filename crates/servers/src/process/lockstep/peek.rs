@@ -6,7 +6,7 @@
 use crate::process::lockstep::cluster::TurnKind;
 use crate::process::lockstep::node::Running;
 use crate::process::lockstep::{Cluster, LockstepError};
-use sim_engine::codec::{Replies, split_args, write_command};
+use sim_engine::codec::{ReplyDecoder, split_args, write_command};
 use sim_engine::network::NodeNo;
 use sim_store::resp::{Args, Reply, args};
 use sim_store::shared_sort::SharedSort;
@@ -18,7 +18,7 @@ const PATIENCE: Span = Span::millis(1);
 /// The state of a process's hidden connection.
 #[derive(Debug, Default)]
 pub(super) struct PeekState {
-    replies: Replies,
+    replies: ReplyDecoder,
     /// The number of commands that have not been answered.
     outstanding: usize,
 }

@@ -208,7 +208,7 @@ impl PreloadedProcess {
                 let is_repeatable =
                     !matches!(record, NodeRecord::Sync(_) | NodeRecord::EventLoop(_));
                 if is_repeatable {
-                    fingerprint.absorb_bytes(&unparsed[..length]);
+                    fingerprint.mix_bytes(&unparsed[..length]);
                 }
                 self.start += length;
                 return Ok(Some(record));

@@ -85,8 +85,8 @@ impl ProbedProgram {
     #[must_use]
     pub fn hash(&self) -> u64 {
         let mut hash = Fingerprint::default();
-        hash.absorb_bytes(self.version_line().as_bytes());
-        hash.absorb_bytes(&std::fs::read(&self.server().path).unwrap_or_default());
+        hash.mix_bytes(self.version_line().as_bytes());
+        hash.mix_bytes(&std::fs::read(&self.server().path).unwrap_or_default());
         hash.value()
     }
 

@@ -3,10 +3,10 @@
 use crate::virtual_time::TraceEvent;
 use crate::virtual_time::run::VirtualRun;
 use crate::virtual_time::view::{NodeSource as _, RealView};
-use sim_engine::admin::tools::{ToolTransport, Tools};
+use sim_engine::admin::tools::{CliProcesses, CliTransport};
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
-use sim_engine::workload::{Summary, Transport};
+use sim_engine::workload::{Transport, WorkloadSummary};
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_runner::runner::interpreter::{
     Backend, ClusterView, Observed, ScriptEvent, ScriptState, TerminalHost, Terminals, WaitGoal,
@@ -236,12 +236,12 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
             }
         }
         if let Some(workload) = self.workloads.named(name) {
-            workload.close_on(&mut self.net);
+            workload.close_with(&mut self.net);
         }
         Ok(())
     }
 
-    fn workload_summary(&mut self, name: &str) -> RunResult<Option<Summary>> {
+    fn workload_summary(&mut self, name: &str) -> RunResult<Option<WorkloadSummary>> {
         self.net.nodes.refresh();
         self.workloads.record_divergences(&mut self.net.nodes);
         let summary = self.workloads.audit(name, &self.net.nodes);
@@ -263,11 +263,11 @@ impl<'a> TerminalHost<'a> for VirtualRun<'a> {
         self.sink.hooks().pipe_input(output)
     }
 
-    fn tools(&self) -> &Tools {
+    fn tools(&self) -> &CliProcesses {
         &self.tools
     }
 
-    fn tools_mut(&mut self) -> (&mut Tools, &mut dyn ToolTransport) {
+    fn tools_mut(&mut self) -> (&mut CliProcesses, &mut dyn CliTransport) {
         (&mut self.tools, &mut self.net)
     }
 }

@@ -12,11 +12,11 @@ use crate::virtual_time::run::written_keys::{WrittenKeys, changes_subscriptions,
 use crate::virtual_time::servers::release;
 use crate::virtual_time::view::NodeSource as _;
 use crate::virtual_time::{ClientNetwork, TraceEvent};
-use sim_engine::admin::tools::{ToolNo, ToolTransport};
-use sim_engine::codec::Replies;
+use sim_engine::admin::tools::{CliId, CliTransport};
+use sim_engine::codec::ReplyDecoder;
 use sim_engine::network::graph::Paths;
-use sim_engine::network::{NodeNo, Probe, Site};
-use sim_engine::workload::{Cause, Transport};
+use sim_engine::network::{NodeNo, ProbeOutcome, Site};
+use sim_engine::workload::{Transport, WriteLossCause};
 use sim_engine::world::{ClientEvent, ClientNo, ClientNotification, ClientOwner, WorkloadClient};
 use sim_store::resp::Args;
 use sim_store::resp3::{self, Frame};
@@ -48,7 +48,7 @@ struct StreamClient {
     to: SocketAddr,
     owner: Option<ClientOwner>,
     is_connected: bool,
-    replies: Replies,
+    replies: ReplyDecoder,
     /// The number of outstanding confirmations for a SUBSCRIBE or UNSUBSCRIBE. In RESP3, these
     /// commands get one push message per channel instead of a regular reply.
     awaited_confirmations: usize,
@@ -61,7 +61,7 @@ impl StreamClient {
 
     fn event_for(&mut self, reply: resp3::Reply) -> ClientEvent {
         // Only redis-cli shows RESP3 types.
-        if !matches!(self.owner, Some(ClientOwner::Tool(_))) {
+        if !matches!(self.owner, Some(ClientOwner::Cli(_))) {
             return ClientEvent::Reply(reply.into_resp2());
         }
 
@@ -94,7 +94,7 @@ impl ClientInbox {
         match owner {
             None => self.mailboxes.entry(client).or_default().push_back(event),
             Some(owner) => {
-                let notification = ClientNotification { client, event, during: EventId::EXTERNAL };
+                let notification = ClientNotification { client, event, cause: EventId::EXTERNAL };
                 self.notifications.push_back((owner, notification));
             }
         }
@@ -200,9 +200,15 @@ impl Connections {
             return client;
         };
         self.numbers.insert(id.key(), client);
-        let replies = Replies::default();
-        let stream =
-            StreamClient { id, to, owner, is_connected: false, replies, awaited_confirmations: 0 };
+        let decoder = ReplyDecoder::default();
+        let stream = StreamClient {
+            id,
+            to,
+            owner,
+            is_connected: false,
+            replies: decoder,
+            awaited_confirmations: 0,
+        };
         self.open.insert(client, stream);
         client
     }
@@ -270,7 +276,7 @@ impl RealNodes {
             self.note_activity();
         }
         if has_word_at(command, 0, "flushall") || has_word_at(command, 0, "flushdb") {
-            self.data_changes.push(Cause::Flush(node));
+            self.data_changes.push(WriteLossCause::Flush(node));
         }
     }
 }
@@ -316,7 +322,7 @@ impl ClientNetwork for Connections {
     }
 }
 
-impl ToolTransport for Connections {
+impl CliTransport for Connections {
     fn now(&self) -> Time {
         self.nodes.now()
     }
@@ -335,16 +341,16 @@ impl ToolTransport for Connections {
         self.nodes.states[node.index()].debug_access.allows(self.release_at(Some(address)), address)
     }
 
-    fn connect(&mut self, tool: ToolNo, from: Site, to: SocketAddr) -> ClientNo {
-        self.dial(Some(ClientOwner::Tool(tool)), from, to)
+    fn connect(&mut self, tool: CliId, from: Site, to: SocketAddr) -> ClientNo {
+        self.dial(Some(ClientOwner::Cli(tool)), from, to)
     }
 
     fn send(&mut self, client: ClientNo, command: Args) {
         self.transmit(client, command.into());
     }
 
-    fn probe(&self, client: ClientNo) -> Probe {
-        let Some(stream) = self.open.get(&client) else { return Probe::Answered };
+    fn probe(&self, client: ClientNo) -> ProbeOutcome {
+        let Some(stream) = self.open.get(&client) else { return ProbeOutcome::Answered };
         self.nodes.with(|cluster| cluster.probe(&stream.id))
     }
 

@@ -11,7 +11,7 @@ use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::run::yielded_slots::YieldedSlots;
 use crate::virtual_time::view::NodeSource as _;
 use sim_engine::network::NodeNo;
-use sim_engine::workload::{Cause, Event, Loss, Workload};
+use sim_engine::workload::{WorkloadDriver, WriteLoss, WriteLossCause, WriteLossEvent};
 use sim_engine::world::ProcessStatus;
 use sim_store::resp::args;
 use sim_store::slot::{Slot, SlotSet};
@@ -95,17 +95,17 @@ enum DiscardReason {
 
 impl HoldingPeriod {
     /// Returns true if the replica still had its keys when `event` lost a write.
-    fn covers(&self, event: &Event) -> bool {
+    fn covers(&self, event: &WriteLossEvent) -> bool {
         match event.cause {
             // The writes of a stale side are only lost when it resyncs.
-            Cause::Merge { .. } => !self.has_died,
+            WriteLossCause::StaleMaster { .. } => !self.has_died,
             _ => self.from <= event.at && self.until.is_none_or(|until| until >= event.at),
         }
     }
 }
 
 impl KeyCopy {
-    fn has_write(&self, workload: usize, loss: &Loss) -> bool {
+    fn has_write(&self, workload: usize, loss: &WriteLoss) -> bool {
         self.values[workload].get(&loss.key).is_some_and(|&value| value >= loss.value)
     }
 }
@@ -127,7 +127,7 @@ impl ReplicaCopies {
 
     /// Updates the record of which nodes hold copies of the workloads' keys. Call this after every
     /// event, before `nodes.data_changes` is cleared.
-    pub(super) fn update(&mut self, nodes: &RealNodes, workloads: &[Workload]) {
+    pub(super) fn update(&mut self, nodes: &RealNodes, workloads: &[WorkloadDriver]) {
         // Offsets advance without an event in the trace.
         for yielded in &mut self.yielded {
             yielded.follow_offsets(nodes);
@@ -153,7 +153,7 @@ impl ReplicaCopies {
 
         for cause in &nodes.data_changes {
             match *cause {
-                Cause::Flush(node) => self.begin_term(node, nodes.now()),
+                WriteLossCause::Flush(node) => self.begin_term(node, nodes.now()),
                 _ => self.read_linked_replicas(nodes, workloads),
             }
         }
@@ -179,7 +179,7 @@ impl ReplicaCopies {
     }
 
     /// Follows the slots that a node has gained or lost as a master.
-    fn update_master(&mut self, nodes: &RealNodes, workloads: &[Workload], node: NodeNo) {
+    fn update_master(&mut self, nodes: &RealNodes, workloads: &[WorkloadDriver], node: NodeNo) {
         let state = &nodes.states[node.index()];
         let Some(snapshot) = &state.snapshot else { return };
         let Some(myself) = snapshot.myself() else { return };
@@ -214,7 +214,7 @@ impl ReplicaCopies {
     fn note_new_master(
         &mut self,
         nodes: &RealNodes,
-        workloads: &[Workload],
+        workloads: &[WorkloadDriver],
         master: NodeNo,
         slots: SlotSet,
     ) {
@@ -240,7 +240,7 @@ impl ReplicaCopies {
     fn note_moved_slots(
         &mut self,
         nodes: &RealNodes,
-        workloads: &[Workload],
+        workloads: &[WorkloadDriver],
         master: NodeNo,
         slots: SlotSet,
     ) {
@@ -276,7 +276,7 @@ impl ReplicaCopies {
     fn inherit(
         &mut self,
         nodes: &RealNodes,
-        workloads: &[Workload],
+        workloads: &[WorkloadDriver],
         node: NodeNo,
         slots: &SlotSet,
         source_terms: &[usize],
@@ -293,7 +293,7 @@ impl ReplicaCopies {
         }
     }
 
-    fn update_link(&mut self, nodes: &RealNodes, workloads: &[Workload], node: NodeNo) {
+    fn update_link(&mut self, nodes: &RealNodes, workloads: &[WorkloadDriver], node: NodeNo) {
         let data = &mut self.nodes[node.index()];
         let link = nodes.states[node.index()].master_link;
         if data.process.is_none() || data.master_link == link {
@@ -329,7 +329,7 @@ impl ReplicaCopies {
     }
 
     /// Reads the replicas whose link is up. The others were read when their link went down.
-    pub(super) fn read_linked_replicas(&mut self, nodes: &RealNodes, workloads: &[Workload]) {
+    pub(super) fn read_linked_replicas(&mut self, nodes: &RealNodes, workloads: &[WorkloadDriver]) {
         for node in nodes.all() {
             if self.nodes[node.index()].master_link.is_some() {
                 self.read_replica(nodes, workloads, node);
@@ -337,7 +337,7 @@ impl ReplicaCopies {
         }
     }
 
-    fn read_replica(&mut self, nodes: &RealNodes, workloads: &[Workload], node: NodeNo) {
+    fn read_replica(&mut self, nodes: &RealNodes, workloads: &[WorkloadDriver], node: NodeNo) {
         let data = &self.nodes[node.index()];
         let Some(process) = data.process else { return };
         let Some(term) = data.term else { return };
@@ -364,9 +364,15 @@ impl ReplicaCopies {
 
     /// Returns a replica that had the write of `loss` when `event` lost it. Writes are traced by
     /// term, which is a period in which a node is a master with one continuous data set.
-    pub(super) fn holder(&self, workload: usize, loss: &Loss, event: &Event) -> Option<NodeNo> {
+    pub(super) fn holder(
+        &self,
+        workload: usize,
+        loss: &WriteLoss,
+        event: &WriteLossEvent,
+    ) -> Option<NodeNo> {
         let (acked_at, acked_by) = loss.acknowledged?;
-        if matches!(event.cause, Cause::Merge { heir, .. } if heir == acked_by) {
+        if matches!(event.cause, WriteLossCause::StaleMaster { successor, .. } if successor == acked_by)
+        {
             // Two masters returned the same value, and the lost write is that of the other master.
             return None;
         }
@@ -390,7 +396,7 @@ impl ReplicaCopies {
 
         // If a stale master gave up the slot, its replicas could not be read. Their replication
         // offsets show which of them had the write.
-        if !matches!(event.cause, Cause::Merge { .. }) {
+        if !matches!(event.cause, WriteLossCause::StaleMaster { .. }) {
             return None;
         }
         let slot = Slot::of_key(loss.key.as_bytes());
@@ -421,7 +427,7 @@ fn served_slots(nodes: &RealNodes, node: NodeNo) -> SlotSet {
 /// Reads each workload's keys in `slots` from a node. Keys that it does not serve are left out.
 fn read_keys(
     nodes: &RealNodes,
-    workloads: &[Workload],
+    workloads: &[WorkloadDriver],
     node: NodeNo,
     slots: &SlotSet,
 ) -> Vec<BTreeMap<String, u32>> {
@@ -432,7 +438,7 @@ fn read_keys(
 /// `node`. Keys that cannot be read are left out.
 fn read_workload_keys(
     nodes: &RealNodes,
-    workload: &Workload,
+    workload: &WorkloadDriver,
     node: NodeNo,
     slots: &SlotSet,
 ) -> BTreeMap<String, u32> {

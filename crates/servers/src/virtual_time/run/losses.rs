@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use crate::virtual_time::run::nodes::RealNodes;
 use sim_engine::network::NodeNo;
-use sim_engine::workload::{Ack, Cause};
+use sim_engine::workload::{Ack, WriteLossCause};
 use sim_engine::world::claims::ClaimPriority;
 use sim_scenario::listing::NodeLine;
 use sim_store::id::NodeId;
@@ -18,7 +18,7 @@ use sim_store::time::Time;
 /// An event that may have lost writes.
 pub(super) struct DataDivergence {
     pub(super) at: Time,
-    pub(super) cause: Cause,
+    pub(super) cause: WriteLossCause,
     /// The slots that the node owned afterwards.
     pub(super) slots: SlotSet,
     /// The values of the keys in these slots just after the event.
@@ -27,7 +27,7 @@ pub(super) struct DataDivergence {
 
 impl DataDivergence {
     pub(super) fn is_failover(&self) -> bool {
-        matches!(self.cause, Cause::Failover { .. })
+        matches!(self.cause, WriteLossCause::Failover { .. })
     }
 }
 
@@ -38,7 +38,7 @@ pub(super) fn explain(
     key: &str,
     ack: Ack,
     has_resynced: impl Fn(NodeNo) -> bool,
-) -> Option<(Time, Cause)> {
+) -> Option<(Time, WriteLossCause)> {
     let slot = Slot::of_key(key.as_bytes());
     let (before_ack, after_ack) =
         events.split_at(events.partition_point(|event| event.at < ack.at));
@@ -47,10 +47,15 @@ pub(super) fn explain(
     let last_failover =
         before_ack.iter().rfind(|event| event.slots.contains(slot) && event.is_failover());
     if let Some(failover) = last_failover
-        && let Cause::Failover { heir, master: Some(master), epoch } = failover.cause
-        && master == ack.by
+        && let WriteLossCause::Failover { successor, master: Some(master), epoch } = failover.cause
+        && master == ack.node
     {
-        let cause = Cause::Merge { master, heir, epoch, over: has_resynced(master) };
+        let cause = WriteLossCause::StaleMaster {
+            master,
+            successor,
+            epoch,
+            is_resolved: has_resynced(master),
+        };
         return Some((failover.at, cause));
     }
 
@@ -118,8 +123,8 @@ mod tests {
 
     #[test]
     fn a_loss_is_blamed_on_the_first_event_that_lacks_the_write() {
-        let (master, heir, slot) = (NodeNo(0), NodeNo(3), Slot::of_key(b"key"));
-        let failover = Cause::Failover { heir, master: Some(master), epoch: 7 };
+        let (master, successor, slot) = (NodeNo(0), NodeNo(3), Slot::of_key(b"key"));
+        let failover = WriteLossCause::Failover { successor, master: Some(master), epoch: 7 };
         let event = |at, cause, value| {
             let mut slots = SlotSet::default();
             slots.insert(slot);
@@ -130,14 +135,17 @@ mod tests {
                 values: [("key".to_owned(), value)].into(),
             }
         };
-        let events = [event(10, failover, 2), event(20, Cause::Restart(heir), 0)];
-        let cause = |value, at, by| {
-            explain(&events, "key", Ack { value, at: Time(at), by }, |_| true).map(|(_, it)| it)
+        let events = [event(10, failover, 2), event(20, WriteLossCause::Restart(successor), 0)];
+        let cause = |value, at, node| {
+            explain(&events, "key", Ack { value, at: Time(at), node }, |_| true).map(|(_, it)| it)
         };
         assert_eq!(cause(3, 9, master), Some(failover));
-        assert_eq!(cause(2, 8, master), Some(Cause::Restart(heir)));
-        assert_eq!(cause(4, 11, master), Some(Cause::Merge { master, heir, epoch: 7, over: true }));
-        assert_eq!(cause(3, 12, heir), Some(Cause::Restart(heir)));
-        assert_eq!(cause(1, 21, heir), None);
+        assert_eq!(cause(2, 8, master), Some(WriteLossCause::Restart(successor)));
+        assert_eq!(
+            cause(4, 11, master),
+            Some(WriteLossCause::StaleMaster { master, successor, epoch: 7, is_resolved: true })
+        );
+        assert_eq!(cause(3, 12, successor), Some(WriteLossCause::Restart(successor)));
+        assert_eq!(cause(1, 21, successor), None);
     }
 }

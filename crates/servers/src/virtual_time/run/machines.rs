@@ -44,7 +44,7 @@ impl Machines for RealNodes {
         RealNodes::apply(self, fault)
     }
 
-    fn switch_off(&mut self, node: NodeNo) -> Result<(), FaultError> {
+    fn power_off_cleanly(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.apply_with(&Fault::PowerOff(node), |cluster| cluster.switch_off(node))
     }
 }

@@ -32,7 +32,7 @@ use connections::Connections;
 use logs::ShownLogs;
 use nodes::RealNodes;
 use properties::PropertyChecks;
-use sim_engine::admin::tools::Tools;
+use sim_engine::admin::tools::CliProcesses;
 use sim_engine::stage::machines::MachineActions;
 use sim_engine::world::data::DataRecord;
 use sim_engine::world::{ClientOwner, Stats};
@@ -161,7 +161,7 @@ fn run_adjusted(
         sink,
         script: ScriptState::new(plan, seed, options.until),
         net: Connections::new(nodes),
-        tools: Tools::new(seed),
+        tools: CliProcesses::new(seed),
         terminals: Terminals::default(),
         workloads: WorkloadRuns::new(plan, seed),
         actions: MachineActions::default(),
@@ -185,7 +185,7 @@ struct VirtualRun<'a> {
     sink: &'a mut dyn Sink,
     script: ScriptState,
     net: Connections,
-    tools: Tools,
+    tools: CliProcesses,
     terminals: Terminals,
     workloads: WorkloadRuns,
     actions: MachineActions,
@@ -386,7 +386,7 @@ impl<'a> VirtualRun<'a> {
     fn advance_clients(&mut self) {
         while let Some((owner, notification)) = self.net.take_notification() {
             match owner {
-                ClientOwner::Tool(tool) => self.tools.deliver(tool, notification),
+                ClientOwner::Cli(tool) => self.tools.deliver(tool, notification),
                 ClientOwner::Workload(client) => {
                     self.workloads.deliver(&mut self.net, client, notification);
                 }

@@ -19,7 +19,7 @@ use sim_engine::admin::DebugAccess;
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
 use sim_engine::service::PauseReason;
-use sim_engine::workload::Cause;
+use sim_engine::workload::WriteLossCause;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_node::config::Config;
 use sim_scenario::files::NodeFile;
@@ -48,7 +48,7 @@ pub(super) struct RealNodes {
     pub(super) crashes: Vec<Crash>,
     exits_seen: usize,
     /// The promotions, restarts and flushes that the workloads have not examined yet.
-    pub(super) data_changes: Vec<Cause>,
+    pub(super) data_changes: Vec<WriteLossCause>,
 }
 
 pub(super) struct NodeState {

@@ -11,7 +11,7 @@ use crate::virtual_time::run::nodes::{NodeState, RealNodes};
 use crate::virtual_time::view::NodeSource as _;
 use crate::virtual_time::{NodeSnapshot, TraceEvent};
 use sim_engine::network::NodeNo;
-use sim_engine::workload::Cause;
+use sim_engine::workload::WriteLossCause;
 use sim_engine::world::ProcessStatus;
 use sim_runner::runner::interpreter::info_field;
 use sim_scenario::listing::NodeLine;
@@ -340,7 +340,7 @@ impl RealNodes {
         if before.flags.is_replica() && after.flags.is_master() && !after.slots.is_empty() {
             let master = self.all().find(|other| self.states[other.index()].id == before.master);
             let epoch = after.config_epoch;
-            self.data_changes.push(Cause::Failover { heir: node, master, epoch });
+            self.data_changes.push(WriteLossCause::Failover { successor: node, master, epoch });
         }
     }
 
@@ -354,7 +354,7 @@ impl RealNodes {
 
         self.states[node.index()].is_loading = false;
         self.record(TraceEvent::Loaded(node));
-        self.data_changes.push(Cause::Restart(node));
+        self.data_changes.push(WriteLossCause::Restart(node));
     }
 }
 

@@ -10,8 +10,8 @@ use sim_engine::invariants::{Invariant, PropertyChecker, Report};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
 use sim_engine::stage::NEVER;
-use sim_engine::world::observe::{Observer, Record, RecordPayload, Wants};
-use sim_engine::world::{Fault, Start};
+use sim_engine::world::observe::{Observer, RecordPayload, Subscription, WorldRecord};
+use sim_engine::world::{Fault, StartState};
 use sim_node::effect::Notice;
 use sim_runner::report::invariants::coverage_gaps;
 use sim_runner::runner::interpreter::Backend as _;
@@ -45,18 +45,20 @@ struct CheckerFeed {
 }
 
 impl Observer for CheckerFeed {
-    fn wants(&self) -> Wants {
-        Wants { faults: true, notices: true, beliefs: true, ..Wants::default() }
+    fn subscription(&self) -> Subscription {
+        Subscription { faults: true, notices: true, views: true, ..Subscription::default() }
     }
 
-    fn record(&mut self, record: &Record<'_>, _: &Ids) {
+    fn record(&mut self, record: &WorldRecord<'_>, _: &Ids) {
         // The checker allows a recovery period after each fault. A settled cluster needs none, so
         // its initial starts must not count as faults.
-        if self.warm_up_starts > 0 && matches!(record.what, RecordPayload::Fault(Fault::Start(_))) {
+        if self.warm_up_starts > 0
+            && matches!(record.payload, RecordPayload::Fault(Fault::Start(_)))
+        {
             self.warm_up_starts -= 1;
             return;
         }
-        self.checker.record(record.at, &record.what);
+        self.checker.record(record.at, &record.payload);
     }
 }
 
@@ -70,7 +72,7 @@ impl<'p> PropertyChecks<'p> {
         }
 
         let configs = plan.nodes.iter().map(|node| &node.config);
-        let settled = plan.formation.filter(|formation| formation.start == Start::Settled);
+        let settled = plan.formation.filter(|formation| formation.start == StartState::Converged);
         let feed = CheckerFeed {
             checker: PropertyChecker::new(Time::ZERO, paths, configs),
             warm_up_starts: settled.map_or(0, |formation| formation.nodes() as usize),

@@ -9,7 +9,7 @@ use crate::virtual_time::view::NodeSource as _;
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
 use sim_engine::world::claims::ClaimPriority;
-use sim_engine::world::data::{DataEvidence, DataRecord, KeyLoss, KeyName};
+use sim_engine::world::data::{DataEvidence, DataRecord, KeyName, LostKeyGroup};
 use sim_scenario::listing::NodeLine;
 use sim_store::resp::{Args, Reply, args};
 use sim_store::slot::{SLOTS, Slot, SlotSet};
@@ -63,7 +63,7 @@ pub(super) fn data_record(nodes: &RealNodes, written: &WrittenKeys) -> DataRecor
     }
 
     if !lost.is_empty() {
-        record.losses.push(KeyLoss::unexplained(lost));
+        record.losses.push(LostKeyGroup::unexplained(lost));
     }
     record
 }

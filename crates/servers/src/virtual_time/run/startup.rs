@@ -10,7 +10,7 @@ use crate::virtual_time::view::NodeSource as _;
 use crate::virtual_time::{Servers, TraceEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
-use sim_engine::world::{Fault, ProcessStatus, Setup, Start};
+use sim_engine::world::{Fault, ProcessStatus, Setup, StartState};
 use sim_node::config::Config;
 use sim_runner::runner::interpreter::{Backend as _, info_field};
 use sim_runner::runner::record::Ending;
@@ -80,7 +80,7 @@ pub(super) fn prepare(
 /// created in a settled state, but real servers have to get there, and that must not shift the
 /// times in the script.
 fn warm_up_time(plan: &Plan, model: &Setup) -> Span {
-    if plan.formation.is_none_or(|formation| formation.start != Start::Settled) {
+    if plan.formation.is_none_or(|formation| formation.start != StartState::Converged) {
         return Span::ZERO;
     }
 
@@ -119,7 +119,7 @@ impl VirtualRun<'_> {
         let Some(formation) = self.plan.formation else { return Ok(()) };
         let members: Vec<NodeNo> =
             self.plan.roster.all().take(formation.nodes() as usize).collect();
-        let starts_settled = formation.start == Start::Settled;
+        let starts_settled = formation.start == StartState::Converged;
         let warm_up = self.net.nodes.warm_up;
 
         // The nodes start at different times within this period.

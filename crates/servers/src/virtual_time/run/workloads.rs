@@ -9,7 +9,7 @@ use crate::virtual_time::run::losses::{DataDivergence, explain};
 use crate::virtual_time::run::nodes::RealNodes;
 use crate::virtual_time::view::NodeSource as _;
 use sim_engine::network::NodeNo;
-use sim_engine::workload::{Ack, AuditedWrites, Cause, Summary, Workload};
+use sim_engine::workload::{Ack, AuditedWrites, WorkloadDriver, WorkloadSummary, WriteLossCause};
 use sim_engine::world::{ClientNotification, WorkloadClient};
 use sim_runner::runner::setup;
 use sim_scenario::plan::Plan;
@@ -18,7 +18,7 @@ use sim_store::slot::Slot;
 use sim_store::time::Time;
 
 pub(super) struct WorkloadRuns {
-    all: Vec<Workload>,
+    all: Vec<WorkloadDriver>,
     /// For each workload that has been started, the events since then that may have lost writes.
     divergences: Vec<Option<Vec<DataDivergence>>>,
     copies: ReplicaCopies,
@@ -37,7 +37,7 @@ impl WorkloadRuns {
         self.all.iter().position(|workload| workload.settings().name == name)
     }
 
-    pub(super) fn named(&mut self, name: &str) -> Option<&mut Workload> {
+    pub(super) fn named(&mut self, name: &str) -> Option<&mut WorkloadDriver> {
         self.position(name).map(|index| &mut self.all[index])
     }
 
@@ -48,7 +48,7 @@ impl WorkloadRuns {
     }
 
     pub(super) fn next_alarm(&self) -> Option<Time> {
-        self.all.iter().filter_map(Workload::alarm).min()
+        self.all.iter().filter_map(WorkloadDriver::next_deadline).min()
     }
 
     pub(super) fn deliver(
@@ -103,12 +103,12 @@ impl WorkloadRuns {
     }
 
     /// Compares the acknowledged writes with the data of each slot's owner. This takes no time.
-    pub(super) fn audit(&self, name: &str, nodes: &RealNodes) -> Option<Summary> {
+    pub(super) fn audit(&self, name: &str, nodes: &RealNodes) -> Option<WorkloadSummary> {
         let index = self.position(name)?;
         let workload = &self.all[index];
         let events = self.divergences[index].as_deref().unwrap_or(&[]);
 
-        let (mut summary, acks) = workload.unaudited(nodes.now());
+        let (mut summary, acks) = workload.unaudited_summary(nodes.now());
         summary.failovers = events.iter().filter(|event| event.is_failover()).count() as u64;
         acks.audit_with_causes(
             &mut summary,
@@ -128,11 +128,11 @@ impl WorkloadRuns {
         events: &[DataDivergence],
         key: &str,
         ack: Ack,
-    ) -> (Time, Cause) {
+    ) -> (Time, WriteLossCause) {
         explain(events, key, ack, |node| nodes.is_replica(node))
             .or_else(|| self.explain_by_slot_conflict(nodes, key, ack))
             // An unexplained loss is only known to have happened by now.
-            .unwrap_or((nodes.now(), Cause::Unseen(ack.by)))
+            .unwrap_or((nodes.now(), WriteLossCause::Unknown(ack.node)))
     }
 
     /// Blames a loss on two masters that have both claimed the key's slot. A slot can change hands
@@ -142,19 +142,19 @@ impl WorkloadRuns {
         nodes: &RealNodes,
         key: &str,
         ack: Ack,
-    ) -> Option<(Time, Cause)> {
+    ) -> Option<(Time, WriteLossCause)> {
         let slot = Slot::of_key(key.as_bytes());
-        let rival = self.copies.rival(slot, ack.by)?;
+        let rival = self.copies.rival(slot, ack.node)?;
         let winner = nodes.owner(slot).unwrap_or(rival);
-        let loser = if winner == ack.by { rival } else { ack.by };
+        let loser = if winner == ack.node { rival } else { ack.node };
 
         let has_yielded_slot =
             nodes.snapshot(loser).is_some() && !nodes.owned_slots(loser).contains(slot);
-        let cause = Cause::Merge {
+        let cause = WriteLossCause::StaleMaster {
             master: loser,
-            heir: winner,
+            successor: winner,
             epoch: nodes.myself(winner).map_or(0, |myself| myself.config_epoch),
-            over: nodes.is_replica(loser) || has_yielded_slot,
+            is_resolved: nodes.is_replica(loser) || has_yielded_slot,
         };
 
         let contested_at = self.copies.contested_at(slot, [loser, winner]).unwrap_or(nodes.now());
@@ -163,10 +163,17 @@ impl WorkloadRuns {
 }
 
 /// Reads a workload's keys from the node that has just been promoted, restarted or flushed.
-fn read_divergence(nodes: &RealNodes, workload: &Workload, cause: Cause) -> DataDivergence {
+fn read_divergence(
+    nodes: &RealNodes,
+    workload: &WorkloadDriver,
+    cause: WriteLossCause,
+) -> DataDivergence {
     let node = match cause {
-        Cause::Failover { heir, .. } | Cause::Merge { heir, .. } => heir,
-        Cause::Restart(node) | Cause::Flush(node) | Cause::Unseen(node) => node,
+        WriteLossCause::Failover { successor, .. }
+        | WriteLossCause::StaleMaster { successor, .. } => successor,
+        WriteLossCause::Restart(node)
+        | WriteLossCause::Flush(node)
+        | WriteLossCause::Unknown(node) => node,
     };
     let slots = nodes.owned_slots(node);
 
@@ -175,7 +182,7 @@ fn read_divergence(nodes: &RealNodes, workload: &Workload, cause: Cause) -> Data
         if !slots.contains(Slot::of_key(key.as_bytes())) {
             continue;
         }
-        if matches!(cause, Cause::Flush(_)) {
+        if matches!(cause, WriteLossCause::Flush(_)) {
             // The command has only just been sent, so a read would still find the old value.
             values.insert(key.to_owned(), 0);
         } else if let Some(value) = count(nodes, node, workload, key) {
@@ -186,7 +193,7 @@ fn read_divergence(nodes: &RealNodes, workload: &Workload, cause: Cause) -> Data
 }
 
 /// Returns a key's counter value or list length on a node, or on the target of its migration.
-fn count(nodes: &RealNodes, node: NodeNo, workload: &Workload, key: &str) -> Option<u32> {
+fn count(nodes: &RealNodes, node: NodeNo, workload: &WorkloadDriver, key: &str) -> Option<u32> {
     read_count(nodes.address(node), workload.settings().command, key, |address, commands| {
         nodes.read(nodes.node_at(address)?, commands.last()?.clone())
     })

@@ -21,7 +21,7 @@ use crate::wall_clock::unsupported::{is_slow, needs_proxies};
 use crate::wall_clock::view::NodeSnapshot;
 use sim_engine::network::graph::{Delay, Paths};
 use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::{ProcessStatus, Start};
+use sim_engine::world::{ProcessStatus, StartState};
 use sim_node::config::Mode;
 use sim_node::wire::flags::Flags;
 use sim_runner::runner::setup;
@@ -145,7 +145,7 @@ impl<'a> RealCluster<'a> {
             })?;
         }
 
-        if formation.start == Start::Settled {
+        if formation.start == StartState::Converged {
             self.wait("the replicas to finish syncing", |cluster| cluster.is_synced(&running))?;
 
             // Masters ping their replicas every ten seconds. Start the script at a random point in

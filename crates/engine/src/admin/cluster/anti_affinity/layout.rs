@@ -8,11 +8,11 @@ use crate::admin::cluster::hash_order::{HashOrder, hash};
 use crate::admin::cluster::model::NodeName;
 
 /// The cost of a replica that shares a host with its master.
-pub(super) const SAME_AS_MASTER: usize = 10_000;
+pub(super) const SAME_HOST_AS_MASTER_COST: usize = 10_000;
 
 /// The assignment of replicas to masters and of nodes to hosts.
 #[derive(Debug)]
-pub(super) struct Layout {
+pub(super) struct ReplicaAssignment {
     names: Vec<NodeName>,
     /// The hash of each entry in `names`.
     hashes: Vec<u64>,
@@ -43,7 +43,7 @@ impl PlacedNode {
 struct HostLoad {
     nodes: Vec<usize>,
     /// The groups on this host, keyed by the interned ID of their master.
-    groups: BTreeMap<usize, Group>,
+    groups: BTreeMap<usize, HostGroup>,
     /// A cache of the groups that violate anti-affinity, in redis-cli's hash table order. `None` if
     /// stale.
     offending: Option<Vec<usize>>,
@@ -51,17 +51,17 @@ struct HostLoad {
 
 /// The nodes of a shard that run on the same host, in ascending order.
 #[derive(Debug, Default)]
-struct Group {
+struct HostGroup {
     masters: Vec<usize>,
     replicas: Vec<usize>,
 }
 
-impl Group {
+impl HostGroup {
     fn cost(&self) -> usize {
         match (self.masters.len(), self.replicas.len()) {
             (0, 0 | 1) => 0,
             (0, replicas) => replicas,
-            (masters, replicas) => SAME_AS_MASTER * (masters + replicas - 1),
+            (masters, replicas) => SAME_HOST_AS_MASTER_COST * (masters + replicas - 1),
         }
     }
 
@@ -104,13 +104,13 @@ struct EvictedCache {
     offending: Option<Vec<usize>>,
 }
 
-impl Layout {
+impl ReplicaAssignment {
     /// Creates a layout. `hosts` lists the nodes on each host, and `nodes` yields each node's ID
     /// along with its master's ID.
     pub(super) fn new<'a>(
         hosts: Vec<Vec<usize>>,
         nodes: impl Iterator<Item = (&'a NodeName, Option<&'a NodeName>)>,
-    ) -> Layout {
+    ) -> ReplicaAssignment {
         let mut interner = NameInterner::default();
         let mut placed = Vec::new();
         for (name, master) in nodes {
@@ -127,7 +127,7 @@ impl Layout {
             loads.push(HostLoad { nodes: members, groups: BTreeMap::new(), offending: None });
         }
 
-        let mut layout = Layout {
+        let mut assignment = ReplicaAssignment {
             hashes: interner.names.iter().map(|name| hash(name.as_str())).collect(),
             names: interner.names,
             replicas: (0..placed.len()).filter(|&node| placed[node].master.is_some()).collect(),
@@ -137,10 +137,10 @@ impl Layout {
         };
 
         // Joining builds the groups and adds up the cost.
-        for node in 0..layout.nodes.len() {
-            layout.join(node);
+        for node in 0..assignment.nodes.len() {
+            assignment.join_group(node);
         }
-        layout
+        assignment
     }
 
     pub(super) fn cost(&self) -> usize {
@@ -163,14 +163,14 @@ impl Layout {
 
     /// Returns the number of groups that contain a replica and have a non-zero cost.
     pub(super) fn count_offenders(&mut self) -> usize {
-        let Layout { hosts, nodes, hashes, .. } = self;
+        let ReplicaAssignment { hosts, nodes, hashes, .. } = self;
         hosts.iter_mut().map(|host| host.offending(nodes, hashes).len()).sum()
     }
 
     /// Returns the first replica of the offending group at index `number`. The index runs across
     /// all hosts.
     pub(super) fn offender(&mut self, mut number: usize) -> usize {
-        let Layout { hosts, nodes, hashes, .. } = self;
+        let ReplicaAssignment { hosts, nodes, hashes, .. } = self;
         for host in hosts {
             let offending = host.offending(nodes, hashes);
             if let Some(&group) = offending.get(number) {
@@ -201,12 +201,12 @@ impl Layout {
         let first_keys = self.hosts[old_first.host].cache_keys(groups);
         let second_keys = self.hosts[old_second.host].cache_keys(groups);
 
-        self.leave(first);
-        self.leave(second);
+        self.leave_group(first);
+        self.leave_group(second);
         self.nodes[first].master = old_second.master;
         self.nodes[second].master = old_first.master;
-        self.join(first);
-        self.join(second);
+        self.join_group(first);
+        self.join_group(second);
 
         let mut evicted = [None, None];
         if self.hosts[old_first.host].cache_keys(groups) != first_keys {
@@ -223,18 +223,18 @@ impl Layout {
         EvictedCache { host, offending: self.hosts[host].offending.take() }
     }
 
-    fn join(&mut self, node: usize) {
-        self.change(node, |members| {
+    fn join_group(&mut self, node: usize) {
+        self.update_group(node, |members| {
             let index = members.partition_point(|&other| other < node);
             members.insert(index, node);
         });
     }
 
-    fn leave(&mut self, node: usize) {
-        self.change(node, |members| members.retain(|&other| other != node));
+    fn leave_group(&mut self, node: usize) {
+        self.update_group(node, |members| members.retain(|&other| other != node));
     }
 
-    fn change(&mut self, node: usize, change: impl FnOnce(&mut Vec<usize>)) {
+    fn update_group(&mut self, node: usize, change: impl FnOnce(&mut Vec<usize>)) {
         let placed = self.nodes[node];
         let group = self.hosts[placed.host].groups.entry(placed.group()).or_default();
         self.cost -= group.cost();
@@ -245,7 +245,7 @@ impl Layout {
 
 impl HostLoad {
     fn cache_keys(&self, groups: [usize; 2]) -> [(Option<usize>, bool); 2] {
-        groups.map(|group| self.groups.get(&group).map_or((None, false), Group::cache_key))
+        groups.map(|group| self.groups.get(&group).map_or((None, false), HostGroup::cache_key))
     }
 
     /// Returns the groups that contain a badly placed replica, in the order of redis-cli's hash
@@ -276,11 +276,11 @@ impl HostLoad {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::admin::cluster::hash_order::HashOrdered;
+    use crate::admin::cluster::hash_order::HashOrderedMap;
     use proptest::prelude::*;
 
     /// Builds a layout with ten masters followed by replicas given as `(host, master)` pairs.
-    fn layout(replicas: &[(usize, usize)], hosts: usize) -> Layout {
+    fn layout(replicas: &[(usize, usize)], hosts: usize) -> ReplicaAssignment {
         let name = |node: usize| NodeName::new(format!("{node:040x}"));
         let masters = (0..10).map(|node| (node, None));
         let all: Vec<(usize, Option<usize>)> =
@@ -288,20 +288,23 @@ mod tests {
         let names: Vec<_> = (0..all.len()).map(name).collect();
         let at = |host| (0..all.len()).filter(|&node| all[node].0 % hosts == host).collect();
         let masters = all.iter().map(|(_, master)| master.map(|master| &names[master]));
-        Layout::new((0..hosts).map(at).collect(), names.iter().zip(masters))
+        ReplicaAssignment::new((0..hosts).map(at).collect(), names.iter().zip(masters))
     }
 
     fn swap_within_one_host(swaps: usize) {
         let replicas: Vec<(usize, usize)> = (0..300).map(|node| (0, node % 10)).collect();
-        let mut layout = layout(&replicas, 1);
-        assert_eq!(layout.count_offenders(), 10);
+        let mut assignment = layout(&replicas, 1);
+        assert_eq!(assignment.count_offenders(), 10);
         for number in 0..swaps {
-            let first = layout.offender(number % 10);
-            let second = layout.other_replica(first, number % 299);
-            layout.swap_unless_worse(first, second);
-            assert!(layout.hosts[0].offending.is_some(), "the cached order should still be valid");
+            let first = assignment.offender(number % 10);
+            let second = assignment.other_replica(first, number % 299);
+            assignment.swap_unless_worse(first, second);
+            assert!(
+                assignment.hosts[0].offending.is_some(),
+                "the cached order should still be valid"
+            );
         }
-        assert_eq!(layout.cost(), 300 * SAME_AS_MASTER);
+        assert_eq!(assignment.cost(), 300 * SAME_HOST_AS_MASTER_COST);
     }
 
     #[test]
@@ -317,19 +320,19 @@ mod tests {
 
     /// A naive reference implementation that computes the cost and finds the badly placed replicas
     /// (cli §5.5).
-    fn naive_cost(layout: &Layout) -> (usize, Vec<usize>) {
+    fn naive_cost(assignment: &ReplicaAssignment) -> (usize, Vec<usize>) {
         let (mut cost, mut offenders) = (0, Vec::new());
-        for host in &layout.hosts {
-            let mut groups: HashOrdered<(bool, usize)> = HashOrdered::new();
+        for host in &assignment.hosts {
+            let mut groups: HashOrderedMap<(bool, usize)> = HashOrderedMap::new();
             for &node in &host.nodes {
-                let node = layout.nodes[node];
-                let key = layout.names[node.group()].as_str();
+                let node = assignment.nodes[node];
+                let key = assignment.names[node.group()].as_str();
                 let (has_master, count) = groups.find(key).map_or((false, 0), |group| *group);
                 groups.insert(key, (has_master || node.master.is_none(), count + 1));
             }
             for (key, &(has_master, count)) in groups.iter() {
                 let costs = if has_master {
-                    SAME_AS_MASTER * (count - 1)
+                    SAME_HOST_AS_MASTER_COST * (count - 1)
                 } else if count > 1 {
                     count
                 } else {
@@ -337,7 +340,7 @@ mod tests {
                 };
                 cost += costs;
                 let is_one =
-                    |&node: &usize| layout.master(node).is_some_and(|it| it.as_str() == key);
+                    |&node: &usize| assignment.master(node).is_some_and(|it| it.as_str() == key);
                 offenders.extend(host.nodes.iter().copied().find(is_one).filter(|_| costs > 0));
             }
         }

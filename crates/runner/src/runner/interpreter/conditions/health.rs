@@ -208,7 +208,7 @@ impl Unserved {
                     );
                 }
                 let predicate = describe_obstacle(plan, view, service);
-                match (service.asked_by, service.node) {
+                match (service.ask_source, service.node) {
                     (Some(source), _) => assigned(
                         slot,
                         source,

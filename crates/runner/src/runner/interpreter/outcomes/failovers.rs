@@ -115,7 +115,7 @@ fn checks_role(planned: &PlannedStep, node: NodeNo) -> bool {
             query.role_condition().is_some_and(|role| is_about_role(&role))
         }
         // A confirmed failover that never comes violates this invariant.
-        Step::ExpectInvariants(named) => named[..] == [Invariant::MovedSlotsStayMoved],
+        Step::ExpectInvariants(named) => named[..] == [Invariant::NoOwnershipRollback],
         _ => false,
     }
 }

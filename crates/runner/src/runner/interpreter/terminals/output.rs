@@ -21,7 +21,7 @@ impl dyn TerminalHost<'_> + '_ {
             return Ok(code);
         }
 
-        let output: Vec<u8> = self.tools().printed(terminal.tool, |chunks| {
+        let output: Vec<u8> = self.tools().with_output(terminal.tool, |chunks| {
             let stdout = chunks.iter().filter(|chunk| chunk.source == TextSource::Stdout);
             stdout.flat_map(|chunk| chunk.text.iter().copied()).collect()
         });
@@ -76,7 +76,9 @@ impl dyn TerminalHost<'_> + '_ {
             self.emit(match source {
                 TextSource::Stdout => RecordEvent::Output(terminal.job, Channel::Stdout, text),
                 TextSource::Stderr => RecordEvent::Output(terminal.job, Channel::Stderr, text),
-                TextSource::Typed => RecordEvent::Typed(text.trim_end_matches('\n').to_owned()),
+                TextSource::EchoedInput => {
+                    RecordEvent::Typed(text.trim_end_matches('\n').to_owned())
+                }
             })?;
         }
         Ok(())
@@ -84,7 +86,7 @@ impl dyn TerminalHost<'_> + '_ {
 
     /// Moves the output that has not been read yet into the terminal's buffer.
     pub(super) fn take_printed(&self, terminal: &mut Terminal) {
-        self.tools().printed(terminal.tool, |chunks| {
+        self.tools().with_output(terminal.tool, |chunks| {
             let Some(last) = chunks.last() else { return };
 
             // The chunk that was read last may have grown, so continue in the middle of it.

@@ -8,7 +8,7 @@ use crate::runner::interpreter::victims::{Detection, Victim};
 use crate::runner::interpreter::warnings::Doubt;
 use crate::runner::interpreter::{Backend, ClusterView, ScriptState};
 use sim_engine::network::NodeNo;
-use sim_engine::workload::Figure;
+use sim_engine::workload::Counter;
 use sim_node::clients::command::is_query;
 use sim_scenario::condition::{Condition, PeerStatus, State};
 use sim_scenario::diagnostic::Diagnostic;
@@ -130,7 +130,8 @@ impl Subject {
             Step::ExpectWorkload(
                 _,
                 WorkloadAssertion {
-                    figure: Figure::Lost | Figure::Kept | Figure::Failovers, ..
+                    figure: Counter::Lost | Counter::Kept | Counter::Failovers,
+                    ..
                 },
             )
             | Step::ExpectInvariants(_) => vec![Subject::Topology],

@@ -8,7 +8,7 @@ use super::replay::{Outcome, Replay, StepResults};
 use crate::runner::interpreter::unknown_node_in;
 use crate::runner::record::Silence;
 use sim_engine::network::NodeNo;
-use sim_engine::world::{self, Observer, RecordPayload, Wants};
+use sim_engine::world::{self, Observer, RecordPayload, Subscription};
 use sim_node::effect::Notice;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{Operation, ProcessAction, Step, StepKind};
@@ -68,12 +68,12 @@ pub(crate) struct Setbacks {
 }
 
 impl Observer for Setbacks {
-    fn wants(&self) -> Wants {
-        Wants { notices: true, commands: true, ..Wants::default() }
+    fn subscription(&self) -> Subscription {
+        Subscription { notices: true, commands: true, ..Subscription::default() }
     }
 
-    fn record(&mut self, record: &world::Record<'_>, _: &Ids) {
-        let (node, setback) = match record.what {
+    fn record(&mut self, record: &world::WorldRecord<'_>, _: &Ids) {
+        let (node, setback) = match record.payload {
             RecordPayload::Notice { node, notice: Notice::Promoted { .. } } => {
                 self.occurrences
                     .retain(|earlier| earlier.node != node || !earlier.setback.is_delayed());

@@ -13,9 +13,9 @@ use crate::runner::record::{Ending, Silence};
 use crate::runner::simulator::Runner;
 use crate::runner::simulator::view::WorldView;
 use crate::runner::{RunResult, would_answer};
-use sim_engine::admin::tools::{Status, ToolNo};
+use sim_engine::admin::tools::{CliId, CliStatus};
 use sim_engine::network::NodeNo;
-use sim_engine::stage::{NEVER, Stage};
+use sim_engine::stage::{NEVER, Simulation};
 use sim_scenario::condition::{Condition, PeerStatus, State};
 use sim_scenario::plan::{Plan, PlannedStep, StepOrigin};
 use sim_scenario::source::ByteSpan;
@@ -75,10 +75,10 @@ impl Runner<'_> {
     }
 
     /// Advances time until a redis-cli exits or waits for input, and follows the listing that it fetches.
-    pub(crate) fn run_fetching_tool(&mut self, tool: ToolNo) -> RunResult {
+    pub(crate) fn run_fetching_tool(&mut self, tool: CliId) -> RunResult {
         let mut fetched = self.listings.fetched.take();
         let mut commands = self.stage.world.stats().commands;
-        let outcome = self.advance_until(NEVER, |Stage { world, tools, .. }| {
+        let outcome = self.advance_until(NEVER, |Simulation { world, cli, .. }| {
             if let Some((sample, sampled_at)) = &mut fetched
                 && world.stats().commands != commands
             {
@@ -86,7 +86,7 @@ impl Runner<'_> {
                 *sampled_at = world.now();
                 commands = world.stats().commands;
             }
-            tools.status(tool) != Status::Running
+            cli.status(tool) != CliStatus::Running
         });
         self.listings.fetched = fetched;
         outcome.map(drop)
@@ -106,7 +106,7 @@ impl Runner<'_> {
         let Some((at, change)) = self.next_change(&printed, is_at_end) else { return };
 
         // The replay has no workloads, whose traffic shifts the times.
-        let about = if self.stage.crew.is_idle() { "" } else { "about " };
+        let about = if self.stage.workloads.is_idle() { "" } else { "about " };
         // The script's next fault can prevent the change.
         let verb = if is_at_end || self.waits_again() { "changes" } else { "would change" };
         let delay = at.since(printed_at);
@@ -167,7 +167,7 @@ impl Runner<'_> {
 
         // A replay that exhausts its budget is judged by the steps that it has reached.
         let budget = FREE_EVENTS + 2 * self.stage.world.stats().events;
-        let mut limit = |Stage { world, .. }: &mut Stage| {
+        let mut limit = |Simulation { world, .. }: &mut Simulation| {
             let is_spent = world.stats().events > budget;
             if is_spent { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
@@ -241,7 +241,7 @@ impl Runner<'_> {
         let plan = self.plan;
         let mut sample = printed.clone();
         let mut change = None;
-        let mut follow = |Stage { world, .. }: &mut Stage| {
+        let mut follow = |Simulation { world, .. }: &mut Simulation| {
             if change.is_none() {
                 change = Some(world.now()).zip(sample.update(plan, &WorldView(world)));
             }

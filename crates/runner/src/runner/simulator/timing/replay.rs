@@ -156,7 +156,7 @@ impl<'a> Runner<'a> {
         };
 
         let began = self.script.current_step.map_or(Time::ZERO, |(_, began)| began);
-        let workloads = self.stage.crew.workloads();
+        let workloads = self.stage.workloads.workloads();
         let failing_workloads = workloads.filter(|workload| workload.failed_attempts() > 0).count();
         results.insert(index, StepResult { began, outcome, failing_workloads });
         result

@@ -82,14 +82,15 @@ pub(super) fn faults() -> impl Strategy<Value = Vec<Fault>> {
 
 pub(super) fn pattern() -> impl Strategy<Value = Pattern> {
     prop_oneof![
-        (groups(), spans()).prop_map(|(groups, (every, lasts))| Pattern::Flap {
+        (groups(), spans()).prop_map(|(groups, (mean_interval, lasts))| Pattern::Flap {
             groups,
-            every,
+            every: mean_interval,
             lasts
         }),
-        (nodes(), span()).prop_map(|(nodes, every)| Pattern::Swizzle { nodes, every }),
-        (span(), spans(), span()).prop_map(|(every, lasts, until)| {
-            Pattern::Random(RandomPartitions { every, lasts, until: Time(until.0) })
+        (nodes(), span())
+            .prop_map(|(nodes, mean_interval)| Pattern::Swizzle { nodes, every: mean_interval }),
+        (span(), spans(), span()).prop_map(|(mean_interval, duration, until)| {
+            Pattern::Random(RandomPartitions { mean_interval, duration, until: Time(until.0) })
         }),
     ]
 }

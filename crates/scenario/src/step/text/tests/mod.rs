@@ -20,7 +20,7 @@ use crate::words::ArgTemplate;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::Site;
 use sim_engine::network::graph::Delay;
-use sim_engine::workload::Figure;
+use sim_engine::workload::Counter;
 use sim_engine::world::schedule::Schedule;
 use sim_store::rules::Version;
 
@@ -47,15 +47,13 @@ fn nameable() -> impl Strategy<Value = LetValue> {
 }
 
 fn workload_question() -> impl Strategy<Value = WorkloadAssertion> {
-    let figure = || one_of(&Figure::ALL);
+    let counter = || one_of(&Counter::ALL);
     let operand = prop_oneof![
         any::<u64>().prop_map(WorkloadOperand::Number),
-        figure().prop_map(WorkloadOperand::Figure)
+        counter().prop_map(WorkloadOperand::Figure)
     ];
-    (figure(), comparison(), operand).prop_map(|(figure, comparison, operand)| WorkloadAssertion {
-        figure,
-        comparison,
-        operand,
+    (counter(), comparison(), operand).prop_map(|(counter, comparison, operand)| {
+        WorkloadAssertion { figure: counter, comparison, operand }
     })
 }
 

@@ -80,7 +80,7 @@ fn rules_hidden_by(args: &Args) -> Vec<Invariant> {
             (b"loglevel", b"warning" | b"nothing") | (b"cluster-node-timeout", _) => {
                 rules.extend(LOGGED_RULES);
             }
-            (b"cluster-blacklist-ttl", _) => rules.push(Invariant::ForgottenNodesStayAway),
+            (b"cluster-blacklist-ttl", _) => rules.push(Invariant::ForgetBlacklist),
             _ => {}
         }
     }

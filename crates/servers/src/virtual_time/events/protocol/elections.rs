@@ -127,7 +127,7 @@ impl ProtocolMonitor {
             uncertain.extend([Invariant::ElectedByMajority, Invariant::OneWinnerPerEpoch]);
         }
         if !self.processes[node.index()].claims.is_empty() || self.is_known_as_master(node, epoch) {
-            uncertain.extend([Invariant::WinnerIsNewest, Invariant::BestReplicaWins]);
+            uncertain.extend([Invariant::WinnerHasHighestEpoch, Invariant::BestReplicaWins]);
         }
         self.decide(node, Notice::Promoted { old_master, epoch, basis }, &uncertain);
     }

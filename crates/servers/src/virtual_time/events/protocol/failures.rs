@@ -74,7 +74,7 @@ impl ProtocolMonitor {
 
         let mut uncertain = Vec::new();
         if !self.has_current_masters(node) {
-            uncertain.push(Invariant::FailNeedsAMajority);
+            uncertain.push(Invariant::FailRequiresQuorum);
         }
         let evidence =
             FailEvidence::Majority { reporters: self.ids.intern_group(&reporters), needed };
@@ -133,7 +133,7 @@ impl ProtocolMonitor {
             || evidence.is_outage_start_unknown
             || (is_start_unknown && !evidence.has_served)
         {
-            uncertain.push(Invariant::RejoiningMastersWait);
+            uncertain.push(Invariant::RejoinDelay);
         }
         evidence.is_outage_start_unknown = !ok && !is_prompt;
         evidence.has_served |= ok;

@@ -22,7 +22,7 @@ use sim_engine::invariants::{Invariant, Report, SampledChecker};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
 use sim_engine::world::Fault;
-use sim_engine::world::observe::{Record, RecordPayload};
+use sim_engine::world::observe::{RecordPayload, WorldRecord};
 use sim_engine::world::view::NodeView;
 use sim_node::config::{Config, Mode};
 use sim_node::effect::Notice;
@@ -36,7 +36,7 @@ use sim_store::time::{EventId, Time, Wall};
 
 /// The rules whose checks need a node's log at `loglevel notice`, and its node timeout.
 const LOGGED_RULES: [Invariant; 3] =
-    [Invariant::FailNeedsAMajority, Invariant::RejoiningMastersWait, Invariant::BestReplicaWins];
+    [Invariant::FailRequiresQuorum, Invariant::RejoinDelay, Invariant::BestReplicaWins];
 
 pub(crate) struct ProtocolMonitor {
     checker: SampledChecker,
@@ -157,7 +157,7 @@ impl ProtocolMonitor {
 
     pub(crate) fn ended(&mut self, node: NodeNo) {
         self.processes[node.index()].tracking = Tracking::Off;
-        self.record(RecordPayload::Ended { node, pid: 0, exit: None }, &[]);
+        self.record(RecordPayload::Exited { node, pid: 0, exit: None }, &[]);
     }
 
     pub(crate) fn fault(&mut self, fault: &Fault) {
@@ -238,6 +238,12 @@ impl ProtocolMonitor {
 }
 
 /// Returns a record for the checks, which use neither wall clocks nor causes.
-fn dated(at: Time, what: RecordPayload<'_>) -> Record<'_> {
-    Record { at, wall: Wall(at.0), event: EventId::EXTERNAL, cause: EventId::EXTERNAL, what }
+fn dated(at: Time, payload: RecordPayload<'_>) -> WorldRecord<'_> {
+    WorldRecord {
+        at,
+        wall: Wall(at.0),
+        event: EventId::EXTERNAL,
+        cause: EventId::EXTERNAL,
+        payload,
+    }
 }

@@ -184,7 +184,7 @@ impl ProtocolMonitor {
         if self.processes[node.index()].has_warmed_up && table.has_failing_nodes() {
             // The warm-up may have left reports or votes behind.
             self.checker
-                .mark_unobservable([Invariant::FailNeedsAMajority, Invariant::SavedBeforeSaid]);
+                .mark_unobservable([Invariant::FailRequiresQuorum, Invariant::PersistBeforeSend]);
         }
         self.notice(node, Notice::OwnId(table.myself), &[]);
         self.notice(node, Notice::Settings((&self.configs[node.index()]).into()), &[]);
@@ -262,7 +262,7 @@ impl ProtocolMonitor {
                 let may_be_granted = self.has_seen_atomic_migration && view.id() == Some(from);
                 let is_explained = self.is_only_claim(node, from) || self.is_only_claim(node, to);
                 let has_epoch = view.role_of(to) == NodeRole::Master;
-                (Invariant::NewerClaimsWin, is_explained && has_epoch && !may_be_granted)
+                (Invariant::HigherEpochWinsSlot, is_explained && has_epoch && !may_be_granted)
             }
             Notice::Slots { from: Some(from), to: None, .. } => {
                 let is_forgotten = batch.contains(&Notice::Forgotten(from));
@@ -273,14 +273,14 @@ impl ProtocolMonitor {
                 let added =
                     batch.iter().filter(|other| matches!(other, Notice::NodeAdded(_))).count();
                 let is_in_order = added == 1 && self.are_peers_current(node);
-                (Invariant::StrangersStayOut, is_in_order || !self.has_seen_meet)
+                (Invariant::JoinRequiresMeet, is_in_order || !self.has_seen_meet)
             }
             // After CLUSTER RESET or FORGET, a peer can return with an epoch of zero.
             Notice::ConfigEpoch { .. } => {
                 let may_be_readded = process.commands.iter().any(|pending| {
                     matches!(pending.command, AdminCommand::Reset | AdminCommand::Forget(_))
                 });
-                (Invariant::KnownEpochsNeverFall, !may_be_readded)
+                (Invariant::PeerEpochsMonotonic, !may_be_readded)
             }
             _ => return None,
         };

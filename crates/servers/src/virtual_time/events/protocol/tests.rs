@@ -202,7 +202,7 @@ fn fail_needs_current_reports_from_masters() {
         let message = format!("Marking node {} as failing (quorum reached).", id(2));
         lab.monitor.logged(NodeNo(0), &format!("1:M 27 May 2021 00:00:00.000 * {message}"));
         assert_eq!(lab.violations(), expected, "{reporter} {flags:?} {age}");
-        assert_eq!(lab.report().count(Invariant::FailNeedsAMajority), 1);
+        assert_eq!(lab.report().count(Invariant::FailRequiresQuorum), 1);
     }
 }
 
@@ -217,7 +217,10 @@ fn a_claim_is_only_judged_if_one_packet_explains_the_change() {
         }
         lab.list_promotion(2, 4, 1);
         assert_eq!(lab.violations(), expected);
-        assert_eq!(lab.report().lacks_evidence(Invariant::NewerClaimsWin), expected.is_empty());
+        assert_eq!(
+            lab.report().lacks_evidence(Invariant::HigherEpochWinsSlot),
+            expected.is_empty()
+        );
     }
 }
 
@@ -242,7 +245,7 @@ fn a_restarted_master_must_wait() {
         lab.monitor.logged(NodeNo(0), "Cluster state changed: ok");
         lab.poll(0);
         assert_eq!(lab.violations(), expected);
-        assert_eq!(lab.report().count(Invariant::RejoiningMastersWait), 1);
+        assert_eq!(lab.report().count(Invariant::RejoinDelay), 1);
     }
 }
 
@@ -285,7 +288,7 @@ fn a_reworded_log_leaves_its_rules_unchecked() {
 
         let file = String::from_utf8(lab.file(0, 0)).unwrap();
         lab.monitor.synced(NodeNo(0), file.replace("17002 master", "17002 master,fail").as_bytes());
-        assert_eq!(lab.report().is_unobservable(Invariant::FailNeedsAMajority), is_unobservable);
+        assert_eq!(lab.report().is_unobservable(Invariant::FailRequiresQuorum), is_unobservable);
     }
 }
 
